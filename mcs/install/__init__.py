@@ -1,1 +1,1 @@
-"""``mcs install`` and ``mcs uninstall``: what they do in clusters and with NATS."""
+"""The implementation of `mcs install`, `mcs uninstall` and `mcs check`."""

@@ -1,4 +1,4 @@
-"""Finds the clusters of a kubeconfig, by the uid by which the log knows them."""
+"""Connects to kubeconfig contexts, and reads the uid that identifies each cluster in the log."""
 
 from __future__ import annotations
 
@@ -13,11 +13,12 @@ from mcs.adapters.kubernetes.cluster import KubernetesCluster, connect
 from mcs.agent.membership import fetch_cluster_uid
 from mcs.errors import BadSettings, ClusterError
 
-CONNECTIONS: Final = 4  # each costs a TLS handshake
+# The pool for each cluster is small, because each connection costs a TLS handshake.
+CONNECTIONS: Final = 4
 
 
-class Context(msgspec.Struct, frozen=True, kw_only=True):
-    """A context: ``cluster`` and its ``uid``, or the ``error`` that keeps us from it."""
+class ContextConnection(msgspec.Struct, frozen=True, kw_only=True):
+    """A kubeconfig context with either a client and the cluster's uid, or a connection error."""
 
     name: str
     cluster: KubernetesCluster | None = None
@@ -27,22 +28,24 @@ class Context(msgspec.Struct, frozen=True, kw_only=True):
 
 async def open_contexts(
     stack: contextlib.AsyncExitStack, kubeconfig: str | None, names: Sequence[str]
-) -> list[Context]:
-    """Connect to each context; of several that lead to one cluster, the first is kept."""
-    opened = await asyncio.gather(*(_open(stack, kubeconfig, name) for name in names))
+) -> list[ContextConnection]:
+    """Connect to each context, and keep only the first of several that point to one cluster."""
+    opened = await asyncio.gather(*(_open_context(stack, kubeconfig, name) for name in names))
     seen: set[str] = set()
     kept = []
-    for each in opened:
-        if not each.uid or each.uid not in seen:
-            kept.append(each)
-        seen.add(each.uid)
+    for context in opened:
+        if not context.uid or context.uid not in seen:
+            kept.append(context)
+        seen.add(context.uid)
     return kept
 
 
-async def _open(stack: contextlib.AsyncExitStack, kubeconfig: str | None, name: str) -> Context:
+async def _open_context(
+    stack: contextlib.AsyncExitStack, kubeconfig: str | None, name: str
+) -> ContextConnection:
     try:
         cluster = await connect(kubeconfig, name, connections=CONNECTIONS)
         stack.push_async_callback(cluster.close)
-        return Context(name=name, cluster=cluster, uid=await fetch_cluster_uid(cluster))
+        return ContextConnection(name=name, cluster=cluster, uid=await fetch_cluster_uid(cluster))
     except (BadSettings, ClusterError) as error:
-        return Context(name=name, error=str(error))
+        return ContextConnection(name=name, error=str(error))

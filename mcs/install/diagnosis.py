@@ -1,4 +1,4 @@
-"""Runs ``mcs check``: reads NATS, the log and the API servers, and checks what it found."""
+"""Runs `mcs check`: collects facts from NATS, the log and the API servers, and checks them."""
 
 from __future__ import annotations
 
@@ -21,21 +21,32 @@ from mcs.app.log_source import LogSource, find_login, open_nats
 from mcs.deployment.manifests import SCHEDULER_APP
 from mcs.errors import BadSettings, Unavailable
 from mcs.events.frames import SCHEMA
-from mcs.install.checks.agent import IN_LOG, INSTALLED, REACHED
-from mcs.install.checks.api_server import API_SERVER
-from mcs.install.checks.catalogue import CLUSTER
-from mcs.install.checks.check import CheckResult, command, missing_context, run_checks
+from mcs.install.checks.agent import CONTEXT_CHECK, INSTALLED_CHECK, LOG_ONLY_CHECKS
+from mcs.install.checks.api_server import API_SERVER_CHECKS
+from mcs.install.checks.catalogue import CLUSTER_CHECKS
+from mcs.install.checks.check import (
+    CheckResult,
+    format_command,
+    format_context_placeholder,
+    run_checks,
+)
 from mcs.install.checks.cluster_facts import ClusterFacts
-from mcs.install.checks.collectors.cluster import read_cluster, workflow_namespaces
+from mcs.install.checks.collectors.cluster import list_workflow_namespaces, read_cluster
 from mcs.install.checks.collectors.log import read_log
-from mcs.install.checks.federation import FEDERATION, LogFacts
-from mcs.install.checks.nats import NATS, NatsFacts
-from mcs.install.contexts import Context, open_contexts
+from mcs.install.checks.federation import FEDERATION_CHECKS, LogFacts
+from mcs.install.checks.nats import NATS_CHECKS, NatsFacts
+from mcs.install.contexts import ContextConnection, open_contexts
 from mcs.install.nats_facts import read_server
 
 
-class _Log(msgspec.Struct, frozen=True, kw_only=True):
-    """What was read through NATS. ``schemas``: of the events of each agent."""
+class _NatsData(msgspec.Struct, frozen=True, kw_only=True):
+    """The data that was collected through the NATS connection.
+
+    Attributes:
+        log: The facts from the log, or None if the server or its streams cannot be used.
+        schemas: The event schema version of each cluster's agent.
+        ahead_s: The number of seconds by which the clock of NATS is ahead, or None if unknown.
+    """
 
     nats: NatsFacts
     log: LogFacts | None = None
@@ -50,127 +61,143 @@ async def check(
     contexts: Sequence[str] = (),
     namespace: str = "mcs-system",
 ) -> tuple[CheckResult, ...]:
-    """The results of all checks: of NATS, of the federation, and of each cluster. Without
-    ``contexts``: of all in the kubeconfig.
+    """Run all checks of NATS, the federation and each cluster, and return the results.
+
+    If `contexts` is empty, all contexts in the kubeconfig are checked.
 
     Raises:
-        BadSettings: the kubeconfig cannot be read.
+        BadSettings: The kubeconfig cannot be read.
     """
     names = contexts or list_context_names(kubeconfig)
     async with contextlib.AsyncExitStack() as stack:
-        found, opened = await asyncio.gather(
+        nats_data, opened = await asyncio.gather(
             _read_nats(source), open_contexts(stack, kubeconfig, names)
         )
-        clusters = await _read_clusters(namespace, found, opened)
-    results = run_checks(NATS, replace(found.nats, context=_nats_context(source)), "NATS")
-    if found.log is not None:
-        log = replace(found.log, context=_scheduler_context(clusters) or found.log.context)
-        results += run_checks(FEDERATION, log, "federation")
+        clusters = await _read_clusters(namespace, nats_data, opened)
+    results = run_checks(
+        NATS_CHECKS, replace(nats_data.nats, context=_find_nats_context(source)), "NATS"
+    )
+    if nats_data.log is not None:
+        log = replace(
+            nats_data.log, context=_find_scheduler_context(clusters) or nats_data.log.context
+        )
+        results += run_checks(FEDERATION_CHECKS, log, "federation")
     for facts in clusters:
-        results += _check_cluster(facts, asked=bool(contexts))
-    return tuple(_typed(each, kubeconfig) for each in results)
+        results += _check_cluster(facts, requested=bool(contexts))
+    return tuple(_add_kubeconfig_option(result, kubeconfig) for result in results)
 
 
-def _typed(result: CheckResult, kubeconfig: str | None) -> CheckResult:
-    """The result with commands that read the given kubeconfig."""
+def _add_kubeconfig_option(result: CheckResult, kubeconfig: str | None) -> CheckResult:
+    """Add `--kubeconfig` to the kubectl commands that a result suggests."""
     if not kubeconfig or not result.problems:
         return result
-    program = f"kubectl {command('--kubeconfig', kubeconfig)}"
+    program = f"kubectl {format_command('--kubeconfig', kubeconfig)}"
     problems = (
-        replace(each, remedy=re.sub(r"\bkubectl(?= --)", lambda _: program, each.remedy))
-        for each in result.problems
+        replace(problem, remedy=re.sub(r"\bkubectl(?= --)", lambda _: program, problem.remedy))
+        for problem in result.problems
     )
     return replace(result, problems=tuple(problems))
 
 
-def _nats_context(source: LogSource) -> str:
-    """The context of the cluster through which the log is reached, if any."""
+def _find_nats_context(source: LogSource) -> str:
+    """Return the context through which NATS is port-forwarded, or else a placeholder."""
     try:
-        place = urlsplit(find_login(source)[0])
-    except BadSettings:  # reported already
-        return missing_context("NATS")
-    return unquote(place.netloc) if place.scheme == "kubernetes" else missing_context("NATS")
+        url = urlsplit(find_login(source)[0])
+    except BadSettings:
+        # The NATS checks report this error.
+        return format_context_placeholder("NATS")
+    return unquote(url.netloc) if url.scheme == "kubernetes" else format_context_placeholder("NATS")
 
 
-def _scheduler_context(clusters: Sequence[ClusterFacts]) -> str:
-    """The context of the cluster where a scheduler is installed."""
-    found = (
-        each.context
-        for each in clusters
-        if any(workload.name == SCHEDULER_APP for workload in each.workloads)
+def _find_scheduler_context(clusters: Sequence[ClusterFacts]) -> str:
+    """Return the context of the first cluster that has a scheduler, or an empty string."""
+    contexts = (
+        cluster.context
+        for cluster in clusters
+        if any(workload.name == SCHEDULER_APP for workload in cluster.workloads)
     )
-    return next(found, "")
+    return next(contexts, "")
 
 
-def _check_cluster(facts: ClusterFacts, *, asked: bool) -> tuple[CheckResult, ...]:
-    """``asked``: the user named this cluster's context."""
-    subject = facts.name or facts.claimed or facts.context
+def _check_cluster(facts: ClusterFacts, *, requested: bool) -> tuple[CheckResult, ...]:
+    """Run the checks that apply to one cluster.
+
+    `requested` means that the user listed the contexts to check. Otherwise, clusters without mcs
+    are ignored, and a member that has no context is reported.
+    """
+    subject = facts.name or facts.configured_name or facts.context
     if not facts.context:
-        return run_checks(IN_LOG if asked else (REACHED, *IN_LOG), facts, subject)
+        return run_checks(
+            LOG_ONLY_CHECKS if requested else (CONTEXT_CHECK, *LOG_ONLY_CHECKS), facts, subject
+        )
     if facts.installed or facts.name:
-        return run_checks(CLUSTER, facts, subject)
-    return run_checks((*API_SERVER, INSTALLED), facts, subject) if asked else ()
+        return run_checks(CLUSTER_CHECKS, facts, subject)
+    return run_checks((*API_SERVER_CHECKS, INSTALLED_CHECK), facts, subject) if requested else ()
 
 
-async def _read_nats(source: LogSource) -> _Log:
+async def _read_nats(source: LogSource) -> _NatsData:
     try:
         async with open_nats(source, name="mcs check") as connection:
             return await _read_log(connection, source)
     except BadSettings as error:
-        return _Log(nats=NatsFacts(error=str(error), refused=True))
+        return _NatsData(nats=NatsFacts(error=str(error), refused=True))
     except Unavailable as error:
-        return _Log(nats=NatsFacts(error=str(error)))
+        return _NatsData(nats=NatsFacts(error=str(error)))
 
 
-async def _read_log(connection: JetStream, source: LogSource) -> _Log:
+async def _read_log(connection: JetStream, source: LogSource) -> _NatsData:
     nats, ahead_s = await read_server(connection, source)
     if nats.unsuitable or nats.missing:
-        return _Log(nats=nats, ahead_s=ahead_s)
+        return _NatsData(nats=nats, ahead_s=ahead_s)
     history = create_history(connection)
     log = await read_log(history, time.time() + (ahead_s or 0.0))
     schemas = {name: await history.agent_schema(name) for name in log.state.membership.members}
-    return _Log(nats=nats, log=log, schemas=schemas, ahead_s=ahead_s)
+    return _NatsData(nats=nats, log=log, schemas=schemas, ahead_s=ahead_s)
 
 
 async def _read_clusters(
-    namespace: str, found: _Log, contexts: Sequence[Context]
+    namespace: str, nats_data: _NatsData, contexts: Sequence[ContextConnection]
 ) -> list[ClusterFacts]:
-    """All clusters of the federation, then those of other contexts."""
-    state = found.log.state if found.log is not None and not found.log.error else None
+    """Collect the facts of all member clusters, followed by those of the remaining contexts."""
+    state = nats_data.log.state if nats_data.log is not None and not nats_data.log.error else None
     members = {
         member.uid: name
         for name, member in sorted(state.membership.members.items() if state else ())
         if not member.removed
     }
     by_uid = {each.uid: each for each in contexts if each.uid}
-    places = [
+    clusters = [
         *((name, by_uid.get(uid)) for uid, name in members.items()),
         *(("", each) for each in contexts if each.uid not in members),
     ]
     shared = ClusterFacts(
         state=state,
-        contexts={name: context.name for name, context in places if name and context},
+        contexts={name: context.name for name, context in clusters if name and context},
         namespace=namespace,
         unreachable=tuple(f"{each.name} ({each.error})" for each in contexts if each.error),
     )
 
-    async def read(name: str, context: Context | None) -> tuple[ClusterFacts, frozenset[str]]:
-        known = replace(shared, name=name, schema=found.schemas.get(name, SCHEMA))
+    async def read(
+        name: str, context: ContextConnection | None
+    ) -> tuple[ClusterFacts, frozenset[str]]:
+        known = replace(shared, name=name, schema=nats_data.schemas.get(name, SCHEMA))
         if context is None:
             return known, frozenset()
         known = replace(known, context=context.name, error=context.error)
         if context.cluster is None:
             return known, frozenset()
         facts = await read_cluster(context.cluster, SystemClock(), get_days_until_expiry, known)
-        if found.ahead_s is not None:
-            facts = replace(facts, ahead_s=facts.ahead_s - found.ahead_s, reference="NATS")
-        return facts, await workflow_namespaces(context.cluster)
+        if nats_data.ahead_s is not None:
+            facts = replace(facts, ahead_s=facts.ahead_s - nats_data.ahead_s, reference="NATS")
+        return facts, await list_workflow_namespaces(context.cluster)
 
-    return _compared(await asyncio.gather(*(read(*place) for place in places)))
+    return _add_cross_cluster_facts(await asyncio.gather(*(read(*place) for place in clusters)))
 
 
-def _compared(read: Sequence[tuple[ClusterFacts, frozenset[str]]]) -> list[ClusterFacts]:
-    """Add to each cluster what matters of the others."""
+def _add_cross_cluster_facts(
+    read: Sequence[tuple[ClusterFacts, frozenset[str]]],
+) -> list[ClusterFacts]:
+    """Add the annotation domains and Argo namespaces of the other clusters to each cluster."""
     domains = {facts.name: facts.domain for facts, _ in read if facts.name and facts.domain}
     return [
         replace(
@@ -179,7 +206,7 @@ def _compared(read: Sequence[tuple[ClusterFacts, frozenset[str]]]) -> list[Clust
             workflows=frozenset(
                 namespace
                 for other, workflows in read
-                for namespace in workflows & {*other.enabled()}
+                for namespace in workflows & {*other.list_enabled_namespaces()}
                 if other is not facts
             ),
         )

@@ -1,4 +1,4 @@
-"""Installs mcs in clusters, or repairs and upgrades it there: the work of ``mcs install``."""
+"""The implementation of `mcs install`, which installs, repairs or upgrades mcs in clusters."""
 
 from __future__ import annotations
 
@@ -20,42 +20,49 @@ from mcs.install.kind_images import load_image
 from mcs.install.members import wait_for_members
 from mcs.install.nats import create_streams, find_server, install_server, use_server
 from mcs.install.ownership import check_owners, create_namespaces
-from mcs.install.plan import InstallOptions, objects_of, with_image
+from mcs.install.plan import InstallOptions, annotate_image_id, build_site_objects
 from mcs.install.rollouts import wait_for_workloads
 from mcs.install.sites import NAMESPACE, Site, open_sites
-from mcs.install.trial import run_pods
-from mcs.install.waiting import Steps
+from mcs.install.trial import run_test_pods
+from mcs.install.waiting import InstallProgress
 from mcs.kubernetes.json_data import Json
 
-_UNKNOWN: Final = "tls://ADDRESS:4222"
+_PLACEHOLDER_URL: Final = "tls://ADDRESS:4222"
 
 
 class _Layout(NamedTuple):
-    """Which cluster has NATS, and which one the scheduler; None: another one. ``pages``: those with
-    the page of `mcs ui`.
+    """The clusters that host the shared components of a federation.
+
+    Attributes:
+        server: The cluster that runs NATS, or None if NATS runs outside the given clusters.
+        scheduler: The cluster that runs the scheduler, or None if it runs outside them.
+        ui_sites: The clusters that run the web UI.
     """
 
     server: Site | None
     scheduler: Site | None
-    pages: Sequence[Site] = ()
+    ui_sites: Sequence[Site] = ()
 
 
-async def install(options: InstallOptions, folder: CredentialsFolder, steps: Steps) -> None:
-    """Install everything, and run a pod of each cluster in another one. What is right already stays
-    as it is.
+async def install(
+    options: InstallOptions, folder: CredentialsFolder, steps: InstallProgress
+) -> None:
+    """Install mcs in the given clusters, and verify the installation with test pods.
+
+    This is idempotent: objects that are already correct are not changed.
 
     Raises:
-        NotReady: something cannot be installed or does not run; the message names the remedy.
-        BadSettings, BadName: see ``open_sites`` and ``use_server``.
-        ClusterError, LogError: an API server or NATS failed.
+        NotReady: A component cannot be installed or does not start. The message gives a remedy.
+        BadSettings, BadName: The options are invalid. See `open_sites` and `use_server`.
+        ClusterError, LogError: A request to an API server or to NATS failed.
     """
     async with open_sites(options.clusters) as sites:
-        layout = await _layout(sites, folder, options)
+        layout = await _choose_layout(sites, folder, options)
         names = [site.name for site in sites]
-        planned = _objects(sites, layout, options, folder)
+        planned = _build_objects_by_cluster(sites, layout, options, folder)
         async with asyncio.TaskGroup() as tasks:
             for site in sites:
-                tasks.create_task(_check(site, planned[site.name], steps))
+                tasks.create_task(_check_site(site, planned[site.name], steps))
         async with asyncio.TaskGroup() as tasks:
             loading = [tasks.create_task(load_image(each, options.image, steps)) for each in sites]
         images = {site.name: task.result() for site, task in zip(sites, loading, strict=True)}
@@ -64,34 +71,39 @@ async def install(options: InstallOptions, folder: CredentialsFolder, steps: Ste
         else:
             await use_server(folder, names, steps)
         await create_streams(folder, steps)
-        planned = _objects(sites, layout, options, folder)
+        # Build the objects again, because the URL of NATS may not have been known before.
+        planned = _build_objects_by_cluster(sites, layout, options, folder)
         async with asyncio.TaskGroup() as tasks:
             for site in sites:
                 members = [NatsMember(NatsRole.CLUSTER, site.name)]
                 if site is layout.scheduler:
                     members.append(NatsMember(NatsRole.SCHEDULER, DEFAULT_MEMBER_NAME))
-                if site in layout.pages:
+                if site in layout.ui_sites:
                     members.append(NatsMember(NatsRole.AUDITOR, DEFAULT_MEMBER_NAME))
                 secrets = [folder.read_member_secret(member) for member in members]
-                objects = with_image(planned[site.name], images[site.name])
-                tasks.create_task(_install(site, options, objects, secrets, steps))
+                objects = annotate_image_id(planned[site.name], images[site.name])
+                tasks.create_task(_install_site(site, options, objects, secrets, steps))
         await wait_for_members(sites, folder, steps)
-        await run_pods(sites, options.image, steps)
-        for site in layout.pages:
-            place = ("--context", site.context, "--namespace", NAMESPACE)
-            shown = shlex.join(["kubectl", *place, "port-forward", f"deployment/{UI_APP}", "8440"])
-            steps.done(f"{site.name} has the page, at http://127.0.0.1:8440 during: {shown}")
+        await run_test_pods(sites, options.image, steps)
+        for site in layout.ui_sites:
+            scope = ("--context", site.context, "--namespace", NAMESPACE)
+            forward = shlex.join(
+                ["kubectl", *scope, "port-forward", f"deployment/{UI_APP}", "8440"]
+            )
+            steps.done(
+                f"To open the web UI of {site.name} at http://127.0.0.1:8440, run: {forward}"
+            )
 
 
 async def dry_run(options: InstallOptions, folder: CredentialsFolder) -> str:
-    """What ``install`` would apply, as YAML, but for Secrets. Changes nothing.
+    """Return the manifests that `install` would apply as YAML, except for Secrets.
 
     Raises:
-        BadSettings, BadName, ClusterError: see ``open_sites``.
+        BadSettings, BadName, ClusterError: The clusters cannot be opened. See `open_sites`.
     """
     async with open_sites(options.clusters) as sites:
-        layout = await _layout(sites, folder, options)
-        objects = _objects(sites, layout, options, folder)
+        layout = await _choose_layout(sites, folder, options)
+        objects = _build_objects_by_cluster(sites, layout, options, folder)
         if layout.server:
             objects[layout.server.name][:0] = build_nats_objects(exposed=True)
         return "".join(
@@ -100,64 +112,71 @@ async def dry_run(options: InstallOptions, folder: CredentialsFolder) -> str:
         )
 
 
-async def _layout(
+async def _choose_layout(
     sites: Sequence[Site], folder: CredentialsFolder, options: InstallOptions
 ) -> _Layout:
-    """Where things are already, or belong: in the first cluster, unless the folder has the
-    credentials of another server.
+    """Choose the clusters for NATS, the scheduler and the web UI.
+
+    Existing components stay where they are. New components go to the first cluster, but NATS is not
+    installed if the credentials folder belongs to another server.
     """
     server = scheduler = await find_server(sites)
     if server is None and folder.exists():
-        # If `mcs install` made the server, there is a scheduler beside it.
+        # The folder has a context only if `mcs install` created the server. In that case, the
+        # server's cluster already runs a scheduler.
         scheduler = None if folder.context else sites[0]
     elif server is None:
         server = scheduler = sites[0]
-    pages = [site for site in sites if site.ui]
-    if options.ui and not pages:
-        pages = [scheduler or sites[0]]
-    return _Layout(server, scheduler, pages)
+    ui_sites = [site for site in sites if site.ui]
+    if options.ui and not ui_sites:
+        ui_sites = [scheduler or sites[0]]
+    return _Layout(server, scheduler, ui_sites)
 
 
-def _objects(
+def _build_objects_by_cluster(
     sites: Sequence[Site], layout: _Layout, options: InstallOptions, folder: CredentialsFolder
 ) -> dict[str, list[Json]]:
-    """The objects of each cluster, by its name."""
+    """Return the objects to apply to each cluster, by cluster name."""
     members = folder.list_members() if folder.exists() else {}
     known = {member.name for member in members if member.role is NatsRole.CLUSTER}
     known |= {site.name for site in sites}
-    url = folder.url if folder.exists() else _UNKNOWN
+    url = folder.url if folder.exists() else _PLACEHOLDER_URL
     return {
-        site.name: objects_of(
+        site.name: build_site_objects(
             site,
             options,
             url=url,
             scheduler=site is layout.scheduler,
-            ui=site in layout.pages,
+            ui=site in layout.ui_sites,
             known=sorted(known),
         )
         for site in sites
     }
 
 
-async def _check(site: Site, objects: Sequence[Json], steps: Steps) -> None:
-    """Check whether a cluster can take ``objects``. Raises NotReady."""
+async def _check_site(site: Site, objects: Sequence[Json], steps: InstallProgress) -> None:
+    """Run the preflight and ownership checks for applying `objects` to a cluster.
+
+    Raises:
+        NotReady: A check failed.
+    """
     results = await preflight(site.api, SystemClock(), objects, context=site.context)
-    found = [problem for result in results for problem in result.problems]
-    text = "\n".join(f"{site.name}: {each.text}\n  {each.remedy}" for each in found)
+    problems = [problem for result in results for problem in result.problems]
+    text = "\n".join(f"{site.name}: {each.text}\n  {each.remedy}" for each in problems)
     if any(result.level is Level.ERROR for result in results):
         raise NotReady(text)
     await check_owners(site, objects)
     if text:
         steps.warn(text)
-    steps.done(f"{site.name} can take mcs")
+    steps.done(f"{site.name} passed the preflight checks")
 
 
-async def _install(
+async def _install_site(
     site: Site,
     options: InstallOptions,
     objects: Sequence[Json],
     secrets: Sequence[Json],
-    steps: Steps,
+    steps: InstallProgress,
 ) -> None:
     await create_namespaces(site, options.open)
     namespaces = [each for each in objects if each["kind"] == "Namespace"]

@@ -1,4 +1,4 @@
-"""Loads a local image into the nodes of a kind cluster, which can pull it from nowhere."""
+"""Loads a locally built image into the nodes of a kind cluster, which cannot pull it."""
 
 from __future__ import annotations
 
@@ -8,25 +8,31 @@ from typing import Final
 
 from mcs.errors import NotReady
 from mcs.install.sites import Site
-from mcs.install.waiting import Steps
+from mcs.install.waiting import InstallProgress
 
-_PREFIX: Final = "kind-"  # of the contexts that kind writes
+_KIND_CONTEXT_PREFIX: Final = "kind-"
 
 
-async def load_image(site: Site, image: str, steps: Steps) -> str:
-    """Load ``image`` if this is a kind cluster, the program `kind` is here, and the image has no
-    registry in its name. Returns the id of what was loaded, if Docker knows it.
+async def load_image(site: Site, image: str, steps: InstallProgress) -> str:
+    """Load a local image into a kind cluster.
+
+    This does nothing unless the context is that of a kind cluster, the `kind` program is installed,
+    and the image name has no registry. An image that Docker does not have is not an error, because
+    the nodes may already have it. If they do not, the pods report a pull error later.
+
+    Returns:
+        Docker's id of the loaded image, or an empty string if none was loaded or it is unknown.
 
     Raises:
-        NotReady: Docker has the image, but kind cannot load it: the nodes may have an older one of
-            this name. An image that Docker lacks may be there already; its pods show it.
+        NotReady: Docker has the image, but kind cannot load it. The nodes might otherwise run an
+            older image with the same name.
     """
     program = shutil.which("kind")
-    if program is None or "/" in image or not site.context.startswith(_PREFIX):
+    if program is None or "/" in image or not site.context.startswith(_KIND_CONTEXT_PREFIX):
         return ""
-    steps.waiting(site.name, f"kind loads {image}")
-    id = await _image_id(image)
-    name = site.context.removeprefix(_PREFIX)
+    steps.waiting(site.name, f"loading {image} with kind")
+    id = await _read_image_id(image)
+    name = site.context.removeprefix(_KIND_CONTEXT_PREFIX)
     code, text = await _run(program, "load", "docker-image", image, "--name", name)
     steps.waiting(site.name, "")
     if code == 0:
@@ -37,7 +43,7 @@ async def load_image(site: Site, image: str, steps: Steps) -> str:
     return ""
 
 
-async def _image_id(image: str) -> str:
+async def _read_image_id(image: str) -> str:
     program = shutil.which("docker")
     if program is None:
         return ""
@@ -46,7 +52,7 @@ async def _image_id(image: str) -> str:
 
 
 async def _run(*command: str) -> tuple[int, str]:
-    """The exit code of a program, and the last line that it printed."""
+    """Run a program, and return its exit code and the last line of its output."""
     child = await asyncio.create_subprocess_exec(
         *command,
         stdin=asyncio.subprocess.DEVNULL,

@@ -1,4 +1,4 @@
-"""NATS for an installation: a server in one of the clusters, or one that exists."""
+"""Sets up NATS for an installation, with a new server in a cluster or an existing server."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ from mcs.deployment.nats_objects import NATS_SERVICE, SERVER_POD, build_nats_obj
 from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME, SERVER_NAMESPACE, list_initial_members
 from mcs.errors import BadSettings, LogError, McsError, NotFound, NotReady
 from mcs.install.nats_reload import how_to_update, reload_nats
-from mcs.install.ownership import owner
+from mcs.install.ownership import get_owner
 from mcs.install.rollouts import wait_for_workloads
 from mcs.install.sites import Site, open_sites
-from mcs.install.waiting import Steps, wait
+from mcs.install.waiting import InstallProgress, poll_until_ready
 from mcs.kubernetes.kinds import NODES, SERVICES, Service
 from mcs.kubernetes.objects.service_address import (
     ServiceAddress,
@@ -33,21 +33,29 @@ from mcs.kubernetes.objects.service_address import (
     is_load_balancer_coming,
 )
 
-_NOTICED_S: Final = 5.0  # for a controller of load balancers to notice a Service
+# A load balancer controller gets this long to react to a new Service before a node port is used.
+_LOAD_BALANCER_WAIT_S: Final = 5.0
 _CONNECT_S: Final = 3.0
-_OWN: Final = ("Namespace", "Service")  # what gives the server its address
+# These kinds are applied first, because the server's certificate must contain its address.
+_ADDRESS_KINDS: Final = ("Namespace", "Service")
 
 
 async def find_server(sites: Iterable[Site]) -> Site | None:
-    """The cluster where mcs put NATS, not the official Helm chart. Raises ClusterError."""
+    """Return the cluster in which mcs installed NATS, or None.
+
+    A server that something else manages, such as the official Helm chart, does not count.
+
+    Raises:
+        ClusterError: A request to an API server failed.
+    """
     for site in sites:
-        found = await _service(site)
-        if found is not None and not owner(found.metadata):
+        service = await _read_service(site)
+        if service is not None and not get_owner(service.metadata):
             return site
     return None
 
 
-async def _service(site: Site) -> Service | None:
+async def _read_service(site: Site) -> Service | None:
     try:
         return await site.api.get(SERVICES, NATS_SERVICE, namespace=SERVER_NAMESPACE)
     except NotFound:
@@ -55,73 +63,83 @@ async def _service(site: Site) -> Service | None:
 
 
 async def install_server(
-    home: Site, folder: CredentialsFolder, clusters: Sequence[str], steps: Steps
+    site: Site, folder: CredentialsFolder, clusters: Sequence[str], steps: InstallProgress
 ) -> None:
-    """Create or repair the server in ``home``, and credentials for ``clusters``.
+    """Create or repair the NATS server in `site`, and create credentials for `clusters`.
 
     Raises:
-        NotReady: the server does not start, or has no address.
-        BadSettings: the folder cannot be used.
-        ClusterError: the API server refuses an object.
+        NotReady: The server does not start or gets no address.
+        BadSettings: The folder cannot be used, or another tool manages NATS in this cluster.
+        ClusterError: The API server rejected an object.
     """
-    if (there := await _service(home)) and (manager := owner(there.metadata)):
+    if (service := await _read_service(site)) and (manager := get_owner(service.metadata)):
         raise BadSettings(
-            f"{home.name} has NATS in {SERVER_NAMESPACE} already, from {manager}: use it, with the "
+            f"{site.name} has NATS in {SERVER_NAMESPACE} already, from {manager}: use it, with the "
             "credentials that `mcs nats init` made for it (--nats-dir)"
         )
     objects = build_nats_objects(exposed=True)
-    await home.apply(each for each in objects if each["kind"] in _OWN)
-    host, port = await _address(home, folder, steps)
+    await site.apply(each for each in objects if each["kind"] in _ADDRESS_KINDS)
+    host, port = await _wait_for_address(site, folder, steps)
     folder.update(_now(), add=list_initial_members(clusters), server_hosts=[host], port=port)
-    await _start_server(home, folder, steps)
-    near = await _answers(folder.url)
-    pod = build_port_forward_url(home.context, SERVER_NAMESPACE, SERVER_POD, PORT)
-    folder.save_server_location(home.context, "" if near else pod)
-    await _confirm(folder, steps)
-    steps.done(f"NATS runs in {home.name}, at {folder.url}")
+    await _start_server(site, folder, steps)
+    # If this machine cannot reach the server directly, commands use port forwarding instead.
+    is_reachable = await _is_reachable(folder.url)
+    pod = build_port_forward_url(site.context, SERVER_NAMESPACE, SERVER_POD, PORT)
+    folder.save_server_location(site.context, "" if is_reachable else pod)
+    await _wait_for_reload(folder, steps)
+    steps.done(f"NATS runs in {site.name}, at {folder.url}")
 
 
-async def update_server(folder: CredentialsFolder, steps: Steps) -> None:
-    """Give the server that `mcs install` created the members that ``folder`` has now. Raises like
-    ``install_server``.
+async def update_server(folder: CredentialsFolder, steps: InstallProgress) -> None:
+    """Apply the folder's current list of members to the server that `mcs install` created.
+
+    Raises:
+        NotReady, BadSettings, ClusterError: See `install_server`.
     """
-    async with open_sites([folder.context]) as (home,):
-        await _start_server(home, folder, steps)
-    await _confirm(folder, steps)
+    async with open_sites([folder.context]) as (site,):
+        await _start_server(site, folder, steps)
+    await _wait_for_reload(folder, steps)
 
 
-async def _start_server(home: Site, folder: CredentialsFolder, steps: Steps) -> None:
+async def _start_server(site: Site, folder: CredentialsFolder, steps: InstallProgress) -> None:
     secret = folder.read_server_secret()
     digest = hashlib.sha256(msgspec.json.encode(secret, order="sorted")).hexdigest()
     objects = build_nats_objects(exposed=True, checksum=digest)
-    await home.apply([secret, *objects])
-    await wait_for_workloads(home, objects, steps)
+    await site.apply([secret, *objects])
+    await wait_for_workloads(site, objects, steps)
 
 
-async def _confirm(folder: CredentialsFolder, steps: Steps) -> None:
-    """Wait until the server knows all members, and no others. Raises NotReady."""
+async def _wait_for_reload(folder: CredentialsFolder, steps: InstallProgress) -> None:
+    """Wait until the server accepts exactly the members in the folder.
 
-    async def look() -> str:
+    Raises:
+        NotReady: The server has not loaded the new configuration within a minute.
+    """
+
+    async def poll() -> str:
         try:
             await reload_nats(folder)
         except (BadSettings, LogError) as error:
             return str(error)
         return ""
 
-    await wait(steps, "NATS", look, limit_s=60.0)
+    await poll_until_ready(steps, "NATS", poll, limit_s=60.0)
 
 
-async def use_server(folder: CredentialsFolder, clusters: Sequence[str], steps: Steps) -> None:
-    """Make credentials for ``clusters`` at the existing server of ``folder``.
+async def use_server(
+    folder: CredentialsFolder, clusters: Sequence[str], steps: InstallProgress
+) -> None:
+    """Create credentials for `clusters` on the existing server that `folder` belongs to.
 
     Raises:
-        BadSettings: pods cannot reach its address.
-        NotReady: the server does not answer, or does not know the new members.
+        BadSettings: The server has a loopback address, which pods cannot reach.
+        NotReady: The server does not respond, or has not loaded the new members.
     """
     if urlsplit(folder.url).hostname in {"127.0.0.1", "localhost", "::1"}:
         raise BadSettings(
-            f"pods cannot reach NATS at {folder.url}, the address in {folder.path}: give the one "
-            "that they use, with `mcs nats init --host`, or use another --nats-dir to install NATS"
+            f"pods cannot reach NATS at {folder.url}, the address in {folder.path}: set a "
+            "reachable address with `mcs nats init --host`, or use another --nats-dir to install "
+            "NATS"
         )
     folder.update(_now(), add=list_initial_members(clusters))
     if folder.context:
@@ -131,57 +149,66 @@ async def use_server(folder: CredentialsFolder, clusters: Sequence[str], steps: 
             await reload_nats(folder)
         except McsError as error:
             raise NotReady(f"{error}\n{how_to_update(folder)}") from error
-    steps.done(f"NATS answers at {folder.url}")
+    steps.done(f"NATS is reachable at {folder.url}")
 
 
-async def create_streams(folder: CredentialsFolder, steps: Steps) -> None:
-    """Create the log's streams if they are missing. Raises NotReady, BadSettings."""
+async def create_streams(folder: CredentialsFolder, steps: InstallProgress) -> None:
+    """Create the log's streams if they are missing, and warn if their settings differ.
 
-    async def look() -> str:
-        async with open_nats(source(folder, NatsRole.ADMIN), name="mcs install") as log:
+    Raises:
+        NotReady: NATS is still unavailable after a minute.
+        BadSettings: The credentials or the server cannot be used.
+    """
+
+    async def poll() -> str:
+        async with open_nats(build_log_source(folder, NatsRole.ADMIN), name="mcs install") as log:
             await apply_streams(log)
-            different = any((await compare_streams(log)).values())  # whatever their replicas
+            # The number of replicas is not compared, because it is the operator's choice.
+            different = any((await compare_streams(log)).values())
         if different:
             steps.warn("The streams in NATS differ from what mcs needs: see `mcs streams apply`")
         return ""
 
-    await wait(steps, "NATS", look, limit_s=60.0)
+    await poll_until_ready(steps, "NATS", poll, limit_s=60.0)
 
 
-def source(folder: CredentialsFolder, role: NatsRole) -> LogSource:
-    """The log, for the folder's member of this role."""
+def build_log_source(folder: CredentialsFolder, role: NatsRole) -> LogSource:
+    """Return the settings for connecting to the log as the folder's default member of a role."""
     return LogSource(nats_dir=str(folder.path), member=NatsMember(role, DEFAULT_MEMBER_NAME))
 
 
-async def _address(home: Site, folder: CredentialsFolder, steps: Steps) -> ServiceAddress:
-    """Where all clusters reach the Service: at its load balancer, else at a node."""
+async def _wait_for_address(
+    site: Site, folder: CredentialsFolder, steps: InstallProgress
+) -> ServiceAddress:
+    """Wait for the external address of NATS, and prefer a load balancer to a node port."""
     current = urlsplit(folder.url).hostname or "" if folder.exists() else ""
-    noticed = time.monotonic() + (0.0 if current else _NOTICED_S)
-    found: ServiceAddress | None = None
+    fallback_at = time.monotonic() + (0.0 if current else _LOAD_BALANCER_WAIT_S)
+    address: ServiceAddress | None = None
 
-    async def look() -> str:
-        nonlocal found
-        service = await home.api.read(SERVICES, NATS_SERVICE, namespace=SERVER_NAMESPACE)
-        found = find_load_balancer_address(service)
-        if found is None and (is_load_balancer_coming(service) or time.monotonic() < noticed):
+    async def poll() -> str:
+        nonlocal address
+        service = await site.api.read(SERVICES, NATS_SERVICE, namespace=SERVER_NAMESPACE)
+        address = find_load_balancer_address(service)
+        if address is None and (is_load_balancer_coming(service) or time.monotonic() < fallback_at):
             return "NATS has no load balancer yet"
-        if found is None:
-            found = find_node_port_address(service, (await home.api.list(NODES)).items, current)
-        return "" if found else "no node has an address"
+        if address is None:
+            address = find_node_port_address(service, (await site.api.list(NODES)).items, current)
+        return "" if address else "no node has an address"
 
-    await wait(steps, home.name, look)
-    if found is None:
-        raise NotReady(f"{home.name}: the Service of NATS has no address")
-    return found
+    await poll_until_ready(steps, site.name, poll)
+    if address is None:
+        raise NotReady(f"{site.name}: the Service of NATS has no address")
+    return address
 
 
-async def _answers(url: str) -> bool:
-    """Whether this machine reaches a server."""
-    place = urlsplit(url)
+async def _is_reachable(url: str) -> bool:
+    """Return whether this machine can open a TCP connection to a URL."""
+    parts = urlsplit(url)
     try:
         async with asyncio.timeout(_CONNECT_S):
-            _, writer = await asyncio.open_connection(place.hostname, place.port)
-    except OSError:  # TimeoutError is one
+            _, writer = await asyncio.open_connection(parts.hostname, parts.port)
+    except OSError:
+        # This includes TimeoutError.
         return False
     writer.close()
     return True

@@ -1,4 +1,4 @@
-"""Reads what ``mcs check`` needs to know of nats-server."""
+"""Collects the facts about nats-server for `mcs check`."""
 
 from __future__ import annotations
 
@@ -19,15 +19,21 @@ from mcs.adapters.nats.server_stats import (
 from mcs.adapters.nats.streams import check_server, compare_streams
 from mcs.app.log_source import LogSource, find_login
 from mcs.errors import BadSettings
-from mcs.install.checks.nats import Disk, NatsFacts
+from mcs.install.checks.nats import NatsFacts, StreamStorage
 from mcs.kubernetes.kinds import CERTIFICATE
 
 
 async def read_server(log: JetStream, source: LogSource) -> tuple[NatsFacts, float | None]:
-    """The state of servers and streams, and by how many seconds the servers' clocks are ahead; None
-    if this user may not ask them. Raises Unavailable.
+    """Collect the status of the NATS servers and their streams.
+
+    Returns:
+        The facts, and the number of seconds by which the servers' clocks are ahead. The latter is
+        None if the server is unsuitable or this user may not query its statistics.
+
+    Raises:
+        Unavailable: NATS does not respond.
     """
-    certificates = known_certificates(source)
+    certificates = read_certificate_expiries(source)
     if served := get_server_certificate(log.connection):
         certificates["nats-server"] = get_days_until_expiry(served)
     facts = NatsFacts(
@@ -39,29 +45,33 @@ async def read_server(log: JetStream, source: LogSource) -> tuple[NatsFacts, flo
         return msgspec.structs.replace(facts, unsuitable=str(error)), None
     before_s = time.time()
     servers = await fetch_server_stats(log.connection)
-    here_s = (before_s + time.time()) / 2
+    local_s = (before_s + time.time()) / 2
     account = await fetch_account_space(log.connection)
     streams = await compare_streams(log)
     facts = msgspec.structs.replace(
         facts,
         disks=(
-            *(Disk(f"nats-server {each.name}", each.used, each.limit) for each in servers),
-            Disk("the account of the log", account.used, account.limit),
+            *(StreamStorage(f"nats-server {each.name}", each.used, each.limit) for each in servers),
+            StreamStorage("the account of the log", account.used, account.limit),
         ),
-        missing=tuple(name for name, found in streams.items() if found is None),
+        missing=tuple(name for name, differences in streams.items() if differences is None),
         different=tuple(
             f"{name}: {each.field} is {each.found}, and should be {each.wanted}"
-            for name, found in streams.items()
-            for each in found or ()
+            for name, differences in streams.items()
+            for each in differences or ()
         ),
     )
     times = [each.time_s for each in servers]
-    return facts, statistics.median(times) - here_s if times else None
+    return facts, statistics.median(times) - local_s if times else None
 
 
-def known_certificates(source: LogSource) -> dict[str, float]:
-    """The days until certificates expire: those of all members in the folder of `mcs nats init`,
-    or else that of this user. Raises BadSettings.
+def read_certificate_expiries(source: LogSource) -> dict[str, float]:
+    """Return the number of days until each local client certificate expires, by owner.
+
+    This covers all members if the folder from `mcs nats init` exists, and otherwise only this user.
+
+    Raises:
+        BadSettings: The credentials cannot be read.
     """
     folder = CredentialsFolder(Path(source.nats_dir) if source.nats_dir else get_default_folder())
     if folder.exists() and (folder.server / CERTIFICATE).exists():

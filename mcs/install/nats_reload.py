@@ -1,6 +1,4 @@
-"""Has running nats-servers read their configuration again after members were added or removed, and
-asks each whether it did.
-"""
+"""Reloads the configuration of running NATS servers after members were added or removed."""
 
 from __future__ import annotations
 
@@ -17,28 +15,30 @@ from mcs.errors import BadSettings, McsError, Uncertain
 
 
 async def reload_nats(folder: CredentialsFolder) -> None:
-    """Reload all servers of ``folder``. Afterwards each knows its members, and no others.
+    """Reload all NATS servers, and verify that each has exactly the members in `folder`.
 
     Raises:
-        BadSettings: a server has another configuration, or refuses this one.
-        Unavailable, Uncertain: none answers.
-        ClusterError: there is no way to it through the API server.
+        BadSettings: A server has a different configuration, or rejects the new one.
+        Unavailable, Uncertain: No server responds.
+        ClusterError: Port forwarding through the API server failed.
     """
     async with reached(folder.local_url) as url:
-        refused: McsError | None = None
+        reload_error: McsError | None = None
         try:
             await _reload(folder, url)
-        except (BadSettings, Uncertain) as error:  # perhaps it was restarted with the new one
-            refused = error
+        except (BadSettings, Uncertain) as error:
+            # The server may have been restarted with the new configuration, so check its tag
+            # before reporting the error.
+            reload_error = error
         servers = await _servers(folder, url)
-        others = [each.name for each in servers if folder.tag not in each.tags]
-        if others or not servers:
-            names = f"nats-server {', '.join(others)}" if len(servers) > 1 else folder.url
-            raise refused or BadSettings(f"{names} has another list of members")
+        outdated = [server.name for server in servers if folder.tag not in server.tags]
+        if outdated or not servers:
+            names = f"nats-server {', '.join(outdated)}" if len(servers) > 1 else folder.url
+            raise reload_error or BadSettings(f"{names} has a different list of members")
 
 
 def how_to_update(folder: CredentialsFolder) -> str:
-    """What people do for a server that ``reload_nats`` cannot update."""
+    """Return instructions for manually updating a server that `reload_nats` cannot update."""
     apply = f"kubectl apply -f {folder.server}/secret.json --server-side"
     try:
         folder.read_server_secret()
@@ -48,38 +48,39 @@ def how_to_update(folder: CredentialsFolder) -> str:
         f"- with `mcs manifests nats`: {apply}\n"
         f"- with the Helm chart: helm upgrade … --values {folder.server}/values.json, then "
         "kubectl rollout restart statefulset nats\n"
-        f"- elsewhere: give it the files in {folder.server}, and start it or restart it\n"
-        "A minute later, `mcs nats renew` asks it again."
+        f"- otherwise: copy the files in {folder.server} to the server, and (re)start it\n"
+        "Wait a minute, then run `mcs nats renew` to check the server again."
     )
 
 
 async def _reload(folder: CredentialsFolder, url: str) -> None:
-    async with _logged_in(folder, url, NatsRole.ADMIN) as admin:
+    async with _connect_as(folder, url, NatsRole.ADMIN) as admin:
         await reload_server(admin.connection)
-        for each in await _servers(folder, url):
-            if folder.tag not in each.tags:
-                await reload_server(admin.connection, each.id)
+        for server in await _servers(folder, url):
+            if folder.tag not in server.tags:
+                await reload_server(admin.connection, server.id)
 
 
 async def _servers(folder: CredentialsFolder, url: str) -> tuple[ServerStats, ...]:
-    """All servers; none if they do not let an operator ask."""
-    async with _logged_in(folder, url, NatsRole.OPERATOR) as operator:
+    """Return the statistics of all servers, or nothing if operators may not query them."""
+    async with _connect_as(folder, url, NatsRole.OPERATOR) as operator:
         return await fetch_server_stats(operator.connection)
 
 
 @contextlib.asynccontextmanager
-async def _logged_in(
+async def _connect_as(
     folder: CredentialsFolder, url: str, role: NatsRole
 ) -> AsyncGenerator[JetStream, None]:
-    """A connection of any member of this role."""
+    """Connect to NATS as any member of the folder that has this role."""
     member = next((each for each in folder.list_members() if each.role is role), None)
     if member is None:
         raise BadSettings(f"{folder.path} has no {role}: run `mcs nats add default --role {role}`")
     try:
         log = await connect(url, credentials=folder.get_login(member).credentials, name="mcs nats")
     except BadSettings as error:
-        if "does not know" in str(error):
-            raise BadSettings(f"{folder.url} has another list of members") from error
+        # The NATS adapter has no separate error type for a member that the server does not know.
+        if "rejected the credentials" in str(error):
+            raise BadSettings(f"{folder.url} has a different list of members") from error
         raise
     try:
         yield log

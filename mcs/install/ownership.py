@@ -1,4 +1,4 @@
-"""What others own in a cluster: `mcs install` does not take it over, `mcs uninstall` keeps it."""
+"""Ownership checks that keep `mcs install` and `mcs uninstall` away from others' objects."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from mcs.deployment.nats_objects import NATS_SERVICE, SERVER_POD
 from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.rbac import CERT_CONTROLLER
 from mcs.errors import BadSettings, NotFound, NotReady
-from mcs.install.sites import Site, namespace
+from mcs.install.sites import Site, build_namespace
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import CLAIMS, NAMESPACES, Kind, Metadata, Unread
 from mcs.kubernetes.status.rollout import DEPLOYMENTS, STATEFUL_SETS
 
-CREATED: Final = "multicluster-scheduler/created-by"
-"""Annotation of the namespaces that did not exist before `mcs install --open-namespace`."""
-_OURS: Final = {
+CREATED_BY_ANNOTATION: Final = "multicluster-scheduler/created-by"
+"""The annotation on namespaces that `mcs install --open-namespace` created."""
+_MCS_OBJECT_NAMES: Final = {
     AGENT_APP,
     SCHEDULER_APP,
     UI_APP,
@@ -30,90 +30,105 @@ _OURS: Final = {
     f"data-{SERVER_POD}",
 }
 _INSTALLER: Final = "mcs-install"
-_MANAGED: Final = "app.kubernetes.io/managed-by"
+_MANAGED_BY_LABEL: Final = "app.kubernetes.io/managed-by"
 _DISCOVERY: Final = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
-_IN_EACH: Final = {("configmaps", "kube-root-ca.crt"), ("serviceaccounts", "default")}
-_PASSING: Final = {"events", "leases"}
+# Kubernetes creates these objects in every namespace.
+_DEFAULT_OBJECTS: Final = {("configmaps", "kube-root-ca.crt"), ("serviceaccounts", "default")}
+_TRANSIENT_RESOURCES: Final = {"events", "leases"}
 
 
-def owner(metadata: Metadata) -> str:
-    """Who manages an object, if it says so."""
+def get_owner(metadata: Metadata) -> str:
+    """Return an object's first owner, or else its `managed-by` label, or an empty string."""
     for reference in metadata.owner_references or ():
         return f"{reference.kind} {reference.name}"
-    return (metadata.labels or {}).get(_MANAGED, "")
+    return (metadata.labels or {}).get(_MANAGED_BY_LABEL, "")
 
 
 async def check_owners(site: Site, objects: Sequence[Json]) -> None:
-    """Raise NotReady if one of ``objects`` exists and belongs to an object of others."""
+    """Check that none of `objects` already exists with an owner reference.
 
-    async def found(manifest: Json) -> str:
+    Raises:
+        NotReady: An object exists and belongs to another controller.
+    """
+
+    async def describe_conflict(manifest: Json) -> str:
         metadata = cast(Json, manifest["metadata"])
         name, namespace = str(metadata["name"]), str(metadata.get("namespace", ""))
         try:
-            there = await site.api.get(derive_kind(manifest), name, namespace=namespace)
+            existing = await site.api.get(derive_kind(manifest), name, namespace=namespace)
         except NotFound:
             return ""
-        place = "/".join(filter(None, (namespace, name)))
-        mine = not there.metadata.owner_references
-        return "" if mine else f"{manifest['kind']} {place} of {owner(there.metadata)}"
+        full_name = "/".join(filter(None, (namespace, name)))
+        is_unowned = not existing.metadata.owner_references
+        return (
+            ""
+            if is_unowned
+            else f"{manifest['kind']} {full_name} of {get_owner(existing.metadata)}"
+        )
 
-    foreign = list(filter(None, await asyncio.gather(*map(found, objects))))
+    foreign = list(filter(None, await asyncio.gather(*map(describe_conflict, objects))))
     if foreign:
         raise NotReady(
             f"{site.name} has {', '.join(foreign)}, which mcs does not take over: rename or delete "
-            "what is in the way, or let its owner install mcs by YAML (`mcs manifests`)"
+            "the conflicting objects, or have their owner install mcs from YAML (`mcs manifests`)"
         )
 
 
 async def check_namespaces(site: Site, names: Iterable[str]) -> None:
-    """Raise BadSettings if somebody else's workloads or volumes are in these namespaces of mcs."""
-    found = [
+    """Check that the given mcs namespaces can be deleted without destroying anything else.
+
+    Raises:
+        BadSettings: A namespace contains a workload or a volume claim that mcs did not create.
+    """
+    foreign = [
         f"{kind.name} {name}/{each.metadata.name}"
         for name in names
         for kind in (DEPLOYMENTS, STATEFUL_SETS, CLAIMS)
         for each in (await site.api.list(kind, namespace=name)).items
-        if each.metadata.name not in _OURS
+        if each.metadata.name not in _MCS_OBJECT_NAMES
     ]
-    if found:
+    if foreign:
         raise BadSettings(
-            f"{site.name} has {', '.join(found)}, which would go with that namespace: move it first"
+            f"{site.name} has {', '.join(foreign)}, which would be deleted with the namespace: "
+            "move these objects to another namespace first"
         )
 
 
 async def create_namespaces(site: Site, names: Iterable[str]) -> None:
-    """Create those that do not exist, with a note for ``delete_created``."""
+    """Create the missing namespaces, and annotate them so that uninstalling can remove them."""
     for name in names:
         try:
             await site.api.get(NAMESPACES, name)
         except NotFound:
-            made = namespace(name, annotations={CREATED: _INSTALLER})
-            await site.api.create(NAMESPACES, made)
+            manifest = build_namespace(name, annotations={CREATED_BY_ANNOTATION: _INSTALLER})
+            await site.api.create(NAMESPACES, manifest)
 
 
-async def is_left_over(site: Site, namespace: Metadata) -> bool:
-    """Whether `mcs install` created a namespace, and nothing is in it but what is in each."""
-    if (namespace.annotations or {}).get(CREATED) != _INSTALLER:
+async def is_unused_created_namespace(site: Site, namespace: Metadata) -> bool:
+    """Return whether `mcs install` created a namespace and it contains only default objects."""
+    if (namespace.annotations or {}).get(CREATED_BY_ANNOTATION) != _INSTALLER:
         return False
-    for kind in await _kinds(site):
+    for kind in await _discover_kinds(site):
         for each in (await site.api.list(kind, namespace=namespace.name)).items:
-            if (kind.plural, each.metadata.name) not in _IN_EACH:
+            if (kind.plural, each.metadata.name) not in _DEFAULT_OBJECTS:
                 return False
     return True
 
 
-async def _kinds(site: Site) -> list[Kind[Unread]]:
-    """All kinds that namespaces may have."""
+async def _discover_kinds(site: Site) -> list[Kind[Unread]]:
+    """Discover all namespaced kinds that can be listed, except for transient kinds."""
     kinds = []
     for path in ("/api", "/apis"):
-        found = msgspec.json.decode(await site.api.fetch(path, accept=_DISCOVERY))
-        for group in found["items"]:
-            version = group["versions"][0]  # the preferred one
+        discovery = msgspec.json.decode(await site.api.fetch(path, accept=_DISCOVERY))
+        for group in discovery["items"]:
+            # Discovery lists the preferred version first.
+            version = group["versions"][0]
             name = group.get("metadata", {}).get("name")
             api = "/".join(filter(None, (name, version["version"])))
             kinds += [
-                Kind(Unread, each["resource"], each["resource"], api=api)
-                for each in version.get("resources", ())
-                if each["scope"] == "Namespaced" and "list" in each["verbs"]
-                if each["resource"] not in _PASSING
+                Kind(Unread, resource["resource"], resource["resource"], api=api)
+                for resource in version.get("resources", ())
+                if resource["scope"] == "Namespaced" and "list" in resource["verbs"]
+                if resource["resource"] not in _TRANSIENT_RESOURCES
             ]
     return kinds

@@ -1,4 +1,4 @@
-"""The objects that ``mcs install`` applies to each cluster."""
+"""Builds the objects that `mcs install` applies to each cluster."""
 
 from __future__ import annotations
 
@@ -10,14 +10,20 @@ import msgspec
 from mcs.deployment.manifests import build_agent_objects, build_scheduler_objects, build_ui_objects
 from mcs.deployment.nats_server import get_default_secret_name
 from mcs.deployment.workloads import DeploymentSettings
-from mcs.install.sites import NAMESPACE, Site, namespace
+from mcs.install.sites import NAMESPACE, Site, build_namespace
 from mcs.kubernetes.json_data import Json
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS
 
 
 class InstallOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """The options of ``mcs install``. ``clusters``: each a context, or ``NAME=CONTEXT``; ``open``:
-    namespaces whose pods may run in all of them. ``ui``: one of them gets the page of `mcs ui`.
+    """The options of `mcs install`.
+
+    Attributes:
+        clusters: The clusters, each given as `CONTEXT` or `NAME=CONTEXT`.
+        image: The container image of mcs.
+        replicas: The number of replicas of the agent and the scheduler.
+        open: The namespaces whose pods may run in all clusters.
+        ui: Whether to install the web UI in one of the clusters.
     """
 
     clusters: Sequence[str]
@@ -27,7 +33,7 @@ class InstallOptions(msgspec.Struct, frozen=True, kw_only=True):
     ui: bool = False
 
 
-def objects_of(
+def build_site_objects(
     site: Site,
     options: InstallOptions,
     *,
@@ -36,10 +42,15 @@ def objects_of(
     known: Iterable[str],
     ui: bool = False,
 ) -> list[Json]:
-    """What a cluster gets besides NATS and credentials: an agent, and perhaps the ``scheduler`` and
-    the page of ``mcs ui``.
+    """Build all objects for one cluster, except for NATS and the credentials.
 
-    ``url``: where they reach NATS. ``known``: the names of all clusters, to which namespaces open.
+    Args:
+        site: The cluster, which always gets an agent.
+        options: The options of `mcs install`.
+        url: The URL at which pods reach NATS.
+        scheduler: Whether to include the scheduler.
+        known: The names of all clusters. Open namespaces accept pods from these clusters.
+        ui: Whether to include the web UI.
     """
 
     def settings(process: str) -> DeploymentSettings:
@@ -56,22 +67,25 @@ def objects_of(
         *(build_scheduler_objects(settings("scheduler")) if scheduler else []),
         *(build_ui_objects(settings("ui")) if ui else []),
         *build_agent_objects(settings("agent"), cluster=site.name, roles=site.roles),
-        *(_open_namespace(name, site.name, known) for name in options.open),
+        *(_build_open_namespace(name, site.name, known) for name in options.open),
     ]
 
 
-def with_image(objects: Iterable[Json], id: str) -> list[Json]:
-    """``objects``, whose pods are replaced when the image of the same name is another one."""
-    made = list(objects)
-    for each in made if id else ():
-        if each["kind"] == "Deployment":
-            template = cast(Json, cast(Json, each["spec"])["template"])
+def annotate_image_id(objects: Iterable[Json], id: str) -> list[Json]:
+    """Annotate the pod templates of Deployments with an image id, unless it is empty.
+
+    The annotation triggers a rollout when the image was rebuilt under the same name.
+    """
+    manifests = list(objects)
+    for manifest in manifests if id else ():
+        if manifest["kind"] == "Deployment":
+            template = cast(Json, cast(Json, manifest["spec"])["template"])
             cast(Json, template["metadata"])["annotations"] = {"checksum/image": id}
-    return made
+    return manifests
 
 
-def _open_namespace(name: str, cluster: str, known: Iterable[str]) -> Json:
-    """The namespace ``name`` of a cluster, open to pods of the other clusters."""
+def _build_open_namespace(name: str, cluster: str, known: Iterable[str]) -> Json:
+    """Build a namespace whose labels allow pods from all other clusters."""
     sources = (f"{SOURCE_LABELS}{other}" for other in known if other != cluster)
     labels = dict.fromkeys([NAMESPACE_LABEL, *sources], NAMESPACE_ENABLED)
-    return namespace(name, labels=labels)
+    return build_namespace(name, labels=labels)

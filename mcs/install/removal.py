@@ -9,29 +9,29 @@ from typing import Any, Final
 
 from mcs.errors import NotFound
 from mcs.install.sites import Site
-from mcs.install.waiting import LIMIT_S, Steps, wait
+from mcs.install.waiting import DEFAULT_TIMEOUT_S, InstallProgress, poll_until_ready
 from mcs.kubernetes.kinds import Kind, Object
 
-_SHOWN: Final = 3
+_MAX_LISTED: Final = 3
 
 
-async def delete(
+async def delete_and_wait(
     site: Site,
     kind: Kind[Any],
     objects: Iterable[Object],
-    steps: Steps,
+    steps: InstallProgress,
     *,
     grace_s: int | None = None,
-    limit_s: float = LIMIT_S,
+    limit_s: float = DEFAULT_TIMEOUT_S,
 ) -> None:
-    """Delete these objects of a kind; those that do not exist are left out.
+    """Delete objects of one kind and wait until they are gone, ignoring missing objects.
 
     Raises:
-        NotReady: one is still there after ``limit_s`` seconds, such as a pod with a finalizer of
-            others.
-        ClusterError: the API server refuses.
+        NotReady: An object still exists after `limit_s` seconds, for example because of another
+            controller's finalizer.
+        ClusterError: The API server rejected a request.
     """
-    places = [(each.metadata.namespace, each.metadata.name) for each in objects]
+    keys = [(each.metadata.namespace, each.metadata.name) for each in objects]
 
     async def remove(namespace: str, name: str) -> None:
         with suppress(NotFound):
@@ -44,15 +44,19 @@ async def delete(
             return False
         return True
 
-    async def look() -> str:
-        found = await asyncio.gather(*(exists(*place) for place in places))
-        left = [
-            "/".join(filter(None, place))
-            for place, there in zip(places, found, strict=True)
-            if there
+    async def poll() -> str:
+        existing = await asyncio.gather(*(exists(*key) for key in keys))
+        remaining = [
+            "/".join(filter(None, key))
+            for key, is_present in zip(keys, existing, strict=True)
+            if is_present
         ]
-        more = f" and {len(left) - _SHOWN} more" if len(left) > _SHOWN else ""
-        return f"deleting {kind.plural} {', '.join(left[:_SHOWN])}{more}" if left else ""
+        more = f" and {len(remaining) - _MAX_LISTED} more" if len(remaining) > _MAX_LISTED else ""
+        return (
+            f"deleting {kind.plural} {', '.join(remaining[:_MAX_LISTED])}{more}"
+            if remaining
+            else ""
+        )
 
-    await asyncio.gather(*(remove(*place) for place in places))
-    await wait(steps, site.name, look, limit_s)
+    await asyncio.gather(*(remove(*key) for key in keys))
+    await poll_until_ready(steps, site.name, poll, limit_s)

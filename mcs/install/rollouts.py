@@ -1,4 +1,4 @@
-"""Waits until the processes of mcs run in a cluster, and explains why one does not."""
+"""Waits for the rollout of mcs in a cluster, and explains why a pod does not start."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ import msgspec
 import mcs
 from mcs.errors import ClusterError, NotReady
 from mcs.install.sites import Site
-from mcs.install.waiting import Steps, wait
+from mcs.install.waiting import InstallProgress, poll_until_ready
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PODS, Pod
 from mcs.kubernetes.status.rollout import (
@@ -25,78 +25,82 @@ from mcs.kubernetes.status.rollout import (
 
 _WORKLOADS: Final = {kind.name: kind for kind in (DEPLOYMENTS, STATEFUL_SETS)}
 _LABEL: Final = "app.kubernetes.io/name"
-_NAME: Final = "Load it into the cluster's nodes, or name one that it can pull with --image"
-_BUILT: Final = f"mcs:{mcs.__version__}"
-_BUILD: Final = (
-    f"If it is not published, build it in mcs's source: docker build --tag {_BUILT} .\n"
-    f"kind clusters get it from there with --image {_BUILT}. For others, push it to a registry, "
-    f"and name it there: --image REGISTRY/{_BUILT}"
+_CUSTOM_IMAGE_REMEDY: Final = (
+    "Load it into the cluster's nodes, or use --image to choose a pullable image"
+)
+_LOCAL_IMAGE: Final = f"mcs:{mcs.__version__}"
+_BUILD_IMAGE_REMEDY: Final = (
+    f"If it is not published, build it from the mcs source: docker build --tag {_LOCAL_IMAGE} .\n"
+    f"For kind clusters, then pass --image {_LOCAL_IMAGE}. For other clusters, push the image to a "
+    f"registry and pass --image REGISTRY/{_LOCAL_IMAGE}"
 )
 
 
-async def wait_for_workloads(site: Site, objects: Iterable[Json], steps: Steps) -> None:
-    """Wait until the Deployments and StatefulSets among ``objects`` are ready.
+async def wait_for_workloads(site: Site, objects: Iterable[Json], steps: InstallProgress) -> None:
+    """Wait until the Deployments and StatefulSets among `objects` are ready.
 
     Raises:
-        NotReady: a pod cannot start; the message has the reason and the remedy.
+        NotReady: A pod cannot start. The message gives the reason and a remedy.
     """
-    for each in objects:
-        if each["kind"] in _WORKLOADS:
-            await _wait_for_workload(site, each, steps)
+    for manifest in objects:
+        if manifest["kind"] in _WORKLOADS:
+            await _wait_for_workload(site, manifest, steps)
 
 
-async def _wait_for_workload(site: Site, manifest: Json, steps: Steps) -> None:
+async def _wait_for_workload(site: Site, manifest: Json, steps: InstallProgress) -> None:
     kind = _WORKLOADS[str(manifest["kind"])]
     metadata = cast(dict[str, str], manifest["metadata"])
     name, namespace = metadata["name"], metadata["namespace"]
 
-    async def look() -> str:
+    async def poll() -> str:
         workload = await site.api.get(kind, name, namespace=namespace)
-        lacks = describe_pending_rollout(workload)
-        if not lacks:
+        pending = describe_pending_rollout(workload)
+        if not pending:
             return ""
         pods = await site.api.list(PODS, namespace=namespace, labels=f"{_LABEL}={name}")
         for pod in select_updated_pods(workload, pods.items):
-            if found := await explain(site, pod):
-                return f"{name}: {lacks}: {found}"
-        return f"{name}: {lacks}"
+            if problem := await diagnose_pod(site, pod):
+                return f"{name}: {pending}: {problem}"
+        return f"{name}: {pending}"
 
-    await wait(steps, site.name, look)
+    await poll_until_ready(steps, site.name, poll)
 
 
-async def explain(site: Site, pod: Pod) -> str:
-    """Why a pod does not run, if there is a reason.
+async def diagnose_pod(site: Site, pod: Pod) -> str:
+    """Return the reason why a pod is not running yet, or an empty string if none is known.
 
     Raises:
-        NotReady: it will not run without help.
+        NotReady: Waiting will not help, because the image cannot be pulled or the pod keeps
+            crashing.
     """
-    found = find_pod_problem(pod)
-    if found is None:
+    problem = find_pod_problem(pod)
+    if problem is None:
         return ""
     meta = pod.metadata
-    if found.is_image_error:
+    if problem.is_image_error:
         image = next((each.image for each in pod.spec.containers), "")
         raise NotReady(
-            f"{site.name} cannot get the image {image}: {found.text}\n"
-            f"{_BUILD if image == mcs.IMAGE else _NAME}"
+            f"{site.name} cannot get the image {image}: {problem.text}\n"
+            f"{_BUILD_IMAGE_REMEDY if image == mcs.IMAGE else _CUSTOM_IMAGE_REMEDY}"
         )
-    if found.is_crash_loop:
+    if problem.is_crash_loop:
         command = ("--context", site.context, "-n", meta.namespace, "logs", "-p", meta.name)
-        last = await last_line(site, pod, previous=True)
+        last = await read_last_log_line(site, pod, previous=True)
         raise NotReady(
-            f"{site.name}: pod {meta.namespace}/{meta.name} ends again and again"
-            f"{f': {last}' if last else ''}\nIts log: kubectl {shlex.join(command)}"
+            f"{site.name}: pod {meta.namespace}/{meta.name} keeps crashing"
+            f"{f': {last}' if last else ''}\nTo see its log: kubectl {shlex.join(command)}"
         )
-    return found.text
+    return problem.text
 
 
-async def last_line(site: Site, pod: Pod, *, previous: bool = False) -> str:
-    """The last line that a pod's container has logged; of a process of mcs, its message."""
-    place = PODS.path(pod.metadata.namespace, pod.metadata.name, "log")
+async def read_last_log_line(site: Site, pod: Pod, *, previous: bool = False) -> str:
+    """Return a pod's last log line, or only its `message` field if it is a JSON log line."""
+    path = PODS.path(pod.metadata.namespace, pod.metadata.name, "log")
     query = f"?tailLines=1&previous={str(previous).lower()}"
     text = b""
-    with suppress(ClusterError):  # it has none
-        text = await site.api.fetch(place + query, accept="*/*")
+    # The request fails if the container has no log yet.
+    with suppress(ClusterError):
+        text = await site.api.fetch(path + query, accept="*/*")
     line = text.decode(errors="replace").strip()
     try:
         return str(msgspec.json.decode(line)["message"])

@@ -1,4 +1,4 @@
-"""The clusters of an installation: their names, contexts and API servers."""
+"""Connects to the clusters ("sites") that `mcs install` and `mcs uninstall` operate on."""
 
 from __future__ import annotations
 
@@ -24,8 +24,15 @@ NAMESPACE: Final = "mcs-system"
 
 
 class Site(NamedTuple):
-    """One cluster: its name in the federation, and its context in the kubeconfig. ``domain`` and
-    ``roles`` are those of its agent, if it has one; ``ui``: it has the page of `mcs ui`.
+    """A cluster that mcs is being installed in or removed from.
+
+    Attributes:
+        name: The cluster's name in the federation.
+        context: The cluster's kubeconfig context.
+        api: The client for its API server.
+        domain: The annotation domain of the installed agent, or the default.
+        roles: The roles of the installed agent, or both roles if there is no agent.
+        ui: Whether the web UI is already installed.
     """
 
     name: str
@@ -36,39 +43,43 @@ class Site(NamedTuple):
     ui: bool = False
 
     async def apply(self, objects: Iterable[Json]) -> None:
-        """Create or repair objects. Raises ClusterError."""
-        for each in objects:
-            metadata = cast(Json, each["metadata"])
+        """Create or update objects with server-side apply.
+
+        Raises:
+            ClusterError: A request failed.
+        """
+        for manifest in objects:
+            metadata = cast(Json, manifest["metadata"])
             namespace = str(metadata.get("namespace", ""))
             await self.api.patch(
-                derive_kind(each),
+                derive_kind(manifest),
                 str(metadata["name"]),
-                each,
+                manifest,
                 namespace=namespace,
                 type=Patch.APPLY,
             )
 
 
-def namespace(name: str, **metadata: object) -> Json:
-    """The manifest of a namespace."""
+def build_namespace(name: str, **metadata: object) -> Json:
+    """Build the manifest of a namespace."""
     return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, **metadata}}
 
 
 @asynccontextmanager
 async def open_sites(arguments: Sequence[str]) -> AsyncGenerator[list[Site], None]:
-    """Connect to clusters, each given as ``CONTEXT`` or ``NAME=CONTEXT``.
+    """Connect to clusters, each given as `CONTEXT` or `NAME=CONTEXT`.
 
     Raises:
-        BadSettings: there is no such context, two lead to one cluster, or a cluster has another
-            name already.
-        BadName: a name that no cluster can have.
-        ClusterError: an API server does not answer.
+        BadSettings: A context does not exist, two contexts point to the same cluster, two clusters
+            would have the same name, or a cluster is already installed under another name.
+        BadName: A cluster name is invalid.
+        ClusterError: An API server does not respond.
     """
     async with AsyncExitStack() as stack:
         sites: list[Site] = []
         seen: dict[str, str] = {}
         for argument in arguments:
-            given, context = split(argument)
+            given, context = parse_cluster_argument(argument)
             if (known := list_context_names(None)) and context not in known:
                 raise BadSettings(
                     f"your kubeconfig has no context {context!r}; it has: {', '.join(known)}"
@@ -77,50 +88,62 @@ async def open_sites(arguments: Sequence[str]) -> AsyncGenerator[list[Site], Non
             stack.push_async_callback(api.close)
             uid = (await api.get(NAMESPACES, "kube-system")).metadata.uid
             if uid in seen:
-                raise BadSettings(f"{seen[uid]} and {context} lead to the same cluster")
+                raise BadSettings(f"{seen[uid]} and {context} point to the same cluster")
             seen[uid] = context
-            installed = await _installed(api, AGENT_APP)
-            name = agreed_name(given, installed.get("MCS_CLUSTER", ""), context)
+            installed = await _read_environment(api, AGENT_APP)
+            name = resolve_cluster_name(given, installed.get("MCS_CLUSTER", ""), context)
             if name in {each.name for each in sites}:
-                raise BadSettings(f"two clusters would be called {name}: name one NAME={context}")
+                raise BadSettings(f"two clusters would be called {name}: use NAME={context}")
             domain = installed.get("MCS_DOMAIN", DEFAULT_DOMAIN)
             roles = [
                 role for role in SOURCE_AND_TARGET if f"MCS_{role.upper()}" in installed
             ] or SOURCE_AND_TARGET
-            ui = bool(await _installed(api, UI_APP))
+            ui = bool(await _read_environment(api, UI_APP))
             sites.append(Site(name, context, api, domain, roles, ui))
         yield sites
 
 
-def split(argument: str) -> tuple[str, str]:
-    """Name and context of an argument; the name is empty unless given. Raises BadName."""
+def parse_cluster_argument(argument: str) -> tuple[str, str]:
+    """Parse `CONTEXT` or `NAME=CONTEXT` into the name, which may be empty, and the context.
+
+    Raises:
+        BadName: The name is not a valid cluster name.
+    """
     name, equals, context = argument.partition("=")
     return (parse_cluster_name(name), context) if equals else ("", argument)
 
 
-def name_of(context: str) -> str:
-    """A cluster's name, made from that of its context. Raises BadName."""
+def derive_cluster_name(context: str) -> str:
+    """Derive a cluster name from the name of a kubeconfig context.
+
+    Raises:
+        BadName: No valid name can be derived.
+    """
     words = re.sub("[^a-z0-9]+", "-", context.lower()).strip("-")
     try:
         return parse_cluster_name(words[-MAX_CLUSTER_NAME:].strip("-"))
     except BadName:
-        raise BadName(f"no cluster's name can be made of {context!r}: use NAME={context}") from None
+        raise BadName(
+            f"cannot derive a cluster name from {context!r}: use NAME={context}"
+        ) from None
 
 
-def agreed_name(given: str, installed: str, context: str) -> str:
-    """The cluster's name: the one that it has, else the given one, else one made of its context.
-    Raises BadSettings if it has another one than given.
+def resolve_cluster_name(given: str, installed: str, context: str) -> str:
+    """Return the installed cluster name, or else the given name, or else a derived name.
+
+    Raises:
+        BadSettings: The given name differs from the installed name.
     """
     if given and installed and given != installed:
         raise BadSettings(
             f"{context} is called {installed} in its federation. To rename it, first run: "
             f"mcs uninstall {context}"
         )
-    return installed or given or name_of(context)
+    return installed or given or derive_cluster_name(context)
 
 
-async def _installed(api: KubernetesCluster, name: str) -> dict[str, str]:
-    """The environment variables of a process in a cluster; none without it."""
+async def _read_environment(api: KubernetesCluster, name: str) -> dict[str, str]:
+    """Return the environment variables of an mcs Deployment, or {} if it does not exist."""
     try:
         return get_environment(await api.get(DEPLOYMENTS, name, namespace=NAMESPACE))
     except NotFound:

@@ -1,4 +1,4 @@
-"""Runs a small pod of each cluster in another one, and removes it again."""
+"""Smoke test for an installation: runs a small pod from each cluster in another cluster."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from typing import Final
 
 from mcs.deployment.workloads import RESTRICTED_CONTAINER_CONTEXT, RESTRICTED_POD_CONTEXT
 from mcs.errors import AlreadyExists, Forbidden, NotReady
-from mcs.install.removal import delete
-from mcs.install.rollouts import explain
-from mcs.install.sites import Site, namespace
-from mcs.install.waiting import Steps, wait
+from mcs.install.removal import delete_and_wait
+from mcs.install.rollouts import diagnose_pod
+from mcs.install.sites import Site, build_namespace
+from mcs.install.waiting import InstallProgress, poll_until_ready
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import NAMESPACES, PODS, Metadata
 from mcs.kubernetes.ownership import is_proxy
@@ -21,15 +21,15 @@ from mcs.settings import SOURCE, TARGET
 
 NAMESPACE: Final = "mcs-test"
 _POD: Final = "hello"
-_LIMIT_S: Final = 120.0
-_END_S: Final = 60.0
+_TIMEOUT_S: Final = 120.0
+_CLEANUP_TIMEOUT_S: Final = 60.0
 
 
-async def run_pods(sites: Sequence[Site], image: str, steps: Steps) -> None:
-    """Run a pod of each cluster in the next one that runs pods of others.
+async def run_test_pods(sites: Sequence[Site], image: str, steps: InstallProgress) -> None:
+    """Run a test pod from each source in the next target in `sites`, then clean up.
 
     Raises:
-        NotReady: a pod did not run there; the message has the reason.
+        NotReady: A pod did not run in its target. The message gives the reason.
     """
     ring = [*sites, *sites]
     pairs = [
@@ -37,59 +37,71 @@ async def run_pods(sites: Sequence[Site], image: str, steps: Steps) -> None:
         for number, source in enumerate(sites)
         if SOURCE in source.roles and any(TARGET in each.roles for each in sites)
     ]
-    opened = namespace(NAMESPACE, labels=dict(OPEN_NAMESPACE))
+    opened = build_namespace(NAMESPACE, labels=dict(OPEN_NAMESPACE))
     try:
         await asyncio.gather(*(site.apply([opened]) for site in sites))
         async with asyncio.TaskGroup() as tasks:
             for source, target in pairs:
                 tasks.create_task(_run_pod(source, target, image, steps))
     finally:
-        with suppress(NotReady):  # the reason is that of the pods, or `mcs uninstall` shows it
+        # A cleanup timeout must not hide the error of a test pod. `mcs uninstall` removes or
+        # reports anything that is left.
+        with suppress(NotReady):
             await _clean_up(sites, steps)
 
 
-async def _clean_up(sites: Sequence[Site], steps: Steps) -> None:
-    """Delete the pods, then their namespaces: without these, no agent may release a pod."""
+async def _clean_up(sites: Sequence[Site], steps: InstallProgress) -> None:
+    """Delete the test pods, and then their namespaces.
+
+    The order matters, because an agent may not release a pod once its namespace is gone.
+    """
     for kind, name in ((PODS, _POD), (NAMESPACES, NAMESPACE)):
-        left = [kind.type(metadata=Metadata(name=name, namespace=NAMESPACE))]
-        ends = (delete(site, kind, left, steps, limit_s=_END_S) for site in sites)
-        await asyncio.gather(*ends)
+        objects = [kind.type(metadata=Metadata(name=name, namespace=NAMESPACE))]
+        deletions = (
+            delete_and_wait(site, kind, objects, steps, limit_s=_CLEANUP_TIMEOUT_S)
+            for site in sites
+        )
+        await asyncio.gather(*deletions)
 
 
-async def _run_pod(source: Site, target: Site, image: str, steps: Steps) -> None:
-    """Create a pod in ``source``, and wait until it has run in ``target``."""
+async def _run_pod(source: Site, target: Site, image: str, steps: InstallProgress) -> None:
+    """Create a pod in `source`, and wait until it has succeeded in `target`."""
 
-    async def created() -> str:
-        """Create it as soon as the API server calls the webhook, which takes it a moment."""
+    async def try_create() -> str:
+        """Try to create the proxy, and return the reason if the cluster is not ready for it."""
         try:
             pod = await source.api.create(
-                PODS, _pod(source, target.name, image), namespace=NAMESPACE
+                PODS, _build_test_pod(source, target.name, image), namespace=NAMESPACE
             )
-        except (AlreadyExists, Forbidden) as error:  # the namespace has no service account yet
+        except (AlreadyExists, Forbidden) as error:
+            # A new namespace rejects pods until its default ServiceAccount exists.
             return error.message
         if is_proxy(pod):
             return ""
-        await delete(source, PODS, [pod], steps)
+        await delete_and_wait(source, PODS, [pod], steps)
         return "the API server does not call the webhook of mcs"
 
-    async def ran() -> str:
+    async def poll_completion() -> str:
         pod = await source.api.get(PODS, _POD, namespace=NAMESPACE)
-        phase, place = pod.status.phase, pod.spec.node_name or ""
-        at_home = source is target and place  # there the pod itself runs, on any node
-        if phase == "Succeeded" and (at_home or place == format_virtual_node_name(target.name)):
+        phase, node = pod.status.phase, pod.spec.node_name or ""
+        # A local pod is bound to a real node instead of a virtual node.
+        is_local = source is target and node
+        if phase == "Succeeded" and (is_local or node == format_virtual_node_name(target.name)):
             return ""
         if phase in {"Succeeded", "Failed"}:
-            raise NotReady(f"a pod of {source.name} ended as {phase} on {place or 'no node'}")
-        reason = await explain(target, pod)
-        return f"a pod for {target.name} is {phase}{f': {reason}' if reason else ''}"
+            raise NotReady(
+                f"the test pod from {source.name} has phase {phase} on {node or 'no node'}"
+            )
+        reason = await diagnose_pod(target, pod)
+        return f"the test pod for {target.name} is {phase}{f': {reason}' if reason else ''}"
 
-    await wait(steps, source.name, created, _LIMIT_S)
-    await wait(steps, source.name, ran, _LIMIT_S)
-    steps.done(f"A pod of {source.name} ran in {target.name}")
+    await poll_until_ready(steps, source.name, try_create, _TIMEOUT_S)
+    await poll_until_ready(steps, source.name, poll_completion, _TIMEOUT_S)
+    steps.done(f"A test pod from {source.name} ran in {target.name}")
 
 
-def _pod(source: Site, target: str, image: str) -> Json:
-    """A pod that prints the version of mcs: each cluster has this image."""
+def _build_test_pod(source: Site, target: str, image: str) -> Json:
+    """Build a pod that runs `mcs --version`, because every cluster has the mcs image."""
     keys = Keys(source.domain)
     container: Json = {"name": "mcs", "image": image, "args": ["--version"]}
     container["securityContext"] = RESTRICTED_CONTAINER_CONTEXT

@@ -1,7 +1,7 @@
-"""Removes everything that mcs made in clusters: the work of ``mcs uninstall``.
+"""The implementation of `mcs uninstall`, which removes everything that mcs created.
 
-It needs neither NATS nor running agents, so it also removes a broken installation. First it deletes
-the webhooks: pods that controllers create from then on are ordinary ones.
+It needs neither NATS nor running agents, so it can also remove a broken installation. The webhooks
+are deleted first, so that replacement pods from controllers are ordinary pods.
 """
 
 from __future__ import annotations
@@ -20,12 +20,12 @@ from mcs.deployment.nats_accounts import NatsRole
 from mcs.deployment.nats_server import SERVER_NAMESPACE
 from mcs.errors import BadSettings, NotFound
 from mcs.install.nats import find_server
-from mcs.install.ownership import check_namespaces, is_left_over
-from mcs.install.plan import InstallOptions, objects_of
-from mcs.install.removal import delete
-from mcs.install.sites import NAMESPACE, Site, namespace, open_sites
-from mcs.install.trial import NAMESPACE as TRIAL
-from mcs.install.waiting import Steps
+from mcs.install.ownership import check_namespaces, is_unused_created_namespace
+from mcs.install.plan import InstallOptions, build_site_objects
+from mcs.install.removal import delete_and_wait
+from mcs.install.sites import NAMESPACE, Site, build_namespace, open_sites
+from mcs.install.trial import NAMESPACE as TEST_NAMESPACE
+from mcs.install.waiting import InstallProgress
 from mcs.kubernetes.admission.agent_policies import COPIES_ROLE
 from mcs.kubernetes.admission.policies import ADMISSION_API
 from mcs.kubernetes.json_data import Json
@@ -50,23 +50,30 @@ from mcs.kubernetes.objects.task_results import RESULTS_ROLE
 from mcs.kubernetes.ownership import PodRole, classify_pod
 from mcs.names import NAMESPACE_LABEL, PROVIDER, VIRTUAL_NODE_TAINT, Keys
 
-_VIRTUAL: Final = f"{VIRTUAL_NODE_TAINT}={PROVIDER}"
-_SHOWN: Final = 10
+_VIRTUAL_NODE_SELECTOR: Final = f"{VIRTUAL_NODE_TAINT}={PROVIDER}"
+_MAX_LISTED: Final = 10
 
 
 async def uninstall(
-    clusters: Sequence[str], folder: CredentialsFolder, steps: Steps, *, delete_pods: bool
+    clusters: Sequence[str], folder: CredentialsFolder, steps: InstallProgress, *, delete_pods: bool
 ) -> list[str]:
-    """Remove mcs from ``clusters``, each given as to ``install``. Returns the names of those whose
-    federation goes on without them.
+    """Remove mcs from clusters.
 
-    ``delete_pods``: also delete elected pods; otherwise there may be none.
+    Args:
+        clusters: The clusters, each given as `CONTEXT` or `NAME=CONTEXT`.
+        folder: The NATS credentials. They are deleted if NATS is removed.
+        steps: The progress display.
+        delete_pods: Whether to delete elected pods and delegates. If false, none may exist.
+
+    Returns:
+        The names of the clusters, if their federation continues without them. The list is empty if
+        NATS was removed too.
 
     Raises:
-        BadSettings: there are elected pods, or workloads of others in a namespace of mcs, or
-            clusters that remain use NATS in one of these.
-        NotReady: an object is not deleted in time; the message names it.
-        ClusterError: an API server does not answer, or refuses.
+        BadSettings: Elected pods or delegates exist, an mcs namespace contains other workloads, or
+            the remaining clusters use a NATS server that would be removed.
+        NotReady: An object was not deleted in time. The message names it.
+        ClusterError: An API server does not respond, or rejected a request.
     """
     async with open_sites(clusters) as sites:
         names = {site.name for site in sites}
@@ -76,15 +83,15 @@ async def uninstall(
         if server is not None and others:
             raise BadSettings(
                 f"NATS runs in {server.name}, and {', '.join(others)} still use it: uninstall "
-                "those first, or all together. If one no longer exists, remove its credentials: "
-                f"mcs nats remove {others[0]}"
+                "these clusters first, or all clusters together. If a cluster no longer exists, "
+                f"remove its credentials: mcs nats remove {others[0]}"
             )
         for site in sites:
             own = [NAMESPACE, *([SERVER_NAMESPACE] if site is server else [])]
             await check_namespaces(site, own)
-        pods = {site.name: await _pods(site) for site in sites}
+        pods = {site.name: await _list_pods_by_role(site) for site in sites}
         if not delete_pods:
-            _refuse_pods(pods)
+            _check_no_managed_pods(pods)
         async with asyncio.TaskGroup() as tasks:
             for site in sites:
                 tasks.create_task(_remove(site, steps))
@@ -96,85 +103,96 @@ async def uninstall(
         return sorted(names)
 
 
-async def _pods(site: Site) -> dict[PodRole, list[Pod]]:
-    """The elected pods of a cluster, its delegates, and pods of others on virtual nodes."""
-    nodes = {each.metadata.name for each in (await site.api.list(NODES, labels=_VIRTUAL)).items}
-    found: dict[PodRole, list[Pod]] = {each: [] for each in PodRole}
+async def _list_pods_by_role(site: Site) -> dict[PodRole, list[Pod]]:
+    """List all pods of a cluster, grouped by their role in mcs."""
+    nodes = {
+        each.metadata.name
+        for each in (await site.api.list(NODES, labels=_VIRTUAL_NODE_SELECTOR)).items
+    }
+    by_role: dict[PodRole, list[Pod]] = {each: [] for each in PodRole}
     for pod in (await site.api.list(PODS)).items:
-        found[classify_pod(pod, Keys(site.domain), virtual_nodes=nodes)].append(pod)
-    return found
+        by_role[classify_pod(pod, Keys(site.domain), virtual_nodes=nodes)].append(pod)
+    return by_role
 
 
-def _refuse_pods(pods: Mapping[str, Mapping[PodRole, Sequence[Pod]]]) -> None:
-    """Raise BadSettings if there are elected pods or delegates."""
-    found = [
+def _check_no_managed_pods(pods: Mapping[str, Mapping[PodRole, Sequence[Pod]]]) -> None:
+    """Raise `BadSettings` if there are elected pods or delegates other than test pods."""
+    names = [
         f"{cluster} {pod.metadata.namespace}/{pod.metadata.name}"
         for cluster, by_role in pods.items()
         for pod in (*by_role[PodRole.PROXY], *by_role[PodRole.DELEGATE])
-        if pod.metadata.namespace != TRIAL
+        if pod.metadata.namespace != TEST_NAMESPACE
     ]
-    if found:
-        more = f" and {len(found) - _SHOWN} more" if len(found) > _SHOWN else ""
+    if names:
+        more = f" and {len(names) - _MAX_LISTED} more" if len(names) > _MAX_LISTED else ""
         raise BadSettings(
-            f"these pods need mcs: {', '.join(found[:_SHOWN])}{more}. Let them end, or delete "
-            "them. --delete-pods deletes them all: what controllers create in their place runs in "
-            "its own cluster, and pods without a controller are lost"
+            f"these pods need mcs: {', '.join(names[:_MAX_LISTED])}{more}. Wait for them to "
+            "finish, or delete them. With --delete-pods, all of them are deleted: their "
+            "replacements run locally, and pods without a controller are lost"
         )
 
 
-async def _remove(site: Site, steps: Steps) -> None:
-    """Remove everything but NATS from a cluster."""
-    nothing = InstallOptions(clusters=(), image="")
-    objects = objects_of(site, nothing, url="", scheduler=True, known=())
+async def _remove(site: Site, steps: InstallProgress) -> None:
+    """Remove all of mcs except NATS from a cluster."""
+    options = InstallOptions(clusters=(), image="")
+    objects = build_site_objects(site, options, url="", scheduler=True, known=())
     admission = [each for each in objects if each["apiVersion"] == ADMISSION_API]
     await _delete_manifests(site, admission, steps)
     await _delete_namespaces(site, [NAMESPACE], steps)
-    pods = await _pods(site)
-    await delete(site, PODS, pods[PodRole.DELEGATE], steps)
-    for kind, label in _made(Keys(site.domain)):
-        found = (await site.api.list(kind, labels=label)).items
-        await delete(site, kind, found, steps, grace_s=0)  # see admission_policies.nodes_policy
+    pods = await _list_pods_by_role(site)
+    await delete_and_wait(site, PODS, pods[PodRole.DELEGATE], steps)
+    for kind, label in _list_agent_created_kinds(Keys(site.domain)):
+        items = (await site.api.list(kind, labels=label)).items
+        # The API server may still enforce the policy from `build_nodes_policy`, which only allows
+        # deleting a NotReady virtual node with a grace period of zero.
+        await delete_and_wait(site, kind, items, steps, grace_s=0)
     for kind, name in (
         (ROLE_BINDINGS, COPIES_ROLE),
         (ROLE_BINDINGS, RESULTS_ROLE),
         (ROLES, RESULTS_ROLE),
     ):
-        found = (await site.api.list(kind, fields=f"metadata.name={name}")).items
-        await delete(site, kind, found, steps)
-    await let_go(site)
-    # No kubelet confirms the end of pods on virtual nodes.
-    ends = [*pods[PodRole.PROXY], *pods[PodRole.FOREIGN]]
-    await delete(site, PODS, ends, steps, grace_s=0)
-    await _delete_namespaces(site, [TRIAL], steps)
+        items = (await site.api.list(kind, fields=f"metadata.name={name}")).items
+        await delete_and_wait(site, kind, items, steps)
+    await remove_pod_finalizers(site)
+    # Force the deletion, because no kubelet is left to confirm it for pods on virtual nodes.
+    virtual_node_pods = [*pods[PodRole.PROXY], *pods[PodRole.FOREIGN]]
+    await delete_and_wait(site, PODS, virtual_node_pods, steps, grace_s=0)
+    await _delete_namespaces(site, [TEST_NAMESPACE], steps)
     await _delete_manifests(site, objects, steps)
-    opened = (await site.api.list(NAMESPACES, labels=NAMESPACE_LABEL)).items
-    ours = [each.metadata.name for each in opened if await is_left_over(site, each.metadata)]
-    await _delete_namespaces(site, ours, steps)
-    # Applied without labels, a namespace loses those that `mcs install` set, and no others.
-    names = {each.metadata.name for each in opened}
-    await site.apply(map(namespace, sorted(names.difference(ours))))
+    enabled = (await site.api.list(NAMESPACES, labels=NAMESPACE_LABEL)).items
+    unused = [
+        each.metadata.name
+        for each in enabled
+        if await is_unused_created_namespace(site, each.metadata)
+    ]
+    await _delete_namespaces(site, unused, steps)
+    # Server-side apply without labels removes exactly the labels that `mcs install` set.
+    names = {each.metadata.name for each in enabled}
+    await site.apply(map(build_namespace, sorted(names.difference(unused))))
     steps.done(f"Removed mcs from {site.name}")
 
 
-def _made(keys: Keys) -> list[tuple[Kind[Any], str]]:
-    """What agents create outside of their namespace: kinds, and a label of these objects."""
+def _list_agent_created_kinds(keys: Keys) -> list[tuple[Kind[Any], str]]:
+    """Return the kinds that agents create outside their namespace, with label selectors."""
     copied = (CONFIG_MAPS, SECRETS, SERVICES, NETWORK_POLICIES)
     return [
         *((kind, keys.source) for kind in copied),
         (ENDPOINT_SLICES, f"{MANAGED_BY_LABEL}={GATEWAY_MANAGER}"),
-        (LEASES, _VIRTUAL),
-        (NODES, _VIRTUAL),
+        (LEASES, _VIRTUAL_NODE_SELECTOR),
+        (NODES, _VIRTUAL_NODE_SELECTOR),
     ]
 
 
-async def let_go(site: Site) -> None:
-    """Remove the finalizer by which a proxy waits for its delegate from all pods: one may be no
-    proxy any more, since its user opened its gate.
-    """
-    ours = Keys(site.domain).finalizer
+async def remove_pod_finalizers(site: Site) -> None:
+    """Remove the mcs finalizer from all pods in a cluster.
 
-    async def free(pod: Pod) -> None:
-        kept = [each for each in pod.metadata.finalizers or () if each != ours]
+    This covers more than proxies, because a pod keeps the finalizer if its user removes the
+    scheduling gate.
+    """
+    finalizer = Keys(site.domain).finalizer
+
+    async def remove_finalizer(pod: Pod) -> None:
+        kept = [each for each in pod.metadata.finalizers or () if each != finalizer]
         with suppress(NotFound):
             await site.api.patch(
                 PODS,
@@ -183,18 +201,23 @@ async def let_go(site: Site) -> None:
                 namespace=pod.metadata.namespace,
             )
 
-    found = (await site.api.list(PODS)).items
-    await asyncio.gather(*(free(pod) for pod in found if ours in (pod.metadata.finalizers or ())))
+    pods = (await site.api.list(PODS)).items
+    await asyncio.gather(
+        *(remove_finalizer(pod) for pod in pods if finalizer in (pod.metadata.finalizers or ()))
+    )
 
 
-async def _delete_manifests(site: Site, manifests: Iterable[Json], steps: Steps) -> None:
-    """Delete these objects; namespaces stay, and with NAMESPACE went what was in it."""
-    for each in manifests:
-        metadata = msgspec.convert(each["metadata"], Metadata, strict=False)
-        if each["kind"] != "Namespace" and metadata.namespace != NAMESPACE:
-            await delete(site, derive_kind(each), [Object(metadata=metadata)], steps)
+async def _delete_manifests(site: Site, manifests: Iterable[Json], steps: InstallProgress) -> None:
+    """Delete the given objects, except namespaces and the contents of the mcs namespace.
+
+    The contents were already deleted together with that namespace.
+    """
+    for manifest in manifests:
+        metadata = msgspec.convert(manifest["metadata"], Metadata, strict=False)
+        if manifest["kind"] != "Namespace" and metadata.namespace != NAMESPACE:
+            await delete_and_wait(site, derive_kind(manifest), [Object(metadata=metadata)], steps)
 
 
-async def _delete_namespaces(site: Site, names: Iterable[str], steps: Steps) -> None:
-    found = [Namespace(metadata=Metadata(name=name)) for name in names]
-    await delete(site, NAMESPACES, found, steps)
+async def _delete_namespaces(site: Site, names: Iterable[str], steps: InstallProgress) -> None:
+    namespaces = [Namespace(metadata=Metadata(name=name)) for name in names]
+    await delete_and_wait(site, NAMESPACES, namespaces, steps)

@@ -1,4 +1,4 @@
-"""Waits for clusters, with what is missing shown meanwhile and in the error at the end."""
+"""Polls for a condition during an installation, and reports progress while waiting."""
 
 from __future__ import annotations
 
@@ -10,43 +10,54 @@ from typing import Final, Protocol
 from mcs.errors import Busy, NotFound, NotReady, Unavailable, Unreachable
 
 POLL_S: Final = 1.0
-LIMIT_S: Final = 300.0  # for images to be pulled, and nodes to be added
+# The default timeout leaves enough time to pull images and to provision nodes.
+DEFAULT_TIMEOUT_S: Final = 300.0
 
 
-class Steps(Protocol):
-    """Shows the progress of an installation."""
+class InstallProgress(Protocol):
+    """A display for the progress of an installation."""
 
     def waiting(self, subject: str, text: str) -> None:
-        """Show what a cluster waits for now; empty: nothing."""
+        """Show what `subject` is waiting for. An empty `text` clears the message."""
 
     def done(self, text: str) -> None:
-        """Show what is done."""
+        """Report a completed step."""
 
     def warn(self, text: str) -> None:
-        """Show what is not right, though the installation goes on."""
+        """Report a problem that does not stop the installation."""
 
 
-async def wait(
-    steps: Steps, subject: str, look: Callable[[], Awaitable[str]], limit_s: float = LIMIT_S
+async def poll_until_ready(
+    steps: InstallProgress,
+    subject: str,
+    poll: Callable[[], Awaitable[str]],
+    limit_s: float = DEFAULT_TIMEOUT_S,
 ) -> None:
-    """Await ``look()`` every second until it returns nothing; it returns what is missing.
+    """Call `poll` every second until it returns an empty string.
+
+    Transient errors from `poll` are retried, and all other errors are raised.
+
+    Args:
+        steps: The progress display.
+        subject: The cluster or component to wait for.
+        poll: A function that describes what is still pending, or returns "" when nothing is.
+        limit_s: The timeout in seconds.
 
     Raises:
-        NotReady: something is still missing after ``limit_s`` seconds; or what ``look`` raises, but
-            for failures that may pass.
+        NotReady: The timeout has expired. The message includes the last result of `poll`.
     """
     deadline = time.monotonic() + limit_s
     try:
         while True:
             try:
-                missing = await look()
+                pending = await poll()
             except (Busy, NotFound, Unavailable, Unreachable) as error:
-                missing = str(error)
-            if not missing:
+                pending = str(error)
+            if not pending:
                 return
             if time.monotonic() > deadline:
-                raise NotReady(f"{subject}: still not ready after {limit_s:.0f} s: {missing}")
-            steps.waiting(subject, missing)
+                raise NotReady(f"{subject}: still not ready after {limit_s:.0f} s: {pending}")
+            steps.waiting(subject, pending)
             await asyncio.sleep(POLL_S)
     finally:
         steps.waiting(subject, "")

@@ -1,4 +1,4 @@
-"""``mcs check`` on a real nats-server: each test breaks one thing, which one check reports."""
+"""Tests of `mcs check` on a real nats-server. Each test causes exactly one check to fail."""
 
 import contextlib
 import datetime as dt
@@ -73,7 +73,7 @@ async def served(path, *, days=0, world=None, **jetstream):
 
 
 async def fill(found, world):
-    """Store a log, as its writers do."""
+    """Append the messages of a log with the credentials of their real writers."""
     for message in world.observations:
         writer = next(
             (each for each in AGENTS if message[1].startswith(f"mcs.obs.{each.name}.")), SCHEDULER
@@ -98,10 +98,10 @@ async def test_a_federation_without_a_kubeconfig_passes_with_a_warning(tmp_path)
         (name, (level, text, _)), *others = (await found.problems()).items()
 
         assert (name, level, others) == ("context", Level.WARNING, [])
-        assert text == "no context leads to c2: its API server was not checked"
+        assert text == "no kubeconfig context points to c2, so its API server was not checked"
 
 
-async def test_a_server_that_does_not_answer_is_the_only_problem(tmp_path):
+async def test_an_unreachable_nats_server_is_the_only_reported_problem(tmp_path):
     async with served(tmp_path) as found:
         away = LogSource(url=f"tls://127.0.0.1:{free_port()}", nats_dir=found.source.nats_dir)
 
@@ -118,7 +118,7 @@ async def test_credentials_of_another_federation_are_refused(tmp_path):
         assert "use the --nats-dir of the federation" in refused["nats-login"][2]
 
 
-async def test_certificates_that_expire_soon_are_named(tmp_path):
+async def test_certificates_that_expire_soon_are_reported(tmp_path):
     async with served(tmp_path, days=355, world=federation()) as found:
         level, text, remedy = (await found.problems())["nats-certificates"]
 
@@ -166,14 +166,15 @@ async def test_a_federation_without_any_scheduler_is_reported(tmp_path):
 async def test_a_log_that_lost_messages_is_reported(tmp_path):
     async with served(tmp_path, world=federation()) as found:
         async with found.connected() as log:
-            await log.trim("DECISIONS", 2)  # no snapshot replaces what is gone
+            # There is no snapshot that covers the trimmed messages.
+            await log.trim("DECISIONS", 2)
         lost = await found.problems()
 
         assert list(lost) == ["log"]
         assert lost["log"][0] is Level.ERROR
 
 
-async def test_commands_have_the_kubeconfig_that_was_given():
+async def test_suggested_commands_include_the_given_kubeconfig():
     found = await problems(
         LogSource(url=f"tls://127.0.0.1:{free_port()}"), kubeconfig="/there is/none"
     )

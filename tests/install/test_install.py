@@ -55,25 +55,25 @@ async def fail(clusters, command):
     return output
 
 
-async def test_a_dry_run_prints_what_each_cluster_gets_and_changes_nothing(clusters):
+async def test_a_dry_run_prints_each_clusters_manifests_and_changes_nothing(clusters):
     before = await clusters.objects()
     text = await succeed(clusters, f"{INSTALL} --dry-run")
 
     kinds = [each["kind"] for each in yaml.safe_load_all(text)]
     assert kinds.count("StatefulSet") == 1
-    assert kinds.count("Deployment") == 5  # two in each cluster, and the scheduler
+    assert kinds.count("Deployment") == 5  # Each cluster has two, plus one scheduler.
     assert "Secret" not in kinds
     assert await clusters.objects() == before
 
 
-async def test_an_image_that_cannot_be_pulled_is_named_with_the_remedy(clusters):
+async def test_an_image_pull_error_is_reported_with_a_remedy(clusters):
     output = await fail(clusters, f"{INSTALL} --image missing:1")
 
     assert "cannot get the image missing:1" in output
     assert "--image" in output
 
 
-async def test_a_failed_installation_is_repaired_and_a_right_one_stays_as_it_is(clusters):
+async def test_install_repairs_a_failed_installation_and_is_idempotent(clusters):
     async def state():
         pairs = [plane.kubectl("get", MADE, "-A", f"-ojsonpath={OF_EACH}") for plane in planes]
         return await asyncio.gather(*pairs)
@@ -86,15 +86,15 @@ async def test_a_failed_installation_is_repaired_and_a_right_one_stays_as_it_is(
     assert await state() == repaired
 
 
-async def test_people_reach_nats_through_the_api_server(clusters):
+async def test_commands_reach_nats_by_port_forwarding(clusters):
     options = "--nats-dir .config/mcs/nats --nats kubernetes://kind-c1/mcs-nats/nats-0/4222"
 
     assert "kind-c2" in await succeed(clusters, f"mcs status {options}")
 
 
-async def test_who_may_forward_ports_sees_the_page_that_an_upgrade_keeps(clusters):
+async def test_the_web_ui_requires_port_forward_permission_and_survives_an_upgrade(clusters):
     printed = await succeed(clusters, f"{INSTALL} --ui")
-    found = re.search(r"http://127.0.0.1:8440 during: (kubectl .*8440)$", printed, re.MULTILINE)
+    found = re.search(r"http://127.0.0.1:8440, run: (kubectl .*8440)$", printed, re.MULTILINE)
     assert found, printed
     forward = f"{found[1]} --as jane"
     assert "forbidden" in (await fail(clusters, forward)).lower()
@@ -112,7 +112,7 @@ async def test_who_may_forward_ports_sees_the_page_that_an_upgrade_keeps(cluster
 
 
 def answers(clusters, command, *paths):
-    """What the page answers while this command forwards its port to another one of this machine."""
+    """Fetch paths from the web UI while `command` forwards its port to a free local port."""
     lease = reserve_port()
     words = command.replace("8440", f"{lease.port}:8440").split()
     with subprocess.Popen(words, env=clusters.environment, stdout=subprocess.PIPE) as forwarding:
@@ -125,7 +125,7 @@ def answers(clusters, command, *paths):
             lease.release()
 
 
-async def test_a_cluster_with_elected_pods_or_the_servers_of_others_is_not_removed(clusters):
+async def test_uninstall_refuses_a_cluster_with_elected_pods_or_a_shared_nats_server(clusters):
     image = "--image busybox:1.37"
     await succeed(clusters, f"kubectl --context kind-c1 run stays {image} {ELECT} {THERE}")
     await clusters.planes["c1"].api.wait_pod("stays", "Running")
@@ -134,7 +134,7 @@ async def test_a_cluster_with_elected_pods_or_the_servers_of_others_is_not_remov
     assert "kind-c2 still use it" in await fail(clusters, "mcs uninstall kind-c1")
 
 
-async def test_a_cluster_leaves_and_the_others_go_on(clusters):
+async def test_the_federation_keeps_working_after_one_cluster_is_uninstalled(clusters):
     await succeed(clusters, "mcs uninstall kind-c2 --delete-pods")
 
     await clusters.planes["c1"].api.wait_gone("/api/v1/nodes/mcs-kind-c2")
@@ -142,8 +142,8 @@ async def test_a_cluster_leaves_and_the_others_go_on(clusters):
     assert "Scheduler active" in await succeed(clusters, "mcs status")
 
 
-async def test_what_mcs_made_is_gone_at_the_end(clusters):
-    """Also roles for results, and a namespace that it created; one with other things stays."""
+async def test_uninstall_removes_everything_that_mcs_created(clusters):
+    """This includes Argo result roles and empty namespaces that mcs created, but not used ones."""
     await succeed(clusters, "mcs install kind-c1 --open-namespace ml --open-namespace used")
     roles = "mcs manifests argo --installed --namespace ml --namespace used"
     await succeed(clusters, f"{roles} | kubectl --context kind-c1 apply -f -")

@@ -1,10 +1,10 @@
-"""Images are loaded into kind clusters by the program kind, a fake one here."""
+"""Tests for loading images into kind clusters, with a fake `kind` program."""
 
 import pytest
 
 from mcs.errors import NotReady
 from mcs.install.kind_images import load_image
-from mcs.install.plan import InstallOptions, objects_of, with_image
+from mcs.install.plan import InstallOptions, annotate_image_id, build_site_objects
 from mcs.install.sites import Site
 
 pytestmark = pytest.mark.real_time  # these tests start processes
@@ -41,7 +41,7 @@ async def test_a_local_image_is_loaded_into_a_kind_cluster(loaded):
 
 
 async def test_a_new_image_of_the_same_name_replaces_the_pods(loaded, tmp_path):
-    """Docker knows the image by its content; without this, the old code would run on."""
+    """The image id triggers a rollout. Without it, the pods would keep running the old code."""
     docker = tmp_path / "docker"
     docker.write_text("#!/bin/sh\necho sha256:$(cat id)\n".replace("id", f"{tmp_path}/id"))
     docker.chmod(0o755)
@@ -51,8 +51,10 @@ async def test_a_new_image_of_the_same_name_replaces_the_pods(loaded, tmp_path):
         image = await load_image(Site("one", "kind-c1", None), "mcs:1", Steps())
         site = Site("one", "kind-c1", None)
         options = InstallOptions(clusters=["kind-c1"], image="mcs:1")
-        objects = objects_of(site, options, url="tls://nats:4222", scheduler=True, known=["one"])
-        made = with_image(objects, image)
+        objects = build_site_objects(
+            site, options, url="tls://nats:4222", scheduler=True, known=["one"]
+        )
+        made = annotate_image_id(objects, image)
         templates.append(
             [each["spec"]["template"] for each in made if each["kind"] == "Deployment"]
         )
@@ -63,7 +65,7 @@ async def test_a_new_image_of_the_same_name_replaces_the_pods(loaded, tmp_path):
 
 
 async def test_an_image_that_kind_cannot_load_ends_the_installation(loaded, tmp_path):
-    """The nodes may have an older one of this name."""
+    """The nodes might otherwise run an older image with the same name."""
     docker = tmp_path / "docker"
     docker.write_text("#!/bin/sh\necho sha256:1\n")
     docker.chmod(0o755)
@@ -72,7 +74,7 @@ async def test_an_image_that_kind_cannot_load_ends_the_installation(loaded, tmp_
         await load_image(Site("one", "kind-c1", None), "missing:1", Steps())
 
 
-async def test_an_image_that_is_not_there_is_left_to_the_cluster(loaded):
+async def test_an_image_that_docker_does_not_have_is_not_an_error(loaded):
     steps = Steps()
     await load_image(Site("one", "kind-c1", None), "missing:1", steps)
 
@@ -83,7 +85,7 @@ async def test_an_image_that_is_not_there_is_left_to_the_cluster(loaded):
 @pytest.mark.parametrize(
     ("context", "image"), [("prod", "mcs:1"), ("kind-c1", "registry.example.com/mcs:1")]
 )
-async def test_other_clusters_and_images_of_a_registry_are_left_alone(loaded, context, image):
+async def test_nothing_is_loaded_for_non_kind_clusters_or_registry_images(loaded, context, image):
     await load_image(Site("one", context, None), image, Steps())
 
     assert loaded() == []

@@ -1,4 +1,4 @@
-"""What others own in a cluster is neither taken over nor deleted."""
+"""Tests that mcs neither takes over nor deletes objects that it does not own."""
 
 import json
 
@@ -12,7 +12,7 @@ from mcs.install.ownership import (
     check_namespaces,
     check_owners,
     create_namespaces,
-    is_left_over,
+    is_unused_created_namespace,
 )
 from mcs.install.sites import Site
 from mcs.kubernetes.kinds import CONFIG_MAPS, NAMESPACES, SERVICES
@@ -28,7 +28,7 @@ def manifest(kind, name, namespace, **metadata):
 
 
 class Cluster(MemoryCluster):
-    """It also lists its kinds."""
+    """An in-memory cluster that also serves API discovery."""
 
     async def fetch(self, path, *, accept):
         assert "APIGroupDiscoveryList" in accept
@@ -59,7 +59,7 @@ async def test_an_object_of_another_owner_stops_the_installation(site):
         await check_owners(site, [mine, theirs])
 
 
-async def test_nats_of_the_official_chart_is_not_that_of_mcs(site):
+async def test_nats_from_the_official_helm_chart_is_not_managed_by_mcs(site):
     await create_namespaces(site, ["mcs-nats"])
     helm = {"app.kubernetes.io/managed-by": "Helm"}
     made = manifest("Service", "nats", "mcs-nats", labels=helm)
@@ -70,16 +70,16 @@ async def test_nats_of_the_official_chart_is_not_that_of_mcs(site):
         await install_server(site, None, ["c1"], None)
 
 
-async def test_a_namespace_is_left_over_if_mcs_created_it_and_it_is_empty(site):
+async def test_a_namespace_is_removable_if_mcs_created_it_and_it_is_empty(site):
     await create_namespaces(site, ["default", "ml"])
     for name in ("default", "ml"):
         root = manifest("ConfigMap", "kube-root-ca.crt", name)
         await site.api.create(CONFIG_MAPS, root, namespace=name)
 
-    assert not await is_left_over(site, await namespace(site, "default"))
-    assert await is_left_over(site, await namespace(site, "ml"))
+    assert not await is_unused_created_namespace(site, await namespace(site, "default"))
+    assert await is_unused_created_namespace(site, await namespace(site, "ml"))
     await site.api.create(CONFIG_MAPS, manifest("ConfigMap", "mine", "ml"), namespace="ml")
-    assert not await is_left_over(site, await namespace(site, "ml"))
+    assert not await is_unused_created_namespace(site, await namespace(site, "ml"))
 
 
 async def test_workloads_of_others_are_not_deleted_with_the_namespace_of_mcs(site):

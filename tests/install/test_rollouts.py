@@ -1,11 +1,11 @@
-"""What a pod of mcs lacks is said with the remedy."""
+"""Tests that image pull errors are reported with a remedy."""
 
 import msgspec
 import pytest
 
 import mcs
 from mcs.errors import NotReady
-from mcs.install.rollouts import explain
+from mcs.install.rollouts import diagnose_pod
 from mcs.install.sites import Site
 from mcs.kubernetes.kinds import Pod
 
@@ -21,14 +21,14 @@ def lacking(image):
     return msgspec.json.decode(msgspec.json.encode(pod | {"status": status}), type=Pod)
 
 
-async def test_an_unpublished_image_of_mcs_is_to_be_built():
+async def test_a_pull_error_for_the_default_image_suggests_building_it():
     with pytest.raises(NotReady) as raised:
-        await explain(Site("one", "kind-c1", None), lacking(mcs.IMAGE))
+        await diagnose_pod(Site("one", "kind-c1", None), lacking(mcs.IMAGE))
 
     assert f"one cannot get the image {mcs.IMAGE}: not found" in str(raised.value)
     assert f"docker build --tag mcs:{mcs.__version__} ." in str(raised.value)
 
 
-async def test_any_other_image_is_to_be_loaded_or_named():
+async def test_a_pull_error_for_a_custom_image_suggests_loading_or_replacing_it():
     with pytest.raises(NotReady, match="Load it into the cluster's nodes"):
-        await explain(Site("one", "kind-c1", None), lacking("nats:2"))
+        await diagnose_pod(Site("one", "kind-c1", None), lacking("nats:2"))

@@ -1,9 +1,9 @@
-"""Names of clusters, made from those of their contexts."""
+"""Tests for deriving cluster names from kubeconfig contexts."""
 
 import pytest
 
 from mcs.errors import BadName, BadSettings
-from mcs.install.sites import agreed_name, name_of, split
+from mcs.install.sites import derive_cluster_name, parse_cluster_argument, resolve_cluster_name
 
 
 @pytest.mark.parametrize(
@@ -15,23 +15,26 @@ from mcs.install.sites import agreed_name, name_of, split
         (f"arn:aws:eks:eu-west-1:{'1' * 60}:cluster/gpu", f"{'1' * 47}-cluster-gpu"),
     ],
 )
-def test_a_contexts_name_becomes_one_of_a_cluster(context, name):
-    assert name_of(context) == name
+def test_a_cluster_name_is_derived_from_the_context_name(context, name):
+    assert derive_cluster_name(context) == name
 
 
-def test_a_context_without_letters_needs_a_name():
+def test_a_context_without_letters_needs_an_explicit_cluster_name():
     with pytest.raises(BadName, match=r"use NAME=\*\*\*"):
-        name_of("***")
+        derive_cluster_name("***")
 
 
-def test_a_name_may_be_given():
-    assert split("gpu=arn:aws:eks:1:cluster/g") == ("gpu", "arn:aws:eks:1:cluster/g")
-    assert split("kind-c1") == ("", "kind-c1")
+def test_a_cluster_argument_may_include_an_explicit_name():
+    assert parse_cluster_argument("gpu=arn:aws:eks:1:cluster/g") == (
+        "gpu",
+        "arn:aws:eks:1:cluster/g",
+    )
+    assert parse_cluster_argument("kind-c1") == ("", "kind-c1")
 
 
 def test_an_installed_cluster_keeps_its_name():
-    assert agreed_name("", "old", "kind-c1") == "old"
-    assert agreed_name("old", "old", "kind-c1") == "old"
-    assert agreed_name("new", "", "kind-c1") == "new"
+    assert resolve_cluster_name("", "old", "kind-c1") == "old"
+    assert resolve_cluster_name("old", "old", "kind-c1") == "old"
+    assert resolve_cluster_name("new", "", "kind-c1") == "new"
     with pytest.raises(BadSettings, match="mcs uninstall kind-c1"):
-        agreed_name("new", "old", "kind-c1")
+        resolve_cluster_name("new", "old", "kind-c1")

@@ -1,8 +1,8 @@
-"""What uninstalling leaves of pods that go on without mcs."""
+"""Tests for the cleanup of pods that keep running after mcs is uninstalled."""
 
 from mcs.adapters.process.clock import SystemClock
 from mcs.install.sites import Site
-from mcs.install.uninstall import let_go
+from mcs.install.uninstall import remove_pod_finalizers
 from mcs.kubernetes.kinds import PODS
 from mcs.names import Keys
 from mcs.testing.api_server.cluster import MemoryCluster
@@ -10,8 +10,8 @@ from mcs.testing.api_server.cluster import MemoryCluster
 FINALIZER = Keys().finalizer
 
 
-async def test_no_pod_keeps_the_finalizer_that_nobody_else_removes():
-    """Such as one whose user opened its gate while no agent ran."""
+async def test_uninstall_removes_the_mcs_finalizer_from_all_pods():
+    """This includes a pod whose user removed its scheduling gate while no agent was running."""
     cluster = MemoryCluster("c1", SystemClock())
     spec = {"containers": [{"name": "main", "image": "busybox"}]}
     for name, finalizers in (("opened", ["x/y", FINALIZER]), ("plain", ["x/y"])):
@@ -19,7 +19,7 @@ async def test_no_pod_keeps_the_finalizer_that_nobody_else_removes():
         await cluster.create(PODS, pod, namespace="default")
     plain = await cluster.get(PODS, "plain", namespace="default")
 
-    await let_go(Site("c1", "kind-c1", cluster))
+    await remove_pod_finalizers(Site("c1", "kind-c1", cluster))
 
     opened = await cluster.get(PODS, "opened", namespace="default")
     assert opened.metadata.finalizers == ("x/y",)

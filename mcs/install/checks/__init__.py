@@ -1,4 +1,5 @@
-"""What can be wrong with an installation, for `mcs check` and before an installation.
+"""Health checks for `mcs check`, and preflight checks for `mcs install`.
 
-Checks are pure functions of what the collectors (``mcs.install.checks.collectors``) have read.
+A check is a pure function of *facts*: the data that `mcs.install.checks.collectors` has read from
+NATS, the log and the API servers.
 """

@@ -1,4 +1,4 @@
-"""Checks of a cluster's agent: what `mcs manifests agent` installed, and what the log has of it."""
+"""Checks of a cluster's agent: its Kubernetes objects, and its status in the log."""
 
 from __future__ import annotations
 
@@ -7,196 +7,235 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from mcs.deployment.manifests import UI_APP
-from mcs.install.checks.api_server import ANSWERS
-from mcs.install.checks.check import Check, Problem, command, kubectl
-from mcs.install.checks.cluster_facts import ACCOUNT, ClusterFacts
+from mcs.install.checks.api_server import REACHABILITY_CHECK
+from mcs.install.checks.check import Check, Problem, format_command, format_kubectl
+from mcs.install.checks.cluster_facts import SERVICE_ACCOUNT, ClusterFacts
 from mcs.names import DEFAULT_DOMAIN
 
-STALE_S: Final = 20.0  # a Lease lasts 15 s
-UNSERVED: Final = "new elected pods run here or are refused"  # what a missing answer means
+# The agent's Lease expires after 15 s. The rest is a margin for a standby to take over.
+STALE_LEASE_S: Final = 20.0
+WEBHOOK_OUTAGE_EFFECT: Final = "new elected pods run locally or are rejected"
+"""The consequence of an unavailable webhook, for use in problem descriptions."""
 
 
-def manifests(facts: ClusterFacts, *, name: str = "", domain: str = "") -> str:
-    """The command that installs the agent's objects again, with another name or domain."""
+def format_reinstall_command(facts: ClusterFacts, *, name: str = "", domain: str = "") -> str:
+    """Return the command that reinstalls the agent, optionally with a new name or domain."""
     roles = facts.member.roles if facts.member else ()
-    words = ["--cluster", name or facts.name or facts.claimed or "NAME"]
+    words = ["--cluster", name or facts.name or facts.configured_name or "NAME"]
     words += [f"--{role}" for role in roles if len(roles) == 1]
     if (domain := domain or facts.domain) not in {"", DEFAULT_DOMAIN}:
         words += ["--domain", domain]
-    apply = kubectl(facts.kubectl_context, "apply", "-f", "-")
-    return f"{command('mcs', 'manifests', 'agent', *words)} | {apply}    # and your other options"
+    apply = format_kubectl(facts.kubectl_context, "apply", "-f", "-")
+    generate = format_command("mcs", "manifests", "agent", *words)
+    return f"{generate} | {apply}    # and your other options"
 
 
-def in_namespace(facts: ClusterFacts, *words: str) -> str:
-    """A kubectl command in the namespace of mcs."""
-    return kubectl(facts.kubectl_context, "--namespace", facts.namespace, *words)
+def format_namespaced_kubectl(facts: ClusterFacts, *words: str) -> str:
+    """Return a kubectl command for the namespace in which mcs is installed."""
+    return format_kubectl(facts.kubectl_context, "--namespace", facts.namespace, *words)
 
 
-def logs(facts: ClusterFacts) -> str:
-    """What shows the agent's own words."""
-    if facts.by_hand:
-        return f"look at what {command('mcs', 'agent', '--cluster', facts.name)} prints"
-    return in_namespace(facts, "logs", "deployment/mcs-agent")
+def format_logs_command(facts: ClusterFacts) -> str:
+    """Return the command or the instruction that shows the agent's logs."""
+    if facts.is_started_manually:
+        return f"check the output of {format_command('mcs', 'agent', '--cluster', facts.name)}"
+    return format_namespaced_kubectl(facts, "logs", "deployment/mcs-agent")
 
 
-def _objects(*kinds: str) -> Callable[[ClusterFacts], Iterator[Problem]]:
-    """Finds missing and changed objects of kinds that end so."""
-
-    def find(facts: ClusterFacts) -> Iterator[Problem]:
-        for each in facts.differences:
-            if each.kind.endswith(kinds) and not facts.by_hand:
-                state = "is missing" if each.missing else "is not that of this version of mcs"
-                yield Problem(f"{each.kind} {each.name} {state}", manifests(facts))
-
-    return find
-
-
-def _policies(facts: ClusterFacts) -> Iterator[Problem]:
-    if facts.by_hand:
-        yield Problem(
-            "the agent was started by hand: no admission policies protect pods of mcs, and "
-            "disruption budgets do not count them",
-            manifests(facts),
-            warning=True,
-        )
-    yield from _objects("AdmissionPolicy", "AdmissionPolicyBinding")(facts)
-
-
-def _reached(facts: ClusterFacts) -> Iterator[Problem]:
-    if not facts.context:
-        others = "; ".join(facts.unreachable)
-        yield Problem(
-            f"no context leads to {facts.name}: its API server was not checked"
-            + (f". These do not answer: {others}" if others else ""),
-            "mcs check --kubeconfig FILE",
-            warning=True,
-        )
-
-
-def _installed(facts: ClusterFacts) -> Iterator[Problem]:
-    if not facts.installed:
-        yield Problem("nothing of mcs is here", manifests(facts))
-
-
-def _unready(*, page: bool) -> Callable[[ClusterFacts], Iterator[Problem]]:
-    """Finds Deployments that lack pods: the page, which nothing else needs, or the others."""
+def _make_object_check(*kinds: str) -> Callable[[ClusterFacts], Iterator[Problem]]:
+    """Create a check for missing or modified objects whose kind ends with one of `kinds`."""
 
     def find(facts: ClusterFacts) -> Iterator[Problem]:
-        for each in facts.workloads:
-            if each.ready < each.wanted and page is (each.name == UI_APP):
-                why = f": {each.problem}" if each.problem else ""
-                pods = ("describe", "pods", "-l", f"app.kubernetes.io/name={each.name}")
+        for difference in facts.differences:
+            if difference.kind.endswith(kinds) and not facts.is_started_manually:
+                state = "is missing" if difference.missing else "does not match this version of mcs"
                 yield Problem(
-                    f"{each.ready} of {each.wanted} pods of {each.name} are ready{why}",
-                    in_namespace(facts, *pods),
-                    warning=page or each.ready > 0,
+                    f"{difference.kind} {difference.name} {state}", format_reinstall_command(facts)
                 )
 
     return find
 
 
-def _lease(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_policies(facts: ClusterFacts) -> Iterator[Problem]:
+    if facts.is_started_manually:
+        yield Problem(
+            "the agent was started manually: no admission policies protect the pods that mcs "
+            "manages, and disruption budgets do not count them",
+            format_reinstall_command(facts),
+            warning=True,
+        )
+    yield from _make_object_check("AdmissionPolicy", "AdmissionPolicyBinding")(facts)
+
+
+def _check_context(facts: ClusterFacts) -> Iterator[Problem]:
+    if not facts.context:
+        others = "; ".join(facts.unreachable)
+        yield Problem(
+            f"no kubeconfig context points to {facts.name}, so its API server was not checked"
+            + (f". Unreachable contexts: {others}" if others else ""),
+            "mcs check --kubeconfig FILE",
+            warning=True,
+        )
+
+
+def _check_installed(facts: ClusterFacts) -> Iterator[Problem]:
+    if not facts.installed:
+        yield Problem("mcs is not installed in this cluster", format_reinstall_command(facts))
+
+
+def _make_readiness_check(*, web_ui: bool) -> Callable[[ClusterFacts], Iterator[Problem]]:
+    """Create a check for Deployments with unready pods.
+
+    Args:
+        web_ui: If true, check only the web UI. Otherwise check all other Deployments. The web UI
+            has a separate check, because its failure must not cause other checks to be skipped.
+    """
+
+    def find(facts: ClusterFacts) -> Iterator[Problem]:
+        for deployment in facts.workloads:
+            if deployment.ready < deployment.wanted and web_ui is (deployment.name == UI_APP):
+                reason = f": {deployment.problem}" if deployment.problem else ""
+                pods = ("describe", "pods", "-l", f"app.kubernetes.io/name={deployment.name}")
+                yield Problem(
+                    f"{deployment.ready} of {deployment.wanted} pods of {deployment.name} "
+                    f"are ready{reason}",
+                    format_namespaced_kubectl(facts, *pods),
+                    warning=web_ui or deployment.ready > 0,
+                )
+
+    return find
+
+
+def _check_lease(facts: ClusterFacts) -> Iterator[Problem]:
     if facts.lease_age_s is None:
         yield Problem(
-            f"no agent has ever led this cluster: namespace {facts.namespace} has no Lease of one",
-            logs(facts),
+            f"no agent has become the leader: namespace {facts.namespace} has no agent Lease",
+            format_logs_command(facts),
         )
-    elif facts.lease_age_s > STALE_S:
+    elif facts.lease_age_s > STALE_LEASE_S:
         yield Problem(
-            f"no agent has renewed its Lease for {facts.lease_age_s:,.0f} s: {UNSERVED}, and "
-            "delegates stay as they are",
-            logs(facts),
+            f"no agent has renewed its Lease for {facts.lease_age_s:,.0f} s: "
+            f"{WEBHOOK_OUTAGE_EFFECT}, and delegates are not created, updated or deleted",
+            format_logs_command(facts),
         )
 
 
-def _joined(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_joined(facts: ClusterFacts) -> Iterator[Problem]:
     if facts.state is None or facts.member is not None:
         return
-    other = facts.state.membership.members.get(facts.claimed)
+    other = facts.state.membership.members.get(facts.configured_name)
     if other is not None and not other.removed:
         yield Problem(
-            f"another cluster has joined the federation as {facts.claimed}",
-            manifests(facts, name="ANOTHER-NAME"),
+            f"another cluster has joined the federation as {facts.configured_name}",
+            format_reinstall_command(facts, name="ANOTHER-NAME"),
         )
     else:
-        yield Problem("mcs is installed here, but the cluster has not joined", logs(facts))
-
-
-def _domain(facts: ClusterFacts) -> Iterator[Problem]:
-    counts = Counter(facts.domains.values())
-    usual = max(counts, key=lambda each: (counts[each], each == DEFAULT_DOMAIN), default="")
-    if facts.domain and usual and facts.domain != usual:
         yield Problem(
-            f"its agent uses annotations of {facts.domain}, other clusters those of {usual}",
-            manifests(facts, domain=usual),
+            "mcs is installed here, but the cluster has not joined", format_logs_command(facts)
         )
 
 
-def _name(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_domain(facts: ClusterFacts) -> Iterator[Problem]:
+    counts = Counter(facts.domains.values())
+    common = max(counts, key=lambda domain: (counts[domain], domain == DEFAULT_DOMAIN), default="")
+    if facts.domain and common and facts.domain != common:
+        yield Problem(
+            f"the agent uses the annotation domain {facts.domain}, but other clusters use {common}",
+            format_reinstall_command(facts, domain=common),
+        )
+
+
+def _check_name_conflict(facts: ClusterFacts) -> Iterator[Problem]:
     if facts.member is not None and facts.member.conflicting_uid:
         yield Problem(
             f"an agent of another cluster uses the name {facts.name}: the kube-system namespace "
-            f"there has uid {facts.member.conflicting_uid}",
+            f"of that cluster has uid {facts.member.conflicting_uid}",
             "correct --cluster or --context of that agent",
         )
 
 
-def _heartbeat(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_heartbeat(facts: ClusterFacts) -> Iterator[Problem]:
     member = facts.member
     if member is not None and (member.lost or member.left):
-        why = "no heartbeat arrives" if member.lost else "its agent was stopped"
-        remove = command("mcs", "cluster", "remove", facts.name)
-        dead = "only if it is gone for good, since its pods would run twice"
+        reason = "its agent sends no heartbeats" if member.lost else "its agent was stopped"
+        remove = format_command("mcs", "cluster", "remove", facts.name)
+        caution = "only if the cluster is permanently gone, or its pods would run twice"
         yield Problem(
-            f"{facts.name} takes no pods: {why}",
-            f"{logs(facts)}    # {dead}: {remove}",
+            f"no pods are placed in {facts.name}: {reason}",
+            f"{format_logs_command(facts)}    # {caution}: {remove}",
         )
 
 
-def _version(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_version(facts: ClusterFacts) -> Iterator[Problem]:
     if facts.state is not None and facts.schema < facts.state.schema:
         yield Problem(
-            f"the agent writes events of schema {facts.schema}, the scheduler knows those of "
-            f"{facts.state.schema}",
-            manifests(facts),
+            f"the agent writes events of schema {facts.schema}, but the scheduler supports "
+            f"schema {facts.state.schema}",
+            format_reinstall_command(facts),
             warning=True,
         )
 
 
-def _capacity(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_capacity(facts: ClusterFacts) -> Iterator[Problem]:
     if facts.member is not None and not facts.member.is_capacity_known:
         yield Problem(
-            "the scheduler does not know its nodes yet, and places no pods there",
-            logs(facts),
+            "the agent has not reported the cluster's nodes yet, so no pods are placed in it",
+            format_logs_command(facts),
             warning=True,
         )
 
 
-REACHED: Final = Check("context", "the API server can be checked", _reached)
-INSTALLED: Final = Check("installed", "mcs is installed", _installed, (ANSWERS.name,))
-HERE: Final = (ANSWERS.name, INSTALLED.name)
-LED: Final = (*HERE, "agent-rights", "deployments", "lease")
-JOINED: Final = (*LED, "joined")
-ALIVE: Final = (*JOINED, "domain", "heartbeat")
-IN_LOG: Final[tuple[Check[ClusterFacts], ...]] = (
-    Check("name", "no other cluster uses the name", _name),
-    Check("heartbeat", "the agent sends heartbeats", _heartbeat, JOINED),
-    Check("agent-version", "the agent is up to date", _version, JOINED),
-    Check("capacity", "the scheduler knows the nodes", _capacity, ALIVE),
+CONTEXT_CHECK: Final = Check("context", "the API server can be checked", _check_context)
+INSTALLED_CHECK: Final = Check(
+    "installed", "mcs is installed", _check_installed, (REACHABILITY_CHECK.name,)
 )
-"""These need the log only."""
+# These tuples are prerequisites for `Check.after`. Each one extends the one before it.
+NEEDS_INSTALLATION: Final = (REACHABILITY_CHECK.name, INSTALLED_CHECK.name)
+NEEDS_LEADER: Final = (*NEEDS_INSTALLATION, "agent-rights", "deployments", "lease")
+NEEDS_MEMBERSHIP: Final = (*NEEDS_LEADER, "joined")
+NEEDS_HEARTBEAT: Final = (*NEEDS_MEMBERSHIP, "domain", "heartbeat")
+LOG_ONLY_CHECKS: Final[tuple[Check[ClusterFacts], ...]] = (
+    Check("name", "no other cluster uses the name", _check_name_conflict),
+    Check("heartbeat", "the agent sends heartbeats", _check_heartbeat, NEEDS_MEMBERSHIP),
+    Check("agent-version", "the agent is up to date", _check_version, NEEDS_MEMBERSHIP),
+    Check("capacity", "the agent has reported the nodes", _check_capacity, NEEDS_HEARTBEAT),
+)
+"""The checks that need only the log, and so also work without access to the API server."""
 
-AGENT: Final[tuple[Check[ClusterFacts], ...]] = (
-    INSTALLED,
+AGENT_CHECKS: Final[tuple[Check[ClusterFacts], ...]] = (
+    INSTALLED_CHECK,
     Check(
-        "agent-rights", "the agent has its rights", _objects(ACCOUNT, "Role", "RoleBinding"), HERE
+        "agent-rights",
+        "the agent has its RBAC permissions",
+        _make_object_check(SERVICE_ACCOUNT, "Role", "RoleBinding"),
+        NEEDS_INSTALLATION,
     ),
-    Check("admission-policies", "the admission policies are in place", _policies, HERE),
-    Check("delegate-sets", "DelegateSets are defined", _objects("Definition"), HERE),
-    Check("deployments", "the Deployments of mcs are ready", _unready(page=False), HERE),
-    Check("page", "the page is ready, if there is one", _unready(page=True), HERE),
-    Check("lease", "an agent leads", _lease, LED[:-1]),
-    Check("joined", "the cluster has joined the federation", _joined, LED),
-    Check("domain", "all agents use the same annotations", _domain, HERE),
-    *IN_LOG,
+    Check(
+        "admission-policies",
+        "the admission policies are in place",
+        _check_policies,
+        NEEDS_INSTALLATION,
+    ),
+    Check(
+        "delegate-sets",
+        "DelegateSets are defined",
+        _make_object_check("Definition"),
+        NEEDS_INSTALLATION,
+    ),
+    Check(
+        "deployments",
+        "the Deployments of mcs are ready",
+        _make_readiness_check(web_ui=False),
+        NEEDS_INSTALLATION,
+    ),
+    Check(
+        "page",
+        "the web UI is ready, if it is installed",
+        _make_readiness_check(web_ui=True),
+        NEEDS_INSTALLATION,
+    ),
+    Check("lease", "an agent holds the leader Lease", _check_lease, NEEDS_LEADER[:-1]),
+    Check("joined", "the cluster has joined the federation", _check_joined, NEEDS_LEADER),
+    Check("domain", "all agents use the same annotation domain", _check_domain, NEEDS_INSTALLATION),
+    *LOG_ONLY_CHECKS,
 )

@@ -1,4 +1,4 @@
-"""Checks of an API server, with or without mcs behind it."""
+"""Checks of an API server that apply whether or not mcs is installed."""
 
 from __future__ import annotations
 
@@ -8,18 +8,24 @@ from typing import Final
 
 import msgspec
 
-from mcs.install.checks.check import Check, Problem, kubectl
+from mcs.install.checks.check import Check, Problem, format_kubectl
 
-MIN_KUBERNETES: Final = (1, 30)  # ValidatingAdmissionPolicy, and matchConditions of webhooks
-CLOCK_S: Final = 5.0
-CERTIFICATE_S: Final = 3600.0  # certificates of mcs are valid from an hour before they are made
+# mcs needs ValidatingAdmissionPolicy and webhook matchConditions, which are stable since 1.30.
+MIN_KUBERNETES: Final = (1, 30)
+MAX_CLOCK_SKEW_S: Final = 5.0
+# mcs backdates its certificates by an hour, so a smaller clock skew is only a warning.
+CERTIFICATE_BACKDATING_S: Final = 3600.0
 
 
 class ApiServerFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """What was read of an API server.
+    """The data that was collected from an API server.
 
-    ``context``: that of the kubeconfig. ``error``: why it does not answer. ``ahead_s``: by how many
-    seconds its clock is ahead of ``reference``.
+    Attributes:
+        context: The kubeconfig context of the cluster.
+        error: The error from contacting the API server, or an empty string.
+        version: The Kubernetes version.
+        ahead_s: The number of seconds by which its clock is ahead of the reference clock.
+        reference: The owner of the reference clock, for use in messages.
     """
 
     context: str = ""
@@ -29,14 +35,14 @@ class ApiServerFacts(msgspec.Struct, frozen=True, kw_only=True):
     reference: str = "this machine"
 
 
-def _answers(facts: ApiServerFacts) -> Iterator[Problem]:
+def _check_responds(facts: ApiServerFacts) -> Iterator[Problem]:
     if facts.error:
-        yield Problem(facts.error, kubectl(facts.context, "get", "--raw", "/readyz?verbose"))
+        yield Problem(facts.error, format_kubectl(facts.context, "get", "--raw", "/readyz?verbose"))
 
 
-def _version(facts: ApiServerFacts) -> Iterator[Problem]:
-    found = re.match(r"v?(\d+)\.(\d+)", facts.version)
-    if found is None or (int(found[1]), int(found[2])) < MIN_KUBERNETES:
+def _check_version(facts: ApiServerFacts) -> Iterator[Problem]:
+    match = re.match(r"v?(\d+)\.(\d+)", facts.version)
+    if match is None or (int(match[1]), int(match[2])) < MIN_KUBERNETES:
         oldest = ".".join(map(str, MIN_KUBERNETES))
         yield Problem(
             f"this is Kubernetes {facts.version or 'of an unknown version'}, and mcs needs "
@@ -45,21 +51,21 @@ def _version(facts: ApiServerFacts) -> Iterator[Problem]:
         )
 
 
-def _clock(facts: ApiServerFacts) -> Iterator[Problem]:
-    if abs(facts.ahead_s) < CLOCK_S:
+def _check_clock(facts: ApiServerFacts) -> Iterator[Problem]:
+    if abs(facts.ahead_s) < MAX_CLOCK_SKEW_S:
         return
     side = "ahead of" if facts.ahead_s > 0 else "behind"
     yield Problem(
         f"the clock of the API server is {abs(facts.ahead_s):,.0f} s {side} that of "
-        f"{facts.reference}: certificates and tokens may be rejected, and times mislead",
+        f"{facts.reference}: certificates and tokens may be rejected, and timestamps may be wrong",
         "timedatectl set-ntp true    # on the machine whose clock is wrong",
-        warning=abs(facts.ahead_s) < CERTIFICATE_S,
+        warning=abs(facts.ahead_s) < CERTIFICATE_BACKDATING_S,
     )
 
 
-ANSWERS: Final = Check("api-server", "the API server answers", _answers)
-VERSION: Final = Check(
-    "kubernetes-version", "Kubernetes is recent enough", _version, (ANSWERS.name,)
+REACHABILITY_CHECK: Final = Check("api-server", "the API server responds", _check_responds)
+VERSION_CHECK: Final = Check(
+    "kubernetes-version", "Kubernetes is recent enough", _check_version, (REACHABILITY_CHECK.name,)
 )
-CLOCK: Final = Check("clock", "the clocks agree", _clock, (ANSWERS.name,))
-API_SERVER: Final = (ANSWERS, VERSION, CLOCK)
+CLOCK_CHECK: Final = Check("clock", "the clocks agree", _check_clock, (REACHABILITY_CHECK.name,))
+API_SERVER_CHECKS: Final = (REACHABILITY_CHECK, VERSION_CHECK, CLOCK_CHECK)

@@ -1,18 +1,28 @@
-"""All checks of ``mcs check``, in the order of its output."""
+"""The list of all checks that `mcs check` runs, in the order of its output."""
 
 from __future__ import annotations
 
 from typing import Any, Final
 
-from mcs.install.checks.agent import AGENT, REACHED
-from mcs.install.checks.api_server import API_SERVER
+from mcs.install.checks.agent import AGENT_CHECKS, CONTEXT_CHECK
+from mcs.install.checks.api_server import API_SERVER_CHECKS
 from mcs.install.checks.check import Check
 from mcs.install.checks.cluster_facts import ClusterFacts
-from mcs.install.checks.federation import FEDERATION
-from mcs.install.checks.nats import NATS
-from mcs.install.checks.placement import PLACEMENT
-from mcs.install.checks.webhook import WEBHOOK
+from mcs.install.checks.federation import FEDERATION_CHECKS
+from mcs.install.checks.nats import NATS_CHECKS
+from mcs.install.checks.placement import PLACEMENT_CHECKS
+from mcs.install.checks.webhook import WEBHOOK_CHECKS
 
-CLUSTER: Final[tuple[Check[ClusterFacts], ...]] = (*API_SERVER, *AGENT, *WEBHOOK, *PLACEMENT)
+CLUSTER_CHECKS: Final[tuple[Check[ClusterFacts], ...]] = (
+    *API_SERVER_CHECKS,
+    *AGENT_CHECKS,
+    *WEBHOOK_CHECKS,
+    *PLACEMENT_CHECKS,
+)
 
-CATALOGUE: Final[tuple[Check[Any], ...]] = (*NATS, *FEDERATION, REACHED, *CLUSTER)
+CATALOGUE: Final[tuple[Check[Any], ...]] = (
+    *NATS_CHECKS,
+    *FEDERATION_CHECKS,
+    CONTEXT_CHECK,
+    *CLUSTER_CHECKS,
+)

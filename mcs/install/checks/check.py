@@ -1,4 +1,4 @@
-"""A check, what it finds, and how a list of checks is run."""
+"""The types for checks and their results, and the function that runs a list of checks."""
 
 from __future__ import annotations
 
@@ -9,11 +9,12 @@ from typing import Generic, NamedTuple, TypeVar
 
 import msgspec
 
-F_contra = TypeVar("F_contra", contravariant=True)  # what was read
+# The type of the facts that a check examines.
+F_contra = TypeVar("F_contra", contravariant=True)
 
 
 class Level(StrEnum):
-    """How bad a result is."""
+    """The severity of a check result."""
 
     OK = "ok"
     WARNING = "warning"
@@ -21,8 +22,13 @@ class Level(StrEnum):
 
 
 class Problem(msgspec.Struct, frozen=True):
-    """What is wrong, in one sentence, and the command or step that resolves it. A ``warning``:
-    pods still run, though not all of them, or not for long.
+    """A problem that a check has found.
+
+    Attributes:
+        text: A description of the problem, in one sentence.
+        remedy: The command or step that resolves the problem.
+        warning: Whether the problem is only a warning. Pods still run in that case, although
+            possibly not all of them, or not for much longer.
     """
 
     text: str
@@ -31,8 +37,14 @@ class Problem(msgspec.Struct, frozen=True):
 
 
 class Check(NamedTuple, Generic[F_contra]):
-    """One check. ``title`` is true if ``find`` gives no problem. A problem of a check in ``after``
-    would cause one here, so this check is then left out.
+    """The definition of one health check.
+
+    Attributes:
+        name: The id of the check, which is part of the JSON output.
+        title: A statement that is true if the check passes.
+        find: A function that yields the problems in the collected facts.
+        after: The names of prerequisite checks. If any of them finds a problem or is skipped, this
+            check is skipped, because it would only report a consequence of that problem.
     """
 
     name: str
@@ -42,7 +54,12 @@ class Check(NamedTuple, Generic[F_contra]):
 
 
 class CheckResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of a check. ``subject``: what was checked, such as a cluster."""
+    """The result of running one check.
+
+    Attributes:
+        subject: The component that was checked, such as NATS or a cluster.
+        check: The name of the check.
+    """
 
     subject: str
     check: str
@@ -51,7 +68,7 @@ class CheckResult(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def level(self) -> Level:
-        """That of the worst problem."""
+        """The severity of the worst problem, or `OK` if the check passed."""
         if not self.problems:
             return Level.OK
         return Level.WARNING if all(each.warning for each in self.problems) else Level.ERROR
@@ -60,34 +77,39 @@ class CheckResult(msgspec.Struct, frozen=True, kw_only=True):
 def run_checks(
     checks: Sequence[Check[F_contra]], facts: F_contra, subject: str
 ) -> tuple[CheckResult, ...]:
-    """The results of ``checks``, in their order, without those that an earlier problem explains."""
-    unsound: set[str] = set()
+    """Run checks in order, and skip each check whose prerequisites did not pass."""
+    not_passed: set[str] = set()
     results = []
     for check in checks:
-        if not unsound.isdisjoint(check.after):
-            unsound.add(check.name)
+        if not not_passed.isdisjoint(check.after):
+            not_passed.add(check.name)
             continue
         problems = tuple(check.find(facts))
         if problems:
-            unsound.add(check.name)
+            not_passed.add(check.name)
         results.append(
             CheckResult(subject=subject, check=check.name, title=check.title, problems=problems)
         )
     return tuple(results)
 
 
-def command(*words: str) -> str:
-    """A command to type, quoted: names in it are chosen by others."""
+def format_command(*words: str) -> str:
+    """Join words into a shell command that is safe to copy and paste.
+
+    The words are quoted because they may contain names that other users have chosen.
+    """
     return shlex.join(words)
 
 
-def kubectl(context: str, *words: str) -> str:
-    """A kubectl command for a cluster; without ``context``, for the current one."""
-    return command("kubectl", *(["--context", context] if context else []), *words)
+def format_kubectl(context: str, *words: str) -> str:
+    """Return a kubectl command for a context, or for the current context if it is empty."""
+    return format_command("kubectl", *(["--context", context] if context else []), *words)
 
 
-def missing_context(cluster: str) -> str:
-    """In place of a context that the kubeconfig lacks: without one, kubectl would ask the current
-    cluster.
+def format_context_placeholder(cluster: str) -> str:
+    """Return a placeholder for the context of a cluster that is not in the kubeconfig.
+
+    A suggested command without `--context` would act on the current cluster, which is the wrong
+    one.
     """
     return f"CONTEXT-OF-{cluster or 'CLUSTER'}"

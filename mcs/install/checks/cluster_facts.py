@@ -1,4 +1,4 @@
-"""What was read of one cluster: from its API server, and from the log."""
+"""The data that `mcs check` collects about one cluster, from its API server and the log."""
 
 from __future__ import annotations
 
@@ -9,18 +9,18 @@ import msgspec
 
 from mcs.events.frames import SCHEMA
 from mcs.install.checks.api_server import ApiServerFacts
-from mcs.install.checks.check import missing_context
+from mcs.install.checks.check import format_context_placeholder
 from mcs.kubernetes.kinds import NAMESPACES
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL
 from mcs.projections.membership import ClusterMember
 from mcs.projections.state import State
 from mcs.settings import SOURCE, TARGET
 
-ACCOUNT: Final = "ServiceAccount"
+SERVICE_ACCOUNT: Final = "ServiceAccount"
 
 
 class ObjectDifference(msgspec.Struct, frozen=True):
-    """An installed object that is missing, or is not that of `mcs manifests agent`."""
+    """An object that is missing or differs from the output of `mcs manifests agent`."""
 
     kind: str
     name: str
@@ -28,7 +28,13 @@ class ObjectDifference(msgspec.Struct, frozen=True):
 
 
 class InstalledWorkload(msgspec.Struct, frozen=True, kw_only=True):
-    """A Deployment of mcs; ``problem``: why one of its pods does not start."""
+    """The status of one of the Deployments of mcs.
+
+    Attributes:
+        wanted: The desired number of replicas.
+        ready: The number of ready replicas.
+        problem: The reason why one of its pods does not start, if known.
+    """
 
     name: str
     wanted: int
@@ -36,117 +42,150 @@ class InstalledWorkload(msgspec.Struct, frozen=True, kw_only=True):
     problem: str = ""
 
 
-class Webhook(msgspec.Struct, frozen=True, kw_only=True):
-    """The registration of the webhooks.
+class WebhookFacts(msgspec.Struct, frozen=True, kw_only=True):
+    """The status of the mcs admission webhooks in a cluster.
 
-    ``differs``: its rules are not those of `mcs manifests agent`. ``trusted``: it has the authority
-    that signed the certificate in use, which expires in ``days`` (None: not known). ``service``:
-    through which API servers reach it, if any, with so many ready ``endpoints``.
+    Attributes:
+        differs: Whether the registered rules differ from the output of `mcs manifests agent`.
+        trusted: Whether each `caBundle` contains the CA that signed the serving certificate.
+        days_until_expiry: The days until the serving certificate expires, or None if unknown.
+        service: The Service through which the API server calls the webhooks, if any.
+        endpoints: The number of ready endpoints of that Service.
     """
 
     differs: bool = False
     trusted: bool = True
-    days: float | None = None
+    days_until_expiry: float | None = None
     service: str = ""
     endpoints: int = 0
 
 
-class Refusal(msgspec.Struct, frozen=True):
-    """Why a namespace refuses a small pod. ``some``: it may accept others, or this one later."""
+class PodRejection(msgspec.Struct, frozen=True):
+    """The error with which the API server rejected a small test pod in a namespace.
+
+    Attributes:
+        text: The API server's message.
+        is_partial: Whether only some pods are affected. For example, a quota may admit other pods,
+            or the same pod later.
+    """
 
     text: str
-    some: bool = False
+    is_partial: bool = False
 
 
-class VirtualNode(msgspec.Struct, frozen=True, kw_only=True):
-    """``address``: where it serves logs and exec. ``error``: why API servers do not reach that."""
+class VirtualNodeFacts(msgspec.Struct, frozen=True, kw_only=True):
+    """The kubelet endpoint of a virtual node, and whether the API server can reach it.
+
+    Attributes:
+        address: The host and port that serve `kubectl logs` and `kubectl exec`.
+        error: The reason why the API server cannot reach the address, or an empty string.
+    """
 
     address: str = ""
     error: str = ""
 
 
 class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
-    """``name``: in the federation. ``contexts``: those of all clusters, by name.
+    """The data that was collected about one cluster.
 
-    ``claimed``: the name that its agent claims. ``schema``: that of the events which it writes.
-    ``domain``: that of its annotations, and ``domains`` those of all clusters. ``lease_age_s``: how
-    long no agent has renewed the Lease, None without a Lease. ``election``: why an elected pod does
-    not become a proxy. ``labels``: those of each namespace. ``refusals``: by namespace, why it
-    takes no pod. ``workflows``: namespaces with Argo Workflows in other clusters, and
-    ``without_results``: what is missing here for their outputs. ``unreachable``: contexts of the
-    kubeconfig that lead nowhere.
+    Attributes:
+        name: The cluster's name in the federation. It is empty if the cluster is not a member.
+        state: The state of the federation, or None if the log could not be read.
+        contexts: The kubeconfig context of each member cluster, by cluster name.
+        namespace: The namespace in which mcs is installed.
+        configured_name: The cluster name that is configured in the agent's Deployment.
+        schema: The schema version of the events that the agent writes.
+        domain: The annotation domain that the agent uses.
+        domains: The annotation domain of each member cluster, by cluster name.
+        differences: The agent's objects that are missing or modified.
+        workloads: The Deployments of mcs.
+        lease_age_s: The time since the agent's Lease was renewed, or None if there is no Lease.
+        webhook: The status of the webhooks, or None if they are not registered.
+        election_problem: The reason why an elected pod would not become a proxy, if any.
+        virtual_nodes: The virtual nodes, by target cluster.
+        labels: The labels of each namespace.
+        refusals: The errors of namespaces that rejected a test pod, by namespace.
+        unreachable: The kubeconfig contexts that could not be reached, each with its error.
+        workflows: The enabled namespaces that contain Argo Workflows in other clusters.
+        missing_argo_objects: The missing objects that Argo steps need to report their results.
     """
 
     name: str = ""
     state: State | None = None
     contexts: Mapping[str, str] = {}
     namespace: str = "mcs-system"
-    claimed: str = ""
+    configured_name: str = ""
     schema: int = SCHEMA
     domain: str = ""
     domains: Mapping[str, str] = {}
     differences: tuple[ObjectDifference, ...] = ()
     workloads: tuple[InstalledWorkload, ...] = ()
     lease_age_s: float | None = None
-    webhook: Webhook | None = None
-    election: str = ""
-    virtual_nodes: Mapping[str, VirtualNode] = {}
+    webhook: WebhookFacts | None = None
+    election_problem: str = ""
+    virtual_nodes: Mapping[str, VirtualNodeFacts] = {}
     labels: Mapping[str, Mapping[str, str]] = {}
-    refusals: Mapping[str, Refusal] = {}
+    refusals: Mapping[str, PodRejection] = {}
     unreachable: tuple[str, ...] = ()
     workflows: frozenset[str] = frozenset()
-    without_results: tuple[str, ...] = ()
+    missing_argo_objects: tuple[str, ...] = ()
 
     @property
     def member(self) -> ClusterMember | None:
-        """The cluster in the log; None: it never joined, or was removed, or there is no log."""
-        found = self.state.membership.members.get(self.name) if self.state else None
-        return found if found is not None and not found.removed else None
+        """The cluster's membership record, or None if it is not a member or the log is unread."""
+        member = self.state.membership.members.get(self.name) if self.state else None
+        return member if member is not None and not member.removed else None
 
     @property
     def kubectl_context(self) -> str:
-        """The context for kubectl commands; if none leads there, a word for the user to replace."""
-        return self.context or missing_context(self.name or self.claimed)
+        """The context for suggested kubectl commands, or a placeholder if there is none."""
+        return self.context or format_context_placeholder(self.name or self.configured_name)
 
     @property
     def is_source(self) -> bool:
-        """Whether pods are elected here."""
+        """Whether the cluster has the source role, which is assumed if it has not joined."""
         return self.member is None or SOURCE in self.member.roles
 
     @property
     def installed(self) -> bool:
-        """Whether something of mcs was found."""
+        """Whether the cluster has a webhook, a Deployment or a Lease of mcs."""
         return bool(self.webhook or self.workloads) or self.lease_age_s is not None
 
     @property
-    def by_hand(self) -> bool:
-        """Whether the agent runs outside of the cluster, with the rights of a user."""
-        account = any(each.missing and each.kind == ACCOUNT for each in self.differences)
+    def is_started_manually(self) -> bool:
+        """Whether the agent was started manually, outside the cluster, with user credentials."""
+        account = any(each.missing and each.kind == SERVICE_ACCOUNT for each in self.differences)
         return account and not self.workloads
 
-    def enabled(self) -> tuple[str, ...]:
-        """The namespaces with the label of mcs, sorted."""
+    def list_enabled_namespaces(self) -> tuple[str, ...]:
+        """Return the sorted names of the namespaces that are labelled for use with mcs."""
         return tuple(
             name
             for name in sorted(self.labels)
             if self.labels[name].get(NAMESPACE_LABEL) == NAMESPACE_ENABLED
         )
 
-    def takers(self, namespace: str) -> dict[str, str]:
-        """The other targets where ``namespace`` has the label of mcs, with the sources that it lets
-        in (see ``is_open_to``).
-        """
-        found = {name: self.admits(name, namespace) for name in self.targets() if name != self.name}
-        return {name: value for name, value in found.items() if value is not None}
+    def find_enabled_targets(self, namespace: str) -> dict[str, str]:
+        """Find the other targets that have enabled `namespace` for mcs.
 
-    def admits(self, target: str, namespace: str) -> str | None:
-        """Whom ``namespace`` of a target lets in; None: it takes no delegates."""
+        Returns:
+            The sources that each such target allows, in the format that `is_open_to` parses.
+        """
+        allowed = {
+            name: self.get_allowed_sources(name, namespace)
+            for name in self.list_targets()
+            if name != self.name
+        }
+        return {name: value for name, value in allowed.items() if value is not None}
+
+    def get_allowed_sources(self, target: str, namespace: str) -> str | None:
+        """Return the sources that a target's namespace allows, or None if it is not enabled."""
         if self.state is None:
             return None
         return self.state.objects.get(target, NAMESPACES.name, namespace, namespace)
 
-    def targets(self) -> tuple[str, ...]:
-        """All clusters of the federation that run pods of others, sorted."""
+    def list_targets(self) -> tuple[str, ...]:
+        """Return the sorted names of all member clusters that have the target role."""
         members = self.state.membership.members if self.state else {}
         return tuple(
             name

@@ -1,4 +1,4 @@
-"""Checks of the log as a whole: the scheduler, and pods that cannot go on."""
+"""Checks of the whole federation: the log, the scheduler, and rejected or stuck pods."""
 
 from __future__ import annotations
 
@@ -8,7 +8,13 @@ from typing import Final
 import msgspec
 
 from mcs.events.frames import SCHEMA
-from mcs.install.checks.check import Check, Problem, command, kubectl, missing_context
+from mcs.install.checks.check import (
+    Check,
+    Problem,
+    format_command,
+    format_context_placeholder,
+    format_kubectl,
+)
 from mcs.projections.placement import REJECTED
 from mcs.projections.state import State
 from mcs.query.status.model import SILENT_S
@@ -16,42 +22,52 @@ from mcs.query.status.stuck_pods import stuck_things
 
 
 class LogFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """What the log says. ``error``: why it cannot be read. ``silent_s``: the time since the last
-    decision, None without any. ``schema``: that of this version of mcs. ``context``: that of the
-    scheduler's cluster.
+    """The data that was collected from the log.
+
+    Attributes:
+        state: The current state of the federation.
+        error: The reason why the log cannot be read, or an empty string.
+        last_decision_age_s: The time since the last decision, or None if there is none yet.
+        schema: The event schema version of this version of mcs.
+        context: The kubeconfig context of the cluster that runs the scheduler.
     """
 
     state: State = msgspec.field(default_factory=State)
     error: str = ""
-    silent_s: float | None = None
+    last_decision_age_s: float | None = None
     schema: int = SCHEMA
-    context: str = missing_context("SCHEDULER")
+    context: str = format_context_placeholder("SCHEDULER")
 
 
-def _complete(facts: LogFacts) -> Iterator[Problem]:
+def _check_log(facts: LogFacts) -> Iterator[Problem]:
     if facts.error:
         yield Problem(facts.error, "mcs verify")
 
 
-def _active(facts: LogFacts) -> Iterator[Problem]:
-    if facts.silent_s is None:
-        yield Problem("no scheduler has decided anything yet: no pod is placed", _start(facts))
-    elif facts.silent_s >= SILENT_S:
-        since = f"the last decision is {facts.silent_s:,.0f} s old"
-        yield Problem(f"no scheduler is active: {since}, and no pod is placed", _start(facts))
+def _check_scheduler(facts: LogFacts) -> Iterator[Problem]:
+    if facts.last_decision_age_s is None:
+        yield Problem(
+            "no scheduler has run yet, so no pods are placed", _format_scheduler_remedy(facts)
+        )
+    elif facts.last_decision_age_s >= SILENT_S:
+        since = f"the last decision is {facts.last_decision_age_s:,.0f} s old"
+        yield Problem(
+            f"no scheduler is active: {since}, so no pods are placed",
+            _format_scheduler_remedy(facts),
+        )
 
 
-def _version(facts: LogFacts) -> Iterator[Problem]:
+def _check_version(facts: LogFacts) -> Iterator[Problem]:
     if facts.state.schema < facts.schema:
         yield Problem(
-            f"the active scheduler knows events of schema {facts.state.schema}, this mcs those of "
-            f"{facts.schema}: what newer agents report in addition is not used",
-            f"mcs manifests scheduler | {kubectl(facts.context, 'apply', '-f', '-')}",
+            f"the active scheduler supports event schema {facts.state.schema}, but this version of "
+            f"mcs uses schema {facts.schema}: the additional data from newer agents is ignored",
+            f"mcs manifests scheduler | {format_kubectl(facts.context, 'apply', '-f', '-')}",
             warning=True,
         )
 
 
-def _refusals(facts: LogFacts) -> Iterator[Problem]:
+def _check_rejected_pods(facts: LogFacts) -> Iterator[Problem]:
     state = facts.state
     for uid in sorted(state.backlog.proxies):
         proxy = state.backlog.proxies[uid]
@@ -61,28 +77,38 @@ def _refusals(facts: LogFacts) -> Iterator[Problem]:
             continue
         pod = f"{proxy.namespace}/{proxy.name}"
         yield Problem(
-            f"{last.target} refuses {pod} of {proxy.source}: {last.message or last.reason}",
-            command("mcs", "why", pod, "--cluster", proxy.source),
+            f"{last.target} rejected pod {pod} from {proxy.source}: {last.message or last.reason}",
+            format_command("mcs", "why", pod, "--cluster", proxy.source),
             warning=True,
         )
 
 
-def _stuck(facts: LogFacts) -> Iterator[Problem]:
-    for each in stuck_things(facts.state):
-        remedy = f"repair {each.cluster}, its network or its agent: see the checks of that cluster"
-        yield Problem(f"{each.what} waits for {each.waits_for}", remedy, warning=True)
+def _check_stuck_pods(facts: LogFacts) -> Iterator[Problem]:
+    for stuck in stuck_things(facts.state):
+        remedy = f"repair {stuck.cluster}, its network or its agent: see the checks of that cluster"
+        yield Problem(f"{stuck.what} waits for {stuck.waits_for}", remedy, warning=True)
 
 
-def _start(facts: LogFacts) -> str:
-    pods = kubectl(facts.context, "--namespace", "mcs-system", "get", "pods")
+def _format_scheduler_remedy(facts: LogFacts) -> str:
+    pods = format_kubectl(facts.context, "--namespace", "mcs-system", "get", "pods")
     return f"{pods}    # or start `mcs scheduler`"
 
 
-_DECIDED: Final = ("log", "scheduler")
-FEDERATION: Final[tuple[Check[LogFacts], ...]] = (
-    Check("log", "the log is complete", _complete),
-    Check("scheduler", "a scheduler is active", _active, ("log",)),
-    Check("scheduler-version", "the scheduler is up to date", _version, _DECIDED),
-    Check("refused-pods", "clusters accept the pods placed there", _refusals, _DECIDED),
-    Check("stuck-pods", "no pod waits for a lost or failing cluster", _stuck, _DECIDED),
+_NEEDS_SCHEDULER: Final = ("log", "scheduler")
+FEDERATION_CHECKS: Final[tuple[Check[LogFacts], ...]] = (
+    Check("log", "the log is complete", _check_log),
+    Check("scheduler", "a scheduler is active", _check_scheduler, ("log",)),
+    Check("scheduler-version", "the scheduler is up to date", _check_version, _NEEDS_SCHEDULER),
+    Check(
+        "refused-pods",
+        "clusters accept the pods placed there",
+        _check_rejected_pods,
+        _NEEDS_SCHEDULER,
+    ),
+    Check(
+        "stuck-pods",
+        "no pod waits for a lost or failing cluster",
+        _check_stuck_pods,
+        _NEEDS_SCHEDULER,
+    ),
 )

@@ -1,4 +1,4 @@
-"""Checks of nats-server and of its streams."""
+"""Checks of nats-server and its JetStream streams."""
 
 from __future__ import annotations
 
@@ -8,15 +8,15 @@ from typing import Final
 
 import msgspec
 
-from mcs.install.checks.check import Check, Problem, kubectl, missing_context
+from mcs.install.checks.check import Check, Problem, format_context_placeholder, format_kubectl
 
-SOON_DAYS: Final = 30.0
-FULL: Final = 0.95
-NEARLY_FULL: Final = 0.8
+EXPIRY_WARNING_DAYS: Final = 30.0
+STORAGE_ERROR_RATIO: Final = 0.95
+STORAGE_WARNING_RATIO: Final = 0.8
 
 
-class Disk(msgspec.Struct, frozen=True):
-    """Space for streams in bytes, of a server or an account."""
+class StreamStorage(msgspec.Struct, frozen=True):
+    """The used and the maximum JetStream storage of a server or an account, in bytes."""
 
     name: str
     used: int
@@ -24,12 +24,18 @@ class Disk(msgspec.Struct, frozen=True):
 
 
 class NatsFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """What was read of nats-server.
+    """The data that was collected from nats-server.
 
-    ``error``: why there is no connection; ``refused``: the server answers, but does not accept this
-    user. ``is_open``: it needs no login. ``unsuitable``: why mcs cannot use it. ``certificates``:
-    the days until each expires, by owner. ``missing`` and ``different``: streams that do not exist,
-    and settings of streams that are not those of mcs. ``context``: that of its cluster.
+    Attributes:
+        error: The reason why the connection failed, or an empty string.
+        refused: Whether the server responded but rejected the credentials.
+        is_open: Whether a remote server accepts connections without authentication.
+        unsuitable: The reason why mcs cannot use the server, such as an old version.
+        certificates: The number of days until each certificate expires, by owner.
+        disks: The storage of each server and of the account.
+        missing: The names of the streams that do not exist.
+        different: A description of each stream setting that differs from what mcs needs.
+        context: The kubeconfig context of the cluster that runs NATS.
     """
 
     error: str = ""
@@ -37,81 +43,91 @@ class NatsFacts(msgspec.Struct, frozen=True, kw_only=True):
     is_open: bool = False
     unsuitable: str = ""
     certificates: Mapping[str, float] = {}
-    disks: tuple[Disk, ...] = ()
+    disks: tuple[StreamStorage, ...] = ()
     missing: tuple[str, ...] = ()
     different: tuple[str, ...] = ()
-    context: str = missing_context("NATS")
+    context: str = format_context_placeholder("NATS")
 
 
-def _answers(facts: NatsFacts) -> Iterator[Problem]:
+def _check_responds(facts: NatsFacts) -> Iterator[Problem]:
     if facts.error and not facts.refused:
-        pods = kubectl(facts.context, "--namespace", "mcs-nats", "get", "pods")
-        yield Problem(facts.error, f"{pods}    # if it runs there")
+        pods = format_kubectl(facts.context, "--namespace", "mcs-nats", "get", "pods")
+        yield Problem(facts.error, f"{pods}    # if NATS runs in that cluster")
 
 
-def _accepts(facts: NatsFacts) -> Iterator[Problem]:
+def _check_credentials(facts: NatsFacts) -> Iterator[Problem]:
     if facts.refused:
-        yield _split(facts.error)
+        yield _parse_problem(facts.error)
 
 
-def _login(facts: NatsFacts) -> Iterator[Problem]:
+def _check_authentication(facts: NatsFacts) -> Iterator[Problem]:
     if facts.is_open:
         yield Problem(
-            "nats-server needs no login: everyone who reaches it can run pods in every cluster",
+            "nats-server has no authentication: any client can run pods in every cluster",
             "mcs nats init",
             warning=True,
         )
 
 
-def _suitable(facts: NatsFacts) -> Iterator[Problem]:
+def _check_version(facts: NatsFacts) -> Iterator[Problem]:
     if facts.unsuitable:
-        yield _split(facts.unsuitable)
+        yield _parse_problem(facts.unsuitable)
 
 
-def _certificates(facts: NatsFacts) -> Iterator[Problem]:
+def _check_certificates(facts: NatsFacts) -> Iterator[Problem]:
     for owner, days in sorted(facts.certificates.items(), key=lambda item: item[1]):
-        if days < SOON_DAYS:
+        if days < EXPIRY_WARNING_DAYS:
             when = f"expires in {days:.0f} days" if days > 0 else "has expired"
             yield Problem(f"the certificate of {owner} {when}", "mcs nats renew", days > 0)
 
 
-def _space(facts: NatsFacts) -> Iterator[Problem]:
+def _check_storage(facts: NatsFacts) -> Iterator[Problem]:
     for disk in facts.disks:
-        if disk.limit > 0 and disk.used >= NEARLY_FULL * disk.limit:
+        if disk.limit > 0 and disk.used >= STORAGE_WARNING_RATIO * disk.limit:
             yield Problem(
                 f"{disk.name} has used {disk.used / disk.limit:.0%} of its "
-                f"{disk.limit / 2**20:,.0f} MiB for streams; when it is full, nothing is placed",
+                f"{disk.limit / 2**20:,.0f} MiB for streams; when it is full, no pods are placed",
                 "give it a larger disk, or keep events for less time: `mcs scheduler --keep HOURS`",
-                warning=disk.used < FULL * disk.limit,
+                warning=disk.used < STORAGE_ERROR_RATIO * disk.limit,
             )
 
 
-def _streams(facts: NatsFacts) -> Iterator[Problem]:
+def _check_streams(facts: NatsFacts) -> Iterator[Problem]:
     if facts.missing:
         yield Problem(f"there is no stream {', '.join(facts.missing)}", "mcs streams apply")
 
 
-def _settings(facts: NatsFacts) -> Iterator[Problem]:
+def _check_stream_settings(facts: NatsFacts) -> Iterator[Problem]:
     for setting in facts.different:
         yield Problem(setting, "mcs streams apply --change")
 
 
-def _split(message: str) -> Problem:
-    """An error of mcs: it says what is wrong, then what to do."""
+def _parse_problem(message: str) -> Problem:
+    """Split an error message of the form "problem: remedy" into a `Problem`."""
     text, _, remedy = message.rpartition(": ")
     command = re.fullmatch(r"run `([^`]+)`", remedy)
     return Problem(text or remedy, command[1] if command else remedy)
 
 
-_REACHED: Final = ("nats-server", "nats-login")
-_USABLE: Final = (*_REACHED, "nats-version")
-NATS: Final[tuple[Check[NatsFacts], ...]] = (
-    Check("nats-server", "nats-server answers", _answers),
-    Check("nats-login", "NATS accepts your credentials", _accepts, ("nats-server",)),
-    Check("nats-open", "NATS asks for credentials", _login, _REACHED),
-    Check("nats-version", "nats-server is recent enough, with JetStream", _suitable, _REACHED),
-    Check("nats-certificates", "certificates are valid for a month", _certificates),
-    Check("nats-space", "NATS has room for events", _space, _USABLE),
-    Check("streams", "the streams exist", _streams, _USABLE),
-    Check("stream-settings", "the streams have the right settings", _settings, _USABLE),
+_NEEDS_CONNECTION: Final = ("nats-server", "nats-login")
+_NEEDS_JETSTREAM: Final = (*_NEEDS_CONNECTION, "nats-version")
+NATS_CHECKS: Final[tuple[Check[NatsFacts], ...]] = (
+    Check("nats-server", "nats-server responds", _check_responds),
+    Check("nats-login", "NATS accepts your credentials", _check_credentials, ("nats-server",)),
+    Check("nats-open", "NATS requires credentials", _check_authentication, _NEEDS_CONNECTION),
+    Check(
+        "nats-version",
+        "nats-server is recent enough, with JetStream",
+        _check_version,
+        _NEEDS_CONNECTION,
+    ),
+    Check("nats-certificates", "certificates are valid for a month", _check_certificates),
+    Check("nats-space", "NATS has free storage for events", _check_storage, _NEEDS_JETSTREAM),
+    Check("streams", "the streams exist", _check_streams, _NEEDS_JETSTREAM),
+    Check(
+        "stream-settings",
+        "the streams have the right settings",
+        _check_stream_settings,
+        _NEEDS_JETSTREAM,
+    ),
 )

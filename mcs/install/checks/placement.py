@@ -1,12 +1,23 @@
-"""Checks of what pods need to run in other clusters: namespaces, virtual nodes, Argo's results."""
+"""Checks of the prerequisites for remote pods: namespaces, virtual nodes and Argo results."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Final
 
-from mcs.install.checks.agent import ALIVE, HERE, JOINED, logs
-from mcs.install.checks.check import Check, Problem, command, kubectl, missing_context
+from mcs.install.checks.agent import (
+    NEEDS_HEARTBEAT,
+    NEEDS_INSTALLATION,
+    NEEDS_MEMBERSHIP,
+    format_logs_command,
+)
+from mcs.install.checks.check import (
+    Check,
+    Problem,
+    format_command,
+    format_context_placeholder,
+    format_kubectl,
+)
 from mcs.install.checks.cluster_facts import ClusterFacts
 from mcs.kubernetes.kinds import ROLES
 from mcs.kubernetes.objects.referenced_objects import is_open_to
@@ -16,68 +27,69 @@ from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS, format_
 _ENABLED: Final = f"{NAMESPACE_LABEL}={NAMESPACE_ENABLED}"
 
 
-def _label(facts: ClusterFacts, cluster: str, namespace: str, label: str) -> str:
-    context = facts.contexts.get(cluster) or missing_context(cluster)
-    return kubectl(context, "label", "namespace", namespace, label)
+def _format_label_command(facts: ClusterFacts, cluster: str, namespace: str, label: str) -> str:
+    context = facts.contexts.get(cluster) or format_context_placeholder(cluster)
+    return format_kubectl(context, "label", "namespace", namespace, label)
 
 
-def _labelled(facts: ClusterFacts) -> Iterator[Problem]:
-    others = [name for name in facts.targets() if name != facts.name]
+def _check_namespace_labels(facts: ClusterFacts) -> Iterator[Problem]:
+    """Report namespaces that are enabled for mcs only in the source, or only in a target."""
+    others = [name for name in facts.list_targets() if name != facts.name]
     if not facts.is_source or not others:
         return
-    for namespace in facts.enabled():
-        if not facts.takers(namespace):
+    for namespace in facts.list_enabled_namespaces():
+        if not facts.find_enabled_targets(namespace):
             yield Problem(
-                f"namespace {namespace} has the label {_ENABLED} here only: its pods run in no "
-                "other cluster",
-                _label(facts, others[0], namespace, _ENABLED),
+                f"namespace {namespace} has the label {_ENABLED} only in this cluster, so its pods "
+                "cannot run in other clusters",
+                _format_label_command(facts, others[0], namespace, _ENABLED),
                 warning=True,
             )
-    for namespace in sorted({*facts.labels} - {*facts.enabled()}):
-        for target, value in facts.takers(namespace).items():
+    for namespace in sorted({*facts.labels} - {*facts.list_enabled_namespaces()}):
+        for target, value in facts.find_enabled_targets(namespace).items():
             if facts.name in value.partition(";")[0].split(","):
                 yield Problem(
-                    f"{target} takes pods of {facts.name} in namespace {namespace}, which has no "
-                    f"label {_ENABLED} here",
-                    _label(facts, facts.name, namespace, _ENABLED),
+                    f"{target} accepts pods from {facts.name} in namespace {namespace}, but the "
+                    f"namespace lacks the label {_ENABLED} in {facts.name}",
+                    _format_label_command(facts, facts.name, namespace, _ENABLED),
                     warning=True,
                 )
 
 
-def _open(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_allowed_sources(facts: ClusterFacts) -> Iterator[Problem]:
+    """Report enabled namespaces in which no target allows pods from this cluster."""
     if not facts.is_source:
         return
-    for namespace in facts.enabled():
-        takers = facts.takers(namespace)
-        if takers and not any(is_open_to(facts.name, value) for value in takers.values()):
+    for namespace in facts.list_enabled_namespaces():
+        targets = facts.find_enabled_targets(namespace)
+        if targets and not any(is_open_to(facts.name, value) for value in targets.values()):
             label = f"{SOURCE_LABELS}{facts.name}={NAMESPACE_ENABLED}"
             yield Problem(
-                f"no other cluster takes pods of {facts.name} in namespace {namespace}",
-                _label(facts, next(iter(takers)), namespace, label),
+                f"no other cluster accepts pods from {facts.name} in namespace {namespace}",
+                _format_label_command(facts, next(iter(targets)), namespace, label),
                 warning=True,
             )
 
 
-def _accepted(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_pods_accepted(facts: ClusterFacts) -> Iterator[Problem]:
     for namespace, refusal in sorted(facts.refusals.items()):
         yield Problem(
-            f"namespace {namespace} refuses a small pod that asks for nothing special: "
-            f"{refusal.text}",
-            kubectl(facts.kubectl_context, "describe", "namespace", namespace),
-            warning=refusal.some,
+            f"namespace {namespace} rejects a minimal test pod: {refusal.text}",
+            format_kubectl(facts.kubectl_context, "describe", "namespace", namespace),
+            warning=refusal.is_partial,
         )
 
 
-def _virtual_nodes(facts: ClusterFacts) -> Iterator[Problem]:
-    for target in facts.targets() if facts.is_source else ():
+def _check_virtual_nodes(facts: ClusterFacts) -> Iterator[Problem]:
+    for target in facts.list_targets() if facts.is_source else ():
         if target not in facts.virtual_nodes:
             yield Problem(
                 f"node {format_virtual_node_name(target)} is missing: no pod can run in {target}",
-                logs(facts),
+                format_logs_command(facts),
             )
 
 
-def _reachable(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_kubelet_endpoints(facts: ClusterFacts) -> Iterator[Problem]:
     for target, node in sorted(facts.virtual_nodes.items()):
         if not node.address:
             yield Problem(
@@ -89,40 +101,54 @@ def _reachable(facts: ClusterFacts) -> Iterator[Problem]:
             )
         elif node.error:
             yield Problem(
-                f"the API server does not reach node {format_virtual_node_name(target)} "
+                f"the API server cannot reach node {format_virtual_node_name(target)} "
                 f"at {node.address}, for "
                 f"kubectl logs, exec and top: {node.error}",
-                "let API servers connect to the agent's pods, ports 10250 to 11249 (firewall)",
+                "open the firewall from the API server to the agent's pods, ports 10250 to 11249",
                 warning=True,
             )
 
 
-def _results(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_argo_results(facts: ClusterFacts) -> Iterator[Problem]:
+    """Report namespaces in which Argo steps from other clusters cannot report their results."""
     for namespace in sorted(facts.workflows):
-        if facts.state is None or facts.admits(facts.name, namespace) is None:
-            continue  # it takes no pods
+        if facts.state is None or facts.get_allowed_sources(facts.name, namespace) is None:
+            # The namespace is not enabled in this cluster, so no step is placed in it.
+            continue
         role = facts.state.objects.get(facts.name, ROLES.name, RESULTS_ROLE, namespace)
-        missing = [*facts.without_results, *([f"Role {RESULTS_ROLE}"] if role is None else [])]
+        missing = [*facts.missing_argo_objects, *([f"Role {RESULTS_ROLE}"] if role is None else [])]
         if missing:
-            apply = kubectl(facts.kubectl_context, "apply", "-f", "-")
+            apply = format_kubectl(facts.kubectl_context, "apply", "-f", "-")
             yield Problem(
-                f"steps of Argo Workflows in namespace {namespace} cannot run here: it lacks "
-                f"{', '.join(missing)}",
-                f"{command('mcs', 'manifests', 'argo', '--namespace', namespace)} | {apply}",
+                f"steps of Argo Workflows in namespace {namespace} cannot run in this cluster, "
+                f"which lacks {', '.join(missing)}",
+                f"{format_command('mcs', 'manifests', 'argo', '--namespace', namespace)} | {apply}",
                 warning=True,
             )
 
 
-PLACEMENT: Final[tuple[Check[ClusterFacts], ...]] = (
-    Check("virtual-nodes", "each target has a virtual node", _virtual_nodes, ALIVE),
-    Check("kubelet", "kubectl logs and exec reach the agent", _reachable, ALIVE),
-    Check("namespace-labels", "namespaces have the label in both clusters", _labelled, JOINED),
+PLACEMENT_CHECKS: Final[tuple[Check[ClusterFacts], ...]] = (
+    Check("virtual-nodes", "each target has a virtual node", _check_virtual_nodes, NEEDS_HEARTBEAT),
+    Check(
+        "kubelet",
+        "kubectl logs and exec reach the agent",
+        _check_kubelet_endpoints,
+        NEEDS_HEARTBEAT,
+    ),
+    Check(
+        "namespace-labels",
+        "namespaces have the label in both clusters",
+        _check_namespace_labels,
+        NEEDS_MEMBERSHIP,
+    ),
     Check(
         "open-namespaces",
-        "another cluster takes the pods of each namespace",
-        _open,
-        (*JOINED, "namespace-labels"),
+        "another cluster accepts the pods of each namespace",
+        _check_allowed_sources,
+        (*NEEDS_MEMBERSHIP, "namespace-labels"),
     ),
-    Check("pods-accepted", "namespaces accept pods", _accepted, HERE),
-    Check("argo", "steps of Argo Workflows can report results", _results, JOINED),
+    Check("pods-accepted", "namespaces accept pods", _check_pods_accepted, NEEDS_INSTALLATION),
+    Check(
+        "argo", "steps of Argo Workflows can report results", _check_argo_results, NEEDS_MEMBERSHIP
+    ),
 )

@@ -1,19 +1,23 @@
-"""Checks of a cluster before mcs is installed there."""
+"""Checks that run before mcs is installed in a cluster."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Final
 
-from mcs.install.checks.api_server import ANSWERS, API_SERVER, ApiServerFacts
-from mcs.install.checks.check import Check, Problem, kubectl
+from mcs.install.checks.api_server import API_SERVER_CHECKS, REACHABILITY_CHECK, ApiServerFacts
+from mcs.install.checks.check import Check, Problem, format_kubectl
 
-_SHOWN: Final = 5
+_MAX_LISTED: Final = 5
 
 
 class PreflightFacts(ApiServerFacts, frozen=True, kw_only=True):
-    """``denied``: what ``user`` may not do there, such as ``create clusterroles``.
-    ``terminating``: needed namespaces that are being deleted.
+    """The data that was collected from a cluster before installation.
+
+    Attributes:
+        user: The name of the user who installs mcs, as the API server reports it.
+        denied: The required permissions that the user lacks, such as `create clusterroles`.
+        terminating: The required namespaces that are being deleted.
     """
 
     user: str = ""
@@ -21,27 +25,31 @@ class PreflightFacts(ApiServerFacts, frozen=True, kw_only=True):
     terminating: tuple[str, ...] = ()
 
 
-def _rights(facts: PreflightFacts) -> Iterator[Problem]:
+def _check_permissions(facts: PreflightFacts) -> Iterator[Problem]:
     if facts.denied:
-        more = len(facts.denied) - _SHOWN
-        listed = ", ".join(facts.denied[:_SHOWN]) + (f" and {more} more" if more > 0 else "")
+        more = len(facts.denied) - _MAX_LISTED
+        listed = ", ".join(facts.denied[:_MAX_LISTED]) + (f" and {more} more" if more > 0 else "")
         role = ("--clusterrole=cluster-admin", f"--user={facts.user}")
         yield Problem(
-            f"{facts.user} may not {listed}; an administrator has to allow it",
-            kubectl(facts.context, "create", "clusterrolebinding", "mcs-installer", *role),
+            f"{facts.user} may not {listed}; ask an administrator for these permissions",
+            format_kubectl(facts.context, "create", "clusterrolebinding", "mcs-installer", *role),
         )
 
 
-def _namespaces(facts: PreflightFacts) -> Iterator[Problem]:
+def _check_namespaces(facts: PreflightFacts) -> Iterator[Problem]:
     for name in facts.terminating:
         yield Problem(
-            f"namespace {name} is being deleted, and takes no new objects",
-            kubectl(facts.context, "wait", "--for=delete", f"namespace/{name}", "--timeout=5m"),
+            f"namespace {name} is being deleted, so no objects can be created in it",
+            format_kubectl(
+                facts.context, "wait", "--for=delete", f"namespace/{name}", "--timeout=5m"
+            ),
         )
 
 
-PREFLIGHT: Final[tuple[Check[PreflightFacts], ...]] = (
-    *API_SERVER,
-    Check("rights", "you may install mcs", _rights, (ANSWERS.name,)),
-    Check("namespaces", "the namespaces can be used", _namespaces, (ANSWERS.name,)),
+PREFLIGHT_CHECKS: Final[tuple[Check[PreflightFacts], ...]] = (
+    *API_SERVER_CHECKS,
+    Check("rights", "you may install mcs", _check_permissions, (REACHABILITY_CHECK.name,)),
+    Check(
+        "namespaces", "the namespaces can be used", _check_namespaces, (REACHABILITY_CHECK.name,)
+    ),
 )

@@ -1,83 +1,108 @@
-"""Checks of the way from an API server to the webhook of mcs."""
+"""Checks that the API server can call the mcs admission webhook."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Final
 
-from mcs.install.checks.agent import ALIVE, HERE, UNSERVED, in_namespace, logs, manifests
+from mcs.install.checks.agent import (
+    NEEDS_HEARTBEAT,
+    NEEDS_INSTALLATION,
+    WEBHOOK_OUTAGE_EFFECT,
+    format_logs_command,
+    format_namespaced_kubectl,
+    format_reinstall_command,
+)
 from mcs.install.checks.check import Check, Problem
 from mcs.install.checks.cluster_facts import ClusterFacts
 
-_WEEK: Final = 7.0  # days; the certificate is renewed earlier
-_LATE: Final = ("deadline exceeded", "timeout")  # in API servers' messages
-_FIREWALL: Final = (
-    "let API servers connect to the agent's pods, port 9443 (firewall; for private GKE clusters, "
-    "docs/installation.md has the command)"
+# The certificate is normally renewed before this point, so reaching it means that renewal failed.
+_EXPIRY_WARNING_DAYS: Final = 7.0
+# These phrases in an API server's error suggest that a firewall drops its calls to the webhook.
+_TIMEOUT_PHRASES: Final = ("deadline exceeded", "timeout")
+_FIREWALL_REMEDY: Final = (
+    "open the firewall from the API server to the agent's pods, port 9443 (for private GKE "
+    "clusters, docs/installation.md has the command)"
 )
 
 
-def _registered(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_registration(facts: ClusterFacts) -> Iterator[Problem]:
     if facts.webhook is None:
         yield Problem(
-            "no webhook is registered: annotated pods run here, as all others", manifests(facts)
+            "no webhook is registered, so elected pods run locally like ordinary pods",
+            format_reinstall_command(facts),
         )
     elif facts.webhook.differs:
         yield Problem(
-            "the registration is not that of this version of mcs: some pods may not be elected",
-            manifests(facts),
+            "the webhook rules do not match this version of mcs: some pods may not be elected",
+            format_reinstall_command(facts),
         )
 
 
-def _trusted(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_ca_bundle(facts: ClusterFacts) -> Iterator[Problem]:
     if facts.webhook is not None and not facts.webhook.trusted:
         yield Problem(
-            f"the registration lacks the authority of the webhook's certificate: {UNSERVED}",
-            _renew(facts),
+            f"the webhook's caBundle lacks the CA of its certificate: {WEBHOOK_OUTAGE_EFFECT}",
+            _format_renew_command(facts),
         )
 
 
-def _certificate(facts: ClusterFacts) -> Iterator[Problem]:
-    days = facts.webhook.days if facts.webhook is not None else None
-    if days is not None and days < _WEEK:
+def _check_certificate(facts: ClusterFacts) -> Iterator[Problem]:
+    days = facts.webhook.days_until_expiry if facts.webhook is not None else None
+    if days is not None and days < _EXPIRY_WARNING_DAYS:
         when = f"expires in {days:.0f} days, and was not renewed" if days > 0 else "has expired"
-        yield Problem(f"the webhook's certificate {when}", _renew(facts), warning=days > 0)
+        yield Problem(
+            f"the webhook's certificate {when}", _format_renew_command(facts), warning=days > 0
+        )
 
 
-def _endpoints(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_endpoints(facts: ClusterFacts) -> Iterator[Problem]:
     if facts.webhook is not None and facts.webhook.service and not facts.webhook.endpoints:
         yield Problem(
-            f"Service {facts.webhook.service} has no ready pod: {UNSERVED}",
-            in_namespace(facts, "rollout", "status", "deployment/mcs-agent"),
+            f"Service {facts.webhook.service} has no ready pod: {WEBHOOK_OUTAGE_EFFECT}",
+            format_namespaced_kubectl(facts, "rollout", "status", "deployment/mcs-agent"),
         )
 
 
-def _elects(facts: ClusterFacts) -> Iterator[Problem]:
-    if facts.election:
-        late = any(word in facts.election for word in _LATE)
+def _check_election(facts: ClusterFacts) -> Iterator[Problem]:
+    if facts.election_problem:
+        timed_out = any(word in facts.election_problem for word in _TIMEOUT_PHRASES)
         yield Problem(
-            f"an elected pod would not be placed: {facts.election}",
-            _FIREWALL if late else logs(facts),
+            f"an elected pod would not be placed: {facts.election_problem}",
+            _FIREWALL_REMEDY if timed_out else format_logs_command(facts),
         )
 
 
-def _renew(facts: ClusterFacts) -> str:
-    return in_namespace(facts, "rollout", "restart", "deployment/mcs-cert-controller")
+def _format_renew_command(facts: ClusterFacts) -> str:
+    return format_namespaced_kubectl(facts, "rollout", "restart", "deployment/mcs-cert-controller")
 
 
-_REGISTERED: Final = (*HERE, "webhook")
-_SERVED: Final = (*_REGISTERED, *ALIVE)
-WEBHOOK: Final[tuple[Check[ClusterFacts], ...]] = (
-    Check("webhook", "the webhook is registered", _registered, HERE),
-    Check("webhook-authority", "the API server trusts the webhook", _trusted, _REGISTERED),
+_NEEDS_REGISTRATION: Final = (*NEEDS_INSTALLATION, "webhook")
+_NEEDS_RUNNING_AGENT: Final = (*_NEEDS_REGISTRATION, *NEEDS_HEARTBEAT)
+WEBHOOK_CHECKS: Final[tuple[Check[ClusterFacts], ...]] = (
+    Check("webhook", "the webhook is registered", _check_registration, NEEDS_INSTALLATION),
     Check(
-        "webhook-certificate", "the certificate of the webhook is valid", _certificate, _REGISTERED
+        "webhook-authority",
+        "the API server trusts the webhook",
+        _check_ca_bundle,
+        _NEEDS_REGISTRATION,
     ),
-    Check("webhook-service", "the Service of the webhook has endpoints", _endpoints, _SERVED),
+    Check(
+        "webhook-certificate",
+        "the certificate of the webhook is valid",
+        _check_certificate,
+        _NEEDS_REGISTRATION,
+    ),
+    Check(
+        "webhook-service",
+        "the Service of the webhook has endpoints",
+        _check_endpoints,
+        _NEEDS_RUNNING_AGENT,
+    ),
     Check(
         "election",
         "elected pods become proxies",
-        _elects,
-        (*_SERVED, "webhook-authority", "webhook-certificate", "webhook-service"),
+        _check_election,
+        (*_NEEDS_RUNNING_AGENT, "webhook-authority", "webhook-certificate", "webhook-service"),
     ),
 )

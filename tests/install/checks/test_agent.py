@@ -1,25 +1,26 @@
-"""What is wrong with a cluster's agent, each found by its own check; see also
-``tests/control_planes/test_check.py``.
+"""Tests for the checks of a cluster's agent.
+
+`tests/control_planes/test_check.py` runs the checks against real API servers.
 """
 
 import msgspec
 import pytest
 
 from mcs.events import subjects
-from mcs.install.checks.agent import IN_LOG
-from mcs.install.checks.catalogue import CLUSTER
+from mcs.install.checks.agent import LOG_ONLY_CHECKS
+from mcs.install.checks.catalogue import CLUSTER_CHECKS
 from mcs.install.checks.check import Level, run_checks
 from mcs.install.checks.cluster_facts import (
     ClusterFacts,
     InstalledWorkload,
     ObjectDifference,
-    VirtualNode,
-    Webhook,
+    VirtualNodeFacts,
+    WebhookFacts,
 )
 from mcs.names import DEFAULT_DOMAIN, OPEN_NAMESPACE
 from tests.log_builder import World, node
 
-REACHED = VirtualNode(address="10.0.0.1:10250")
+REACHED = VirtualNodeFacts(address="10.0.0.1:10250")
 
 
 def joined():
@@ -35,11 +36,11 @@ def facts(world, **changed):
         context="kind-c1",
         version="v1.36.3",
         state=world.state,
-        claimed="c1",
+        configured_name="c1",
         domain=DEFAULT_DOMAIN,
         domains={"c1": DEFAULT_DOMAIN, "c2": DEFAULT_DOMAIN},
         lease_age_s=1.0,
-        webhook=Webhook(),
+        webhook=WebhookFacts(),
         virtual_nodes={"c1": REACHED, "c2": REACHED},
         labels={"default": OPEN_NAMESPACE, "other": {}},
     )
@@ -47,7 +48,7 @@ def facts(world, **changed):
 
 
 def problems(world, **changed):
-    results = run_checks(CLUSTER, facts(world, **changed), "c1")
+    results = run_checks(CLUSTER_CHECKS, facts(world, **changed), "c1")
     return {each.check: each.problems[0] for each in results if each.level is not Level.OK}
 
 
@@ -56,19 +57,19 @@ def test_a_healthy_cluster_passes():
 
 
 def test_a_cluster_without_mcs_has_one_problem():
-    found = problems(World(), name="", claimed="", webhook=None, lease_age_s=None)
+    found = problems(World(), name="", configured_name="", webhook=None, lease_age_s=None)
 
     assert list(found) == ["installed"]
     assert found["installed"].remedy.startswith("mcs manifests agent --cluster NAME | kubectl")
 
 
-def test_a_missing_definition_is_named():
+def test_a_missing_crd_is_reported():
     missing = ObjectDifference("CustomResourceDefinition", "delegatesets.x", missing=True)
 
     assert list(problems(joined(), differences=(missing,))) == ["delegate-sets"]
 
 
-def test_an_agent_that_a_user_started_needs_no_role_but_misses_the_policies():
+def test_a_manually_started_agent_needs_no_rbac_but_gets_a_warning_about_policies():
     missing = ("ServiceAccount", "ClusterRole", "ValidatingAdmissionPolicy")
     found = problems(
         joined(), differences=[ObjectDifference(kind, "x", missing=True) for kind in missing]
@@ -78,8 +79,8 @@ def test_an_agent_that_a_user_started_needs_no_role_but_misses_the_policies():
     assert found["admission-policies"].warning
 
 
-def test_a_cluster_whose_name_is_taken_needs_another():
-    found = problems(joined(), name="", claimed="c2")
+def test_a_cluster_whose_name_is_taken_is_advised_to_use_another_name():
+    found = problems(joined(), name="", configured_name="c2")
 
     assert list(found) == ["joined"]
     assert "--cluster ANOTHER-NAME" in found["joined"].remedy
@@ -119,7 +120,7 @@ def test_unknown_capacity_is_reported():
 
 
 @pytest.mark.parametrize(("roles", "option"), [(("target",), " --target"), ((), "")])
-def test_a_remedy_has_the_options_of_the_cluster(roles, option):
+def test_the_reinstall_command_includes_the_clusters_options(roles, option):
     world = World()
     world.join("c1", node(), roles=roles or ("source", "target"))
     changed = ObjectDifference("ClusterRole", "mcs-agent")
@@ -129,16 +130,16 @@ def test_a_remedy_has_the_options_of_the_cluster(roles, option):
     assert f"mcs manifests agent --cluster c1{option} | {command}" in found["agent-rights"].remedy
 
 
-def test_commands_for_a_cluster_outside_of_the_kubeconfig_ask_no_other_one():
+def test_commands_use_a_placeholder_context_for_a_cluster_missing_from_the_kubeconfig():
     world = joined()
     world.observe("c1", subjects.CAPACITY, node(), number=99)
-    results = run_checks(IN_LOG, facts(world, context=""), "c1")
+    results = run_checks(LOG_ONLY_CHECKS, facts(world, context=""), "c1")
     (found,) = [problem for each in results for problem in each.problems]
 
     assert found.remedy.startswith("kubectl --context CONTEXT-OF-c1 --namespace mcs-system logs")
 
 
-def test_a_page_that_does_not_start_is_a_warning_and_hides_no_other_problem():
+def test_an_unready_web_ui_is_a_warning_and_hides_no_other_problem():
     page = InstalledWorkload(name="mcs-ui", wanted=1, ready=0, problem="ImagePullBackOff")
     found = problems(joined(), workloads=(page,), lease_age_s=60.0)
 

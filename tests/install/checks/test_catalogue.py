@@ -1,16 +1,16 @@
-"""Checks have unique names, and name others that run before them."""
+"""Tests that check names are unique and that prerequisites come first."""
 
 from mcs.install.checks.catalogue import CATALOGUE
 
 
-def test_names_are_unique():
+def test_check_names_are_unique():
     names = [each.name for each in CATALOGUE]
 
     assert len(names) >= 30
     assert len(names) == len({*names})
 
 
-def test_a_check_waits_only_for_earlier_ones():
+def test_a_check_depends_only_on_earlier_checks():
     seen = set()
     for each in CATALOGUE:
         assert {*each.after} <= seen, each.name

@@ -1,6 +1,6 @@
-"""Checks run in order; what an earlier problem explains is not reported again."""
+"""Tests that checks run in order and are skipped if a prerequisite fails."""
 
-from mcs.install.checks.check import Check, Level, Problem, kubectl, run_checks
+from mcs.install.checks.check import Check, Level, Problem, format_kubectl, run_checks
 
 
 def found(*problems):
@@ -26,7 +26,7 @@ def test_the_worst_problem_decides_the_level():
     assert (both.level, mild.level) == (Level.ERROR, Level.WARNING)
 
 
-def test_what_an_earlier_problem_explains_is_left_out():
+def test_a_check_is_skipped_if_a_prerequisite_failed():
     checks = [
         Check("a", "", found(BROKEN)),
         Check("b", "", found(BROKEN), after=("a",)),
@@ -37,6 +37,8 @@ def test_what_an_earlier_problem_explains_is_left_out():
     assert [result.check for result in run_checks(checks, None, "")] == ["a", "d"]
 
 
-def test_a_name_that_others_chose_cannot_add_a_command():
-    assert kubectl("a; reboot", "get", "$(id)") == "kubectl --context 'a; reboot' get '$(id)'"
-    assert kubectl("", "get", "pods") == "kubectl get pods"
+def test_names_in_suggested_commands_are_shell_quoted():
+    assert (
+        format_kubectl("a; reboot", "get", "$(id)") == "kubectl --context 'a; reboot' get '$(id)'"
+    )
+    assert format_kubectl("", "get", "pods") == "kubectl get pods"

@@ -1,14 +1,14 @@
-"""What the log shows of the scheduler and of pods that cannot go on."""
+"""Tests for the checks of the scheduler and of rejected or stuck pods."""
 
 from mcs.events.observations import DelegateRejected, Phase
 from mcs.install.checks.check import Level, run_checks
-from mcs.install.checks.federation import FEDERATION, LogFacts
+from mcs.install.checks.federation import FEDERATION_CHECKS, LogFacts
 from tests.log_builder import World, delegate, node, proxy
 
 
 def problems(world, **facts):
-    found = LogFacts(**{"state": world.state, "silent_s": 1.0, **facts})
-    results = run_checks(FEDERATION, found, "federation")
+    found = LogFacts(**{"state": world.state, "last_decision_age_s": 1.0, **facts})
+    results = run_checks(FEDERATION_CHECKS, found, "federation")
     return {each.check: each.problems[0] for each in results if each.level is not Level.OK}
 
 
@@ -26,14 +26,14 @@ def test_a_working_federation_has_no_problem():
     assert problems(placed()) == {}
 
 
-def test_a_scheduler_that_knows_fewer_events_is_reported():
+def test_a_scheduler_with_an_older_event_schema_is_reported():
     found = problems(placed(), schema=99)
 
     assert list(found) == ["scheduler-version"]
     assert found["scheduler-version"].remedy.startswith("mcs manifests scheduler")
 
 
-def test_a_refused_pod_is_shown_with_the_answer_of_the_api_server():
+def test_a_rejected_pod_is_reported_with_the_api_servers_message():
     world = placed()
     refusal = DelegateRejected(
         placement="u1.1", namespace="default", name="d", reason="Forbidden", message="no quota"
@@ -42,7 +42,7 @@ def test_a_refused_pod_is_shown_with_the_answer_of_the_api_server():
     found = problems(world)
 
     assert list(found) == ["refused-pods"]
-    assert found["refused-pods"].text == "c2 refuses default/pod-u1 of c1: no quota"
+    assert found["refused-pods"].text == "c2 rejected pod default/pod-u1 from c1: no quota"
 
 
 def test_a_pod_in_a_lost_cluster_is_shown_with_the_command_that_resolves_it():

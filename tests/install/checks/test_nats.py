@@ -1,17 +1,17 @@
-"""Problems of nats-server that no test server has."""
+"""Tests for NATS problems that are not reproduced with a real test server."""
 
 import msgspec
 
 from mcs.install.checks.check import Level, run_checks
-from mcs.install.checks.nats import NATS, Disk, NatsFacts
+from mcs.install.checks.nats import NATS_CHECKS, NatsFacts, StreamStorage
 
 
 def problems(**facts):
-    results = run_checks(NATS, NatsFacts(**facts), "NATS")
+    results = run_checks(NATS_CHECKS, NatsFacts(**facts), "NATS")
     return {each.check: each for each in results if each.level is not Level.OK}
 
 
-def test_a_server_that_lets_everyone_in_is_a_warning():
+def test_a_server_without_authentication_is_a_warning():
     (found,) = problems(is_open=True).values()
 
     assert (found.check, found.level) == ("nats-open", Level.WARNING)
@@ -37,7 +37,7 @@ def test_a_command_in_the_remedy_can_be_copied():
 
 
 def test_an_expired_certificate_and_a_full_disk_are_errors():
-    found = problems(certificates={"cluster c1": -1.0}, disks=(Disk("n1", 99, 100),))
+    found = problems(certificates={"cluster c1": -1.0}, disks=(StreamStorage("n1", 99, 100),))
 
     assert {name: each.level for name, each in found.items()} == {
         "nats-certificates": Level.ERROR,
@@ -46,4 +46,7 @@ def test_an_expired_certificate_and_a_full_disk_are_errors():
 
 
 def test_a_disk_without_a_limit_is_never_full():
-    assert problems(disks=(Disk("account", 99, -1), Disk("no JetStream", 0, 0))) == {}
+    assert (
+        problems(disks=(StreamStorage("account", 99, -1), StreamStorage("no JetStream", 0, 0)))
+        == {}
+    )

@@ -1,17 +1,17 @@
-"""What keeps mcs from being installed in a cluster is found, each by its own check."""
+"""Tests that each obstacle to an installation is found by its own preflight check."""
 
 import msgspec
 import pytest
 
 from mcs.install.checks.check import Level, run_checks
-from mcs.install.checks.preflight import PREFLIGHT, PreflightFacts
+from mcs.install.checks.preflight import PREFLIGHT_CHECKS, PreflightFacts
 
 GOOD = PreflightFacts(context="kind-c1", version="v1.36.3", ahead_s=0.4, user="ann")
 
 
 def problems(**changed):
     """Level, text and remedy of each problem, by check."""
-    results = run_checks(PREFLIGHT, msgspec.structs.replace(GOOD, **changed), "kind-c1")
+    results = run_checks(PREFLIGHT_CHECKS, msgspec.structs.replace(GOOD, **changed), "kind-c1")
     return {
         result.check: (result.level, problem.text, problem.remedy)
         for result in results
@@ -52,7 +52,7 @@ def test_a_wrong_clock_is_reported(ahead_s, level, text):
     assert text in found["clock"][1]
 
 
-def test_missing_rights_are_listed_with_the_command_that_gives_them():
+def test_missing_permissions_are_listed_with_the_command_that_grants_them():
     found = problems(denied=tuple(f"create {kind}" for kind in "abcdefg"))
 
     assert list(found) == ["rights"]
@@ -64,14 +64,14 @@ def test_missing_rights_are_listed_with_the_command_that_gives_them():
     )
 
 
-def test_a_namespace_that_is_being_deleted_has_to_go_first():
+def test_a_terminating_namespace_blocks_the_installation():
     found = problems(terminating=("mcs-system",))
 
     assert list(found) == ["namespaces"]
     assert "namespace/mcs-system" in found["namespaces"][2]
 
 
-def test_an_api_server_that_does_not_answer_is_the_only_problem():
+def test_an_unreachable_api_server_is_the_only_reported_problem():
     found = problems(error="connection refused", version="", terminating=("mcs-system",))
 
     assert list(found) == ["api-server"]

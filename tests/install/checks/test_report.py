@@ -1,4 +1,4 @@
-"""The report names each check, and below a problem the command that resolves it."""
+"""Tests for the text and JSON output of `mcs check`."""
 
 from mcs.install.checks.check import CheckResult, Problem
 from mcs.install.checks.report import check_json, check_report
@@ -31,7 +31,7 @@ def test_results_are_grouped_by_subject():
     ]
 
 
-def test_many_problems_of_one_check_are_counted():
+def test_a_long_list_of_problems_is_truncated_with_a_count():
     lines = shown(BROKEN)
 
     assert lines[1] == "  × it runs"  # noqa: RUF001 (a cross)
@@ -39,11 +39,11 @@ def test_many_problems_of_one_check_are_counted():
     assert lines[-3:] == ["      and 2 more", "", "1 of 1 checks failed"]
 
 
-def test_the_last_line_says_that_all_is_well():
+def test_the_last_line_summarizes_a_run_without_failures():
     assert shown(FINE)[-1] == "All 1 checks passed"
 
 
-def test_json_has_the_level():
+def test_the_json_output_includes_the_severity():
     assert [each["level"] for each in check_json([FINE, SOON, BROKEN])] == [
         "ok",
         "warning",

@@ -1,16 +1,18 @@
-"""A certificate of the webhook that is not renewed is reported before it expires."""
+"""Tests for the checks of the admission webhook."""
 
 import pytest
 
-from mcs.install.checks.catalogue import CLUSTER
+from mcs.install.checks.catalogue import CLUSTER_CHECKS
 from mcs.install.checks.check import Level, run_checks
-from mcs.install.checks.cluster_facts import Webhook
-from mcs.install.checks.webhook import WEBHOOK
+from mcs.install.checks.cluster_facts import WebhookFacts
+from mcs.install.checks.webhook import WEBHOOK_CHECKS
 from tests.install.checks.test_agent import facts, joined, problems
 
 
 def test_a_certificate_that_was_not_renewed_is_a_warning():
-    results = run_checks(WEBHOOK, facts(joined(), webhook=Webhook(days=3.0)), "c1")
+    results = run_checks(
+        WEBHOOK_CHECKS, facts(joined(), webhook=WebhookFacts(days_until_expiry=3.0)), "c1"
+    )
     (found,) = [each for each in results if each.level is not Level.OK]
 
     assert (found.check, found.level) == ("webhook-certificate", Level.WARNING)
@@ -20,24 +22,24 @@ def test_a_certificate_that_was_not_renewed_is_a_warning():
     )
 
 
-def test_a_call_of_the_webhook_without_an_answer_names_the_firewall():
+def test_a_webhook_timeout_suggests_opening_the_firewall():
     late = 'failed calling webhook "pods.x": Post "https://agent/mutate": context deadline exceeded'
-    results = run_checks(CLUSTER, facts(joined(), election=late), "c1")
+    results = run_checks(CLUSTER_CHECKS, facts(joined(), election_problem=late), "c1")
     (found,) = [each for each in results if each.level is not Level.OK]
 
     assert found.check == "election"
-    assert "port 9443 (firewall" in found.problems[0].remedy
+    assert "firewall from the API server to the agent's pods, port 9443" in found.problems[0].remedy
 
 
 @pytest.mark.parametrize(
     ("check", "changed"),
     [
         ("lease", {"lease_age_s": 100.0}),
-        ("webhook-authority", {"webhook": Webhook(trusted=False)}),
-        ("webhook-service", {"webhook": Webhook(service="mcs-agent")}),
+        ("webhook-authority", {"webhook": WebhookFacts(trusted=False)}),
+        ("webhook-service", {"webhook": WebhookFacts(service="mcs-agent")}),
     ],
 )
-def test_a_webhook_that_nobody_serves_leaves_pods_at_home_if_they_may_stay(check, changed):
+def test_a_webhook_outage_is_reported_with_its_effect_on_elected_pods(check, changed):
     found = problems(joined(), **changed)[check]
 
-    assert "new elected pods run here or are refused" in found.text
+    assert "new elected pods run locally or are rejected" in found.text

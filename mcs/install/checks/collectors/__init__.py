@@ -1,1 +1,1 @@
-"""Read what the checks of ``mcs.install.checks`` need, from API servers and from the log."""
+"""Collects the facts for `mcs.install.checks` from API servers and from the log."""

@@ -1,4 +1,4 @@
-"""Reads the registration of the webhooks, and tries what happens to new pods, without any."""
+"""Reads the webhook configuration, and tests pod admission with dry-run requests."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Final, cast
 from mcs.deployment.permissions import WEBHOOK_SECRET
 from mcs.deployment.workloads import RESTRICTED_CONTAINER_CONTEXT, RESTRICTED_POD_CONTEXT
 from mcs.errors import ClusterError, Forbidden, Invalid, NotFound
-from mcs.install.checks.cluster_facts import Refusal, Webhook
+from mcs.install.checks.cluster_facts import PodRejection, WebhookFacts
 from mcs.kubernetes.admission.registration import WEBHOOK, build_drift_patch
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import CA, CERTIFICATE, PODS, SECRETS, WEBHOOKS, Pod
@@ -20,79 +20,89 @@ from mcs.kubernetes.ownership import is_proxy
 from mcs.names import NO_CLUSTER, Keys
 from mcs.ports import Cluster
 
-MAX_TRIED: Final = 20  # namespaces
+MAX_TESTED_NAMESPACES: Final = 20
 _SIZES: Final = (("1m", "1Mi"), None, ("100m", "128Mi"))
-"""Requests of the pods that are tried: few, as a quota may be nearly used up; none; and usual ones,
-as a LimitRange may have a minimum.
+"""The CPU and memory requests of the test pods, in the order in which they are tried.
+
+Tiny requests fit into a quota that is almost used up. The second pod has no requests. Typical
+requests satisfy the minimum of a LimitRange.
 """
-_NO_DRY_RUN: Final = "does not support dry run"  # in API servers' message about a webhook
+# The API server rejects dry runs with this phrase if another webhook has side effects. Real pods
+# are not affected.
+_NO_DRY_RUN: Final = "does not support dry run"
 
 
-async def registration(cluster: Cluster) -> Json | None:
-    """The registered webhooks; None: there are none."""
+async def read_registration(cluster: Cluster) -> Json | None:
+    """Read the webhook configuration of mcs, or return None if it does not exist."""
     try:
         return await cluster.read(WEBHOOKS, WEBHOOK)
     except NotFound:
         return None
 
 
-def domain_of(registered: Json | None) -> str:
-    """The domain of the annotations for which webhooks are registered; empty without any."""
-    hooks = _hooks(registered)
+def get_webhook_domain(registered: Json | None) -> str:
+    """Return the annotation domain of the registered webhooks, or "" if there are none."""
+    hooks = _get_webhooks(registered)
     return str(hooks[0].get("name", "")).partition(".")[2] if hooks else ""
 
 
-async def webhook(
+async def read_webhook_facts(
     cluster: Cluster,
     registered: Json,
     wanted: Sequence[Json],
     namespace: str,
     days_left: Callable[[bytes], float],
-) -> Webhook:
-    """How the webhooks are registered. ``wanted``: the objects of `mcs manifests agent`;
-    ``get_days_until_expiry``: until a certificate (PEM) expires.
+) -> WebhookFacts:
+    """Collect the status of the registered webhooks.
+
+    Args:
+        cluster: The cluster to read from.
+        registered: The webhook configuration in the cluster.
+        wanted: The objects that `mcs manifests agent` generates.
+        namespace: The namespace in which mcs is installed.
+        days_left: A function that returns the days until a PEM certificate expires.
     """
-    hooks = _hooks(registered)
+    hooks = _get_webhooks(registered)
     clients = [cast(Json, each.get("clientConfig") or {}) for each in hooks]
     service = cast(dict[str, str], next((c["service"] for c in clients if c.get("service")), {}))
     data, endpoints = await asyncio.gather(
-        _certificate(cluster, namespace), _endpoints(cluster, service)
+        _read_tls_secret(cluster, namespace), _count_ready_endpoints(cluster, service)
     )
-    bundles = [_decoded(each.get("caBundle")) for each in clients]
-    authority = data.get(CA, b"")
-    return Webhook(
-        differs=build_drift_patch(_rules(wanted), registered) is not None,
-        trusted=all(bundle and authority in bundle for bundle in bundles),
-        days=days_left(data[CERTIFICATE]) if data.get(CERTIFICATE) else None,
+    bundles = [_decode_base64(each.get("caBundle")) for each in clients]
+    ca = data.get(CA, b"")
+    return WebhookFacts(
+        differs=build_drift_patch(_get_expected_rules(wanted), registered) is not None,
+        trusted=all(bundle and ca in bundle for bundle in bundles),
+        days_until_expiry=days_left(data[CERTIFICATE]) if data.get(CERTIFICATE) else None,
         service=service.get("name", ""),
         endpoints=endpoints,
     )
 
 
-def _hooks(registered: Json | None) -> list[Json]:
+def _get_webhooks(registered: Json | None) -> list[Json]:
     return cast(list[Json], (registered or {}).get("webhooks") or [])
 
 
-def _rules(wanted: Sequence[Json]) -> Json:
-    """The registration without the address of the webhook, which is the user's."""
-    (made,) = (each for each in wanted if each["kind"] == WEBHOOKS.name)
+def _get_expected_rules(wanted: Sequence[Json]) -> Json:
+    """Return the expected webhooks without `clientConfig`, which users may customize."""
+    (configuration,) = (each for each in wanted if each["kind"] == WEBHOOKS.name)
     hooks = [
         {key: value for key, value in each.items() if key != "clientConfig"}
-        for each in _hooks(made)
+        for each in _get_webhooks(configuration)
     ]
     return {"webhooks": hooks}
 
 
-async def _certificate(cluster: Cluster, namespace: str) -> dict[str, bytes]:
-    """The Secret that agents serve with; empty if we may not read it."""
+async def _read_tls_secret(cluster: Cluster, namespace: str) -> dict[str, bytes]:
+    """Read the webhook's TLS Secret, or return an empty dict if it is missing or forbidden."""
     try:
         secret = await cluster.get(SECRETS, WEBHOOK_SECRET, namespace=namespace)
     except (NotFound, Forbidden):
         return {}
-    return {key: _decoded(value) for key, value in (secret.data or {}).items()}
+    return {key: _decode_base64(value) for key, value in (secret.data or {}).items()}
 
 
-async def _endpoints(cluster: Cluster, service: dict[str, str]) -> int:
+async def _count_ready_endpoints(cluster: Cluster, service: dict[str, str]) -> int:
     if not service:
         return 0
     label = f"{SERVICE_NAME_LABEL}={service['name']}"
@@ -101,54 +111,65 @@ async def _endpoints(cluster: Cluster, service: dict[str, str]) -> int:
     return sum(each.conditions.ready is not False for each in endpoints)
 
 
-def _decoded(value: object) -> bytes:
+def _decode_base64(value: object) -> bytes:
     try:
         return base64.b64decode(str(value or ""), validate=True)
     except binascii.Error:
         return b""
 
 
-async def refusals(cluster: Cluster, namespaces: Iterable[str]) -> dict[str, Refusal]:
-    """Why each namespace would refuse a small pod, by dry runs."""
-    names = sorted(namespaces)[:MAX_TRIED]
-    answers = await asyncio.gather(*(_refusal(cluster, name) for name in names))
-    return {name: why for name, why in zip(names, answers, strict=True) if why}
+async def find_pod_rejections(
+    cluster: Cluster, namespaces: Iterable[str]
+) -> dict[str, PodRejection]:
+    """Create a small pod in each namespace as a dry run, and return the errors by namespace."""
+    names = sorted(namespaces)[:MAX_TESTED_NAMESPACES]
+    rejections = await asyncio.gather(*(_find_pod_rejection(cluster, name) for name in names))
+    return {name: rejection for name, rejection in zip(names, rejections, strict=True) if rejection}
 
 
-async def _refusal(cluster: Cluster, namespace: str) -> Refusal | None:
+async def _find_pod_rejection(cluster: Cluster, namespace: str) -> PodRejection | None:
     try:
-        await _create(cluster, namespace)
+        await _dry_run_pod(cluster, namespace)
     except ClusterError as error:
         if _NO_DRY_RUN in error.message:
             return None
-        return Refusal(error.message, some=isinstance(error, Forbidden | Invalid))
+        return PodRejection(error.message, is_partial=isinstance(error, Forbidden | Invalid))
     return None
 
 
-async def election(cluster: Cluster, namespace: str, keys: Keys) -> str:
-    """Why an elected pod would not become a proxy in ``namespace``, by dry runs; empty, too, if the
-    namespace takes no pod at the moment.
+async def find_election_problem(cluster: Cluster, namespace: str, keys: Keys) -> str:
+    """Test with a dry run whether the webhook turns an elected pod into a proxy.
 
-    The pod names no cluster that exists: one that may run here does so while the webhook is away.
+    The test pod is pinned to a cluster that does not exist. A pod that may run locally would be
+    admitted even while the webhook is unavailable, which would hide the problem.
+
+    Returns:
+        The reason why the pod would not become a proxy. It is empty if the test passed, or if the
+        namespace rejects the pod for a reason that is unrelated to mcs.
     """
     try:
-        made = await _create(cluster, namespace, {keys.elect: "", keys.clustername: NO_CLUSTER})
+        pod = await _dry_run_pod(cluster, namespace, {keys.elect: "", keys.clustername: NO_CLUSTER})
     except ClusterError as error:
-        # API servers name the webhook that failed or refused; ours end in the domain.
+        # The error quotes the name of the failing webhook. Those of mcs end with the domain.
         return error.message if f'.{keys.domain}"' in error.message else ""
-    if is_proxy(made):
+    if is_proxy(pod):
         return ""
-    return "the webhook does not change it"
+    return "the webhook did not turn the pod into a proxy"
 
 
-async def _create(
+async def _dry_run_pod(
     cluster: Cluster, namespace: str, annotations: Mapping[str, str] | None = None
 ) -> Pod:
-    """A pod that was not kept. Raises ClusterError: why one of usual size is refused, as others."""
+    """Create a test pod as a dry run, and try each size until one is admitted.
+
+    Raises:
+        ClusterError: The request failed. If all sizes are rejected, this is the error for the last
+            one, which has typical requests.
+    """
     refused: ClusterError | None = None
     for size in _SIZES:
         try:
-            manifest = _pod(size, annotations or {})
+            manifest = _build_test_pod(size, annotations or {})
             return await cluster.create(PODS, manifest, namespace=namespace, dry_run=True)
         except (Forbidden, Invalid) as error:
             refused = error
@@ -156,8 +177,8 @@ async def _create(
     raise refused
 
 
-def _pod(size: tuple[str, str] | None, annotations: Mapping[str, str]) -> Json:
-    """A pod that a strict namespace accepts, too."""
+def _build_test_pod(size: tuple[str, str] | None, annotations: Mapping[str, str]) -> Json:
+    """Build a test pod that satisfies the `restricted` Pod Security Standard."""
     requests = dict(zip(("cpu", "memory"), size, strict=True)) if size else {}
     container: Json = {
         "name": "main",

@@ -1,4 +1,4 @@
-"""Reads one cluster for ``mcs check``."""
+"""Collects the facts about one cluster for `mcs check`."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ from mcs.deployment.workloads import DeploymentSettings
 from mcs.errors import ClusterError
 from mcs.install.checks.cluster_facts import ClusterFacts
 from mcs.install.checks.collectors import admission, installation
-from mcs.install.checks.collectors.preflight import identify
-from mcs.install.checks.collectors.virtual_nodes import virtual_nodes
+from mcs.install.checks.collectors.preflight import fetch_identity
+from mcs.install.checks.collectors.virtual_nodes import read_virtual_nodes
 from mcs.kubernetes.admission.registration import find_fallback_cluster
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import NAMESPACES, Kind, Unread
@@ -27,70 +27,75 @@ from mcs.ports import Clock, Cluster
 WORKFLOWS: Final = Kind(Unread, "Workflow", "workflows", api="argoproj.io/v1alpha1")
 
 DaysLeft = Callable[[bytes], float]
-"""The days until a certificate (PEM) expires."""
+"""A function that returns the number of days until a PEM certificate expires."""
 
 
 async def read_cluster(
     cluster: Cluster, clock: Clock, days_left: DaysLeft, known: ClusterFacts
 ) -> ClusterFacts:
-    """``known``, with what the API server says. This changes nothing there, and raises nothing."""
+    """Return a copy of `known` that is completed with data from the cluster's API server.
+
+    This does not modify the cluster. An error from the API server is not raised, but stored in the
+    `error` field of the result.
+    """
     try:
         registered, version, identity = await asyncio.gather(
-            admission.registration(cluster), cluster.version(), identify(cluster, clock)
+            admission.read_registration(cluster), cluster.version(), fetch_identity(cluster, clock)
         )
         known = msgspec.structs.replace(
             known,
             version=version,
             ahead_s=identity.ahead_s,
-            domain=admission.domain_of(registered),
+            domain=admission.get_webhook_domain(registered),
         )
-        home = find_fallback_cluster(registered or {})
+        fallback_cluster = find_fallback_cluster(registered or {})
         wanted = build_agent_objects(
             DeploymentSettings(
                 image="", namespace=known.namespace, nats="", domain=known.domain or DEFAULT_DOMAIN
             ),
-            cluster=known.name if known.member else home,
+            cluster=known.name if known.member else fallback_cluster,
             own_certificate=False,
-            refuse_while_away=not home,
+            refuse_while_away=not fallback_cluster,
             roles=known.member.roles if known.member else SOURCE_AND_TARGET,
         )
         parts = await asyncio.gather(
-            _installation(cluster, known, wanted, clock.now() + identity.ahead_s),
-            _admission(cluster, known, wanted, registered, days_left),
-            _placement(cluster, known),
+            _read_installation(cluster, known, wanted, clock.now() + identity.ahead_s),
+            _read_admission(cluster, known, wanted, registered, days_left),
+            _read_placement(cluster, known),
         )
     except ClusterError as error:
         return msgspec.structs.replace(known, error=str(error))
     return msgspec.structs.replace(known, **{key: part[key] for part in parts for key in part})
 
 
-async def workflow_namespaces(cluster: Cluster) -> frozenset[str]:
-    """The namespaces with Argo Workflows."""
+async def list_workflow_namespaces(cluster: Cluster) -> frozenset[str]:
+    """Return the namespaces that contain Argo Workflows."""
     try:
-        found = await cluster.list(WORKFLOWS)
-    except ClusterError:  # Argo is not installed, or this cluster has other problems
+        workflows = await cluster.list(WORKFLOWS)
+    except ClusterError:
+        # Either Argo is not installed, or another check reports the problem with this cluster.
         return frozenset()
-    return frozenset(each.metadata.namespace for each in found.items)
+    return frozenset(workflow.metadata.namespace for workflow in workflows.items)
 
 
-async def _installation(
+async def _read_installation(
     cluster: Cluster, known: ClusterFacts, wanted: Sequence[Json], now_s: float
 ) -> dict[str, Any]:
-    differences, (workloads, claimed), renewed = await asyncio.gather(
-        installation.differences(cluster, wanted),
-        installation.workloads(cluster, known.namespace),
-        installation.renewed(cluster, known.namespace),
+    differences, (workloads, configured_name), renewed = await asyncio.gather(
+        installation.find_differences(cluster, wanted),
+        installation.read_workloads(cluster, known.namespace),
+        installation.read_lease_renew_time(cluster, known.namespace),
     )
     renewed_s = dt.datetime.fromisoformat(renewed).timestamp() if renewed else None
     return {
         "differences": differences,
         "workloads": workloads,
-        "claimed": claimed,
+        "configured_name": configured_name,
         "lease_age_s": None if renewed_s is None else now_s - renewed_s,
     }
 
 
-async def _admission(
+async def _read_admission(
     cluster: Cluster,
     known: ClusterFacts,
     wanted: Sequence[Json],
@@ -99,29 +104,31 @@ async def _admission(
 ) -> dict[str, Any]:
     listed = await cluster.list(NAMESPACES)
     labels = {
-        each.metadata.name: each.metadata.labels or {}
-        for each in listed.items
-        if each.metadata.deletion_timestamp is None
+        namespace.metadata.name: namespace.metadata.labels or {}
+        for namespace in listed.items
+        if namespace.metadata.deletion_timestamp is None
     }
     enabled = [name for name in labels if labels[name].get(NAMESPACE_LABEL) == NAMESPACE_ENABLED]
-    found: dict[str, Any] = {"labels": labels}
-    found["refusals"] = await admission.refusals(cluster, enabled)
+    fields: dict[str, Any] = {"labels": labels}
+    fields["refusals"] = await admission.find_pod_rejections(cluster, enabled)
     if registered is not None:
-        found["webhook"] = await admission.webhook(
+        fields["webhook"] = await admission.read_webhook_facts(
             cluster, registered, wanted, known.namespace, days_left
         )
-    accepting = sorted({*enabled} - {*found["refusals"]})
+    accepting = sorted({*enabled} - {*fields["refusals"]})
     if accepting and known.is_source:
         keys = Keys(known.domain or DEFAULT_DOMAIN)
-        found["election"] = await admission.election(cluster, accepting[0], keys)
-    return found
+        fields["election_problem"] = await admission.find_election_problem(
+            cluster, accepting[0], keys
+        )
+    return fields
 
 
-async def _placement(cluster: Cluster, known: ClusterFacts) -> dict[str, Any]:
+async def _read_placement(cluster: Cluster, known: ClusterFacts) -> dict[str, Any]:
     nodes, missing = await asyncio.gather(
-        virtual_nodes(cluster, Keys(known.domain or DEFAULT_DOMAIN)),
-        installation.differences(cluster, build_result_objects([])),
+        read_virtual_nodes(cluster, Keys(known.domain or DEFAULT_DOMAIN)),
+        installation.find_differences(cluster, build_result_objects([])),
     )
-    # Argo Workflows itself has other definitions.
+    # Only missing objects count, because Argo Workflows installs its own version of the CRDs.
     lacking = tuple(f"{each.kind} {each.name}" for each in missing if each.missing)
-    return {"virtual_nodes": nodes, "without_results": lacking}
+    return {"virtual_nodes": nodes, "missing_argo_objects": lacking}

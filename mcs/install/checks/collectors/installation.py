@@ -1,4 +1,4 @@
-"""Reads what mcs has installed in a cluster, and how its processes are."""
+"""Reads the objects that mcs has installed in a cluster, and the status of its pods."""
 
 from __future__ import annotations
 
@@ -18,19 +18,21 @@ from mcs.kubernetes.status.delegate_status import extract_status
 from mcs.ports import Cluster
 from mcs.settings import LeaseSettings
 
-_OURS: Final = "app.kubernetes.io/part-of=mcs"
-_COMPARED: Final = ("ServiceAccount", "Role", "Binding", "AdmissionPolicy", "Definition")
-"""Objects of these kinds are as mcs made them; others have settings of the user."""
+_MCS_SELECTOR: Final = "app.kubernetes.io/part-of=mcs"
+_COMPARED_KINDS: Final = ("ServiceAccount", "Role", "Binding", "AdmissionPolicy", "Definition")
+"""Suffixes of the kinds that must match the manifests. Users may customize other kinds."""
 
 
-async def differences(cluster: Cluster, wanted: Sequence[Json]) -> tuple[ObjectDifference, ...]:
-    """The objects of ``wanted`` that are missing in ``cluster`` or differ there."""
-    compared = [each for each in wanted if str(each["kind"]).endswith(_COMPARED)]
-    found = await asyncio.gather(*(_difference(cluster, each) for each in compared))
-    return tuple(each for each in found if each is not None)
+async def find_differences(
+    cluster: Cluster, wanted: Sequence[Json]
+) -> tuple[ObjectDifference, ...]:
+    """Return the objects in `wanted` that are missing from the cluster or were modified."""
+    compared = [each for each in wanted if str(each["kind"]).endswith(_COMPARED_KINDS)]
+    results = await asyncio.gather(*(_compare_object(cluster, each) for each in compared))
+    return tuple(each for each in results if each is not None)
 
 
-async def _difference(cluster: Cluster, wanted: Json) -> ObjectDifference | None:
+async def _compare_object(cluster: Cluster, wanted: Json) -> ObjectDifference | None:
     metadata = cast(dict[str, str], wanted["metadata"])
     name, namespace = metadata["name"], metadata.get("namespace", "")
     kind = derive_kind(wanted)
@@ -41,11 +43,13 @@ async def _difference(cluster: Cluster, wanted: Json) -> ObjectDifference | None
     return ObjectDifference(kind.name, name) if build_drift_patch(wanted, actual) else None
 
 
-async def workloads(cluster: Cluster, namespace: str) -> tuple[tuple[InstalledWorkload, ...], str]:
-    """The Deployments of mcs, and the name that the agent among them has in the federation."""
+async def read_workloads(
+    cluster: Cluster, namespace: str
+) -> tuple[tuple[InstalledWorkload, ...], str]:
+    """Return the status of the Deployments of mcs, and the agent's configured cluster name."""
     deployments, pods = await asyncio.gather(
-        cluster.list(rollout.DEPLOYMENTS, namespace=namespace, labels=_OURS),
-        cluster.list(PODS, namespace=namespace, labels=_OURS),
+        cluster.list(rollout.DEPLOYMENTS, namespace=namespace, labels=_MCS_SELECTOR),
+        cluster.list(PODS, namespace=namespace, labels=_MCS_SELECTOR),
     )
     problems: dict[str, str] = {}
     for pod in pods.items:
@@ -53,22 +57,26 @@ async def workloads(cluster: Cluster, namespace: str) -> tuple[tuple[InstalledWo
         process = (pod.metadata.labels or {}).get("app.kubernetes.io/name", "")
         if not has_started(status, deleting=pod.metadata.deletion_timestamp is not None):
             problems[process] = describe_start_problem(status) or problems.get(process, "")
-    found = tuple(
+    statuses = tuple(
         InstalledWorkload(
-            name=each.metadata.name,
-            wanted=each.spec.replicas,
-            ready=each.status.ready_replicas,
-            problem=problems.get(each.metadata.name, ""),
+            name=deployment.metadata.name,
+            wanted=deployment.spec.replicas,
+            ready=deployment.status.ready_replicas,
+            problem=problems.get(deployment.metadata.name, ""),
         )
-        for each in deployments.items
+        for deployment in deployments.items
     )
-    names = (rollout.get_environment(each).get("MCS_CLUSTER") for each in deployments.items)
-    return found, next(filter(None, names), "")
+    names = (
+        rollout.get_environment(deployment).get("MCS_CLUSTER") for deployment in deployments.items
+    )
+    return statuses, next(filter(None, names), "")
 
 
-async def renewed(cluster: Cluster, namespace: str) -> str | None:
-    """When an agent last renewed the Lease (RFC 3339), by the API server's clock if it tells: that
-    of the agent's node may be wrong. None without a Lease.
+async def read_lease_renew_time(cluster: Cluster, namespace: str) -> str | None:
+    """Return when the agent's Lease was last renewed (RFC 3339), or None if there is no Lease.
+
+    The API server's timestamp in `managedFields` is preferred over `spec.renewTime`, because the
+    clock of the agent's node may be wrong.
     """
     try:
         lease = await cluster.read(LEASES, LeaseSettings().name, namespace=namespace)

@@ -8,15 +8,19 @@ from mcs.query.history import History
 
 
 async def read_log(history: History, now_s: float) -> LogFacts:
-    """Read the current state. `now_s` is the Unix time by the clock of the NATS server.
+    """Read the current state of the federation, and the age of the last decision.
+
+    Args:
+        history: The log to read.
+        now_s: The current Unix time by the clock of the NATS server.
 
     Raises:
-        Unavailable: NATS does not answer.
+        Unavailable: NATS does not respond.
     """
     try:
         present = await history.locate()
         state = await history.at(present)
     except LogLost as error:
         return LogFacts(error=str(error))
-    silent_s = now_s - present.decided_ns / 1e9 if present.decided_ns else None
-    return LogFacts(state=state, silent_s=silent_s)
+    last_decision_age_s = now_s - present.decided_ns / 1e9 if present.decided_ns else None
+    return LogFacts(state=state, last_decision_age_s=last_decision_age_s)

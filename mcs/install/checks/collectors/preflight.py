@@ -1,4 +1,4 @@
-"""Checks a cluster before mcs is installed there."""
+"""Collects the facts for the preflight checks, and runs these checks."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from mcs.agent.webhook.identity import SELF_SUBJECT_REVIEWS
 from mcs.deployment.kinds import derive_kind
 from mcs.errors import ClusterError, Forbidden, NotFound
 from mcs.install.checks.check import CheckResult, run_checks
-from mcs.install.checks.preflight import PREFLIGHT, PreflightFacts
+from mcs.install.checks.preflight import PREFLIGHT_CHECKS, PreflightFacts
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import NAMESPACES, Camel, Kind, Object
 from mcs.ports import Clock, Cluster
@@ -24,12 +24,12 @@ class _AccessStatus(Camel, frozen=True, kw_only=True):
 
 
 class SelfSubjectAccessReview(Object, frozen=True, kw_only=True):
-    """``authorization.k8s.io/v1``; every user may create one."""
+    """A query for whether the caller has a permission. Every user may create one."""
 
     status: _AccessStatus = _AccessStatus()
 
 
-OWN_ACCESS: Final = Kind(
+SELF_SUBJECT_ACCESS_REVIEWS: Final = Kind(
     SelfSubjectAccessReview,
     "SelfSubjectAccessReview",
     "selfsubjectaccessreviews",
@@ -38,8 +38,8 @@ OWN_ACCESS: Final = Kind(
 )
 
 
-class Identity(NamedTuple):
-    """The user that the API server takes us for, and by how many seconds its clock is ahead."""
+class CallerIdentity(NamedTuple):
+    """The caller's user name, and the seconds by which the API server's clock is ahead."""
 
     user: str
     ahead_s: float
@@ -48,15 +48,16 @@ class Identity(NamedTuple):
 async def preflight(
     cluster: Cluster, clock: Clock, objects: Sequence[Json], *, context: str = ""
 ) -> tuple[CheckResult, ...]:
-    """Check whether ``objects`` can be applied to ``cluster``, which it does not change. Raises
-    nothing: an API server that does not answer is a result, too.
+    """Check whether `objects` can be applied to a cluster, without modifying the cluster.
 
-    ``context``: that of the kubeconfig, for the commands that resolve problems.
+    An unreachable API server is reported as a failed check and not raised. `context` is the
+    cluster's kubeconfig context, which appears in the suggested commands.
     """
     try:
-        version, identity = await asyncio.gather(cluster.version(), identify(cluster, clock))
+        version, identity = await asyncio.gather(cluster.version(), fetch_identity(cluster, clock))
         denied, terminating = await asyncio.gather(
-            _denied(cluster, objects), _terminating(cluster, objects)
+            _find_denied_permissions(cluster, objects),
+            _find_terminating_namespaces(cluster, objects),
         )
     except ClusterError as error:
         facts = PreflightFacts(context=context, error=str(error))
@@ -69,33 +70,38 @@ async def preflight(
             denied=denied,
             terminating=terminating,
         )
-    return run_checks(PREFLIGHT, facts, context)
+    return run_checks(PREFLIGHT_CHECKS, facts, context)
 
 
-async def identify(cluster: Cluster, clock: Clock) -> Identity:
-    """Ask the API server who we are, and read its clock from the answer. Raises ClusterError."""
+async def fetch_identity(cluster: Cluster, clock: Clock) -> CallerIdentity:
+    """Request the caller's user name from the API server, and estimate its clock offset.
+
+    Raises:
+        ClusterError: The request failed.
+    """
     before_s = clock.now()
     review = await cluster.create(
         SELF_SUBJECT_REVIEWS,
         {"apiVersion": SELF_SUBJECT_REVIEWS.api, "kind": SELF_SUBJECT_REVIEWS.name},
     )
-    here_s = (before_s + clock.now()) / 2
+    local_s = (before_s + clock.now()) / 2
     at = review.metadata.creation_timestamp
-    # Kubernetes cuts off the fraction of a second: half a second on average.
-    there_s = dt.datetime.fromisoformat(at).timestamp() + 0.5 if at else here_s
-    return Identity(review.status.user_info.username, there_s - here_s)
+    # Kubernetes truncates timestamps to whole seconds, which loses half a second on average.
+    server_s = dt.datetime.fromisoformat(at).timestamp() + 0.5 if at else local_s
+    return CallerIdentity(review.status.user_info.username, server_s - local_s)
 
 
-async def _denied(cluster: Cluster, objects: Sequence[Json]) -> tuple[str, ...]:
-    """What we may not do of what applying the objects takes."""
+async def _find_denied_permissions(cluster: Cluster, objects: Sequence[Json]) -> tuple[str, ...]:
+    """Return the permissions that the caller lacks for applying `objects`."""
     needed: dict[tuple[str, str, str, str], None] = {}
     for manifest in objects:
         kind = derive_kind(manifest)
         namespace = str(cast(Json, manifest["metadata"]).get("namespace", ""))
-        # A role with rights that its creator lacks takes `escalate`, its binding `bind`.
+        # Creating a role with permissions that the caller lacks requires `escalate`, and binding
+        # that role requires `bind`.
         verbs = ("create", "patch", *(("escalate", "bind") if kind.name in _ROLES else ()))
         needed |= {(verb, kind.group, kind.plural, namespace): None for verb in verbs}
-    allowed = await asyncio.gather(*(_may(cluster, *each) for each in needed))
+    allowed = await asyncio.gather(*(_is_allowed(cluster, *each) for each in needed))
     return tuple(
         dict.fromkeys(
             f"{verb} {plural}"
@@ -105,29 +111,32 @@ async def _denied(cluster: Cluster, objects: Sequence[Json]) -> tuple[str, ...]:
     )
 
 
-async def _may(cluster: Cluster, verb: str, group: str, plural: str, namespace: str) -> bool:
-    asked = {"verb": verb, "group": group, "resource": plural, "namespace": namespace}
+async def _is_allowed(cluster: Cluster, verb: str, group: str, plural: str, namespace: str) -> bool:
+    attributes = {"verb": verb, "group": group, "resource": plural, "namespace": namespace}
     review = await cluster.create(
-        OWN_ACCESS,
+        SELF_SUBJECT_ACCESS_REVIEWS,
         {
-            "apiVersion": OWN_ACCESS.api,
-            "kind": OWN_ACCESS.name,
-            "spec": {"resourceAttributes": asked},
+            "apiVersion": SELF_SUBJECT_ACCESS_REVIEWS.api,
+            "kind": SELF_SUBJECT_ACCESS_REVIEWS.name,
+            "spec": {"resourceAttributes": attributes},
         },
     )
     return review.status.allowed
 
 
-async def _terminating(cluster: Cluster, objects: Sequence[Json]) -> tuple[str, ...]:
-    """The objects' namespaces that are being deleted."""
+async def _find_terminating_namespaces(
+    cluster: Cluster, objects: Sequence[Json]
+) -> tuple[str, ...]:
+    """Return the namespaces of `objects` that are being deleted."""
     named = {str(cast(Json, each["metadata"]).get("namespace", "")) for each in objects} - {""}
 
     async def is_terminating(name: str) -> bool:
         try:
-            found = await cluster.get(NAMESPACES, name)
-        except (NotFound, Forbidden):  # the rights that we lack are a problem of their own
+            namespace = await cluster.get(NAMESPACES, name)
+        except (NotFound, Forbidden):
+            # Missing permissions are reported by a separate check.
             return False
-        return found.metadata.deletion_timestamp is not None
+        return namespace.metadata.deletion_timestamp is not None
 
     names = sorted(named)
     deleted = await asyncio.gather(*map(is_terminating, names))

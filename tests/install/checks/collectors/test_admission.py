@@ -1,12 +1,12 @@
-"""Dry runs of pods give no false alarm: what refuses them may take those of users."""
+"""Tests that dry-run pods raise no false alarm if a namespace would admit real pods."""
 
 import re
 
 import pytest
 
 from mcs.errors import Forbidden, Invalid, Unreachable
-from mcs.install.checks.cluster_facts import Refusal
-from mcs.install.checks.collectors.admission import election, refusals
+from mcs.install.checks.cluster_facts import PodRejection
+from mcs.install.checks.collectors.admission import find_election_problem, find_pod_rejections
 from mcs.kubernetes.kinds import Pod, PodSpec, TolerationSpec
 from mcs.names import PROVIDER, SCHEDULER_NAME, VIRTUAL_NODE_TAINT, Keys
 
@@ -37,7 +37,7 @@ def anything(requests):
 
 
 def at_least_16_mi(requests):
-    """A LimitRange with a minimum, and a quota for which each pod has to name its memory."""
+    """Simulate a LimitRange with a minimum, and a quota that requires a memory request."""
     if not requests:
         raise Forbidden("failed quota: q: must specify limits.memory", code=403)
     if MEMORY[requests["memory"]] < 16:
@@ -68,14 +68,14 @@ DRY = Invalid('admission webhook "x.example" does not support dry run', code=400
         (anything, None),
         (at_least_16_mi, None),
         (defaults_only, None),
-        (refuses(USED_UP), Refusal(USED_UP.message, some=True)),
-        (refuses(BROKEN), Refusal(BROKEN.message)),
+        (refuses(USED_UP), PodRejection(USED_UP.message, is_partial=True)),
+        (refuses(BROKEN), PodRejection(BROKEN.message)),
         (refuses(DRY), None),
     ],
     ids=["open", "minimum", "defaults", "quota", "webhook", "dry run"],
 )
-async def test_a_namespace_refuses_pods_only_if_it_would_refuse_those_of_users(judge, refusal):
-    assert (await refusals(Namespace(judge), ["n"])).get("n") == refusal
+async def test_a_namespace_is_reported_only_if_it_would_reject_real_pods(judge, refusal):
+    assert (await find_pod_rejections(Namespace(judge), ["n"])).get("n") == refusal
 
 
 @pytest.mark.parametrize(
@@ -86,10 +86,10 @@ async def test_a_namespace_refuses_pods_only_if_it_would_refuse_those_of_users(j
         (refuses(USED_UP), True, ""),
         (refuses(BROKEN), True, ""),
         (refuses(Unreachable(OURS, code=500)), True, OURS),
-        (anything, False, "the webhook does not change it"),
+        (anything, False, "the webhook did not turn the pod into a proxy"),
     ],
 )
-async def test_only_our_webhook_can_fail_to_elect_a_pod(judge, webhook, problem):
-    found = await election(Namespace(judge, webhook=webhook), "n", Keys())
+async def test_only_failures_of_the_mcs_webhook_count_as_election_problems(judge, webhook, problem):
+    found = await find_election_problem(Namespace(judge, webhook=webhook), "n", Keys())
 
     assert re.fullmatch(re.escape(problem), found)

@@ -1,4 +1,4 @@
-"""What `mcs check` reads of a cluster whose registration of the webhooks is that of its options."""
+"""Tests that `mcs check` compares the webhook configuration with the cluster's own options."""
 
 import msgspec
 import pytest
@@ -21,7 +21,7 @@ class StillClock:
 
 
 class Cluster(MemoryCluster):
-    """It also says who asks."""
+    """An in-memory cluster that also responds to SelfSubjectReviews."""
 
     async def create(self, kind, manifest, **options):
         if kind is SELF_SUBJECT_REVIEWS:
@@ -35,11 +35,13 @@ class Cluster(MemoryCluster):
         ("c1", {}, False),
         ("c1", {"refuse_while_away": True}, False),
         ("c1", {"cluster": "c9"}, True),
-        ("", {}, False),  # it has not joined
+        ("", {}, False),  # The cluster has not joined.
     ],
     ids=["as usual", "refuses pods while mcs is away", "of another cluster", "not joined"],
 )
-async def test_a_registration_differs_only_if_no_option_explains_it(name, options, differs):
+async def test_a_webhook_configuration_is_reported_only_if_no_install_option_explains_it(
+    name, options, differs
+):
     world = World()
     world.join("c1", node())
     cluster = Cluster("c1", StillClock())

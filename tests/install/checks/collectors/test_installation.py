@@ -1,9 +1,9 @@
-"""How long no agent has renewed its Lease does not depend on the clock of the agent's node."""
+"""Tests that the age of the agent's Lease does not depend on the clock of the agent's node."""
 
 import pytest
 
 from mcs.errors import NotFound
-from mcs.install.checks.collectors.installation import renewed
+from mcs.install.checks.collectors.installation import read_lease_renew_time
 
 BY_NODE, BY_SERVER = "2026-01-01T00:00:00.000000Z", "2026-01-01T00:10:00Z"
 
@@ -33,5 +33,5 @@ def lease(*writes):
         (lease((BY_SERVER, "f:renewTime"), ("2026-02-01T00:00:00Z", "f:other")), BY_SERVER),
     ],
 )
-async def test_a_lease_was_renewed_when_the_api_server_says_so(found, time):
-    assert await renewed(Leases(found), "mcs-system") == time
+async def test_the_lease_renewal_time_comes_from_the_api_servers_clock(found, time):
+    assert await read_lease_renew_time(Leases(found), "mcs-system") == time

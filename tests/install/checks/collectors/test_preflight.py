@@ -1,4 +1,4 @@
-"""A cluster is checked before anything is installed, without changing it."""
+"""Tests for collecting the facts of the preflight checks."""
 
 import pytest
 
@@ -24,13 +24,14 @@ def troubles(results):
 
 
 @pytest.mark.real_time
-async def test_a_cluster_that_cannot_be_reached_is_a_result(tmp_path):
+async def test_an_unreachable_cluster_is_reported_as_a_failed_check(tmp_path):
     async def never(*_):
         raise AssertionError
 
     server = FakeServer(tmp_path, never)
     async with server.connected():
-        pass  # it has stopped
+        # The server is stopped on exit, which leaves an unreachable address.
+        pass
     cluster = await connect(str(server.kubeconfig))
     try:
         found = await preflight(cluster, SystemClock(), OBJECTS, context="c")
