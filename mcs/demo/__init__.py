@@ -1,4 +1,4 @@
-"""``mcs demo``: the product's own services on two in-memory clusters and a real nats-server.
+"""`mcs demo`: runs the real scheduler and agents on two in-memory clusters and a nats-server.
 
-This package creates nodes and pods, and shows what happens; it imitates nothing of mcs.
+This package only creates nodes and pods and displays what happens. No part of mcs is mocked.
 """

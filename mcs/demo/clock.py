@@ -1,4 +1,4 @@
-"""A faster clock for clusters and workloads; mcs itself runs in real time."""
+"""An accelerated clock for the demo's clusters and workloads. mcs itself runs in real time."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from mcs.ports import Clock
 
 
 class ScaledClock:
-    """A ``Clock`` that runs ``speed`` times as fast as ``clock``, from now on."""
+    """A `Clock` that runs `speed` times as fast as another clock, starting at its creation."""
 
     def __init__(self, clock: Clock, speed: float) -> None:
         self._clock = clock
@@ -15,13 +15,13 @@ class ScaledClock:
         self._monotonic = clock.monotonic()
 
     def now(self) -> float:
-        """Unix time in seconds, ahead of the real one."""
+        """Return the accelerated Unix time in seconds."""
         return self._now + (self.monotonic() - self._monotonic)
 
     def monotonic(self) -> float:
-        """Seconds that never jump."""
+        """Return the accelerated monotonic time in seconds."""
         return self._monotonic + (self._clock.monotonic() - self._monotonic) * self._speed
 
     async def sleep(self, seconds: float) -> None:
-        """Wait for these seconds of this clock."""
+        """Sleep for `seconds` of accelerated time."""
         await self._clock.sleep(seconds / self._speed)

@@ -1,7 +1,8 @@
-"""The two clusters of the demo, after the published example of Admiralty.
+"""The two in-memory clusters of the demo, modelled on Admiralty's published example.
 
-Three nodes of 940m CPU each. System pods leave 980m free in cluster1 and 1080m in cluster2, but on
-several nodes: three steps of 200m fit into the first and four into the second, not four and five.
+Each cluster has three nodes with 940m of CPU. System pods leave 980m free in cluster1 and 1080m in
+cluster2. Because this capacity is split across nodes, three steps of 200m fit into cluster1 and
+four into cluster2, although the totals suggest four and five.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from mcs.testing.webhook import admission
 
 NODE: Final = {"cpu": "940m", "memory": "2700Mi", "pods": "110"}
 NAMESPACE: Final = "default"
-HOME: Final = "mcs-system"
+MCS_NAMESPACE: Final = "mcs-system"
 
 SYSTEM_PODS: Final = {
     "cluster1": (
@@ -38,11 +39,11 @@ SYSTEM_PODS: Final = {
         {"kube-proxy": 100, "fluentbit": 100, "ingress": 260, "konnectivity": 160},
     ),
 }
-"""By cluster and node: system pods with their CPU requests in millicores."""
+"""The CPU requests of the system pods in millicores, for each node of each cluster."""
 
 
 class DemoCluster:
-    """One cluster: an API server in memory, kubelets and a kube-scheduler."""
+    """An in-memory cluster with an API server, kubelets and a kube-scheduler."""
 
     def __init__(self, name: str, clock: Clock, keys: Keys) -> None:
         self.name = name
@@ -55,16 +56,16 @@ class DemoCluster:
         """Create nodes, namespaces and system pods."""
         for name in self.nodes:
             await add_node(self.api, name, NODE, clock=self._clock)
-        await self.api.create(NAMESPACES, {"metadata": {"name": HOME}})
-        opted = {"metadata": {"labels": OPEN_NAMESPACE}}
-        await self.api.patch(NAMESPACES, NAMESPACE, opted)
+        await self.api.create(NAMESPACES, {"metadata": {"name": MCS_NAMESPACE}})
+        opt_in = {"metadata": {"labels": OPEN_NAMESPACE}}
+        await self.api.patch(NAMESPACES, NAMESPACE, opt_in)
         for node, pods in zip(self.nodes, SYSTEM_PODS[self.name], strict=True):
             for pod, milli in pods.items():
-                manifest = _system_pod(f"{pod}-{node}", node, milli)
+                manifest = _build_system_pod(f"{pod}-{node}", node, milli)
                 await self.api.create(PODS, manifest, namespace="kube-system")
 
-    def active(self) -> list[Pod]:
-        """The pods that use its nodes."""
+    def list_active_pods(self) -> list[Pod]:
+        """Return the pods that are bound to this cluster's real nodes and have not terminated."""
         pods = [decode_pod(msgspec.json.encode(each)) for each in self.api.objects(PODS)]
         return [
             pod for pod in pods if pod.spec.node_name in self.nodes and not get_phase(pod).ended
@@ -79,7 +80,7 @@ class DemoCluster:
             tasks.create_task(scheduler.run())
 
 
-def _system_pod(name: str, node: str, milli: int) -> dict[str, object]:
+def _build_system_pod(name: str, node: str, milli: int) -> dict[str, object]:
     resources = {"requests": {"cpu": f"{milli}m"}}
     container = {"name": "main", "image": "system", "resources": resources}
     return {"metadata": {"name": name}, "spec": {"nodeName": node, "containers": [container]}}

@@ -1,7 +1,7 @@
-"""A whole federation in one process: the services of `mcs scheduler` and of two `mcs agent`.
+"""Runs a complete federation in one process: a scheduler and the agents of two clusters.
 
-nats-server is a real one, and each service has its own connection. Only the Kubernetes API servers,
-kubelets and kube-schedulers are in memory.
+They use a real nats-server, each through its own connection. Only the Kubernetes API servers,
+kubelets and kube-schedulers are simulated in memory.
 """
 
 from __future__ import annotations
@@ -35,15 +35,21 @@ T = TypeVar("T")
 
 LogIn = Callable[[NatsMember], Awaitable[JetStream]]
 
-READY_S: Final = 30.0
+TIMEOUT_S: Final = 30.0
 STALLED_S: Final = 15.0
-_LOOK_S: Final = 0.02
-_BEAT_S: Final = 0.25
+_POLL_S: Final = 0.02
+_STALL_POLL_S: Final = 0.25
 
 
 class DemoFederation:
-    """A running federation, created by ``running_federation``. ``clock``: of clusters and
-    workloads; ``joined``: the clusters whose agents run.
+    """The running federation of the demo. Create it with `running_federation`.
+
+    Attributes:
+        clock: The accelerated clock of the clusters and workloads.
+        watcher: The observer that records steps and events for display.
+        joined: The running agents, by cluster name.
+        tasks: All background tasks. If any of them fails, the demo fails.
+        agent_tasks: The tasks of the agents, which get time to stop gracefully.
     """
 
     def __init__(self, speed: float, log_in: LogIn) -> None:
@@ -54,82 +60,87 @@ class DemoFederation:
         self.watcher = DemoObserver(self.clusters, self.clock, self.keys)
         self.scheduler: Scheduler
         self.joined: dict[str, Agent] = {}
-        self.parts: list[asyncio.Task[None]] = []
-        self.leaving: list[asyncio.Task[None]] = []
+        self.tasks: list[asyncio.Task[None]] = []
+        self.agent_tasks: list[asyncio.Task[None]] = []
 
-    def capacities(self) -> dict[str, Capacity]:
-        """The capacity of each cluster now, as the scheduler knows it."""
+    def get_capacities(self) -> dict[str, Capacity]:
+        """Return the current free capacity of each cluster, according to the scheduler."""
         inventory = self.scheduler.state.inventory
         return {cluster.name: capacity(inventory, cluster.name) for cluster in self.clusters}
 
     async def join(self, names: Collection[str]) -> None:
-        """Start the agents of these clusters that have not joined yet, and wait for them.
+        """Start the agents of the named clusters if necessary, and wait until they have joined.
 
         Raises:
-            Unavailable: as ``until``.
+            Unavailable: The agents did not join in time, or the log has stalled.
         """
         for cluster in self.clusters:
             if cluster.name in names and cluster.name not in self.joined:
                 log = await self._log_in(NatsMember(NatsRole.CLUSTER, cluster.name))
-                agent = self.joined[cluster.name] = _agent(cluster, log)
-                self.leaving.append(asyncio.create_task(agent.run()))
-                self.parts.append(self.leaving[-1])
-        await self.until(self.settled, "the agents to join")
+                agent = self.joined[cluster.name] = _create_agent(cluster, log)
+                self.agent_tasks.append(asyncio.create_task(agent.run()))
+                self.tasks.append(self.agent_tasks[-1])
+        await self.wait_until(self.is_settled, "the agents to join")
 
     async def play(self, scenario: Scenario) -> list[Outcome]:
-        """Run a scenario's steps from cluster1 to their ends. Raises Unavailable as ``until``."""
-        source = self.clusters[0].api
-        steps = run_steps(source, self.clock, scenario.steps, run=scenario.run)
-        return await self._unless_broken(steps)
-
-    async def until(self, condition: Callable[[], bool], what: str) -> None:
-        """Wait until a condition holds.
+        """Create a scenario's steps in cluster1, and wait until all of them have finished.
 
         Raises:
-            Unavailable: it did not within half a minute, or the log accepts nothing any more.
+            Unavailable: The log has stalled.
+        """
+        source = self.clusters[0].api
+        steps = run_steps(source, self.clock, scenario.steps, run=scenario.run)
+        return await self._await_or_fail(steps)
+
+    async def wait_until(self, condition: Callable[[], bool], what: str) -> None:
+        """Wait until a condition is true. `what` describes the condition in the timeout error.
+
+        Raises:
+            Unavailable: The condition is still false after `TIMEOUT_S`, or the log has stalled.
         """
 
-        async def hold() -> None:
+        async def poll() -> None:
             while not condition():  # noqa: ASYNC110 (projections have no events)
-                await asyncio.sleep(_LOOK_S)
+                await asyncio.sleep(_POLL_S)
 
         try:
-            async with asyncio.timeout(READY_S):
-                await self._unless_broken(hold())
+            async with asyncio.timeout(TIMEOUT_S):
+                await self._await_or_fail(poll())
         except TimeoutError:
-            raise Unavailable(f"the demo waited {READY_S:g} s for: {what}") from None
+            raise Unavailable(f"timed out after {TIMEOUT_S:g} s waiting for {what}") from None
 
-    async def flow(self) -> None:
-        """Raise Unavailable when no event was appended for ``STALLED_S``: even an idle scheduler
-        appends one each second. Counted in turns of the loop, so that the demo may be suspended
-        (Ctrl-Z).
+    async def watch_for_stall(self) -> None:
+        """Watch the log, and raise `Unavailable` if no event is appended for `STALLED_S`.
+
+        Even an idle scheduler appends an event every second. The time is counted in loop iterations
+        instead of by a clock, so that suspending the demo with Ctrl-Z does not look like a stall.
         """
-        appended, still = -1, 0
-        while still * _BEAT_S < STALLED_S:
-            await asyncio.sleep(_BEAT_S)
-            still = still + 1 if self.watcher.appended == appended else 0
+        appended, idle_polls = -1, 0
+        while idle_polls * _STALL_POLL_S < STALLED_S:
+            await asyncio.sleep(_STALL_POLL_S)
+            idle_polls = idle_polls + 1 if self.watcher.appended == appended else 0
             appended = self.watcher.appended
         raise Unavailable(f"no event was appended for {STALLED_S:g} s")
 
-    async def _unless_broken(self, wait: Coroutine[Any, Any, T]) -> T:
-        """Wait, but raise the error of any part that fails meanwhile."""
+    async def _await_or_fail(self, wait: Coroutine[Any, Any, T]) -> T:
+        """Await a coroutine, but raise the error of any background task that fails meanwhile."""
         waiting = asyncio.ensure_future(wait)
         try:
-            await asyncio.wait({waiting, *self.parts}, return_when=asyncio.FIRST_COMPLETED)
-            for part in self.parts:
-                if part.done():
-                    part.result()
+            await asyncio.wait({waiting, *self.tasks}, return_when=asyncio.FIRST_COMPLETED)
+            for task in self.tasks:
+                if task.done():
+                    task.result()
             return await waiting
         finally:
             waiting.cancel()
             await asyncio.wait({waiting})
 
-    def settled(self) -> bool:
-        """Whether the clusters with an agent have joined, and no pod is active."""
+    def is_settled(self) -> bool:
+        """Return whether all started agents have joined and only system pods are running."""
         state = self.scheduler.state
         clusters = [cluster for cluster in self.clusters if cluster.name in self.joined]
         members = [state.membership.members.get(cluster.name) for cluster in clusters]
-        known = all(
+        all_joined = all(
             member is not None and member.is_capacity_known and member.heartbeat.nodes == 3
             for member in members
         )
@@ -137,18 +148,18 @@ class DemoFederation:
             placement.live and not placement.phase.ended
             for placement in state.ledger.placements.values()
         )
-        active = [pod for cluster in clusters for pod in cluster.active()]
+        active = [pod for cluster in clusters for pod in cluster.list_active_pods()]
         steps = any(pod.metadata.namespace == NAMESPACE for pod in active)
-        # The log has requests of system pods only: every end was reported.
-        alone = len(state.inventory.charges) == len(active)
-        return known and alone and not running and not steps
+        # When the scheduler counts only system pods, the end of every step has reached the log.
+        only_system_pods = len(state.inventory.charges) == len(active)
+        return all_joined and only_system_pods and not running and not steps
 
 
 @contextlib.asynccontextmanager
 async def running_federation(
     url: str, nats: CredentialsFolder, speed: float
 ) -> AsyncGenerator[DemoFederation, None]:
-    """Start everything on the nats-server at ``url``; stop it gracefully at the end."""
+    """Run a demo federation on the nats-server at `url`, and stop it gracefully on exit."""
 
     async def log_in(member: NatsMember) -> JetStream:
         name = f"mcs demo {member.role} {member.name}"
@@ -160,36 +171,38 @@ async def running_federation(
     async with contextlib.AsyncExitStack() as stack:
         await apply_streams(await log_in(ADMIN))
         scheduler = await log_in(SCHEDULER)
-        settings = SchedulerSettings(silence_s=0.5)  # no other scheduler could be active
+        # This is the only scheduler, so it need not wait long before it becomes active.
+        settings = SchedulerSettings(silence_s=0.5)
         federation.scheduler = Scheduler(
             scheduler, scheduler, SystemClock(), settings, draw_id=_draw_id
         )
         tasks = [
             asyncio.create_task(federation.scheduler.run()),
             asyncio.create_task(federation.watcher.run(await log_in(AUDITOR))),
-            asyncio.create_task(federation.flow()),
+            asyncio.create_task(federation.watch_for_stall()),
         ]
         for cluster in federation.clusters:
             await cluster.set_up()
             tasks.append(asyncio.create_task(cluster.run()))
-        federation.parts = tasks
-        patience_s = READY_S
+        federation.tasks = tasks
+        stop_timeout_s = TIMEOUT_S
         try:
             yield federation
         except McsError:
-            patience_s = 0.0  # a graceful stop needs the log
+            # A graceful stop needs the log, which may be what failed, so do not wait for it.
+            stop_timeout_s = 0.0
             raise
         finally:
             for agent in federation.joined.values():
                 agent.stop()
-            if federation.leaving:
-                await asyncio.wait(federation.leaving, timeout=patience_s)
-            for task in federation.parts:
+            if federation.agent_tasks:
+                await asyncio.wait(federation.agent_tasks, timeout=stop_timeout_s)
+            for task in federation.tasks:
                 task.cancel()
-            await asyncio.gather(*federation.parts, return_exceptions=True)
+            await asyncio.gather(*federation.tasks, return_exceptions=True)
 
 
-def _agent(cluster: DemoCluster, log: JetStream) -> Agent:
+def _create_agent(cluster: DemoCluster, log: JetStream) -> Agent:
     return Agent(
         AgentSettings(cluster=cluster.name),
         cluster=cluster.api,

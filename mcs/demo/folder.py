@@ -1,15 +1,16 @@
-"""The directory of a demo: numbered runs, each with the log of its nats-server.
+"""Manages the demo directory, which has a numbered folder with its own log for each run.
 
-    mcs-demo/run-1/demo.json     says that mcs made this folder, and in which form
-                   nats/…        certificates and accounts, as of `mcs nats init`
-                   nats/server/  where the server runs, with the file that it logs to
-                   nats/data/    the log
-                   mcs.log       what mcs wrote to its own log
+    mcs-demo/run-1/demo.json     marks the folder as created by mcs, and gives its format
+                   nats/…        certificates and accounts, as `mcs nats init` creates them
+                   nats/server/  the server's working directory and log file
+                   nats/data/    the event log
+                   mcs.log       the log messages of mcs
                    url           the server's address, while it runs
-                   lock          held by the process that runs the server
+                   lock          locked by the process that runs the server
 
-The lock keeps a second server off the same files: other processes use the running one.
-Folders of others may be called like runs: only a run that mcs made is read, or deleted.
+The lock prevents a second server from using the same files. Other processes connect to the running
+server instead. Unrelated folders may also be named `run-N`, so a folder is only read or deleted
+after a check that mcs created it.
 """
 
 from __future__ import annotations
@@ -41,72 +42,79 @@ MEMBERS: Final = (
     *(ADMIN, AUDITOR, SCHEDULER, NatsMember(NatsRole.OPERATOR, DEFAULT_MEMBER_NAME)),
     *(NatsMember(NatsRole.CLUSTER, name) for name in CLUSTERS),
 )
-_RUN: Final = "run-"
-_MARK: Final = "demo.json"
+_RUN_PREFIX: Final = "run-"
+_MARKER_FILE: Final = "demo.json"
 _FORMAT: Final = "mcs-demo"
 VERSION: Final = 1
-"""Of what a run holds: 1 since commit 5ecdc32, whose runs have no mark."""
+"""The format version of a run folder. It has been 1 since commit 5ecdc32, which had no marker."""
 _STORE: Final = "nats"
-_OWN: Final = {
-    "": {_MARK, _STORE, "mcs.log", "url", "lock"},
+# The entries that mcs creates, by directory within a run folder.
+_EXPECTED_ENTRIES: Final = {
+    "": {_MARKER_FILE, _STORE, "mcs.log", "url", "lock"},
     _STORE: {*("ca.crt", "ca.key", "url", "lock", "server", "data"), *(f"{r}s" for r in NatsRole)},
 }
 _TAIL_LINES: Final = 3
-_SERVED_S: Final = 10.0
-_LOOK_S: Final = 0.05
+_URL_TIMEOUT_S: Final = 10.0
+_POLL_S: Final = 0.05
 
 
-class _Mark(msgspec.Struct):
+class _RunMarker(msgspec.Struct):
     format: str = _FORMAT
     version: int = VERSION
     mcs: str = mcs.__version__
 
 
 def new_run(folder: Path, *, fresh: bool) -> Path:
-    """Create the directory of the next run; with ``fresh``, remove all others first.
+    """Create the folder for the next run. If `fresh` is true, delete all earlier runs first.
 
     Raises:
-        BadSettings: the directory cannot be used, a demo is running in it, or it has something that
-            ``fresh`` would delete although mcs did not make it.
+        BadSettings: The directory cannot be used. With `fresh`, also if a demo is still running in
+            it or a run contains files that mcs did not create.
     """
-    with usable(folder):
+    with translate_file_errors(folder):
         if fresh:
-            for run in runs(folder):
+            for run in list_runs(folder):
                 check_run(run)
-            for run in runs(folder):
-                with _locked(run) as held:
+            for run in list_runs(folder):
+                with _try_lock(run) as held:
                     if not held:
-                        raise BadSettings(f"a demo is running in {run}: end it first")
+                        raise BadSettings(f"a demo is running in {run}: stop it first")
                     shutil.rmtree(run)
-        last = max((_number(run) for run in runs(folder)), default=0)
-        run = folder / f"{_RUN}{last + 1}"
+        last = max((_parse_run_number(run) for run in list_runs(folder)), default=0)
+        run = folder / f"{_RUN_PREFIX}{last + 1}"
         run.mkdir(parents=True)
-        (run / _MARK).write_bytes(msgspec.json.encode(_Mark()))
+        (run / _MARKER_FILE).write_bytes(msgspec.json.encode(_RunMarker()))
     return run
 
 
 def check_run(run: Path) -> None:
-    """Check that mcs made this folder, and all that is in it, in a form that this version knows.
+    """Check that mcs created a run folder and all its contents, in a supported format.
 
     Raises:
-        BadSettings: it did not; the message says what is there.
+        BadSettings: The folder has other contents or a newer format. The message says which.
     """
-    for place, own in _OWN.items():
-        found = {path.name for path in (run / place).iterdir()} if (run / place).is_dir() else set()
-        if others := sorted(found - own):
+    for directory, expected in _EXPECTED_ENTRIES.items():
+        entries = (
+            {path.name for path in (run / directory).iterdir()}
+            if (run / directory).is_dir()
+            else set()
+        )
+        if unexpected := sorted(entries - expected):
             raise BadSettings(
-                f"{run / place / others[0]} is not of `mcs demo`: move it, or use another --dir"
+                f"{run / directory / unexpected[0]} was not created by `mcs demo`: "
+                "move it, or use another --dir"
             )
     if not any(run.iterdir()):
-        return  # a demo ended at once
+        # A demo that was interrupted right at its start leaves an empty folder.
+        return
     try:
-        mark = msgspec.json.decode((run / _MARK).read_bytes(), type=_Mark)
+        mark = msgspec.json.decode((run / _MARKER_FILE).read_bytes(), type=_RunMarker)
     except FileNotFoundError:
-        mark = _Mark(format=_FORMAT if _is_unmarked(run) else "")
+        mark = _RunMarker(format=_FORMAT if _is_unmarked(run) else "")
     except msgspec.MsgspecError:
-        mark = _Mark(format="")
+        mark = _RunMarker(format="")
     if mark.format != _FORMAT:
-        raise BadSettings(f"{run} is not a folder of `mcs demo`: move it, or use another --dir")
+        raise BadSettings(f"{run} was not created by `mcs demo`: move it, or use another --dir")
     if mark.version > VERSION:
         raise BadSettings(
             f"{run} was written by a newer mcs: format {mark.version}; use mcs {mark.mcs} or later"
@@ -114,18 +122,18 @@ def check_run(run: Path) -> None:
 
 
 @contextlib.contextmanager
-def usable(folder: Path) -> Iterator[None]:
-    """Translate errors of the file system (full disk, no permission) to BadSettings."""
+def translate_file_errors(folder: Path) -> Iterator[None]:
+    """Convert file system errors, such as a full disk, to `BadSettings`."""
     try:
         yield
     except OSError as error:
-        raise BadSettings(f"cannot use the folder {folder}: {error}; give another by --dir") from (
+        raise BadSettings(f"cannot use the folder {folder}: {error}; use another --dir") from (
             error
         )
 
 
-def log_tail(run: Path) -> str:
-    """The last lines of the log of a run's nats-server."""
+def read_server_log_tail(run: Path) -> str:
+    """Return the last lines that the nats-server of a run has logged."""
     log = credentials_of(run).server / SERVER_LOG
     with contextlib.suppress(OSError):
         return "\n".join(log.read_text(errors="replace").splitlines()[-_TAIL_LINES:])
@@ -133,19 +141,23 @@ def log_tail(run: Path) -> str:
 
 
 def credentials_of(run: Path) -> CredentialsFolder:
-    """The credentials of a run's members."""
+    """Return the folder with the NATS credentials of a run."""
     return CredentialsFolder(run / _STORE)
 
 
-def runs(folder: Path) -> list[Path]:
-    """All runs in a demo's directory, oldest first."""
-    found = [path for path in folder.glob(f"{_RUN}*") if _number(path) and path.is_dir()]
-    return sorted(found, key=_number)
+def list_runs(folder: Path) -> list[Path]:
+    """Return all run folders in a demo directory, oldest first."""
+    folders = [
+        path for path in folder.glob(f"{_RUN_PREFIX}*") if _parse_run_number(path) and path.is_dir()
+    ]
+    return sorted(folders, key=_parse_run_number)
 
 
 def _is_unmarked(run: Path) -> bool:
-    """Whether a version without marks made this run: with its members, or by ``make
-    demo-kubernetes`` with the log alone; or it found no nats-server.
+    """Return whether a run folder was created by an old version that wrote no marker file.
+
+    Such a folder has the credentials of the demo's members, or only the event log if it is from
+    `make demo-kubernetes`, or only `mcs.log` if nats-server was not found.
     """
     store = run / _STORE
     if not store.exists():
@@ -157,61 +169,61 @@ def _is_unmarked(run: Path) -> bool:
 
 
 def newest_run(folder: Path) -> Path:
-    """``folder`` itself if it is a run, or the newest run in it.
+    """Return `folder` if it is a run folder, and otherwise the newest run in it.
 
     Raises:
-        BadSettings: there is none.
+        BadSettings: There is no run, or the run is not valid.
     """
     if (folder / _STORE).is_dir():
         check_run(folder)
         return folder
-    for run in reversed(runs(folder)):
+    for run in reversed(list_runs(folder)):
         if (run / _STORE).is_dir():
             check_run(run)
             return run
-    raise BadSettings(f"{folder} holds no demo: run `mcs demo --dir {folder}` first")
+    raise BadSettings(f"{folder} contains no demo: run `mcs demo --dir {folder}` first")
 
 
 @contextlib.asynccontextmanager
 async def serve_run(run: Path) -> AsyncGenerator[str, None]:
-    """Run a nats-server on a run's files, or use the one that runs already; yields its URL.
+    """Start a nats-server on a run's files, or reuse the running one, and yield its URL.
 
     Raises:
-        BadSettings: there is no nats-server binary, or the directory cannot be used.
-        Unavailable: it does not start.
+        BadSettings: nats-server is not installed, or the directory cannot be used.
+        Unavailable: The server does not start.
     """
-    with _locked(run) as held:
+    with _try_lock(run) as held:
         if not held:
-            yield await _served_by_another(run)
+            yield await _wait_for_server_url(run)
             return
-        place = run / "url"
+        url_file = run / "url"
         try:
             nats = credentials_of(run)
             nats.update(dt.datetime.now(dt.UTC), add=MEMBERS)
             config = nats.server / CONFIGURATION_FILE
             async with embedded_server(nats.server, config=config) as server:
-                with usable(run):
-                    place.write_text(server.url)
+                with translate_file_errors(run):
+                    url_file.write_text(server.url)
                 yield server.url
         finally:
             with contextlib.suppress(OSError):
-                place.unlink()
+                url_file.unlink()
 
 
-async def _served_by_another(run: Path) -> str:
-    """The URL of the running server; its process needs a moment to write it."""
+async def _wait_for_server_url(run: Path) -> str:
+    """Wait for the process that holds the lock to write its server's URL, and return the URL."""
     with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(_SERVED_S):
+        async with asyncio.timeout(_URL_TIMEOUT_S):
             while True:
                 with contextlib.suppress(FileNotFoundError):
                     return (run / "url").read_text()
-                await asyncio.sleep(_LOOK_S)
+                await asyncio.sleep(_POLL_S)
     raise BadSettings(f"{run} is in use by another process")
 
 
 @contextlib.contextmanager
-def _locked(run: Path) -> Iterator[bool]:
-    """Try to get the lock; yields whether it was free."""
+def _try_lock(run: Path) -> Iterator[bool]:
+    """Try to lock a run without blocking, and yield whether the lock was acquired."""
     descriptor = os.open(run / "lock", os.O_CREAT | os.O_RDWR, 0o644)
     try:
         try:
@@ -224,6 +236,6 @@ def _locked(run: Path) -> Iterator[bool]:
         os.close(descriptor)
 
 
-def _number(run: Path) -> int:
-    digits = run.name.removeprefix(_RUN)
+def _parse_run_number(run: Path) -> int:
+    digits = run.name.removeprefix(_RUN_PREFIX)
     return int(digits) if digits.isdecimal() else 0

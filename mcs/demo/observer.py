@@ -1,4 +1,4 @@
-"""Observes the demo from outside: pods in both API servers, and events in the log."""
+"""Records the pods in both API servers and the events in the log, for the demo's display."""
 
 from __future__ import annotations
 
@@ -25,16 +25,24 @@ _TAIL: Final = 60
 
 
 class StepRun(msgspec.Struct, kw_only=True):
-    """One step: its pod in cluster1, and the pod that does the work (the same one if not elected).
+    """The progress of one workflow step. Times are in seconds on the demo's clock.
 
-    Times are seconds of the demo's clock; ``place``: cluster and node.
+    A step has the pod that the user created in cluster1, and the pod that runs its containers. For
+    a local step, these are the same pod.
+
+    Attributes:
+        run: The id of the scenario that the step belongs to.
+        phase: The phase of the pod that the user created.
+        execution_phase: The phase of the pod that runs the containers.
+        location: The cluster and the node where the containers run.
+        elected: Whether the user's pod has been a proxy.
     """
 
     run: str
     name: str
     created_s: float
     phase: str = "Pending"
-    ran: str = ""  # phase of the pod that does the work
+    ran: str = ""
     place: tuple[str, str] = ("", "")
     started_s: float | None = None
     ended_s: float | None = None
@@ -42,20 +50,27 @@ class StepRun(msgspec.Struct, kw_only=True):
 
 
 class DemoObserver:
-    """``works``: steps by run and name; ``tail``: last events."""
+    """An observer that tracks the demo's steps and its most recent events.
+
+    Attributes:
+        steps: The steps, by scenario id and pod name.
+        tail: The most recent events, formatted for display.
+        appended: The number of events so far, including those that are not displayed.
+        on_event: An optional callback for each displayed event.
+    """
 
     def __init__(self, clusters: Sequence[DemoCluster], clock: Clock, keys: Keys) -> None:
-        self.works: dict[tuple[str, str], StepRun] = {}
+        self.steps: dict[tuple[str, str], StepRun] = {}
         self.tail: deque[LogLine] = deque(maxlen=_TAIL)
         self.appended = 0
         self.on_event: Callable[[LogLine], None] | None = None
         self._clock = clock
         self._keys = keys
         for cluster in clusters:
-            cluster.api.observers.append(partial(self._written, cluster))
+            cluster.api.observers.append(partial(self._on_write, cluster))
 
     async def run(self, log: EventLog) -> None:
-        """Read the log until cancelled."""
+        """Follow the log until cancelled."""
         formatter = LogFormatter()
         async with aclosing(chronicle(log, Ends(0, 0), follow=True)) as messages:
             async for stored in messages:
@@ -67,13 +82,13 @@ class DemoObserver:
                     if self.on_event is not None:
                         self.on_event(line)
 
-    def _written(
-        self, cluster: DemoCluster, change: Change, resource: str, found: Json, _before: object
+    def _on_write(
+        self, cluster: DemoCluster, change: Change, resource: str, manifest: Json, _before: object
     ) -> None:
-        """Take what was written to an API server."""
+        """Update a step after one of its pods was written to an API server."""
         if resource != PODS.path() or change is Change.DELETED:
             return
-        pod = decode_pod(msgspec.json.encode(found))
+        pod = decode_pod(msgspec.json.encode(manifest))
         meta, now_s = pod.metadata, self._clock.monotonic()
         labels = meta.labels or {}
         if meta.namespace != NAMESPACE:
@@ -81,23 +96,25 @@ class DemoObserver:
         if self._keys.proxy_uid in labels:
             name = (meta.annotations or {}).get(self._keys.proxy_name, "")
             run = labels.get(RUN, "")
-            if (known := self.works.get((run, name))) is not None:
-                _advance(known, cluster.name, pod, now_s)
-        elif RUN in labels:  # the user's pod, in its source
+            if (known := self.steps.get((run, name))) is not None:
+                _update_step(known, cluster.name, pod, now_s)
+        elif RUN in labels:
+            # This is the pod that the user created in the source cluster.
             key = labels[RUN], meta.name
-            work = self.works.setdefault(key, StepRun(run=key[0], name=key[1], created_s=now_s))
-            work.phase = pod.status.phase or "Pending"
+            step = self.steps.setdefault(key, StepRun(run=key[0], name=key[1], created_s=now_s))
+            step.phase = pod.status.phase or "Pending"
             proxy = is_proxy(pod)
-            work.elected = work.elected or proxy
-            if not proxy:  # it runs here itself
-                _advance(work, cluster.name, pod, now_s)
+            step.elected = step.elected or proxy
+            # A pod that is not a proxy runs its own containers.
+            if not proxy:
+                _update_step(step, cluster.name, pod, now_s)
 
 
-def _advance(work: StepRun, cluster: str, pod: Pod, now_s: float) -> None:
-    """Update phase, place and times from the pod that does the work."""
-    work.ran = pod.status.phase or "Pending"
-    work.place = cluster, pod.spec.node_name or ""
-    if work.ran == "Running" and work.started_s is None:
-        work.started_s = now_s
-    if work.ran in {"Succeeded", "Failed"} and work.ended_s is None:
-        work.ended_s = now_s
+def _update_step(step: StepRun, cluster: str, pod: Pod, now_s: float) -> None:
+    """Update a step's phase, location and times from the pod that runs its containers."""
+    step.ran = pod.status.phase or "Pending"
+    step.place = cluster, pod.spec.node_name or ""
+    if step.ran == "Running" and step.started_s is None:
+        step.started_s = now_s
+    if step.ran in {"Succeeded", "Failed"} and step.ended_s is None:
+        step.ended_s = now_s

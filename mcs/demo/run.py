@@ -1,4 +1,4 @@
-"""Runs ``mcs demo``: a nats-server, a federation, the scenarios, and a summary."""
+"""Runs `mcs demo`: starts nats-server and a federation, plays the scenarios, prints a summary."""
 
 from __future__ import annotations
 
@@ -10,54 +10,70 @@ import msgspec
 from rich.console import Console
 
 from mcs.demo.federation import DemoFederation, running_federation
-from mcs.demo.folder import credentials_of, log_tail, new_run, serve_run, usable
+from mcs.demo.folder import (
+    credentials_of,
+    new_run,
+    read_server_log_tail,
+    serve_run,
+    translate_file_errors,
+)
 from mcs.demo.scenarios import Scenario, fastest_s, scenarios
 from mcs.demo.screen import LiveScreen, PlainScreen
-from mcs.demo.summary import ScenarioResult, interrupted, summary, what_next
+from mcs.demo.summary import ScenarioResult, render_interrupted, summary, what_next
 from mcs.errors import Unavailable
 from mcs.text.rich_text import to_rich_text
 from mcs.text.styled_text import build_text, command
 
 
 class DemoSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """Options of ``mcs demo``."""
+    """The options of `mcs demo`.
+
+    Attributes:
+        folder: The demo directory, in which each run gets its own folder.
+        fresh: Whether to delete earlier runs.
+        speed: The factor by which the clusters' clock is accelerated.
+        plain: Whether to print plain lines instead of the live view.
+        program: The command that invokes mcs, for the suggestions in the summary.
+    """
 
     folder: Path
     fresh: bool = False
     speed: float = 1.0
     plain: bool = False
-    program: str = "mcs"  # how to call mcs, for the commands in the summary
+    program: str = "mcs"
 
 
-async def demo(settings: DemoSettings, console: Console) -> list[ScenarioResult]:
-    """Run the demo and print a summary; returns the results. If interrupted, it prints where the
-    log is.
+async def play_demo(settings: DemoSettings, console: Console) -> list[ScenarioResult]:
+    """Run all scenarios, print a summary and return the results.
+
+    If the demo is interrupted, it prints where its log was kept.
 
     Raises:
-        BadSettings: there is no nats-server, or the directory cannot be used.
-        Unavailable: something did not start, or the log accepts nothing any more.
+        BadSettings: nats-server is not installed, or the directory cannot be used.
+        Unavailable: A component did not start, or the log has stalled.
     """
     run = new_run(settings.folder, fresh=settings.fresh)
     plain = settings.plain or not console.is_terminal
     try:
-        with usable(run):
-            _log_into(run / "mcs.log")
+        with translate_file_errors(run):
+            _log_to_file(run / "mcs.log")
         async with serve_run(run) as url:
             console.print(f"nats-server at {url}, JetStream in [bold]{run}[/]", highlight=False)
-            page = command(f"{settings.program} ui --demo-dir {settings.folder}")
+            ui_command = command(f"{settings.program} ui --demo-dir {settings.folder}")
             console.print(
-                to_rich_text(build_text("Look at it in a browser: ", page)), soft_wrap=True
+                to_rich_text(build_text("Watch the demo in a browser: ", ui_command)),
+                soft_wrap=True,
             )
-            played = await _in_federation(run, url, settings, console, plain=plain)
+            results = await _play_scenarios(run, url, settings, console, plain=plain)
     except asyncio.CancelledError:
-        console.print(interrupted(settings.folder, settings.program), soft_wrap=True)
+        console.print(render_interrupted(settings.folder, settings.program), soft_wrap=True)
         raise
-    console.print(summary(played, speed=settings.speed, charts=plain))
-    console.print(what_next(played, settings.folder, settings.program), soft_wrap=True)
-    return played
+    console.print(summary(results, speed=settings.speed, charts=plain))
+    console.print(what_next(results, settings.folder, settings.program), soft_wrap=True)
+    return results
 
 
-async def _in_federation(
+async def _play_scenarios(
     run: Path, url: str, settings: DemoSettings, console: Console, *, plain: bool
 ) -> list[ScenarioResult]:
     try:
@@ -70,46 +86,48 @@ async def _in_federation(
                 ]
     except Unavailable as error:
         # Errors of the server, such as a full disk, are in its own log.
-        raise Unavailable(f"{error}; the end of nats-server's log:\n{log_tail(run)}") from error
+        raise Unavailable(
+            f"{error}; the end of nats-server's log:\n{read_server_log_tail(run)}"
+        ) from error
 
 
-class _Quiet(logging.FileHandler):
-    """A log file whose errors (a full disk) do not disturb the live view."""
+class _QuietFileHandler(logging.FileHandler):
+    """A log file handler whose errors, such as a full disk, do not corrupt the live view."""
 
     def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802 (logging's name)
-        """Ignore it."""
+        """Ignore the error instead of printing it."""
 
 
-def _log_into(file: Path) -> None:
-    """Write log records into a file, not over the live view."""
-    logging.basicConfig(handlers=[_Quiet(file)], level=logging.INFO, force=True)
+def _log_to_file(file: Path) -> None:
+    """Send log records to a file, so that they do not corrupt the live view."""
+    logging.basicConfig(handlers=[_QuietFileHandler(file)], level=logging.INFO, force=True)
 
 
 async def _play(
     federation: DemoFederation, scenario: Scenario, screen: LiveScreen | PlainScreen
 ) -> ScenarioResult:
     await federation.join(scenario.clusters)
-    capacities = federation.capacities()
+    capacities = federation.get_capacities()
     fastest = fastest_s(scenario, capacities)
     screen.begin(scenario, fastest, capacities)
     outcomes = await federation.play(scenario)
-    await federation.until(federation.settled, "all steps to be over")
-    works = {
-        work.name.removeprefix(f"{scenario.run}-"): work
-        for work in federation.watcher.works.values()
-        if work.run == scenario.run
+    await federation.wait_until(federation.is_settled, "all steps to finish")
+    step_runs = {
+        step_run.name.removeprefix(f"{scenario.run}-"): step_run
+        for step_run in federation.watcher.steps.values()
+        if step_run.run == scenario.run
     }
-    played = ScenarioResult(
+    result = ScenarioResult(
         scenario=scenario,
         fastest_s=fastest,
         capacities=capacities,
         outcomes=tuple(outcomes),
-        works=tuple(works[step.name] for step in scenario.steps if step.name in works),
+        step_runs=tuple(step_runs[step.name] for step in scenario.steps if step.name in step_runs),
     )
-    screen.end(played)
-    return played
+    screen.end(result)
+    return result
 
 
 def run_demo(settings: DemoSettings, console: Console) -> list[ScenarioResult]:
-    """Run ``demo`` in an event loop of its own."""
-    return asyncio.run(demo(settings, console))
+    """Run the demo in a new event loop, and return the results."""
+    return asyncio.run(play_demo(settings, console))

@@ -1,6 +1,6 @@
-"""The scenarios of the demo, and the shortest time in which each could finish.
+"""The scenarios of the demo, and the shortest time in which each of them can finish.
 
-The times are computed from the scheduler's own data about the clusters.
+These times are computed from the scheduler's own data about the clusters.
 """
 
 from __future__ import annotations
@@ -19,14 +19,19 @@ from mcs.quantities import CPU, parse
 from mcs.testing.workflows import Step
 
 STEP_S: Final = 10.0
-DAG_S: Final = 5.0
+DAG_STEP_S: Final = 5.0
 STEPS: Final = 10
-CPU_ASKED: Final = "200m"
-PINNED: Final = "cluster2"
+STEP_CPU: Final = "200m"
+PINNED_CLUSTER: Final = "cluster2"
 
 
 class Scenario(msgspec.Struct, frozen=True, kw_only=True):
-    """Steps that are created in cluster1 and may run in ``clusters``."""
+    """A workflow whose steps are created in cluster1.
+
+    Attributes:
+        run: The id of the scenario, which is the prefix of its pod names.
+        clusters: The clusters that must have joined before the scenario starts.
+    """
 
     run: str
     title: str
@@ -35,39 +40,43 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Capacity(msgspec.Struct, frozen=True, kw_only=True):
-    """Free CPU of a cluster in millicores, and how many steps fit at once."""
+    """A cluster's free CPU in millicores, and the number of steps that fit into it at once."""
 
     free_milli: int
     slots: int
 
 
 def scenarios(keys: Keys) -> tuple[Scenario, ...]:
-    """All scenarios, in order."""
+    """Return all scenarios, in the order in which the demo plays them."""
     both = ("cluster1", "cluster2")
     elected = {keys.elect: ""}
-    pinned = elected | {keys.clustername: PINNED}
+    pinned = elected | {keys.clustername: PINNED_CLUSTER}
     return (
         Scenario(
             run="alone",
             title="A: ten steps, before cluster2 joins",
             clusters=("cluster1",),
-            steps=tuple(_step(number, elected) for number in range(1, STEPS + 1)),
+            steps=tuple(_build_step(number, elected) for number in range(1, STEPS + 1)),
         ),
         Scenario(
             run="elected",
             title="A: ten steps, elected, over both clusters",
             clusters=both,
-            steps=tuple(_step(number, elected) for number in range(1, STEPS + 1)),
+            steps=tuple(_build_step(number, elected) for number in range(1, STEPS + 1)),
         ),
         Scenario(
             run="dag",
-            title=f"B: a and b, then c; b is pinned to {PINNED}",
+            title=f"B: a and b, then c; b is pinned to {PINNED_CLUSTER}",
             clusters=both,
             steps=(
-                Step(name="a", run_for_s=DAG_S, cpu=CPU_ASKED, annotations=elected),
-                Step(name="b", run_for_s=DAG_S, cpu=CPU_ASKED, annotations=pinned),
+                Step(name="a", run_for_s=DAG_STEP_S, cpu=STEP_CPU, annotations=elected),
+                Step(name="b", run_for_s=DAG_STEP_S, cpu=STEP_CPU, annotations=pinned),
                 Step(
-                    name="c", run_for_s=DAG_S, cpu=CPU_ASKED, after=("a", "b"), annotations=elected
+                    name="c",
+                    run_for_s=DAG_STEP_S,
+                    cpu=STEP_CPU,
+                    after=("a", "b"),
+                    annotations=elected,
                 ),
             ),
         ),
@@ -75,30 +84,33 @@ def scenarios(keys: Keys) -> tuple[Scenario, ...]:
 
 
 def capacity(inventory: Inventory, cluster: str) -> Capacity:
-    """The capacity of a cluster for steps, now."""
+    """Compute a cluster's current free capacity for the demo's steps."""
     nodes = inventory.nodes.get(cluster, {})
     free = sum(
         node.allocatable.get(CPU, 0) - inventory.get_used(cluster, name).get(CPU, 0)
         for name, node in nodes.items()
     )
-    asked = {CPU: parse(CPU, CPU_ASKED)}
-    slots = ClusterScores(inventory).fit(asked, Constraints(), cluster).total
+    requests = {CPU: parse(CPU, STEP_CPU)}
+    slots = ClusterScores(inventory).fit(requests, Constraints(), cluster).total
     return Capacity(free_milli=free, slots=slots)
 
 
 def fastest_s(scenario: Scenario, capacities: Mapping[str, Capacity]) -> float:
-    """The shortest possible time in seconds: steps run in waves of those that fit at once."""
+    """Compute a scenario's shortest possible duration in seconds.
+
+    The steps of each dependency level run in waves, each with as many steps as fit at once.
+    """
     slots = sum(capacities[name].slots for name in scenario.clusters)
     if not slots:
         return math.inf
     return sum(
         math.ceil(len(level) / slots) * max(step.run_for_s for step in level)
-        for level in _levels(scenario.steps)
+        for level in _group_by_depth(scenario.steps)
     )
 
 
-def _levels(steps: Sequence[Step]) -> list[list[Step]]:
-    """Steps by the number of steps before them."""
+def _group_by_depth(steps: Sequence[Step]) -> list[list[Step]]:
+    """Group steps by their depth in the dependency graph."""
     depth: dict[str, int] = {}
     for step in steps:
         depth[step.name] = 1 + max((depth[name] for name in step.after), default=-1)
@@ -108,7 +120,7 @@ def _levels(steps: Sequence[Step]) -> list[list[Step]]:
     return levels
 
 
-def _step(number: int, annotations: dict[str, str]) -> Step:
+def _build_step(number: int, annotations: dict[str, str]) -> Step:
     return Step(
-        name=f"step-{number}", run_for_s=STEP_S, cpu=CPU_ASKED, annotations=dict(annotations)
+        name=f"step-{number}", run_for_s=STEP_S, cpu=STEP_CPU, annotations=dict(annotations)
     )

@@ -1,4 +1,4 @@
-"""Shows the running demo: a live view on a terminal, plain lines elsewhere."""
+"""Displays the running demo, as a live view on a terminal and as plain lines otherwise."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _TAIL: Final = 60
 
 
 class PlainScreen:
-    """Prints events line by line."""
+    """A demo display that prints one line for each event."""
 
     def __init__(self, console: Console, federation: DemoFederation) -> None:
         self._console = console
@@ -59,10 +59,10 @@ class PlainScreen:
 
 
 class LiveScreen(LiveView):
-    """Shows nodes, proxies beside delegates, and the last events."""
+    """A demo display that continuously redraws the nodes, the pods and the latest events."""
 
     def __init__(self, console: Console, federation: DemoFederation) -> None:
-        super().__init__(console, self._scene)
+        super().__init__(console, self._build_scene)
         self._federation = federation
         self._scenario: Scenario | None = None
         self._heading = ""
@@ -71,7 +71,7 @@ class LiveScreen(LiveView):
     def begin(
         self, scenario: Scenario, fastest_s: float, capacities: Mapping[str, Capacity]
     ) -> None:
-        """Show a scenario."""
+        """Switch the live view to a new scenario."""
         self._scenario = scenario
         self._heading = heading(scenario, fastest_s, capacities)
         self._begun_s = self._federation.clock.monotonic()
@@ -85,7 +85,7 @@ class LiveScreen(LiveView):
         )
         self.print(Group(Text(), took, chart(played)))
 
-    def _scene(self) -> Scene | None:
+    def _build_scene(self) -> Scene | None:
         if self._scenario is None:
             return None
         run, steps, watcher = (
@@ -93,19 +93,19 @@ class LiveScreen(LiveView):
             len(self._scenario.steps),
             self._federation.watcher,
         )
-        works = [work for work in watcher.works.values() if work.run == run]
-        works.sort(key=lambda work: (len(work.name), work.name))
-        passed = self._federation.clock.monotonic() - self._begun_s
-        done = sum(work.phase == "Succeeded" for work in works)
-        elected = any(work.elected for work in works)
+        step_runs = [step for step in watcher.steps.values() if step.run == run]
+        step_runs.sort(key=lambda step: (len(step.name), step.name))
+        elapsed_s = self._federation.clock.monotonic() - self._begun_s
+        done = sum(step.phase == "Succeeded" for step in step_runs)
+        elected = any(step.elected for step in step_runs)
         heads = ("proxy in cluster1", "delegate in") if elected else ("pod in cluster1", "runs in")
         return Scene(
             title=build_text(
-                verb(self._scenario.title), good(f"   {passed:.0f} s, {done} of {steps} done")
+                verb(self._scenario.title), good(f"   {elapsed_s:.0f} s, {done} of {steps} done")
             ),
             heading=build_text(quiet(self._heading)),
             places=tuple(_build_panel(cluster) for cluster in self._federation.clusters),
-            pairs=tuple(_pair(work) for work in works),
+            pairs=tuple(_build_pair(step) for step in step_runs),
             tail=tuple(format_log_line(line) for line in list(watcher.tail)[-_TAIL:]),
             tail_title=f"events appended: {watcher.appended}",
             rows=steps,
@@ -115,12 +115,12 @@ class LiveScreen(LiveView):
 
 
 def heading(scenario: Scenario, fastest_s: float, capacities: Mapping[str, Capacity]) -> str:
-    """How many steps fit, and the shortest possible time."""
-    each = ", ".join(
-        f"{name} has {capacities[name].free_milli}m free, room for {capacities[name].slots}"
+    """Format a line with each cluster's free capacity and the shortest possible duration."""
+    clusters = ", ".join(
+        f"{name} has {capacities[name].free_milli}m free (fits {capacities[name].slots} steps)"
         for name in scenario.clusters
     )
-    return f"{each}; at best {fastest_s:.0f} s"
+    return f"{clusters}; at best {fastest_s:.0f} s"
 
 
 def _build_panel(cluster: DemoCluster) -> ClusterPanel:
@@ -128,7 +128,7 @@ def _build_panel(cluster: DemoCluster) -> ClusterPanel:
     names = list(cluster.nodes)
     used = np.zeros(len(names), np.int64)
     steps = []
-    for pod in cluster.active():
+    for pod in cluster.list_active_pods():
         node, millicores = str(pod.spec.node_name), compute_pod_requests(pod.spec).get(CPU, 0)
         used[names.index(node)] += millicores
         if pod.metadata.namespace == NAMESPACE:
@@ -143,6 +143,6 @@ def _build_panel(cluster: DemoCluster) -> ClusterPanel:
     return ClusterPanel(cluster=cluster.name, gauges=nodes.group(steps))
 
 
-def _pair(work: StepRun) -> Pair:
-    name, node = work.place
-    return Pair(proxy=work.name, shows=work.phase, target=name, node=node, delegate=work.ran)
+def _build_pair(step: StepRun) -> Pair:
+    name, node = step.place
+    return Pair(proxy=step.name, shows=step.phase, target=name, node=node, delegate=step.ran)

@@ -1,4 +1,4 @@
-"""The summary of the demo: durations, which step ran where, and commands to try next."""
+"""Formats the demo's summary: the durations, where each step ran, and commands to try next."""
 
 from __future__ import annotations
 
@@ -18,22 +18,29 @@ from mcs.text.rich_text import to_rich_text
 from mcs.text.styled_text import build_text, cluster, command, good, node, quiet
 from mcs.text.tables import create_table
 
-_CHART: Final = 44  # columns of the time line
+_CHART_COLUMNS: Final = 44
 COLOURS: Final = {"cluster1": "cyan", "cluster2": "magenta"}
 
 
 class ScenarioResult(msgspec.Struct, frozen=True, kw_only=True):
-    """A finished scenario: the outcome of each step, and where and when it ran."""
+    """The result of a finished scenario.
+
+    Attributes:
+        fastest_s: The shortest possible duration.
+        capacities: The free capacity of each cluster when the scenario started.
+        outcomes: The final phase and the end time of each step.
+        step_runs: The location and the timing of each step.
+    """
 
     scenario: Scenario
     fastest_s: float
     capacities: Mapping[str, Capacity]
     outcomes: tuple[Outcome, ...]
-    works: tuple[StepRun, ...]
+    step_runs: tuple[StepRun, ...]
 
     @property
     def took_s(self) -> float:
-        """From the first pod's creation to the end of the last one."""
+        """The time from the creation of the first pod to the end of the last pod."""
         return max(outcome.ended_s for outcome in self.outcomes)
 
     @property
@@ -45,30 +52,30 @@ class ScenarioResult(msgspec.Struct, frozen=True, kw_only=True):
 def summary(
     played: Sequence[ScenarioResult], *, speed: float = 1.0, charts: bool = True
 ) -> RenderableType:
-    """Durations, and with ``charts`` where each step ran."""
-    parts: list[RenderableType] = [Text(), _durations(played, speed)]
-    for each in played if charts else ():
-        parts += [Text(each.scenario.title, "bold"), chart(each), Text()]
+    """Render a table of durations and, if `charts` is true, a chart for each scenario."""
+    parts: list[RenderableType] = [Text(), _render_durations(played, speed)]
+    for result in played if charts else ():
+        parts += [Text(result.scenario.title, "bold"), chart(result), Text()]
     return Group(*parts)
 
 
-def interrupted(folder: Path, program: str = "mcs") -> RenderableType:
-    """The message after an interruption; print it like ``what_next``."""
-    typed = command(f"{program} log --demo-dir {folder}")
-    return to_rich_text(build_text("Interrupted. The log was kept: ", typed))
+def render_interrupted(folder: Path, program: str = "mcs") -> RenderableType:
+    """Render the message for an interrupted demo. Print it with `soft_wrap=True`."""
+    log_command = command(f"{program} log --demo-dir {folder}")
+    return to_rich_text(build_text("Interrupted. The log was kept: ", log_command))
 
 
 def chart(played: ScenarioResult) -> Table:
-    """One bar for each step: when it waited (dots) and ran, and where."""
+    """Render a Gantt chart that shows when each step waited (dots), and when and where it ran."""
     table = Table.grid(padding=(0, 2, 0, 0))
-    begin = min((work.created_s for work in played.works), default=0.0)
-    end = max((work.ended_s or begin for work in played.works), default=begin)
-    scale = _CHART / max(end - begin, 1e-9)
-    for work in played.works:
-        name, node_name = work.place
-        started = work.started_s if work.started_s is not None else end
-        ended = work.ended_s if work.ended_s is not None else end
-        before = round((work.created_s - begin) * scale)
+    begin = min((step_run.created_s for step_run in played.step_runs), default=0.0)
+    end = max((step_run.ended_s or begin for step_run in played.step_runs), default=begin)
+    scale = _CHART_COLUMNS / max(end - begin, 1e-9)
+    for step_run in played.step_runs:
+        name, node_name = step_run.place
+        started = step_run.started_s if step_run.started_s is not None else end
+        ended = step_run.ended_s if step_run.ended_s is not None else end
+        before = round((step_run.created_s - begin) * scale)
         waited = max(0, round((started - begin) * scale) - before)
         ran = max(1, round((ended - begin) * scale) - before - waited)
         bar = Text(" " * before)
@@ -80,24 +87,25 @@ def chart(played: ScenarioResult) -> Table:
             else Text("nowhere")
         )
         where.stylize(COLOURS.get(name, "white"), 0, len(name))
-        step = work.name.removeprefix(f"{work.run}-")
+        step = step_run.name.removeprefix(f"{step_run.run}-")
         table.add_row(Text(f"  {step}"), bar, where)
     return table
 
 
-def _durations(played: Sequence[ScenarioResult], speed: float) -> Table:
+def _render_durations(played: Sequence[ScenarioResult], speed: float) -> Table:
     right = ("at once", "took", "best", "over")
     table = create_table("scenario", *right, right=right)
-    table.columns[0].no_wrap = False  # on a narrow terminal titles wrap, not figures
-    for each in played:
-        slots = sum(each.capacities[name].slots for name in each.scenario.clusters)
-        over = each.took_s - each.fastest_s
-        took = Text(f"{each.took_s:.1f} s", "bold green" if each.succeeded else "bold red")
+    # On a narrow terminal, wrap the titles so that the numbers are not cut off.
+    table.columns[0].no_wrap = False
+    for result in played:
+        slots = sum(result.capacities[name].slots for name in result.scenario.clusters)
+        over = result.took_s - result.fastest_s
+        took = Text(f"{result.took_s:.1f} s", "bold green" if result.succeeded else "bold red")
         table.add_row(
-            Text(each.scenario.title),
+            Text(result.scenario.title),
             str(slots),
             took,
-            f"{each.fastest_s:.0f} s",
+            f"{result.fastest_s:.0f} s",
             f"{over:.1f} s",
         )
     if speed != 1:
@@ -108,30 +116,32 @@ def _durations(played: Sequence[ScenarioResult], speed: float) -> Table:
 def what_next(
     played: Sequence[ScenarioResult], folder: Path, program: str = "mcs"
 ) -> RenderableType:
-    """Commands to read the log of the demo; ``program``: how to call mcs. Print it with
-    ``soft_wrap``, so that the commands can be copied.
+    """Render a list of commands for exploring the demo's log.
+
+    `program` is the command that invokes mcs. Print the result with `soft_wrap=True`, so that the
+    commands can be copied.
     """
     option = f"--demo-dir {folder}"
-    elected = [work for each in played for work in each.works if work.elected]
+    elected = [work for result in played for work in result.step_runs if work.elected]
     waited = max(elected, key=lambda work: (work.started_s or 0.0) - work.created_s, default=None)
-    tries = [
-        ("all of it in a browser, with a time line", f"ui {option}"),
-        ("every event, in sentences", f"log {option}"),
+    suggestions = [
+        ("browse the run in the web UI, with a timeline", f"ui {option}"),
+        ("list all events", f"log {option}"),
     ]
     if waited is not None:
         name = f"default/{waited.name}"
-        tries.append(("why one pod waited longest", f"why {option} {name}"))
-        tries.append(("the events of this pod", f"log {option} --pod {name}"))
-    tries.append(("the events as JSON", f"log {option} --json | head -3"))
-    tries.append(("clusters and pods at the end", f"status {option}"))
-    tries.append(("replay the log and compare every decision", f"verify {option}"))
-    tries.append(("watch it again", f"replay {option} --follow"))
+        suggestions.append(("explain the pod that waited longest", f"why {option} {name}"))
+        suggestions.append(("list the events of this pod", f"log {option} --pod {name}"))
+    suggestions.append(("print the events as JSON", f"log {option} --json | head -3"))
+    suggestions.append(("show the final state of clusters and pods", f"status {option}"))
+    suggestions.append(("replay the log and compare every decision", f"verify {option}"))
+    suggestions.append(("watch it again", f"replay {option} --follow"))
     lines = [
         to_rich_text(build_text(*part))
-        for comment, typed in tries
-        for part in ((quiet(f"  # {comment}"),), ("  ", command(f"{program} {typed}")))
+        for comment, arguments in suggestions
+        for part in ((quiet(f"  # {comment}"),), ("  ", command(f"{program} {arguments}")))
     ]
-    succeeded = all(each.succeeded for each in played)
+    succeeded = all(result.succeeded for result in played)
     head = build_text(good("All steps succeeded. ") if succeeded else "", "The log was kept. Try:")
     tail = build_text(quiet("These commands start the demo's nats-server while they run."))
     return Group(to_rich_text(head), *lines, to_rich_text(tail))

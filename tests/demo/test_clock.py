@@ -1,10 +1,10 @@
-"""A scaled clock runs ahead of the one below it."""
+"""Tests that a scaled clock runs faster than its underlying clock."""
 
 from mcs.demo.clock import ScaledClock
 
 
 class Ruled:
-    """A clock that only moves when told, and notes how long it was asked to sleep."""
+    """A manually advanced clock that records the durations passed to `sleep`."""
 
     def __init__(self):
         self.passed = 0.0
@@ -20,7 +20,7 @@ class Ruled:
         self.slept.append(seconds)
 
 
-async def test_the_clock_runs_faster():
+async def test_a_scaled_clock_runs_faster_than_its_underlying_clock():
     below = Ruled()
     clock = ScaledClock(below, 10)
 

@@ -39,7 +39,7 @@ async def test_free_capacity_is_that_of_the_published_example(name, free):
     assert len(nodes) == len(SYSTEM_PODS[name]) == 3
 
 
-async def test_an_elected_pod_waits_for_its_cluster():
+async def test_an_elected_pod_is_held_until_it_is_placed():
     cluster = await furnished()
 
     pod = await cluster.api.create(PODS, user_pod(**{KEYS.elect: ""}), namespace="default")
@@ -48,7 +48,7 @@ async def test_an_elected_pod_waits_for_its_cluster():
     assert KEYS.finalizer in pod.metadata.finalizers
 
 
-async def test_other_pods_and_namespaces_are_left_alone():
+async def test_the_webhook_ignores_other_pods_and_namespaces():
     cluster = await furnished()
 
     plain = await cluster.api.create(PODS, user_pod(), namespace="default")
@@ -59,7 +59,7 @@ async def test_other_pods_and_namespaces_are_left_alone():
     assert plain.spec.scheduler_name == elsewhere.spec.scheduler_name == "default-scheduler"
 
 
-async def test_what_the_webhook_refuses_is_forbidden():
+async def test_a_pod_that_the_webhook_rejects_raises_forbidden():
     cluster = await furnished()
 
     with pytest.raises(Forbidden):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.demo.folder import new_run, newest_run, runs, serve_run
+from mcs.demo.folder import list_runs, new_run, newest_run, serve_run
 from mcs.errors import BadSettings
 
 
@@ -10,7 +10,7 @@ def test_runs_are_numbered(tmp_path):
     first, second = new_run(tmp_path, fresh=False), new_run(tmp_path, fresh=False)
 
     assert [first.name, second.name] == ["run-1", "run-2"]
-    assert runs(tmp_path) == [first, second]
+    assert list_runs(tmp_path) == [first, second]
 
 
 def test_a_fresh_run_removes_only_other_runs(tmp_path):
@@ -20,7 +20,7 @@ def test_a_fresh_run_removes_only_other_runs(tmp_path):
 
     run = new_run(tmp_path, fresh=True)
 
-    assert runs(tmp_path) == [run]
+    assert list_runs(tmp_path) == [run]
     assert run.name == "run-1"
     assert (tmp_path / "notes.txt").read_text() == "mine"
 
@@ -41,7 +41,7 @@ def test_a_fresh_run_deletes_nothing_that_mcs_did_not_make(case, tmp_path):
         (tmp_path / "run-2" / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / "run-2" / name).write_text("mine")
 
-    with pytest.raises(BadSettings, match=r"run-2.* is not .*of `mcs demo`: move it"):
+    with pytest.raises(BadSettings, match=r"run-2.* was not created by `mcs demo`: move it"):
         new_run(tmp_path, fresh=True)
 
     assert own.exists()
@@ -57,13 +57,13 @@ def test_a_fresh_run_deletes_no_file_that_was_put_into_a_run(place, tmp_path):
     (run / place).mkdir(exist_ok=True)
     (run / place / "notes.txt").write_text("mine")
 
-    with pytest.raises(BadSettings, match=r"notes\.txt is not of `mcs demo`"):
+    with pytest.raises(BadSettings, match=r"notes\.txt was not created by `mcs demo`"):
         new_run(tmp_path, fresh=True)
     assert (run / place / "notes.txt").read_text() == "mine"
 
 
-def test_runs_of_versions_without_a_mark_are_known(tmp_path):
-    """Commit 5ecdc32 made such ones."""
+def test_run_folders_from_versions_without_a_marker_are_recognized(tmp_path):
+    """Commit 5ecdc32 created run folders without a marker file."""
     for name in (
         "run-1/nats/clusters/cluster2/tls.crt",
         "run-1/lock",
@@ -77,10 +77,10 @@ def test_runs_of_versions_without_a_mark_are_known(tmp_path):
     assert newest_run(tmp_path).name == "run-3"
     assert newest_run(tmp_path / "run-1").name == "run-1"
     assert new_run(tmp_path, fresh=True).name == "run-1"
-    assert len(runs(tmp_path)) == 1
+    assert len(list_runs(tmp_path)) == 1
 
 
-def test_a_run_of_a_newer_version_is_refused_by_name(tmp_path):
+def test_a_run_from_a_newer_version_is_rejected_with_the_required_version(tmp_path):
     run = new_run(tmp_path, fresh=False)
     (run / "nats").mkdir()
     (run / "demo.json").write_text('{"format":"mcs-demo","version":2,"mcs":"9.9","shape":[1]}')
@@ -104,7 +104,7 @@ def test_a_folder_without_a_demo_is_refused_with_a_remedy(tmp_path):
         newest_run(tmp_path)
 
 
-def test_a_folder_that_cannot_be_used_is_named(tmp_path):
+def test_the_error_for_an_unusable_folder_includes_its_path(tmp_path):
     (tmp_path / "file").write_text("")
 
     with pytest.raises(BadSettings, match="--dir"):
@@ -112,7 +112,7 @@ def test_a_folder_that_cannot_be_used_is_named(tmp_path):
 
 
 @pytest.mark.live
-async def test_a_read_only_folder_is_named(tmp_path):
+async def test_the_error_for_a_read_only_folder_includes_its_path(tmp_path):
     run = new_run(tmp_path, fresh=False)
     (run / "url").mkdir()
 
@@ -122,7 +122,7 @@ async def test_a_read_only_folder_is_named(tmp_path):
 
 
 @pytest.mark.live
-async def test_a_second_reader_uses_the_server_that_runs(tmp_path):
+async def test_a_second_reader_reuses_the_running_server(tmp_path):
     run = new_run(tmp_path, fresh=False)
 
     async with serve_run(run) as first, serve_run(run) as second:

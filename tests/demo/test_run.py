@@ -12,8 +12,8 @@ from mcs import cli
 from mcs.app.log_source import LogSource, open_log
 from mcs.demo import federation as demo_federation
 from mcs.demo import folder as demo_folder
-from mcs.demo.folder import credentials_of, newest_run, runs
-from mcs.demo.run import DemoSettings, demo
+from mcs.demo.folder import credentials_of, list_runs, newest_run
+from mcs.demo.run import DemoSettings, play_demo
 from mcs.demo.scenarios import STEP_S
 from mcs.errors import Unavailable
 from mcs.events.decisions import PodPlaced
@@ -34,7 +34,7 @@ def played(tmp_path_factory):
     folder = tmp_path_factory.mktemp("demo")
     console = Console(file=io.StringIO(), width=120, color_system=None)
     settings = DemoSettings(folder=folder, speed=SPEED, plain=True)
-    return asyncio.run(demo(settings, console)), console.file.getvalue(), folder
+    return asyncio.run(play_demo(settings, console)), console.file.getvalue(), folder
 
 
 def test_every_step_succeeds(played):
@@ -42,39 +42,41 @@ def test_every_step_succeeds(played):
 
     assert [len(each.outcomes) for each in scenarios] == [10, 10, 3]
     assert all(each.succeeded for each in scenarios)
-    assert all(work.phase == "Succeeded" for each in scenarios for work in each.works)
+    assert all(work.phase == "Succeeded" for each in scenarios for work in each.step_runs)
 
 
-def test_the_clusters_offer_what_the_published_example_did(played):
+def test_cluster_capacities_match_the_published_example(played):
     found = [
         {name: (c.free_milli, c.slots) for name, c in each.capacities.items()} for each in played[0]
     ]
     both = {"cluster1": (980, 3), "cluster2": (1080, 4)}
-    assert found == [{**both, "cluster2": (0, 0)}, both, both]  # it joins after the first
+    assert found == [{**both, "cluster2": (0, 0)}, both, both]  # cluster2 joins after scenario 1.
 
 
 def test_no_scenario_is_faster_than_possible(played):
     assert [each.fastest_s for each in played[0]] == [4 * STEP_S, 2 * STEP_S, 10.0]
-    # Kubelets round to whole seconds; so a step may seem up to one second shorter.
+    # Kubelets round to whole seconds, so a step may seem up to one second shorter.
     assert all(each.took_s > each.fastest_s - 1 for each in played[0])
 
 
 def test_both_clusters_are_used_when_steps_are_elected(played):
     alone, elected, dag = played[0]
 
-    assert {work.place[0] for work in alone.works} == {"cluster1"}
-    assert {work.place[0] for work in elected.works} == {"cluster1", "cluster2"}
-    assert next(work for work in dag.works if work.name == "dag-b").place[0] == "cluster2"
+    assert {work.place[0] for work in alone.step_runs} == {"cluster1"}
+    assert {work.place[0] for work in elected.step_runs} == {"cluster1", "cluster2"}
+    assert next(work for work in dag.step_runs if work.name == "dag-b").place[0] == "cluster2"
 
 
-def test_c_begins_after_a_and_b(played):
+def test_the_last_dag_step_starts_after_both_dependencies(played):
     a, b, c = played[0][2].outcomes
 
     assert c.begun_s >= max(a.ended_s, b.ended_s)
 
 
 def test_no_node_is_ever_overfilled(played):
-    ran = [(work.started_s, work.ended_s, work.place) for each in played[0] for work in each.works]
+    ran = [
+        (work.started_s, work.ended_s, work.place) for each in played[0] for work in each.step_runs
+    ]
     moments = sorted({begin for begin, _, _ in ran})
     most = {}
     for moment in moments:
@@ -87,9 +89,9 @@ def test_no_node_is_ever_overfilled(played):
     assert len(most) == 6  # every node had work
 
 
-def test_the_summary_names_what_to_try_next(played):
+def test_the_summary_suggests_commands_to_try_next(played):
     scenarios, text, folder = played
-    elected = [work.name for each in scenarios for work in each.works if work.elected]
+    elected = [work.name for each in scenarios for work in each.step_runs if work.elected]
 
     assert f"mcs log --demo-dir {folder}" in text
     assert any(f"mcs why --demo-dir {folder} default/{name}\n" in text for name in elected)
@@ -97,7 +99,7 @@ def test_the_summary_names_what_to_try_next(played):
     assert text.count("at best") >= 3
 
 
-async def test_the_log_it_leaves_can_be_read_and_folded(played):
+async def test_the_demos_log_can_be_read_and_folded(played):
     folder = played[2]
     source = LogSource(url="nats://127.0.0.1:1", demo_dir=str(folder))
     async with open_log(source, name="test") as log:
@@ -113,13 +115,13 @@ async def test_the_log_it_leaves_can_be_read_and_folded(played):
 
     placed = [event for event in events if isinstance(event, PodPlaced)]
     assert {event.name for event in placed} >= {"elected-step-1", "dag-a", "dag-b", "dag-c"}
-    assert len(placed) == 23  # each once, no attempt failed
+    assert len(placed) == 23  # Each step was placed exactly once.
     assert state.skipped == {}
     assert {member.left for member in state.membership.members.values()} == {True}
-    assert newest_run(folder) == runs(folder)[-1]
+    assert newest_run(folder) == list_runs(folder)[-1]
 
 
-def test_the_log_it_leaves_is_clean(played, capsys):
+def test_the_demos_log_passes_verification(played, capsys):
     status = ["status", "--demo-dir", str(played[2]), "--json"]
     with pytest.raises(SystemExit):
         cli.main(status)
@@ -134,7 +136,7 @@ def test_the_log_it_leaves_is_clean(played, capsys):
     assert "every decision was derived again" in text
 
 
-def test_its_log_decided_again_gives_what_happened(played, capsys):
+def test_simulating_the_demos_log_reproduces_the_actual_outcome(played, capsys):
     with pytest.raises(SystemExit) as end:
         cli.main(["what-if", "--demo-dir", str(played[2]), "--json"])
     assert not end.value.code
@@ -144,7 +146,7 @@ def test_its_log_decided_again_gives_what_happened(played, capsys):
     assert again["figures"]["clusters"] == recorded["figures"]["clusters"]
 
 
-def test_no_member_needs_a_right_that_it_does_not_have(played):
+def test_the_demo_causes_no_nats_permission_violations(played):
     log = credentials_of(newest_run(played[2])).server / SERVER_LOG
 
     assert "Violation" not in log.read_text()
@@ -152,7 +154,7 @@ def test_no_member_needs_a_right_that_it_does_not_have(played):
 
 @contextlib.asynccontextmanager
 async def playing(tmp_path, monkeypatch):
-    """A demo that plays its first scenario: its task, what it prints, and its server."""
+    """Start a demo, and return its task, output and server during the first scenario."""
     servers = []
 
     @contextlib.asynccontextmanager
@@ -163,7 +165,7 @@ async def playing(tmp_path, monkeypatch):
 
     monkeypatch.setattr(demo_folder, "embedded_server", remembered)
     console = Console(file=io.StringIO(), width=120, color_system=None)
-    task = asyncio.create_task(demo(DemoSettings(folder=tmp_path, plain=True), console))
+    task = asyncio.create_task(play_demo(DemoSettings(folder=tmp_path, plain=True), console))
     await eventually(
         lambda: "alone-step-1" in console.file.getvalue() or task.done(), interval_s=0.01
     )

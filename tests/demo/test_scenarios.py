@@ -17,14 +17,14 @@ def room(**slots):
 @pytest.mark.parametrize(
     ("steps", "slots", "fastest"), [(10, 3, 40.0), (10, 7, 20.0), (10, 10, 10.0), (1, 5, 10.0)]
 )
-def test_a_level_takes_as_many_waves_as_it_needs(steps, slots, fastest):
+def test_parallel_steps_run_in_waves_limited_by_capacity(steps, slots, fastest):
     many = tuple(Step(name=f"s{number}", run_for_s=10.0) for number in range(steps))
     scenario = Scenario(run="r", title="t", clusters=("c",), steps=many)
 
     assert fastest_s(scenario, room(c=slots)) == fastest
 
 
-def test_levels_run_one_after_the_other():
+def test_dependent_steps_run_sequentially():
     dag = scenarios(Keys())[2]
 
     assert fastest_s(dag, room(cluster1=3, cluster2=4)) == 10.0
@@ -34,7 +34,7 @@ def test_without_capacity_the_time_is_infinite():
     assert fastest_s(scenarios(Keys())[0], room(cluster1=0)) == math.inf
 
 
-def test_capacity_is_what_fits_on_each_node():
+def test_capacity_counts_the_steps_that_fit_on_each_node():
     world = World()
     world.join("c1", node("n1", cpu=940), node("n2", cpu=940), pod("p", "n1", 550))
 

@@ -22,13 +22,13 @@ ROOM = {name: Capacity(free_milli=980, slots=3) for name in ("cluster1", "cluste
 
 
 class Scene:
-    """A stage as screens see it: two furnished clusters, one proxy with its delegate."""
+    """A fake demo federation with two clusters and one proxy with its delegate."""
 
     def __init__(self):
         self.clock = SystemClock()
         self.clusters = [DemoCluster(name, self.clock, KEYS) for name in ("cluster1", "cluster2")]
         self.watcher = DemoObserver(self.clusters, self.clock, KEYS)
-        self.watcher.works["elected", "elected-step-1"] = StepRun(
+        self.watcher.steps["elected", "elected-step-1"] = StepRun(
             run="elected",
             name="elected-step-1",
             created_s=0.0,
@@ -46,7 +46,7 @@ def console():
     return Console(file=io.StringIO(), width=100, height=34, force_terminal=True, color_system=None)
 
 
-async def test_the_live_view_shows_it_all(console):
+async def test_the_live_view_shows_nodes_pods_and_events(console):
     scene = Scene()
     for cluster in scene.clusters:
         await cluster.set_up()
@@ -67,7 +67,7 @@ async def test_the_live_view_shows_it_all(console):
     assert "at best 20 s" in text
 
 
-async def test_plain_lines_are_printed_as_they_come(console):
+async def test_plain_output_prints_each_event_immediately(console):
     scene = Scene()
     async with PlainScreen(console, scene) as screen:
         screen.begin(scenarios(KEYS)[0], 40.0, ROOM)
@@ -81,5 +81,5 @@ async def test_plain_lines_are_printed_as_they_come(console):
 
 def test_the_heading_names_only_clusters_that_take_part():
     assert heading(scenarios(KEYS)[0], 40.0, ROOM) == (
-        "cluster1 has 980m free, room for 3; at best 40 s"
+        "cluster1 has 980m free (fits 3 steps); at best 40 s"
     )

@@ -35,7 +35,7 @@ def played(phase="Succeeded"):
             Outcome(step="a", phase="Succeeded", ended_s=10.0),
             Outcome(step="b", phase=phase, ended_s=20.5),
         ),
-        works=works,
+        step_runs=works,
     )
 
 
@@ -45,7 +45,7 @@ def text_of(renderable, width=100):
     return console.file.getvalue()
 
 
-def test_a_bar_begins_where_its_wait_ends():
+def test_a_steps_bar_in_the_chart_begins_where_its_wait_ends():
     first, second = text_of(chart(played())).splitlines()
 
     assert first.split() == ["a", "━" * 22, "cluster1", "cluster1-n1"]
@@ -60,7 +60,7 @@ def test_durations_are_compared_with_the_shortest_possible():
     assert "10 times as fast" in text
 
 
-def test_a_narrow_terminal_cuts_no_figure():
+def test_numbers_are_not_truncated_on_a_narrow_terminal():
     text = text_of(summary([played()]), width=36)
 
     assert "20.5 s" in text
@@ -73,7 +73,7 @@ def test_the_pod_that_waited_longest_is_suggested():
     assert "All steps succeeded." in text
 
 
-def test_a_failure_is_not_called_a_success():
+def test_the_summary_does_not_report_success_if_a_step_failed():
     text = text_of(what_next([played(phase="Failed")], Path("mcs-demo")))
 
     assert "All steps succeeded" not in text
