@@ -1,12 +1,12 @@
-"""Finds the moment that ``--at`` names: a position in each of the two streams.
+"""Resolves the point in time given with `--at` to a position in both streams.
 
-    a time     everything that was stored by then, but for an unfinished cycle
-    dec:45     after the cycle of decision 45, with the observations that it was based on
-    cycle:45   the same, by the cycle's number
-    obs:678    after observation 678, and after every cycle that was based on an earlier one
+    a time     all messages stored by that time, except for an incomplete cycle
+    dec:45     the end of the cycle that contains decision 45, with the observations it is based on
+    cycle:45   the same, but selected by the cycle's number
+    obs:678    observation 678, with every cycle that is based on an earlier observation
 
-Positions are found by binary search, since times, cycles and ``based_on`` only grow: some forty
-reads in a log of a million messages.
+Timestamps, cycle numbers and `based_on` never decrease, so positions are found by binary search.
+That takes about forty reads in a log of a million messages.
 """
 
 from __future__ import annotations
@@ -24,11 +24,11 @@ from mcs.log.reader import Ends, last_where, newest_ns, stored_at
 from mcs.ports import EventLog, Stored, Stream
 from mcs.text.amounts import format_clock_time, parse_since_ns
 
-_NUMBERED: Final = re.compile(r"(dec|cycle|obs)[: ]\s*(\d{1,19})\Z")
+_POSITION_PATTERN: Final = re.compile(r"(dec|cycle|obs)[: ]\s*(\d{1,19})\Z")
 
 
 class MomentKind(StrEnum):
-    """Ways to name a moment."""
+    """The ways to specify a point in time: by timestamp, decision, cycle or observation."""
 
     TIME = "time"
     DECISION = "dec"
@@ -37,15 +37,24 @@ class MomentKind(StrEnum):
 
 
 class MomentQuery(msgspec.Struct, frozen=True):
-    """The moment to find; ``number`` is Unix nanoseconds, or a sequence, or a cycle."""
+    """A parsed `--at` value that has not been looked up in the log yet.
+
+    Attributes:
+        by: The meaning of `number`.
+        number: A Unix time in nanoseconds, a stream sequence or a cycle number.
+    """
 
     by: MomentKind
     number: int
 
 
 class Moment(msgspec.Struct, frozen=True, kw_only=True):
-    """A position in both streams. ``time_ns`` is "now" for ages (Unix, nanoseconds), ``decided_ns``
-    the time of the last decision before it, 0 if there is none.
+    """A point in time, resolved to a position in the log.
+
+    Attributes:
+        ends: The position in both streams.
+        time_ns: The Unix time in nanoseconds, relative to which ages are computed.
+        decided_ns: The time of the last decision up to this position, or 0 if there is none.
     """
 
     ends: Ends
@@ -54,15 +63,15 @@ class Moment(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def parse_moment(text: str, now_s: float) -> MomentQuery | None:
-    """Parse ``--at``; None, if it is empty, means now.
+    """Parse the value of `--at`. An empty value means the present and returns None.
 
     Raises:
-        BadSettings: it names no moment.
+        BadSettings: The value is not a duration, a timestamp or a log position.
     """
     if not text.strip():
         return None
-    if found := _NUMBERED.match(text.strip()):
-        return MomentQuery(MomentKind(found[1]), int(found[2]))
+    if match := _POSITION_PATTERN.match(text.strip()):
+        return MomentQuery(MomentKind(match[1]), int(match[2]))
     try:
         return MomentQuery(MomentKind.TIME, parse_since_ns(text, now_s))
     except BadSettings as error:
@@ -70,104 +79,123 @@ def parse_moment(text: str, now_s: float) -> MomentQuery | None:
 
 
 async def find(log: EventLog, asked: MomentQuery | None, ends: Ends, now_s: float) -> Moment:
-    """Find a moment; ``ends`` are the present ends of both streams.
+    """Resolve a point in time to a position in the log.
+
+    Args:
+        log: The log to search.
+        asked: The point in time, or None for the present.
+        ends: The current end of the log.
+        now_s: The current Unix time.
 
     Raises:
-        BeforeLog: before the log's head.
-        NoSuchMoment: in the future, or beyond the log's end.
-        LogLost: a decision on the way cannot be read.
-        Unavailable: the log cannot be read.
+        BeforeLog: The point is before the first message that the log still has.
+        NoSuchMoment: The point is in the future or beyond the end of the log.
+        LogLost: A decision that the search needs cannot be read.
+        Unavailable: The log cannot be read.
     """
     if asked is None:
-        return await _moment(log, ends, int(now_s * 1e9))
+        return await _add_timestamps(log, ends, int(now_s * 1e9))
     match asked.by:
         case MomentKind.TIME:
-            return await _at_time(log, asked.number, ends, now_s)
+            return await _resolve_time(log, asked.number, ends, now_s)
         case MomentKind.DECISION:
-            return await _at_decision(log, asked.number, ends)
+            return await _resolve_decision(log, asked.number, ends)
         case MomentKind.CYCLE:
-            return await _at_cycle(log, asked.number, ends)
+            return await _resolve_cycle(log, asked.number, ends)
         case MomentKind.OBSERVATION:
-            return await _at_observation(log, asked.number, ends)
+            return await _resolve_observation(log, asked.number, ends)
 
 
-async def _at_time(log: EventLog, time_ns: int, ends: Ends, now_s: float) -> Moment:
+async def _resolve_time(log: EventLog, time_ns: int, ends: Ends, now_s: float) -> Moment:
     newest = await newest_ns(log, ends)
     if time_ns > max(newest, int(now_s * 1e9)):
         when = format_clock_time(time_ns, date=True)
-        raise NoSuchMoment(f"{when} UTC is in the future: the log ends at {_shown(newest)}")
+        raise NoSuchMoment(
+            f"{when} UTC is in the future: the log ends at {_format_log_time(newest)}"
+        )
     decision = await last_where(log, Stream.DECISIONS, ends, lambda s: s.time_ns <= time_ns)
     observed = await last_where(log, Stream.OBSERVATIONS, ends, lambda s: s.time_ns <= time_ns)
     if decision and (frame := await frame_at(log, decision)).index + 1 < frame.count:
-        decision -= frame.index + 1  # the rest of its cycle was stored later: not landed yet
+        # The rest of this cycle was stored later, so go back to the end of the previous cycle.
+        decision -= frame.index + 1
     if decision:
-        # The clocks of two streams' servers may differ by some milliseconds.
+        # The two streams may be on servers whose clocks differ by a few milliseconds. Always
+        # include the observations that the decision is based on.
         observed = max(observed, (await frame_at(log, decision)).based_on)
     if not decision and not observed:
         oldest = [await stored_at(log, stream, (await log.info(stream)).first) for stream in Stream]
-        begins = _shown(min((each for each in oldest if each), default=0))
+        begins = _format_log_time(min((each for each in oldest if each), default=0))
         raise BeforeLog(
             f"{format_clock_time(time_ns, date=True)} UTC is before the log begins, at {begins}"
         )
-    return await _moment(log, Ends(decision, observed), time_ns)
+    return await _add_timestamps(log, Ends(decision, observed), time_ns)
 
 
-async def _at_decision(log: EventLog, number: int, ends: Ends) -> Moment:
-    await _check(log, Stream.DECISIONS, number, ends, "decision")
+async def _resolve_decision(log: EventLog, number: int, ends: Ends) -> Moment:
+    await _check_sequence(log, Stream.DECISIONS, number, ends, "decision")
     frame = await frame_at(log, number)
     last = min(number + frame.count - 1 - frame.index, ends.decisions)
-    return await _moment(log, Ends(last, frame.based_on))
+    return await _add_timestamps(log, Ends(last, frame.based_on))
 
 
-async def _at_cycle(log: EventLog, number: int, ends: Ends) -> Moment:
-    last = await last_where(log, Stream.DECISIONS, ends, lambda s: _decoded(s).cycle <= number)
+async def _resolve_cycle(log: EventLog, number: int, ends: Ends) -> Moment:
+    last = await last_where(log, Stream.DECISIONS, ends, lambda s: _decode_frame(s).cycle <= number)
     if last:
         frame = await frame_at(log, last)
         if frame.cycle == number:
-            return await _moment(log, Ends(last, frame.based_on))
+            return await _add_timestamps(log, Ends(last, frame.based_on))
     newest = (await frame_at(log, ends.decisions)).cycle if ends.decisions else 0
     error = NoSuchMoment if last or not ends.decisions else BeforeLog
     raise error(f"there is no cycle {number}: the latest is {newest}")
 
 
-async def _at_observation(log: EventLog, number: int, ends: Ends) -> Moment:
-    await _check(log, Stream.OBSERVATIONS, number, ends, "observation")
-    last = await last_where(log, Stream.DECISIONS, ends, lambda s: _decoded(s).based_on < number)
-    return await _moment(log, Ends(last, number))
+async def _resolve_observation(log: EventLog, number: int, ends: Ends) -> Moment:
+    await _check_sequence(log, Stream.OBSERVATIONS, number, ends, "observation")
+    last = await last_where(
+        log, Stream.DECISIONS, ends, lambda s: _decode_frame(s).based_on < number
+    )
+    return await _add_timestamps(log, Ends(last, number))
 
 
-async def _check(log: EventLog, stream: Stream, number: int, ends: Ends, word: str) -> None:
-    """Check that the log has a message. Raises NoSuchMoment."""
+async def _check_sequence(
+    log: EventLog, stream: Stream, number: int, ends: Ends, noun: str
+) -> None:
+    """Raise `BeforeLog` or `NoSuchMoment` unless the stream contains this sequence."""
     first, last = (await log.info(stream)).first, ends.last(stream)
     if not first <= number <= last:
-        holds = f"it has {first} to {last}" if last >= first else "it has none"
+        available = f"it has {first} to {last}" if last >= first else "it has none"
         error = BeforeLog if number < first else NoSuchMoment
-        raise error(f"the log has no {word} {number}: {holds}")
+        raise error(f"the log has no {noun} {number}: {available}")
 
 
-async def _moment(log: EventLog, ends: Ends, time_ns: int = 0) -> Moment:
-    """With the times of its last messages; ``time_ns`` 0 means these."""
+async def _add_timestamps(log: EventLog, ends: Ends, time_ns: int = 0) -> Moment:
+    """Add timestamps to a position. `time_ns` defaults to the time of its newest message."""
     decided_ns = await stored_at(log, Stream.DECISIONS, ends.decisions)
     time_ns = time_ns or await newest_ns(log, ends)
     return Moment(ends=ends, time_ns=time_ns, decided_ns=decided_ns)
 
 
 async def frame_at(log: EventLog, sequence: int) -> DecisionFrame:
-    """The frame of a decision. Raises LogLost, Unavailable."""
+    """Read and decode the decision frame with this sequence.
+
+    Raises:
+        LogLost: The message is missing or cannot be decoded.
+        Unavailable: The log cannot be read.
+    """
     stored = await log.get(Stream.DECISIONS, sequence)
     if stored is None:
         raise LogLost(f"DECISIONS {sequence} is missing")
-    return _decoded(stored)
+    return _decode_frame(stored)
 
 
-def _decoded(stored: Stored) -> DecisionFrame:
+def _decode_frame(stored: Stored) -> DecisionFrame:
     try:
         return codec.decode_decision(stored.subject, stored.data)[0]
     except BadFrame as error:
         raise LogLost(f"DECISIONS {stored.sequence} cannot be read: {error}") from error
 
 
-def _shown(time_ns: int) -> str:
+def _format_log_time(time_ns: int) -> str:
     return (
         f"{format_clock_time(time_ns, date=True)} UTC" if time_ns else "its beginning: it is empty"
     )

@@ -1,7 +1,7 @@
-"""Reads the log for commands: both streams merged by time, and the state at a position.
+"""Reads the log for commands: merges both streams by time, and folds them up to a position.
 
-A command reads up to the end that the log had when it began (``follow`` continues from there), so a
-busy log cannot keep it from ending.
+A command reads only up to the end that the log had when the command started, unless it follows the
+log. This guarantees that the command finishes even if the log is busy.
 """
 
 from __future__ import annotations
@@ -17,14 +17,16 @@ from mcs.log.ranges import read_range
 from mcs.ports import EventLog, Stored, Stream
 from mcs.projections.state import State
 
-_PAGE: Final = 1000
-_HOLD_S: Final = 0.1  # messages that arrive within this time are sorted
-_LOOK_S: Final = 1.0
-_LEARN_FROM: Final = 20_000  # earlier messages that are read, too: they name pods
+_PAGE_SIZE: Final = 1000
+# New messages are collected for this long, so that both streams can be sorted together.
+_BATCH_S: Final = 0.1
+_POLL_S: Final = 1.0
+# This many messages before the requested time are read as well, to learn the names of pods.
+_LOOKBACK_MESSAGES: Final = 20_000
 
 
 class Ends:
-    """The last sequence of each stream when a command began."""
+    """A position in the log, given as the sequence of the last included message of each stream."""
 
     def __init__(self, decisions: int, observations: int) -> None:
         self.decisions = decisions
@@ -32,57 +34,64 @@ class Ends:
 
     @classmethod
     async def of(cls, log: EventLog) -> Ends:
-        """The present ends. Raises LogLost if there are no streams, Unavailable."""
-        decisions = await log.info(Stream.DECISIONS)  # first: it names observations, not vice versa
+        """Read the current end of both streams.
+
+        Raises:
+            LogLost: The streams do not exist.
+            Unavailable: The log cannot be reached.
+        """
+        # Read DECISIONS first, so that the position includes every observation that one of its
+        # decisions is based on.
+        decisions = await log.info(Stream.DECISIONS)
         observations = await log.info(Stream.OBSERVATIONS)
         return cls(decisions.last, observations.last)
 
     @classmethod
     def in_state(cls, state: State) -> Ends:
-        """The last messages that were folded into a state."""
+        """Return the position up to which a state has been folded."""
         return cls(state.decided.sequence, state.observed.sequence)
 
     def precede(self, other: Ends) -> bool:
-        """Whether a state here can be folded on to ``other``."""
+        """Return whether this position is at or before `other` in both streams."""
         return self.decisions <= other.decisions and self.observations <= other.observations
 
     def last(self, stream: Stream) -> int:
-        """The last sequence of a stream."""
+        """Return the sequence of the last included message of a stream."""
         return self.decisions if stream is Stream.DECISIONS else self.observations
 
     @property
     def total(self) -> int:
-        """Messages of both streams up to here, if their heads are there."""
+        """The number of messages in both streams up to this position, including trimmed ones."""
         return self.decisions + self.observations
 
 
 Progress = Callable[[int, int], None]
-"""Called with the number of messages folded so far, and of all."""
+"""A callback that receives the number of messages folded so far, and the total."""
 
 
 async def fold(
     log: EventLog, state: State, ends: Ends, *, progress: Progress | None = None
 ) -> None:
-    """Fold both streams into ``state`` up to ``ends``; calls ``progress`` now and then.
+    """Fold both streams into `state` up to `ends`, and call `progress` after each batch.
 
     Raises:
-        LogLost: the logs do not fit together.
-        Unavailable: they cannot be read.
+        LogLost: The streams are inconsistent with each other, or messages are missing.
+        Unavailable: The log cannot be read.
     """
     streams = MergedStreams(log, state)
     await streams.open()
     try:
         while state.decided.sequence < ends.decisions:
-            await streams.fold_next_decisions(timeout_s=_LOOK_S, upto=ends.decisions)
-            _report(progress, state, ends)
+            await streams.fold_next_decisions(timeout_s=_POLL_S, upto=ends.decisions)
+            _report_progress(progress, state, ends)
         while (done := state.observed.sequence) < ends.observations:
-            await streams.fold_observations_up_to(min(ends.observations, done + _PAGE))
-            _report(progress, state, ends)
+            await streams.fold_observations_up_to(min(ends.observations, done + _PAGE_SIZE))
+            _report_progress(progress, state, ends)
     finally:
         await streams.close()
 
 
-def _report(progress: Progress | None, state: State, ends: Ends) -> None:
+def _report_progress(progress: Progress | None, state: State, ends: Ends) -> None:
     if progress is not None:
         progress(state.decided.sequence + state.observed.sequence, ends.total)
 
@@ -90,12 +99,18 @@ def _report(progress: Progress | None, state: State, ends: Ends) -> None:
 async def chronicle(
     log: EventLog, ends: Ends, *, since_ns: int = 0, follow: bool = False
 ) -> AsyncGenerator[Stored, None]:
-    """The messages of both streams in the order of the server's time, observations first.
+    """Yield the messages of both streams in the order of their server timestamps.
 
-    It begins somewhat before ``since_ns``, since earlier messages name pods; with ``follow`` it
-    never ends.
+    If two timestamps are equal, the observation comes first.
+
+    Args:
+        log: The log to read.
+        ends: The position at which to stop, or from which to follow.
+        since_ns: The earliest Unix time of interest. Some earlier messages are yielded too, because
+            they contain the names of pods that later events refer to only by uid.
+        follow: Whether to continue with new messages indefinitely.
     """
-    after = {stream: await _start(log, stream, ends, since_ns) for stream in Stream}
+    after = {stream: await _find_start(log, stream, ends, since_ns) for stream in Stream}
     sources = {
         stream: read_range(log, stream, after=after[stream], upto=ends.last(stream))
         for stream in Stream
@@ -107,43 +122,48 @@ async def chronicle(
             stream = Stream.of(head.subject)
             heads[stream] = await anext(sources[stream], None)
     if follow:
-        async with aclosing(_news(log, ends)) as news:
+        async with aclosing(_follow(log, ends)) as news:
             async for stored in news:
                 yield stored
 
 
 async def stored_at(log: EventLog, stream: Stream, sequence: int) -> int:
-    """Server time (Unix, nanoseconds) of a message; 0 when it is not there."""
+    """Return a message's server timestamp in Unix nanoseconds, or 0 if it does not exist."""
     stored = await log.get(stream, sequence) if sequence else None
     return stored.time_ns if stored is not None else 0
 
 
 async def newest_ns(log: EventLog, ends: Ends) -> int:
-    """Server time (Unix, nanoseconds) of the newest message: "now" of a log that has ended."""
+    """Return the server timestamp of the newest message up to `ends`, in Unix nanoseconds.
+
+    This serves as the current time for a log that is not being written to.
+    """
     return max([await stored_at(log, stream, ends.last(stream)) for stream in Stream])
 
 
-async def _start(log: EventLog, stream: Stream, ends: Ends, since_ns: int) -> int:
-    """The sequence after which to read, by binary search."""
+async def _find_start(log: EventLog, stream: Stream, ends: Ends, since_ns: int) -> int:
+    """Find the sequence after which to read a stream, including the lookback for pod names."""
     first = (await log.info(stream)).first
     if not since_ns:
         return first - 1
     before = await last_where(log, stream, ends, lambda stored: stored.time_ns < since_ns)
-    return max(first - 1, before - _LEARN_FROM)
+    return max(first - 1, before - _LOOKBACK_MESSAGES)
 
 
 async def last_where(
-    log: EventLog, stream: Stream, ends: Ends, holds: Callable[[Stored], bool]
+    log: EventLog, stream: Stream, ends: Ends, predicate: Callable[[Stored], bool]
 ) -> int:
-    """The last message for which ``holds`` is true, by binary search; 0 if there is none. Messages
-    that were trimmed meanwhile count as true.
+    """Find the sequence of the last message that satisfies a predicate, or 0 if none does.
+
+    This is a binary search, so the predicate must be true up to some message and false after it.
+    Messages that are trimmed during the search count as true.
     """
     low, high = (await log.info(stream)).first, ends.last(stream)
     head = low
     while low <= high:
         middle = (low + high) // 2
         stored = await log.get(stream, middle)
-        if stored is None or holds(stored):
+        if stored is None or predicate(stored):
             low = middle + 1
         else:
             high = middle - 1
@@ -151,19 +171,19 @@ async def last_where(
 
 
 def chronicled(stored: Stored) -> tuple[int, bool]:
-    """Sort key of messages: the order of the server's time, observations first."""
+    """Return the key that sorts messages by server timestamp, with observations first on a tie."""
     return stored.time_ns, Stream.of(stored.subject) is Stream.DECISIONS
 
 
-async def _news(log: EventLog, ends: Ends) -> AsyncGenerator[Stored, None]:
-    """New messages, sorted within each tenth of a second."""
-    # Decisions first: whatever they were based on is there, too.
+async def _follow(log: EventLog, ends: Ends) -> AsyncGenerator[Stored, None]:
+    """Yield new messages indefinitely, in sorted batches that are a tenth of a second apart."""
+    # Read decisions first, so that the observations they are based on are already available.
     streams = Stream.DECISIONS, Stream.OBSERVATIONS
     readers = [await log.read(stream, after=ends.last(stream)) for stream in streams]
     try:
         while True:
-            await asyncio.sleep(_HOLD_S)
-            pages = [await reader.next(limit=_PAGE, timeout_s=0.0) for reader in readers]
+            await asyncio.sleep(_BATCH_S)
+            pages = [await reader.next(limit=_PAGE_SIZE, timeout_s=0.0) for reader in readers]
             for stored in sorted(chain(*pages), key=chronicled):
                 yield stored
     finally:

@@ -1,11 +1,12 @@
-"""The format of a scheduler snapshot.
+"""Encodes and decodes scheduler snapshots.
 
-checksum of the rest, space, head (JSON), newline, body (JSON; ``projections.serialization``)
+A snapshot consists of a checksum of the remaining bytes, a space, a JSON header, a newline and a
+JSON body. `mcs.projections.serialization` defines the body.
 
-Every version reads the snapshots of all earlier ones, since a trimmed log begins with one. So a new
-field in a state has a default, and one that means something else has another name. What cannot be
-said so raises ``FORMAT``, and ``unpack`` then converts the older form. ``tests/histories`` has
-snapshots of released versions.
+Every version must read the snapshots of all earlier versions, because a trimmed log starts with a
+snapshot. A new state field therefore needs a default, and a field whose meaning changes needs a new
+name. For any other change, increment `FORMAT` and convert the older format in `decode_snapshot`.
+`tests/histories` contains snapshots from released versions.
 """
 
 from __future__ import annotations
@@ -24,14 +25,14 @@ from mcs.ports import Stream, StreamInfo
 from mcs.projections.serialization import dump, restore
 from mcs.projections.state import RULES, State
 
-N = TypeVar("N", bound="_Numbers")
+N = TypeVar("N", bound="_Versions")
 
 FORMAT: Final = 1
-"""The number of this format, 1 since mcs 0.1.0 (commit 5ecdc32)."""
+"""The version of the snapshot format. It has been 1 since mcs 0.1.0 (commit 5ecdc32)."""
 
 
-class _Numbers(msgspec.Struct, kw_only=True):
-    """The part of a head that every version can read."""
+class _Versions(msgspec.Struct, kw_only=True):
+    """The version numbers in a snapshot header, which every version of mcs can read."""
 
     format: int
     schema: int = 0
@@ -39,11 +40,15 @@ class _Numbers(msgspec.Struct, kw_only=True):
     version: str = ""
 
 
-class Head(_Numbers, kw_only=True):
-    """A snapshot's metadata.
+class Head(_Versions, kw_only=True):
+    """The metadata at the start of a snapshot. The field names are part of the stored format.
 
-    ``decided`` and ``observed``: the last messages folded (the latter with the running digest);
-    ``state``: digest of the state; ``streams``: identities; ``taken_s``: Unix time.
+    Attributes:
+        taken_s: The Unix time at which the snapshot was taken.
+        decided: The position of the last folded decision.
+        observed: The position of the last folded observation, with the running digest.
+        state: The digest of the state.
+        streams: The identity of each stream, which changes if the stream is recreated.
     """
 
     taken_s: float
@@ -54,7 +59,7 @@ class Head(_Numbers, kw_only=True):
 
 
 def pack(state: State, streams: Mapping[Stream, StreamInfo], taken_s: float) -> bytes:
-    """A snapshot of ``state``, which is between two cycles, as it is stored."""
+    """Encode a state as a snapshot. The state must be between two cycles."""
     head = Head(
         format=FORMAT,
         schema=SCHEMA,
@@ -67,53 +72,60 @@ def pack(state: State, streams: Mapping[Stream, StreamInfo], taken_s: float) -> 
         streams={stream.value: info.identity for stream, info in streams.items()},
     )
     rest = msgspec.json.encode(head) + b"\n" + dump(state)
-    return _checksum(rest) + b" " + rest
+    return _compute_checksum(rest) + b" " + rest
 
 
 def unpack(data: bytes) -> tuple[Head, State]:
-    """Decode the head and the state of a snapshot, without comparing them with the log.
+    """Decode the header and the state of a snapshot, without validating them against the log.
 
     Raises:
-        BadSnapshot: it is damaged.
-        NewerFormat: a newer version wrote it.
+        BadSnapshot: The snapshot is damaged.
+        NewerFormat: A newer version of mcs wrote the snapshot.
     """
     checksum, _, rest = data.partition(b" ")
     line, _, body = rest.partition(b"\n")
+    # Check the version first, because a newer format may compute its checksum differently.
     _check_version(line)
-    if _checksum(rest) != checksum:
-        raise BadSnapshot("its bytes are damaged (checksum)")
-    head = _decoded(line, Head)
+    if _compute_checksum(rest) != checksum:
+        raise BadSnapshot("the snapshot is damaged: its checksum does not match")
+    head = _decode_header(line, Head)
     state = restore(body)
     if (state.decided, state.observed) != (head.decided, head.observed):
-        raise BadSnapshot("its state is not the one that its head names")
-    if head.rules == RULES and (found := state.digest()) != head.state:
-        raise BadSnapshot(f"its state has the digest {found}, not {head.state}")
+        raise BadSnapshot("the log position of the snapshot's state differs from its header")
+    # Digests can only be compared if they were computed under the same rules.
+    if head.rules == RULES and (digest := state.digest()) != head.state:
+        raise BadSnapshot(f"the snapshot's state has the digest {digest}, not {head.state}")
     return head, state
 
 
 def head_in(data: bytes) -> Head:
-    """A snapshot's head alone. Raises BadSnapshot, NewerFormat."""
+    """Decode only the header of a snapshot, without verifying the checksum.
+
+    Raises:
+        BadSnapshot: The header is damaged.
+        NewerFormat: A newer version of mcs wrote the snapshot.
+    """
     line = data.partition(b" ")[2].partition(b"\n")[0]
     _check_version(line)
-    return _decoded(line, Head)
+    return _decode_header(line, Head)
 
 
-def _decoded(line: bytes, type: type[N]) -> N:
+def _decode_header(line: bytes, type: type[N]) -> N:
     try:
         return msgspec.json.decode(line, type=type)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise BadSnapshot(f"its head is damaged: {error}") from error
+        raise BadSnapshot(f"the snapshot's header is damaged: {error}") from error
 
 
 def _check_version(line: bytes) -> None:
-    """Accept numbers up to this version's. Raises BadSnapshot, NewerFormat."""
-    found = _decoded(line, _Numbers)
-    if found.format > FORMAT or found.schema > SCHEMA or found.rules > RULES:
+    """Raise `NewerFormat` if a header has a newer format, schema or rules than this version."""
+    versions = _decode_header(line, _Versions)
+    if versions.format > FORMAT or versions.schema > SCHEMA or versions.rules > RULES:
         raise NewerFormat(
-            f"written by a newer mcs: format {found.format}, schema {found.schema}, rules "
-            f"{found.rules}; use mcs {found.version or 'of that version'} or later"
+            f"written by a newer mcs: format {versions.format}, schema {versions.schema}, rules "
+            f"{versions.rules}; use mcs {versions.version or 'of that version'} or later"
         )
 
 
-def _checksum(rest: bytes) -> bytes:
+def _compute_checksum(rest: bytes) -> bytes:
     return hashlib.blake2b(rest, digest_size=16).hexdigest().encode()

@@ -1,7 +1,7 @@
-"""The state from which a command folds the log: a snapshot, or nothing for a whole log.
+"""Chooses the state from which a command starts to fold the log: a snapshot or an empty state.
 
-A trimmed log begins at a base (``mcs.scheduler.retention``), without which it cannot be
-folded. For the present state, the newest snapshot is enough, and much faster.
+A trimmed log can only be folded from a base snapshot (see `mcs.scheduler.retention`). A command
+that needs only the current state starts from the newest snapshot, which is much faster.
 """
 
 from __future__ import annotations
@@ -15,20 +15,26 @@ from mcs.projections.state import State
 async def starting_state(
     log: EventLog, snapshots: Snapshots | None, ends: Ends, *, whole: bool
 ) -> State:
-    """A state before ``ends``. ``whole``: the one with which the log begins, so that all of it can
-    be folded; else the newest.
+    """Load a state from which the log can be folded up to `ends`.
+
+    Args:
+        log: The log that will be folded.
+        snapshots: The snapshot store, if there is one.
+        ends: The position that the caller wants to reach.
+        whole: If true, return the state at the beginning of the log, so that the caller sees every
+            message. Otherwise, return the newest usable snapshot before `ends`.
 
     Raises:
-        LogLost, NewerFormat: the log was trimmed, and no snapshot of the state there can be used.
-        Unavailable: the log cannot be read, or it was trimmed and the snapshots cannot.
+        LogLost, NewerFormat: The log was trimmed, and no usable snapshot covers the trimmed part.
+        Unavailable: The log cannot be read, or it was trimmed and the snapshots cannot be read.
     """
     infos = {stream: await log.info(stream) for stream in Stream}
-    before = infos[Stream.DECISIONS].first - 1
+    last_trimmed = infos[Stream.DECISIONS].first - 1
     if whole and all(info.first == 1 for info in infos.values()):
         return State()
 
     def wanted(decided: int) -> bool:
-        return decided == before if whole else before <= decided < ends.decisions
+        return decided == last_trimmed if whole else last_trimmed <= decided < ends.decisions
 
-    found = await fitting(snapshots, log, infos, wanted=wanted)
-    return found[1] if found is not None else State()
+    snapshot = await fitting(snapshots, log, infos, wanted=wanted)
+    return snapshot[1] if snapshot is not None else State()

@@ -58,12 +58,12 @@ async def place(world, text, now_s=NOW_S):
         ("2023-11-14T22:13:20Z", MomentQuery(MomentKind.TIME, 1_700_000_000_000_000_000)),
     ],
 )
-def test_a_moment_is_a_time_or_a_position_in_the_log(text, asked):
+def test_a_point_in_time_is_a_timestamp_or_a_log_position(text, asked):
     assert parse_moment(text, NOW_S) == asked
 
 
 @pytest.mark.parametrize("text", ["yesterday", "dec:", "dec:x", "node:4", "obs:-1"])
-def test_an_invalid_moment_is_rejected_with_examples(text):
+def test_an_invalid_point_in_time_is_rejected_with_examples(text):
     with pytest.raises(BadSettings, match="dec:45, cycle:45 or obs:678"):
         parse_moment(text, NOW_S)
 
@@ -99,7 +99,7 @@ async def test_the_position_of_a_time_includes_all_messages_stored_before_it():
     assert await place(world, stored(world, 16, later_ns=-1000)) == (4, 15)
 
 
-async def test_a_moment_has_the_time_that_ages_refer_to():
+async def test_a_point_in_time_has_a_reference_time_for_ages():
     world = history()
 
     assert (await at(world, "10s")).time_ns == int((NOW_S - 10) * 1e9)
@@ -165,7 +165,7 @@ async def test_a_trimmed_position_is_rejected():
         await find(log.connection, MomentQuery(MomentKind.OBSERVATION, 4), ends, NOW_S)
 
 
-async def test_an_empty_log_has_no_past_moments():
+async def test_no_past_point_in_time_can_be_resolved_in_an_empty_log():
     world = World()
     world.decisions.clear()
     log = WorldLog(world)

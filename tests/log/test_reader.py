@@ -56,7 +56,7 @@ async def test_an_empty_log_is_read_at_once():
     assert await Log().read() == []
 
 
-async def test_a_read_ends_at_the_end_of_the_log_at_its_start():
+async def test_a_read_ignores_messages_appended_after_it_started():
     log = Log()
     log.add("mcs.obs.a.x")
     ends = await Ends.of(log.connection)
@@ -67,8 +67,8 @@ async def test_a_read_ends_at_the_end_of_the_log_at_its_start():
     assert [stored.subject async for stored in messages] == ["mcs.obs.a.x"]
 
 
-async def test_a_read_begins_early_enough_to_know_the_names(monkeypatch):
-    monkeypatch.setattr("mcs.log.reader._LEARN_FROM", 2)
+async def test_a_read_starts_early_enough_to_learn_pod_names(monkeypatch):
+    monkeypatch.setattr("mcs.log.reader._LOOKBACK_MESSAGES", 2)
     log = Log()
     log.add(*[f"mcs.obs.a.{number}" for number in range(10)])
 
@@ -79,7 +79,7 @@ async def test_a_read_begins_early_enough_to_know_the_names(monkeypatch):
 
 @pytest.mark.parametrize("second", [0, 3, 9, 100])
 async def test_a_read_since_a_time_has_all_later_messages(second, monkeypatch):
-    monkeypatch.setattr("mcs.log.reader._LEARN_FROM", 0)
+    monkeypatch.setattr("mcs.log.reader._LOOKBACK_MESSAGES", 0)
     log = Log()
     log.add(*[f"mcs.obs.a.{number}" for number in range(10)])
     log.broker.trim(Stream.OBSERVATIONS, 3)
@@ -107,7 +107,7 @@ async def test_a_read_that_follows_the_log_has_no_gap():
     assert found == ["mcs.obs.a.1", "mcs.dec._.a", "mcs.obs.a.2", "mcs.dec._.b"]
 
 
-async def test_a_read_that_follows_the_log_has_observations_before_what_was_decided_after_them():
+async def test_following_the_log_yields_observations_before_the_decisions_based_on_them():
     log = Log()
 
     async def read():

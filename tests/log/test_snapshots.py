@@ -52,11 +52,11 @@ class _Info:
 
 
 def forged(packed, **changes):
-    """The same snapshot with another head, and a checksum that is right."""
+    """Return the snapshot with modified header fields and a matching checksum."""
     line, _, body = packed.partition(b" ")[2].partition(b"\n")
     head = msgspec.structs.replace(msgspec.json.decode(line, type=Head), **changes)
     rest = msgspec.json.encode(head) + b"\n" + body
-    return snapshot_format._checksum(rest) + b" " + rest
+    return snapshot_format._compute_checksum(rest) + b" " + rest
 
 
 # -- start from a snapshot -------------------------------------------------------------------------
@@ -73,7 +73,7 @@ async def test_every_snapshot_and_later_messages_give_the_state_of_the_whole_log
         assert fold_tail(start.state, saved.world).digest() == whole.digest()
 
 
-async def test_the_origin_of_a_start_names_the_snapshot_and_its_age():
+async def test_the_startup_message_names_the_snapshot_and_its_age():
     saved = Saved()
     saved.bucket = {"a": saved.packed[-1]}
     await saved.clock.sleep(120)
@@ -93,7 +93,7 @@ async def test_without_a_snapshot_the_log_is_folded_from_its_head(caplog):
     saved = Saved()
     start = await saved.start()
 
-    assert start.origin.startswith("no snapshot: from the log's head")
+    assert start.origin.startswith("no snapshot: folding the whole log")
     assert start.state.position == 0
     assert caplog.messages == []
 
@@ -117,7 +117,7 @@ async def test_the_newest_valid_snapshot_is_used_with_a_warning_for_each_invalid
 
 
 class Dumb(MemorySnapshots):
-    """A store whose calls named in ``fails`` do."""
+    """A snapshot store in which the methods named in `fails` raise an error."""
 
     def __init__(self, bucket, *fails):
         super().__init__(bucket)
@@ -202,7 +202,7 @@ def test_a_snapshot_with_a_wrong_state_digest_is_rejected():
 def test_a_snapshot_with_a_wrong_position_is_rejected():
     saved = Saved()
     other = unpack(saved.packed[-2])[0].decided
-    with pytest.raises(BadSnapshot, match="not the one that its head names"):
+    with pytest.raises(BadSnapshot, match="differs from its header"):
         unpack(forged(saved.packed[-1], decided=other))
 
 
@@ -216,7 +216,7 @@ async def test_a_snapshot_of_another_stream_is_skipped(caplog):
     saved = Saved(identity="this")
     saved.bucket = {"a": Saved(identity="other").packed[-1]}
 
-    assert "it is of another DECISIONS" in await is_skipped(saved, caplog)
+    assert "is from another DECISIONS" in await is_skipped(saved, caplog)
 
 
 @pytest.mark.parametrize("stream", STREAMS)
@@ -241,7 +241,7 @@ async def test_a_trimmed_log_without_its_snapshot_is_not_folded():
     head, _ = unpack(saved.packed[3])
     saved.broker.trim(Stream.OBSERVATIONS, head.observed.sequence + 2)
 
-    with pytest.raises(LogLost, match="a: OBSERVATIONS was trimmed beyond it, to "):
+    with pytest.raises(LogLost, match="a: OBSERVATIONS was trimmed past the snapshot, to "):
         await saved.start()
 
 
@@ -255,13 +255,13 @@ async def test_a_snapshot_that_reaches_the_head_of_the_log_is_used():
 
 
 async def test_a_snapshot_of_older_rules_is_skipped_if_the_log_is_complete_i3(caplog):
-    """Older rules may have folded another state, which no replay by these rules gives."""
+    """Older rules may have produced a state that a replay with the current rules does not."""
     saved = Saved()
     saved.bucket = {"a": forged(saved.packed[-1], rules=RULES - 1)}
 
     warning = await is_skipped(saved, caplog)
 
-    assert f"rules {RULES - 1} folded it, and rules {RULES} can fold the whole log" in warning
+    assert f"with rules {RULES - 1}, and folding the complete log with rules {RULES}" in warning
 
 
 async def test_a_snapshot_of_older_rules_is_used_if_the_log_was_trimmed():
@@ -273,15 +273,15 @@ async def test_a_snapshot_of_older_rules_is_used_if_the_log_was_trimmed():
     assert (await saved.start()).state.observed == head.observed
 
 
-async def test_a_snapshot_of_other_decisions_in_the_same_log_is_skipped(caplog):
-    """Like a log restored from a backup: the same identity, other decisions since."""
+async def test_a_snapshot_is_skipped_if_the_log_has_diverged_from_it(caplog):
+    """A log restored from a backup has the same identity, but different later decisions."""
     saved, other = Saved(seed=1), Saved(seed=2)
     saved.bucket = {"a": other.packed[5]}
 
-    assert "the log is another one" in await is_skipped(saved, caplog)
+    assert "this is a different log" in await is_skipped(saved, caplog)
 
 
-async def test_a_snapshot_of_another_state_than_the_next_decision_names_is_skipped(caplog):
+async def test_a_snapshot_is_skipped_if_the_next_decision_has_a_different_state_digest(caplog):
     saved = Saved()
     state = unpack(saved.packed[-1])[1]
     state.elapsed_ms += 1
@@ -395,7 +395,7 @@ class Forgetful(MemorySnapshots):
         (Dumb({}, "save"), "no save"),
         (Dumb({}, "load"), "no load"),
         (Dumb({}, "names"), "no names"),
-        (Forgetful(), "what was stored is not what was saved"),
+        (Forgetful(), "the data that was read back differs from the data written"),
     ],
 )
 async def test_a_failed_save_is_a_warning_and_is_retried_later(store, warning, caplog):

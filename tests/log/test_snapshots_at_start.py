@@ -92,7 +92,7 @@ async def test_a_start_without_a_valid_snapshot_folds_the_whole_log(caplog):
         terms.agents.proxies("c1", proxy("next"))
         await eventually(lambda: "next.1" in terms.placements)
 
-        assert caplog.text.count("its bytes are damaged") == 2
+        assert caplog.text.count("the snapshot is damaged") == 2
         terms.verify()
 
 
@@ -113,7 +113,7 @@ async def test_a_scheduler_works_during_an_outage_of_the_snapshot_store(caplog):
         await eventually(lambda: terms.bucket, timeout_s=400)
 
 
-async def test_a_snapshot_beyond_a_lost_end_is_reported_and_not_used(caplog):
+async def test_a_snapshot_ahead_of_a_truncated_log_is_reported_and_not_used(caplog):
     async with Terms(**OFTEN) as terms:
         await some_history(terms)
         terms.broker.lose_tail(Stream.DECISIONS, 2)

@@ -34,7 +34,7 @@ SETTINGS = SchedulerSettings(
 
 @contextlib.asynccontextmanager
 async def trimmed(folder):
-    """A server whose log was trimmed after a pod was placed, which runs; another one waits."""
+    """Start a server with a trimmed log, one running pod and one pending pod."""
     server = NatsServer(folder)
     await server.start()
     log = await connect(server.url)
@@ -77,7 +77,7 @@ async def mcs(*words):
     return result.stdout
 
 
-async def test_commands_say_what_a_trimmed_log_holds(tmp_path):
+async def test_commands_report_the_contents_of_a_trimmed_log(tmp_path):
     async with trimmed(tmp_path / "nats") as (server, log, scheduler):
         quiet = await log.read(Stream.OBSERVATIONS, subject="mcs.obs.c1.cluster")
         assert len(await quiet.next()) == 1
