@@ -1,7 +1,7 @@
-"""Measures how often forecasts held, by repeating them for past states of the log.
+"""Measures the accuracy of wait forecasts by recomputing them for past states of the log.
 
-A forecast depends only on the state, so the log contains every forecast that could have been made.
-Fold the log with a `ForecastReviewer`, and compare its forecasts with the actual waits.
+A forecast depends only on the state, so the log determines every forecast that could have been
+made. Fold the log with a `ForecastReviewer`, and compare its forecasts with the actual waits.
 """
 
 from __future__ import annotations
@@ -15,8 +15,12 @@ from mcs.projections.state import DecodedDecision, Listener, State
 
 
 class Review(msgspec.Struct, kw_only=True):
-    """A forecast for a pod, made at ``made_ns``. ``waited_s``: from then on, so far if it was not
-    ``placed``.
+    """A wait forecast for one pod, together with the pod's actual wait.
+
+    Attributes:
+        made_ns: The Unix time at which the forecast was made.
+        waited_s: The wait since the forecast. If the pod was not placed, this is the wait so far.
+        placed: Whether the pod has been placed.
     """
 
     source: str
@@ -28,23 +32,27 @@ class Review(msgspec.Struct, kw_only=True):
     placed: bool = False
 
     def held(self, limit_s: int | None) -> bool | None:
-        """Whether the pod was placed within a time of its forecast; None if that is not known."""
+        """Return whether the pod was placed within `limit_s` seconds of the forecast.
+
+        The result is None if there is no limit, or if the pod still waits and the limit has not
+        passed.
+        """
         if limit_s is None or not (self.placed or self.waited_s > limit_s):
             return None
         return self.waited_s <= limit_s
 
 
 class Score(msgspec.Struct, frozen=True, kw_only=True):
-    """How many forecasts of one kind held, ``of`` those whose outcome is known."""
+    """The number of correct forecasts (`held`), out of all with a known outcome (`of`)."""
 
     held: int
     of: int
 
 
 def score(reviews: list[Review], field: str) -> Score:
-    """The score of all ``likely_s`` or ``within_s``."""
-    known = [each.held(getattr(each.forecast, field)) for each in reviews]
-    return Score(held=known.count(True), of=known.count(True) + known.count(False))
+    """Count the correct forecasts for one `Forecast` field, either `likely_s` or `within_s`."""
+    outcomes = [review.held(getattr(review.forecast, field)) for review in reviews]
+    return Score(held=outcomes.count(True), of=outcomes.count(True) + outcomes.count(False))
 
 
 class ForecastReviewer(Listener):

@@ -1,8 +1,9 @@
-"""Runs of pods, as a state goes through them that is folded from the log.
+"""Tracks when and where pods ran while the log is folded.
 
-A run lasts as long as it holds capacity: from the decision that places the pod until its delegate
-has ended. One that needed a new node begins there. Placements that never started are no runs.
-How long pods of a kind usually run, the state itself remembers (``mcs.projections.run_history``).
+A run lasts as long as the pod holds capacity: from the decision that places it until its delegate
+has ended. If the pod needs a new node, the run begins when the pod is bound to that node. A
+placement that never started is not a run. For the typical run time of a workload, which is part of
+the state, see `mcs.projections.run_history`.
 """
 
 from __future__ import annotations
@@ -19,11 +20,17 @@ from mcs.quantities import Resources
 
 
 class Run(msgspec.Struct, kw_only=True):
-    """One placement of a pod. Times are Unix milliseconds, by the clock of the log's server.
+    """The period in which one placement of a pod held capacity on a node.
 
-    ``node`` and ``requests``: as booked, then as its delegate was bound. ``placed_ms``: 0 if that
-    was before the first state; ``ended_ms``: 0 while it runs; ``deleted``: it did not end by
-    itself.
+    Times are Unix milliseconds by the clock of the NATS server.
+
+    Attributes:
+        requests: The reserved resources, or the actual requests once the delegate is bound.
+        node: The reserved node, or the actual node once the delegate is bound.
+        placed_ms: The start of the run, or 0 if it began before the tracker was attached.
+        started: Whether a container has started.
+        ended_ms: The end of the run, or 0 while it is in progress.
+        deleted: Whether the pod was deleted instead of terminating by itself.
     """
 
     uid: str
@@ -40,7 +47,7 @@ class Run(msgspec.Struct, kw_only=True):
 
     @property
     def length_ms(self) -> int | None:
-        """How long it lasts of itself; None: it was deleted, or its beginning or end is unknown."""
+        """The duration, or None if the pod was deleted or its start or end is unknown."""
         known = self.placed_ms and self.ended_ms and not self.deleted
         return self.ended_ms - self.placed_ms if known else None
 
@@ -58,7 +65,7 @@ class RunTracker(PlacementListener):
         self.running: dict[str, Run] = {}
 
     def on_attach(self, state: State) -> None:
-        """Take over the runs that are in progress. Their start time is unknown."""
+        """Start tracking the runs that are in progress, whose start time is unknown."""
         self.update(state, state.ledger.placements, 0)
 
     def after_placement_events(self, state: State, placements: Iterable[str]) -> None:
@@ -72,7 +79,7 @@ class RunTracker(PlacementListener):
             run = self.running.get(id)
             if placement is not None and placement.holds_capacity and _has_node(placement):
                 if run is None:
-                    run = self.running[id] = _begun(placement, now_ms)
+                    run = self.running[id] = _create_run(placement, now_ms)
                 run.started = placement.started
                 if (charge := state.inventory.placed.get(id)) is not None:
                     run.node, run.requests = charge.node, charge.requests
@@ -81,7 +88,7 @@ class RunTracker(PlacementListener):
                 self._end(run, placement, now_ms)
 
     def _end(self, run: Run, placement: Placement | None, now_ms: int) -> None:
-        """``placement``: None if its pod is gone, too."""
+        """Finish a run, and keep it if it had started. `placement` is None if the pod is gone."""
         run.deleted = placement is None or placement.deleting or not placement.phase.ended
         run.started = run.started or (placement is not None and placement.started)
         if run.started:
@@ -90,12 +97,12 @@ class RunTracker(PlacementListener):
 
 
 def _has_node(placement: Placement) -> bool:
-    """Whether it does not wait for a node that its cluster has yet to add."""
+    """Return whether a placement has a real node, as opposed to waiting for a scale-up."""
     seen = placement.seen is not None and placement.seen.node
     return bool(seen) or not get_prospective_pool(placement.node)
 
 
-def _begun(placement: Placement, now_ms: int) -> Run:
+def _create_run(placement: Placement, now_ms: int) -> Run:
     return Run(
         uid=placement.uid,
         source=placement.source,

@@ -1,8 +1,9 @@
-"""Encodes a whole state for snapshots, so that a scheduler can start without folding the whole log.
+"""Serializes the complete state, so that a scheduler can start without folding the whole log.
 
-A restored state is identical to the folded one: same digest, same order of entries, same later
-decisions (invariant I3). Orders and indexes are dumped where they cannot be rebuilt exactly, and
-digests are computed again. The format is JSON, which holds integers of any size.
+A restored state is identical to the folded state. It has the same digest and the same order of
+entries, and leads to the same decisions (invariant I3). Orderings and indexes are stored if they
+cannot be rebuilt exactly, and digests are recomputed. The format is JSON, because it can represent
+integers of any size.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from mcs.projections.objects import ObjectsDump
 from mcs.projections.run_history import PastRuns
 from mcs.projections.state import Skipped, State
 
-_SAME: Final = (
+_PLAIN_FIELDS: Final = (
     *(
         "policy",
         "rules",
@@ -39,11 +40,11 @@ _SAME: Final = (
     ),
     *("skipped", "observed", "decided", "tip", "foreign", "lasts", "rests", "outdated"),
 )
-"""Fields of ``State`` that are dumped as they are."""
+"""The attributes of `State` that are serialized without conversion."""
 
 
-class _Dump(msgspec.Struct, kw_only=True):
-    """A state. Later fields need a default."""
+class _StateDump(msgspec.Struct, kw_only=True):
+    """The serialized form of a state. New fields need a default, so that old snapshots load."""
 
     membership: list[ClusterMember]
     inventory: InventoryDump
@@ -73,13 +74,13 @@ class _Dump(msgspec.Struct, kw_only=True):
 
 
 _encoder = msgspec.json.Encoder()
-_decoder = msgspec.json.Decoder(_Dump)
+_decoder = msgspec.json.Decoder(_StateDump)
 
 
 def dump(state: State) -> bytes:
-    """Encode a state, between two cycles."""
+    """Encode a state as JSON. The state must be between two cycles."""
     return _encoder.encode(
-        _Dump(
+        _StateDump(
             membership=state.membership.dump(),
             inventory=state.inventory.dump(),
             objects=state.objects.dump(),
@@ -87,7 +88,7 @@ def dump(state: State) -> bytes:
             history=state.history.dump(),
             ledger=state.ledger.dump(),
             commands=list(state.commands),
-            **{name: getattr(state, name) for name in _SAME},
+            **{name: getattr(state, name) for name in _PLAIN_FIELDS},
         )
     )
 
@@ -96,12 +97,12 @@ def restore(data: bytes) -> State:
     """Decode a state that `dump` encoded.
 
     Raises:
-        BadSnapshot: these bytes are not a state of this version.
+        BadSnapshot: The data is not a state that this version can read.
     """
     try:
         dumped = _decoder.decode(data)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise BadSnapshot(f"it holds no state: {error}") from error
+        raise BadSnapshot(f"the snapshot does not contain a valid state: {error}") from error
     state = State()
     state.membership.restore(dumped.membership)
     state.inventory.restore(dumped.inventory)
@@ -110,6 +111,6 @@ def restore(data: bytes) -> State:
     state.backlog.restore(dumped.backlog, dumped.elapsed_ms)
     state.history.restore(dumped.history)
     state.commands = dict.fromkeys(dumped.commands)
-    for name in _SAME:
+    for name in _PLAIN_FIELDS:
         setattr(state, name, getattr(dumped, name))
     return state

@@ -1,7 +1,10 @@
-"""The scheduler's state: all projections, log time, and the positions in both streams.
+"""The scheduler's state: all projections, the log time, and the position in both streams.
 
-Fold cycles of decisions in order, and before each the observations up to its ``based_on``. Two
-states that fold the same log have the same digest at every cycle.
+Fold the cycles of decisions in order, and before each cycle the observations up to its `based_on`.
+Two states that fold the same log have the same digest at every cycle.
+
+The descriptions of skipped events in this module are data. They are part of the state digest and of
+snapshots, so they must not be reworded.
 """
 
 from __future__ import annotations
@@ -24,8 +27,10 @@ from mcs.projections.observation_folds import OBSERVATION_FOLDS
 from mcs.projections.tables import ProjectionTables
 
 RULES: Final = 1
-"""Version of the rules for folding and deciding. Raise it with any change by which the same log is
-folded or decided differently.
+"""The version of the rules for folding and deciding.
+
+Increment it with every change that makes the same log fold to a different state or lead to
+different decisions.
 """
 
 _NS_PER_MS: Final = 1_000_000
@@ -33,8 +38,9 @@ _NOT_AGENTS: Final = frozenset({OPERATOR, CLOCK})
 
 
 MAX_SKIPPED: Final = 64
-"""Kinds and writers of skipped events that are counted separately: bad input must not fill the
-memory.
+"""The maximum number of reasons, and of writers, for which skipped events are counted separately.
+
+The limit prevents bad input from exhausting memory.
 """
 _OTHERS: Final = "others"
 _NOT_ADMITTED: Final = {
@@ -45,8 +51,13 @@ _NOT_ADMITTED: Final = {
 
 @always_hashed("count sequence subject writers")
 class Skipped(msgspec.Struct):
-    """How many events or frames of one kind were skipped, the last such message, and how many are
-    of each writer: a cluster, or ``decisions``.
+    """Statistics about the events or frames that were skipped for one reason.
+
+    Attributes:
+        count: The total number of skipped events or frames.
+        sequence: The sequence of the last affected message.
+        subject: The subject of the last affected message.
+        writers: The count for each writer, which is a cluster name or `decisions`.
     """
 
     count: int = 0
@@ -87,7 +98,7 @@ class Listener:
     """
 
     def on_attach(self, state: State) -> None:
-        """Take over what the state already contains when the listener is added to it."""
+        """Initialize the listener from the existing contents of the state that it is added to."""
 
     def before_observation(self, state: State, message: DecodedObservation) -> None:
         """Handle an observation frame whose events are not folded yet.
@@ -115,13 +126,19 @@ class Listener:
 
 
 class State(ProjectionTables):
-    """All projections, folded up to ``observed`` and ``decided``.
+    """The state of a federation, folded from the log up to `observed` and `decided`.
 
-    ``elapsed_ms`` is log time: the sum of the gaps between observations, each limited to
-    ``policy.max_gap_s``, so that an outage of the log makes nothing late.
+    Timeouts use `elapsed_ms`, the log time. It is the sum of the gaps between observations, each
+    capped at `policy.max_gap_s`, so that an outage of the log does not make timeouts expire.
 
-    ``tip`` is the digest of the last decision frame that belongs to the chain, ``foreign`` that of
-    a later message that does not.
+    Attributes:
+        cycle: The number of the last folded cycle.
+        longest_gap_ms: The longest gap between two observations.
+        commands: The ids of the folded operator commands, as an ordered set.
+        skipped: Statistics about skipped events and frames, by reason.
+        tip: The digest of the last decision frame in the hash chain.
+        foreign: The digest of the last decision message if it is not in the chain, or else "".
+        lasts: The position of the last decision frame on each subject.
     """
 
     # The default is on the class, so that a state without listeners has no attribute but its data.
@@ -147,20 +164,20 @@ class State(ProjectionTables):
 
     @property
     def position(self) -> int:
-        """How many messages of both streams were folded."""
+        """The total number of messages that were folded from both streams."""
         return self.decided.sequence + self.observed.sequence
 
     def observe(self, sequence: int, subject: str, time_ns: int, data: bytes) -> None:
-        """Fold one message of OBSERVATIONS.
+        """Fold one message of the OBSERVATIONS stream.
 
         Raises:
-            LogLost: its sequence is not the next one.
+            LogLost: The message does not have the next sequence.
         """
         if sequence != self.observed.sequence + 1:
             raise LogLost(f"OBSERVATIONS {sequence} does not follow {self.observed.sequence}")
         seen = running_digest(self.observed.digest, sequence, subject, time_ns, data)
         self.observed = LogPosition(sequence=sequence, digest=seen)
-        self._advance(time_ns)
+        self._advance_time(time_ns)
         try:
             frame, unknown = codec.decode_observation(subject, data)
         except BadFrame:
@@ -179,20 +196,25 @@ class State(ProjectionTables):
         if frame_digest:
             admission = self._admit(frame, sequence, subject, frame_digest)
         elif frame.cluster == OPERATOR:
-            self._command(frame, sequence, subject)
+            self._fold_commands(frame, sequence, subject)
         for listener in listeners:
             listener.after_observation(self, message, admission)
 
     def open(
         self, sequence: int, subject: str, data: bytes
     ) -> tuple[DecisionFrame, tuple[Unknown, ...]] | None:
-        """Decode the next message of DECISIONS, before the observations that it is based on; None
-        if it does not continue the chain. Then it is foreign: it is skipped and counted, and must
-        have no effect, since it may command anything.
+        """Decode the next message of DECISIONS, and check that it continues the hash chain.
+
+        Call this before folding the observations that the message is based on. A message outside
+        the chain is *foreign*. It is counted as skipped and must have no other effect, because it
+        could contain arbitrary decisions.
+
+        Returns:
+            The frame and its unreadable events, or None if the message is foreign.
 
         Raises:
-            LogLost: messages are missing, or the chain continues from one that is foreign: so the
-                log has changed or lost the message before that.
+            LogLost: Messages are missing, or the chain continues from a foreign message. The latter
+                means that an earlier message was changed or lost.
         """
         if sequence != self.decided.sequence + 1:
             raise LogLost(f"DECISIONS {sequence} does not follow {self.decided.sequence}")
@@ -215,7 +237,7 @@ class State(ProjectionTables):
         return None
 
     def decide(self, sequence: int, subject: str, data: bytes, frame: DecisionFrame) -> None:
-        """Fold one frame of DECISIONS that ``open`` returned; ``data`` are its bytes."""
+        """Fold a decision frame that `open` returned. `data` is the stored message."""
         listeners = self._listeners
         if listeners:
             message = DecodedDecision(sequence, subject, data, frame)
@@ -229,7 +251,7 @@ class State(ProjectionTables):
             listener.after_decision(self, message)
 
     def digest(self) -> str:
-        """Digest of the whole state, between two cycles."""
+        """Compute the digest of the complete state. Call this only between two cycles."""
         scalars = (
             self.elapsed_ms,
             self.now_ns,
@@ -240,8 +262,10 @@ class State(ProjectionTables):
             self.compaction,
             list(self.commands),
             sorted(self.skipped.items()),
-            *([self.rests.known] if self.rests.known else ()),  # versions before schema 2 have none
-            *([self.outdated] if self.outdated else ()),  # nor this
+            # Versions before schema 2 lack these two values. They are omitted while they are
+            # empty, so that the digests in older logs still match.
+            *([self.rests.known] if self.rests.known else ()),
+            *([self.outdated] if self.outdated else ()),
         )
         return combine_digests(
             self.membership.digest(),
@@ -252,17 +276,19 @@ class State(ProjectionTables):
             msgspec.json.encode(omit_added_defaults(scalars), order="sorted").decode(),
         )
 
-    def _advance(self, time_ns: int) -> None:
+    def _advance_time(self, time_ns: int) -> None:
+        """Advance the log time to the timestamp of an observation."""
         if self.now_ns:
             gap_ms = (time_ns - self.now_ns) // _NS_PER_MS
             if gap_ms <= 0:
-                return  # nearly always: many messages per millisecond
+                # This is the common case in a busy log, which has many messages per millisecond.
+                return
             self.longest_gap_ms = max(self.longest_gap_ms, gap_ms)
             self.elapsed_ms += min(gap_ms, self.policy.max_gap_s * 1000)
             self.backlog.queue.advance(self.elapsed_ms)
         else:
             self.compaction.since_ns = time_ns
-        # Rounded down to milliseconds, so that many short gaps add up.
+        # Round down to whole milliseconds, so that many shorter gaps still add up.
         self.now_ns = time_ns - time_ns % _NS_PER_MS
 
     def _skip(self, kind: str, sequence: int, subject: str) -> None:
@@ -278,6 +304,7 @@ class State(ProjectionTables):
     def _admit(
         self, frame: ObservationFrame, sequence: int, subject: str, frame_digest: str
     ) -> FrameAdmission:
+        """Fold an agent's frame if it is the next one on its channel, and return the outcome."""
         admission = self.membership.admit(frame, sequence, frame_digest, self.elapsed_ms)
         if admission is not FrameAdmission.ACCEPTED:
             if problem := _NOT_ADMITTED.get(admission):
@@ -289,11 +316,13 @@ class State(ProjectionTables):
                 self._skip(problem, sequence, subject)
         return admission
 
-    def _command(self, frame: ObservationFrame, sequence: int, subject: str) -> None:
+    def _fold_commands(self, frame: ObservationFrame, sequence: int, subject: str) -> None:
+        """Fold the operator commands in a frame, and ignore any that were already folded."""
         for event in frame.events:
             if not isinstance(event, OperatorCommanded) or event.id in self.commands:
                 continue
-            if event.verb != frame.channel:  # permissions are granted by subject
+            # NATS grants permissions by subject, so a command is only valid on its verb's subject.
+            if event.verb != frame.channel:
                 self._skip("command on another verb's subject", sequence, subject)
                 continue
             self.commands[event.id] = None

@@ -1,6 +1,6 @@
-"""What ran and what waited over time, and what happened to clusters, for the page of ``mcs ui``.
+"""Data for the web UI's timeline: running and pending pods over time, and cluster events.
 
-Samples are kept as the JSON that they are sent as: so the longest past takes little memory.
+Samples are stored as the JSON that is sent to the browser, which keeps a long history small.
 """
 
 from __future__ import annotations
@@ -12,12 +12,13 @@ from typing import Final
 
 import msgspec
 
-SAMPLES: Final = 1000  # in one answer, at most
-MARKS: Final = 2000  # as well
+# These are the limits for one response to the web UI.
+SAMPLES: Final = 1000
+MARKS: Final = 2000
 
 
 class Sample(msgspec.Struct, frozen=True, array_like=True):
-    """How many pods waited, and how many each cluster had."""
+    """The number of pending pods, and of running pods in each cluster, at one point in time."""
 
     time_ms: int
     waiting: int
@@ -25,7 +26,7 @@ class Sample(msgspec.Struct, frozen=True, array_like=True):
 
 
 class ClusterMark(msgspec.Struct, frozen=True, array_like=True):
-    """What happened to a cluster: it ``joined``, ``is lost``, ``is back`` …"""
+    """A cluster event on the timeline. `what` is a phrase such as `joined` or `is lost`."""
 
     time_ms: int
     cluster: str
@@ -33,8 +34,14 @@ class ClusterMark(msgspec.Struct, frozen=True, array_like=True):
 
 
 class TimeLine(msgspec.Struct, frozen=True, kw_only=True):
-    """A part of the past, in samples that are mostly ``gap_ms`` apart. ``begins_ms``: when the log
-    begins, which may not be read yet; 0 if it is empty.
+    """The samples and cluster events of a period, as they are sent to the web UI.
+
+    Attributes:
+        samples: The encoded samples, oldest first.
+        marks: The cluster events.
+        gap_ms: The typical interval between two samples.
+        begins_ms: The start time of the log, even if that part is not read yet. It is 0 if the log
+            is empty.
     """
 
     samples: list[msgspec.Raw]
@@ -44,7 +51,12 @@ class TimeLine(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Samples:
-    """Samples of a part of the log, in the order of time. ``size``: their bytes."""
+    """The encoded timeline samples of one segment of the log, in chronological order.
+
+    Attributes:
+        times: The Unix time of each sample, in milliseconds.
+        size: The total size of the encoded samples, in bytes.
+    """
 
     def __init__(self) -> None:
         self.times = array("q")
@@ -52,29 +64,30 @@ class Samples:
         self._texts: list[bytes] = []
 
     def add(self, sample: Sample) -> None:
-        """Add the newest one."""
+        """Append a sample, which must not be older than any existing sample."""
         self.times.append(sample.time_ms)
         self._texts.append(msgspec.json.encode(sample))
         self.size += len(self._texts[-1])
 
     def thin(self) -> None:
-        """Leave out every second one."""
+        """Drop every second sample to save memory."""
         self.times, self._texts = self.times[::2], self._texts[::2]
         self.size = sum(map(len, self._texts))
 
     def forget(self, before_ms: int) -> None:
-        """Forget the older ones."""
+        """Drop the samples that are older than `before_ms`."""
         count = bisect_left(self.times, before_ms)
         self.size -= sum(map(len, self._texts[:count]))
         del self.times[:count], self._texts[:count]
 
     def between(self, from_ms: int, to_ms: int) -> list[bytes]:
-        """Those of a span, after the last one before it: that holds when the span begins."""
+        """Return the samples of a period, starting with the one in effect at `from_ms`."""
         first = max(0, bisect_right(self.times, from_ms) - 1)
         return self._texts[first : bisect_right(self.times, to_ms)]
 
 
 def chosen(texts: Sequence[bytes]) -> list[msgspec.Raw]:
-    """As many samples as a page draws, evenly chosen, with the newest."""
+    """Select at most `MAX_SAMPLES` evenly spaced samples, always including the newest."""
+    # The double negation rounds the quotient up.
     step = -(-len(texts) // SAMPLES) or 1
     return [msgspec.Raw(text) for text in texts[(len(texts) - 1) % step :: step]]

@@ -1,7 +1,7 @@
-"""Sums up what pods held: amount by time, for each source, namespace, user and target.
+"""Accumulates resource usage over time for each source, namespace, user and target.
 
-A pod holds what it requests, from the decision that places it until its delegate has ended.
-The usage between two points in time is the difference of `UsageMeter.upto` at both.
+A pod is charged for its requests from the decision that places it until its delegate has ended. The
+usage in a period is the difference between `UsageMeter.get_totals` at its end and its start.
 """
 
 from __future__ import annotations
@@ -18,7 +18,10 @@ _MS_PER_HOUR = 3_600_000
 
 
 class Holder(msgspec.Struct, frozen=True):
-    """Whose pods, and where they run. ``user``: who created them, empty if not known."""
+    """The source, namespace, user and target under which usage is accumulated.
+
+    `user` is the creator of the pods, or an empty string if the creator is unknown.
+    """
 
     source: str
     namespace: str
@@ -27,11 +30,17 @@ class Holder(msgspec.Struct, frozen=True):
 
 
 Sums = dict[Holder, Resources]
-"""Amounts of resources (with pods under ``pods``), each times the milliseconds it was held."""
+"""The accumulated usage for each key, as resource amounts multiplied by milliseconds.
+
+The resource `pods` counts the pods themselves.
+"""
 
 
 class Hours(msgspec.Struct, frozen=True, kw_only=True):
-    """What a holder had over some time. GPUs are all resources with ``gpu`` in their name."""
+    """The usage of one source, namespace, user and target in a period, in resource-hours.
+
+    `gpu_hours` covers all resources with `gpu` in their name.
+    """
 
     source: str
     namespace: str
@@ -44,17 +53,18 @@ class Hours(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class UsageMeter(PlacementListener):
-    """A listener that adds up the resources that pods hold over time.
+    """A listener that accumulates the resources that are allocated to pods over time.
 
     Attributes:
-        running: The number of pods that hold resources, by target cluster.
+        running: The number of pods with allocated resources, by target cluster.
     """
 
     def __init__(self, sums: Sums | None = None) -> None:
         """Create a meter that continues from `sums`, the usage before it was attached."""
         self.running: dict[str, int] = {}
         self._sums: Sums = {holder: dict(held) for holder, held in (sums or {}).items()}
-        self._holding: dict[str, tuple[int, Holder, Resources]] = {}  # since when, by placement
+        # The start time, the key and the requests of each metered placement, by placement id.
+        self._holding: dict[str, tuple[int, Holder, Resources]] = {}
 
     def on_attach(self, state: State) -> None:
         """Start metering the placements that already hold resources."""
@@ -68,17 +78,17 @@ class UsageMeter(PlacementListener):
                 if id not in self._holding:
                     user = state.backlog.users.get(placement.uid, "")
                     holder = Holder(placement.source, placement.namespace, user, placement.target)
-                    self._holding[id] = _ms(state), holder, placement.requests
+                    self._holding[id] = _get_now_ms(state), holder, placement.requests
                     self._count(holder.target, 1)
             elif ended := self._holding.pop(id, None):
-                _add(self._sums, ended, _ms(state))
+                _add_usage(self._sums, ended, _get_now_ms(state))
                 self._count(ended[1].target, -1)
 
     def upto(self, now_ms: int) -> Sums:
-        """What was held until ``now_ms`` (Unix), which is not before the last event."""
+        """Return the usage up to the Unix time `now_ms`, which must not precede the last event."""
         sums = {holder: dict(held) for holder, held in self._sums.items()}
-        for each in self._holding.values():
-            _add(sums, each, now_ms)
+        for allocation in self._holding.values():
+            _add_usage(sums, allocation, now_ms)
         return sums
 
     def _count(self, target: str, change: int) -> None:
@@ -90,26 +100,29 @@ class UsageMeter(PlacementListener):
 
 
 def plus(one: Sums, other: Sums, sign: int = 1) -> Sums:
-    """The sum; with ``sign`` -1, the difference."""
+    """Add two usage totals, or subtract `other` if `sign` is -1."""
     sums = {holder: dict(held) for holder, held in one.items()}
     for holder, held in other.items():
-        known = sums.setdefault(holder, {})
+        totals = sums.setdefault(holder, {})
         for name, amount in held.items():
-            known[name] = known.get(name, 0) + sign * amount
+            totals[name] = totals.get(name, 0) + sign * amount
     return sums
 
 
 def held_by(sums: Sums, fields: Collection[str]) -> Sums:
-    """The sums by these fields of ``Holder`` only; the others are empty."""
-    rest = {name: "" for name in Holder.__struct_fields__ if name not in fields}
-    found: Sums = {}
+    """Group usage totals by the given fields of `UsageKey`, and leave its other fields empty."""
+    blanks = {name: "" for name in Holder.__struct_fields__ if name not in fields}
+    grouped: Sums = {}
     for holder, held in sums.items():
-        found = plus(found, {msgspec.structs.replace(holder, **rest): held})
-    return found
+        grouped = plus(grouped, {msgspec.structs.replace(holder, **blanks): held})
+    return grouped
 
 
 def hours(sums: Sums) -> list[Hours]:
-    """Each holder's hours, most cores first; without those who held nothing."""
+    """Convert usage totals to resource-hours, sorted by descending CPU usage.
+
+    Keys without any usage are omitted.
+    """
     rows = [
         Hours(
             source=holder.source,
@@ -129,12 +142,12 @@ def hours(sums: Sums) -> list[Hours]:
     )
 
 
-def _add(sums: Sums, held: tuple[int, Holder, Resources], now_ms: int) -> None:
+def _add_usage(sums: Sums, held: tuple[int, Holder, Resources], now_ms: int) -> None:
     since_ms, holder, requests = held
-    known = sums.setdefault(holder, {})
+    totals = sums.setdefault(holder, {})
     for name, amount in {**requests, PODS: 1}.items():
-        known[name] = known.get(name, 0) + amount * (now_ms - since_ms)
+        totals[name] = totals.get(name, 0) + amount * (now_ms - since_ms)
 
 
-def _ms(state: State) -> int:
+def _get_now_ms(state: State) -> int:
     return state.now_ns // 1_000_000

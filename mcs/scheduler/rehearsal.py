@@ -1,8 +1,9 @@
-"""Rehearses another policy: follows the log as a standby does, and decides before each cycle where
-that policy would place the pods which the cycle places. It appends nothing.
+"""Evaluates an alternative placement policy on the live log, without appending anything.
 
-Both policies decide in the same state, which only the real decisions change. What the other one
-would do to waits in the long run, `mcs what-if` says.
+A rehearsal follows the log like a standby scheduler. Before each cycle, it computes where the
+alternative policy would place the pods that the cycle places. Both policies see the same state,
+which only the real decisions change. To estimate the long-term effect of a policy on waiting times,
+use `mcs what-if`.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from mcs.ports import Clock, EventLog, Snapshots
 from mcs.projections.state import DecodedDecision, Listener, State
 
 REPORT_S = 3600.0
-_LOOK_S = 1.0
+_POLL_S = 1.0
 _MAX_MOVES = 6
 _logger = logging.getLogger(__name__)
 
@@ -62,44 +63,47 @@ class Rehearsal(Listener):
         return {event.uid: event.target for event in events if isinstance(event, PodPlaced)}
 
     def report(self) -> str:
-        """The differences so far, in a sentence."""
-        same = sum(count for (one, other), count in self.choices.items() if one == other)
+        """Summarize in one sentence how the alternative policy's placements differ so far."""
+        same = sum(
+            count for (actual, rehearsed), count in self.choices.items() if actual == rehearsed
+        )
         moves = [
-            f"{count:,} {one} → {other or 'none yet'}"
-            for (one, other), count in self.choices.most_common()
-            if one != other
+            f"{count:,} {actual} → {rehearsed or 'none yet'}"
+            for (actual, rehearsed), count in self.choices.most_common()
+            if actual != rehearsed
         ]
         more = [f"{len(moves) - _MAX_MOVES} others"] if len(moves) > _MAX_MOVES else []
-        where = f"; elsewhere: {', '.join(moves[:_MAX_MOVES] + more)}" if moves else ""
+        differences = f"; differences: {', '.join(moves[:_MAX_MOVES] + more)}" if moves else ""
         total = self.choices.total()
-        return f"{self._score} would have placed {same:,} of {total:,} pods where they are{where}"
+        agreement = f"{same:,} of {total:,} pods in the same cluster"
+        return f"{self._score} would have placed {agreement}{differences}"
 
 
 async def rehearse(log: EventLog, snapshots: Snapshots | None, clock: Clock, score: str) -> None:
-    """Follow the log until cancelled, and report each hour and at the end.
+    """Rehearse the policy `score` until cancelled, and log a report every hour and on exit.
 
     Raises:
-        LogLost: the log lost messages, or is another one.
+        LogLost: The log has lost messages or was replaced.
     """
     ends = await Ends.of(log)
     state = await starting_state(log, snapshots, ends, whole=False)
     rehearsal = Rehearsal(score)
     state.add_listener(rehearsal)
     reported_s = clock.monotonic()
-    _logger.info("rehearsing %s from decision %d on", score, state.decided.sequence)
+    _logger.info("rehearsing %s starting at decision %d", score, state.decided.sequence)
     try:
         while True:
             streams = MergedStreams(log, state)
             try:
                 await streams.open()
                 while True:
-                    await streams.fold_next_decisions(timeout_s=_LOOK_S)
+                    await streams.fold_next_decisions(timeout_s=_POLL_S)
                     if clock.monotonic() - reported_s >= REPORT_S:
                         reported_s = clock.monotonic()
                         _logger.info(rehearsal.report())
             except Unavailable as error:
                 _logger.warning("the log cannot be reached: %s; trying again", error)
-                await clock.sleep(_LOOK_S)
+                await clock.sleep(_POLL_S)
             finally:
                 await streams.close()
     finally:

@@ -1,4 +1,4 @@
-"""Forecasts that a log would have given, beside what happened."""
+"""Tests for comparing past forecasts with the actual waits."""
 
 import json
 
@@ -16,7 +16,7 @@ from tests.stored_log import StoredLog, exported
 
 @pytest.fixture(scope="module")
 def world():
-    """A node for one pod; each runs for a minute, and every third one comes too early."""
+    """Run one-minute pods on a node that fits one pod, so that every third pod has to wait."""
     made = RunningPodsWorld()
     made.join("c1", node("n1", cpu=1000))
     for number in range(36):
@@ -25,7 +25,7 @@ def world():
     return made
 
 
-async def test_each_forecast_stands_beside_what_happened(world):
+async def test_each_forecast_is_paired_with_the_actual_wait(world):
     reviewer = ForecastReviewer(every_s=0)
     log, state = StoredLog.of(world), State(reviewer)
     await fold(log, state, await Ends.of(log))
@@ -36,7 +36,7 @@ async def test_each_forecast_stands_beside_what_happened(world):
     assert score(reviews, "within_s") == Score(held=len(known), of=len(known))
 
 
-def test_who_still_waits_counts_once_the_time_is_over():
+def test_a_pending_pod_counts_as_a_miss_once_its_forecast_has_passed():
     def review(waited_s, *, placed):
         made = Forecast(likely_s=60)
         pod = {"source": "c1", "namespace": "default", "name": "p", "made_ns": 0}
@@ -49,7 +49,7 @@ def test_who_still_waits_counts_once_the_time_is_over():
     assert score(found, "within_s") == Score(held=0, of=0)
 
 
-def test_status_prints_how_often_they_held(world, tmp_path, capsys):
+def test_status_prints_the_accuracy_of_forecasts(world, tmp_path, capsys):
     log = exported(world, tmp_path / "log")
     for options in ([], ["--json"]):
         with pytest.raises(SystemExit) as end:

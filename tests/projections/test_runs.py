@@ -1,4 +1,4 @@
-"""How long pods ran, read from a log."""
+"""Tests for tracking the runs of pods while the log is folded."""
 
 from mcs.events.observations import DelegateGone, End, Phase
 from mcs.log.reader import Ends, fold
@@ -35,7 +35,7 @@ async def test_a_run_lasts_from_its_placement_to_the_end_of_its_delegate():
     assert list(runs.running) == [two.placement]
 
 
-async def test_what_was_deleted_or_never_started_says_nothing_about_lengths():
+async def test_deleted_and_never_started_pods_have_no_run_duration():
     world = world_of("7", "8")
     one, two = world.cycle()
     world.delegates("c1", "c1", delegate(one.placement, phase=Phase.RUNNING))
@@ -48,7 +48,7 @@ async def test_what_was_deleted_or_never_started_says_nothing_about_lengths():
     assert [(run.uid, run.length_ms) for run in runs.ended] == [("7", None)]
 
 
-async def test_what_ran_before_the_first_state_has_no_length():
+async def test_a_run_that_began_before_tracking_started_has_no_duration():
     world = world_of("7")
     (one,) = world.cycle()
     world.delegates("c1", "c1", delegate(one.placement, phase=Phase.RUNNING))

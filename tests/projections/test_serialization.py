@@ -103,10 +103,10 @@ def test_the_random_histories_have_all_kinds_of_events():
 def test_no_field_of_a_state_is_left_out():
     apart = {"membership", "inventory", "objects", "backlog", "ledger", "history", "commands"}
 
-    assert set(vars(State())) == apart | set(serialization._SAME)
+    assert set(vars(State())) == apart | set(serialization._PLAIN_FIELDS)
 
 
-def test_sums_of_any_size_are_restored():
+def test_arbitrarily_large_resource_totals_are_restored():
     world = World()
     most = (1 << 63) - 1
     world.join("c1", node(), *[pod(f"p{i}", "n1", most) for i in range(3)])
@@ -118,6 +118,6 @@ def test_sums_of_any_size_are_restored():
 
 
 @pytest.mark.parametrize("data", [b"", b"[]", b"{}", b'{"membership":[{"name":1}]}', b"\xff"])
-def test_other_bytes_are_rejected(data):
-    with pytest.raises(BadSnapshot, match="holds no state"):
+def test_data_that_is_not_a_state_is_rejected(data):
+    with pytest.raises(BadSnapshot, match="does not contain a valid state"):
         restore(data)

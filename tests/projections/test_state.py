@@ -1,4 +1,4 @@
-"""The whole state: any message can be folded, and replays agree."""
+"""Tests that the state can fold any message, and that replays give the same state."""
 
 import json
 
@@ -103,7 +103,7 @@ def test_any_observations_are_folded_and_replayed_i3_i8(written):
 
 @settings(deadline=None, derandomize=True)
 @given(st.sampled_from(SUBJECTS), st.binary(max_size=300))
-def test_any_bytes_are_folded(subject, data):
+def test_arbitrary_bytes_are_folded_without_an_error(subject, data):
     state = State()
     state.observe(1, subject, 1, data)
 
@@ -172,7 +172,7 @@ def test_a_frame_of_an_epoch_without_a_join_is_skipped(cluster, epoch):
     assert sorted(world.state.inventory.nodes["c1"]) == ["n1", "n2"]
 
 
-def test_old_frames_stored_again_change_nothing():
+def test_duplicates_of_old_frames_do_not_change_the_state():
     world = inhabited()
     for _, subject, _, data in list(world.observations):
         world.store(subject, data)

@@ -1,4 +1,4 @@
-"""What pods held, compared with a sum over each moment of random histories."""
+"""Compares the usage meter with a naive message-by-message sum over random histories."""
 
 import pytest
 
@@ -36,7 +36,7 @@ class StepwiseSum(Listener):
     def held(self, state):
         found, users = {}, state.backlog.users
         live = [each for each in state.ledger.placements.values() if each.holds_capacity]
-        # Random histories change who created a pod; nobody can.
+        # Random histories may change a pod's creator, which is impossible in a real cluster.
         self.users = {each.id: self.users.get(each.id, users.get(each.uid, "")) for each in live}
         for each in live:
             holder = Holder(each.source, each.namespace, self.users[each.id], each.target)
@@ -45,7 +45,7 @@ class StepwiseSum(Listener):
 
 
 @pytest.mark.parametrize("seed", range(20))
-async def test_it_is_the_sum_over_all_moments(seed):
+async def test_metered_usage_equals_a_message_by_message_sum(seed):
     log = WorldLog(RandomWorld(seed).run(300)).connection
     meter, expected = UsageMeter(), StepwiseSum()
     state = State(meter, expected)

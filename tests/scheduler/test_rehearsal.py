@@ -1,4 +1,4 @@
-"""Another policy is rehearsed on the log, and leaves no trace."""
+"""Tests that rehearsing another policy reports its choices and has no side effects."""
 
 import asyncio
 import logging
@@ -17,7 +17,7 @@ from tools.polling import eventually
 
 
 def two_sizes():
-    """Three pods, all placed where most is free."""
+    """Create a log in which three pods are placed in the cluster with the most free capacity."""
     world = RunningPodsWorld()
     world.join("large", node("n1", cpu=8000))
     world.join("small", node("n1", cpu=1000))
@@ -26,31 +26,31 @@ def two_sizes():
     return world
 
 
-def test_it_knows_where_the_other_policy_would_have_placed_pods():
+def test_a_rehearsal_reports_where_the_other_policy_would_have_placed_pods():
     other, same = Rehearsal("binpack"), Rehearsal("most-replicas")
     fold_tail(State(other, same), two_sizes())
     assert other.choices == {("large", "small"): 3}
     assert other.report() == (
-        "binpack would have placed 0 of 3 pods where they are; elsewhere: 3 large → small"
+        "binpack would have placed 0 of 3 pods in the same cluster; differences: 3 large → small"
     )
-    assert same.report() == "most-replicas would have placed 3 of 3 pods where they are"
+    assert same.report() == "most-replicas would have placed 3 of 3 pods in the same cluster"
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_the_state_stays_that_of_the_log(seed):
+def test_a_rehearsal_does_not_change_the_state(seed):
     world = RandomWorld(seed).run(200)
     fold_tail(State(Rehearsal("spread")), world)  # compares the digest before each cycle
 
 
 class HourlyClock(LeapingClock):
-    """Each look at it takes an hour."""
+    """A clock that advances by an hour each time it is read."""
 
     def monotonic(self):
         self.elapsed_s += REPORT_S
         return self.elapsed_s
 
 
-async def test_it_reports_each_hour_and_at_its_end_and_appends_nothing(caplog):
+async def test_a_rehearsal_reports_hourly_and_on_exit_and_appends_nothing(caplog):
     caplog.set_level(logging.INFO)
     log = WorldLog(two_sizes()).connection
     before = [(await log.info(stream)).last for stream in Stream]

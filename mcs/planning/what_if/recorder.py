@@ -1,6 +1,6 @@
-"""Records the demand and the supply in a period of the log, as input for `mcs what-if`.
+"""Records the pods and the nodes in a period of the log, as input for `mcs what-if`.
 
-Fold the log to the beginning of the period, add a `Recorder` to the state, and fold the rest.
+Fold the log to the beginning of the period, add a `WhatIfRecorder` to the state, and fold the rest.
 """
 
 from __future__ import annotations
@@ -46,7 +46,9 @@ from mcs.projections.runs import Run, RunTracker
 from mcs.projections.serialization import dump
 from mcs.projections.state import DecodedDecision, DecodedObservation, State
 
-_AT_ONCE_MS: Final = 100  # room that comes and goes so fast may escape a scheduler
+# Events within this interval count as one burst. The scheduler may never see capacity that is free
+# for a shorter time.
+_BURST_MS: Final = 100
 
 
 class _Arrival(NamedTuple):
@@ -55,7 +57,7 @@ class _Arrival(NamedTuple):
 
 
 class Recorder(PlacementListener):
-    """A listener that records what happens from `begin_ms` (Unix time) on."""
+    """A listener that records pod arrivals and cluster changes from the Unix time `begin_ms` on."""
 
     _state: State
 
@@ -65,14 +67,20 @@ class Recorder(PlacementListener):
         self._runs = RunTracker()
         self._facts: list[RecordedFact] = []
         self._arrivals: dict[str, _Arrival] = {}
-        self._left: dict[str, int] = {}
-        self._stranded: set[str] = set()  # pods that were deleted while their cluster was lost
+        self._deleted_at_ms: dict[str, int] = {}
+        # These pods were deleted while their target cluster was lost.
+        self._stranded: set[str] = set()
+        # These are the periods in which the scheduler had not reacted yet, as start: end.
         self._lags: dict[int, int] = {}
-        self._unanswered = (-1, 0)  # the last cycle before news for waiting pods, and their time
-        self._burst_ms = 0  # when the last news began that came at once
-        self._placing = (0, 0)  # the last observation before a cycle that placed, and its time
-        self._supply: list[NodeLifetime] = []
-        self._there: dict[tuple[str, str], NodeLifetime] = {}
+        # For the first event since the last cycle that may unblock a pending pod, this holds the
+        # number of that cycle and the time of the event.
+        self._pending_trigger = (-1, 0)
+        # This is the start time of the latest burst of such events.
+        self._burst_ms = 0
+        # This is the sequence and the time of the last observation before a cycle that placed pods.
+        self._placing = (0, 0)
+        self._nodes: list[NodeLifetime] = []
+        self._live_nodes: dict[tuple[str, str], NodeLifetime] = {}
         # These two describe the state before the observation frame that is being folded.
         self._pods_before: set[str] = set()
         self._commands_before = 0
@@ -88,41 +96,43 @@ class Recorder(PlacementListener):
             if uid in running or not (leaves or proxy.gated):
                 self._arrivals[uid] = _Arrival(0, proxy)
                 if leaves:
-                    self._leave(uid)
+                    self._record_deletion(uid)
         for cluster in self._state.inventory.nodes:
-            self._look(cluster)
-        self._await_cycle()
+            self._update_nodes(cluster)
+        self._record_trigger()
 
     def recording(self, end_ms: int) -> Recording:
-        """All that happened until ``end_ms`` (Unix), which is not before the last event."""
+        """Build the recording up to the Unix time `end_ms`, at or after the last event."""
         length_ms = max(self._elapsed_ms, end_ms - self._begin_ms)
-        for supply in self._there.values():
-            supply.end_ms = length_ms
+        for lifetime in self._live_nodes.values():
+            lifetime.end_ms = length_ms
         ended = {run.uid for run in self._runs.ended if not run.deleted}
-        left = {uid: at_ms for uid, at_ms in self._left.items() if uid not in ended}
+        deleted = {uid: at_ms for uid, at_ms in self._deleted_at_ms.items() if uid not in ended}
         runs = {run.uid: run for run in (*self._runs.ended, *self._runs.running.values())}
-        stays = [self._stay(run, length_ms) for uid, run in runs.items() if uid in self._arrivals]
+        intervals = [
+            self._to_interval(run, length_ms) for uid, run in runs.items() if uid in self._arrivals
+        ]
         graces = {
-            stay.uid: stay.end_ms - left[stay.uid]
-            for stay in stays
-            if stay.uid in left and stay.uid not in self._stranded
+            interval.uid: interval.end_ms - deleted[interval.uid]
+            for interval in intervals
+            if interval.uid in deleted and interval.uid not in self._stranded
         }
         outcome = SchedulingOutcome(
             length_ms=length_ms,
-            pods=self._demand(runs, graces),
-            nodes=self._supply,
-            runs=sorted(stays, key=lambda stay: stay.begin_ms),
+            pods=self._build_pods(runs, graces),
+            nodes=self._nodes,
+            runs=sorted(intervals, key=lambda interval: interval.begin_ms),
             waiting={
                 uid: proxy.deferred or {}
                 for uid, (_, proxy) in self._arrivals.items()
-                if uid not in runs and uid not in left
+                if uid not in runs and uid not in deleted
             },
         )
         lags = sorted(self._lags.items())
         return Recording(
             initial_state=self._base,
             facts=self._facts,
-            deleted_at_ms=left,
+            deleted_at_ms=deleted,
             scheduler_lags=lags,
             outcome=outcome,
         )
@@ -133,14 +143,14 @@ class Recorder(PlacementListener):
         frame = message.frame
         if any(isinstance(event, PodPlaced) for event in frame.events):
             self._placing = state.observed.sequence, self._now_ms
-            cycle, since_ms = self._unanswered
+            cycle, since_ms = self._pending_trigger
             if cycle == frame.cycle - 1 and since_ms < self._elapsed_ms:
                 self._lags[since_ms] = self._elapsed_ms
         for event in frame.events if message.subject == subjects.GLOBAL_DECISIONS else ():
             if isinstance(event, ClusterLost | ClusterRecovered | PolicyActivated):
-                self._note(event)
+                self._record_fact(event)
             elif isinstance(event, ClusterRemoved):
-                self._look(event.cluster)
+                self._update_nodes(event.cluster)
 
     def after_placement_events(self, state: State, placements: Iterable[str]) -> None:
         """Record delegates that were not bound as reserved, and runs that have ended."""
@@ -148,21 +158,23 @@ class Recorder(PlacementListener):
         for id in placements:
             run, charge = runs.running.get(id), state.inventory.placed.get(id)
             if run and charge and (run.node, run.requests) != (charge.node, charge.requests):
-                booked = self._placed_ms(run), run.target, run.node
-                self._note(RecordedBinding(run.uid, booked, charge.node, charge.requests))
-                self._await_cycle()
+                reserved = self._placed_ms(run), run.target, run.node
+                self._record_fact(RecordedBinding(run.uid, reserved, charge.node, charge.requests))
+                self._record_trigger()
         runs.update(state, placements, self._now_ms)
         for run in runs.ended[ended:]:
             if run.deleted:
-                self._leave(run.uid)
-            self._await_cycle()
+                self._record_deletion(run.uid)
+            self._record_trigger()
 
     def before_observation(self, state: State, message: DecodedObservation) -> None:
-        """Remember what is needed to find out what the frame changes."""
+        """Save the parts of the state that are needed to detect what the frame changes."""
         frame = message.frame
         self._commands_before = len(state.commands)
         # A completed resync removes the pods that it did not list, without an event for each.
-        self._pods_before = self._present(frame.cluster) if _completes_resync(frame) else set()
+        self._pods_before = (
+            self._list_pod_uids(frame.cluster) if _completes_resync(frame) else set()
+        )
 
     def after_observation(
         self, state: State, message: DecodedObservation, admission: FrameAdmission | None
@@ -174,42 +186,47 @@ class Recorder(PlacementListener):
         elif len(state.commands) > self._commands_before:
             for event in message.frame.events:
                 if isinstance(event, OperatorCommanded) and event.verb is not Verb.ERASE:
-                    self._note(event)
+                    self._record_fact(event)
 
     def _record_agent_frame(self, message: DecodedObservation) -> None:
         frame = message.frame
         member = self._state.membership.members.get(frame.cluster)
         channel = member.channels.get(frame.channel) if member is not None else None
-        # The channel has the digest of its last accepted frame.
+        # The channel stores the digest of its last accepted frame. Any other frame was ignored.
         if channel is None or channel.digest != message.digest:
             return
         if _completes_resync(frame):
-            for uid in self._pods_before - self._present(frame.cluster):
-                self._leave(uid)
-            self._look(frame.cluster)
-        events = tuple(event for event in frame.events if self._is_given(frame, event))
+            for uid in self._pods_before - self._list_pod_uids(frame.cluster):
+                self._record_deletion(uid)
+            self._update_nodes(frame.cluster)
+        events = tuple(event for event in frame.events if self._is_external(frame, event))
         if events:
-            self._note(msgspec.structs.replace(frame, events=events))
-            self._await_cycle()
+            self._record_fact(msgspec.structs.replace(frame, events=events))
+            self._record_trigger()
 
-    def _is_given(self, frame: ObservationFrame, event: Observation) -> bool:
-        """Whether an event would have happened under any scheduler; notes who came and went."""
+    def _is_external(self, frame: ObservationFrame, event: Observation) -> bool:
+        """Return whether an event is independent of the scheduler's decisions.
+
+        As a side effect, this records the arrival and removal of pods and nodes.
+        """
         match event:
             case ProxyObserved():
                 proxy = self._state.backlog.proxies.get(event.uid)
                 if proxy is None or not (proxy.waits or proxy.gated):
-                    return False  # it is as it is because of what was decided, or leaves
+                    # The pod's status results from a decision, or the pod is being deleted.
+                    return False
                 if proxy.waits and event.uid not in self._arrivals:
                     self._arrivals[event.uid] = _Arrival(self._elapsed_ms, proxy)
                 return True
             case ProxyDeleting() | ProxyGone():
-                self._leave(event.uid)
+                self._record_deletion(event.uid)
                 return False
             case NodeObserved() | NodeGone():
-                self._see(frame.cluster, event.name)
+                self._update_node(frame.cluster, event.name)
                 return True
             case NodePoolObserved() | NodePoolGone():
-                return False  # nodes come when they came
+                # The simulation does not autoscale. Nodes appear at their recorded times.
+                return False
             case ClusterJoined() | ClusterLeft() | VirtualNodeObserved():
                 return True
             case _:
@@ -230,88 +247,100 @@ class Recorder(PlacementListener):
     def _elapsed_ms(self) -> int:
         return max(0, self._now_ms - self._begin_ms)
 
-    def _note(self, what: RecordableEvent) -> None:
-        self._facts.append(RecordedFact(self._elapsed_ms, self._state.observed.sequence, what))
+    def _record_fact(self, event: RecordableEvent) -> None:
+        self._facts.append(RecordedFact(self._elapsed_ms, self._state.observed.sequence, event))
 
-    def _await_cycle(self) -> None:
-        """Note news that may let a waiting pod start. The log does not say when the scheduler
-        looked at them, unless it then placed a pod.
+    def _record_trigger(self) -> None:
+        """Record an event that may allow a pending pod to be placed.
+
+        The log shows when the scheduler processed such an event only if it then placed a pod. These
+        times are used to reproduce the scheduler's lag in the simulation.
         """
         if not self._state.backlog.queue.count:
             return
         now_ms = self._elapsed_ms
-        if self._unanswered[0] != self._state.cycle:
-            self._unanswered, self._burst_ms = (self._state.cycle, now_ms), now_ms
-        elif now_ms > self._burst_ms + _AT_ONCE_MS:
+        if self._pending_trigger[0] != self._state.cycle:
+            self._pending_trigger, self._burst_ms = (self._state.cycle, now_ms), now_ms
+        elif now_ms > self._burst_ms + _BURST_MS:
             self._burst_ms = now_ms
         elif now_ms > self._burst_ms:
             self._lags[self._burst_ms] = now_ms
 
-    def _leave(self, uid: str) -> None:
-        """Note that a pod, or its delegate, was deleted."""
-        if uid in self._left:
+    def _record_deletion(self, uid: str) -> None:
+        """Record the time at which a pod or its delegate was deleted."""
+        if uid in self._deleted_at_ms:
             return
-        self._left[uid] = self._elapsed_ms
+        self._deleted_at_ms[uid] = self._elapsed_ms
         placement = self._state.ledger.get_live(uid)
         target = self._state.membership.members.get(placement.target) if placement else None
         if target is not None and target.lost:
             self._stranded.add(uid)
 
-    def _present(self, cluster: str) -> set[str]:
+    def _list_pod_uids(self, cluster: str) -> set[str]:
         proxies = self._state.backlog.proxies.items()
         return {uid for uid, proxy in proxies if proxy.source == cluster and not proxy.gone}
 
-    def _look(self, cluster: str) -> None:
-        """Note which nodes a cluster has now."""
-        gone = [name for of, name in self._there if of == cluster]
+    def _update_nodes(self, cluster: str) -> None:
+        """Update the lifetimes of all nodes of a cluster from the current state."""
+        gone = [name for of, name in self._live_nodes if of == cluster]
         for name in dict.fromkeys((*gone, *self._state.inventory.nodes.get(cluster, {}))):
-            self._see(cluster, name)
+            self._update_node(cluster, name)
 
-    def _see(self, cluster: str, name: str) -> None:
-        """Note whether a node is there now, and what it has."""
-        seen = self._state.inventory.nodes.get(cluster, {}).get(name)
-        known = self._there.get((cluster, name))
-        if seen is None:
-            if known is not None:
-                self._there.pop((cluster, name)).end_ms = self._elapsed_ms
+    def _update_node(self, cluster: str, name: str) -> None:
+        """Update the lifetime and the attributes of one node from the current state."""
+        observed = self._state.inventory.nodes.get(cluster, {}).get(name)
+        lifetime = self._live_nodes.get((cluster, name))
+        if observed is None:
+            if lifetime is not None:
+                self._live_nodes.pop((cluster, name)).end_ms = self._elapsed_ms
             return
-        node = Node(name=name, allocatable=seen.allocatable, labels=seen.labels, taints=seen.taints)
-        if known is None:
-            known = NodeLifetime(cluster, node, self._elapsed_ms, 0)
-            self._there[cluster, name] = known
-            self._supply.append(known)
-        known.node = node
+        node = Node(
+            name=name,
+            allocatable=observed.allocatable,
+            labels=observed.labels,
+            taints=observed.taints,
+        )
+        if lifetime is None:
+            lifetime = NodeLifetime(cluster, node, self._elapsed_ms, 0)
+            self._live_nodes[cluster, name] = lifetime
+            self._nodes.append(lifetime)
+        lifetime.node = node
 
-    def _demand(self, runs: Mapping[str, Run], graces: Mapping[str, int]) -> dict[str, RecordedPod]:
-        """The pods that arrived. One that never ran would run as long as others of its kind, or as
-        all others.
+    def _build_pods(
+        self, runs: Mapping[str, Run], graces: Mapping[str, int]
+    ) -> dict[str, RecordedPod]:
+        """Return the pods that arrived, with their requests and durations.
+
+        A pod that never ran gets the median duration of its workload, or else that of all pods.
         """
-        known = [ms for run in self._runs.ended if (ms := run.length_ms) is not None]
-        of_all = median_low(known) if known else None
-        found = {}
+        durations = [ms for run in self._runs.ended if (ms := run.length_ms) is not None]
+        overall_median = median_low(durations) if durations else None
+        pods = {}
         for uid, (arrived_ms, proxy) in self._arrivals.items():
             run, length_ms = runs.get(uid), None
             if run is None:
                 past = self._state.history.kinds.get(get_workload_key(proxy))
-                length_ms = median_low(past.lengths_s) * 1000 if past is not None else of_all
+                length_ms = (
+                    median_low(past.lengths_s) * 1000 if past is not None else overall_median
+                )
             elif run.ended_ms and not run.deleted:
                 length_ms = run.ended_ms - max(run.placed_ms, self._begin_ms)
-            found[uid] = RecordedPod(
+            pods[uid] = RecordedPod(
                 source=proxy.source,
                 requests=proxy.requests,
                 arrived_ms=arrived_ms,
                 duration_ms=length_ms,
                 grace_ms=graces.get(uid, 0),
             )
-        return found
+        return pods
 
-    def _stay(self, run: Run, length_ms: int) -> RunInterval:
-        """A run in the time of this recording."""
+    def _to_interval(self, run: Run, length_ms: int) -> RunInterval:
+        """Convert a run to an interval that is relative to the start of the recording."""
         end_ms = run.ended_ms - self._begin_ms if run.ended_ms else length_ms
         return RunInterval(run.uid, run.target, run.node, self._placed_ms(run), end_ms)
 
     def _placed_ms(self, run: Run) -> int:
-        """When a run began, in the time of this recording."""
+        """Return the start of a run, relative to the start of the recording."""
         return max(0, run.placed_ms - self._begin_ms)
 
 
