@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from itertools import chain
-from typing import Final
+from typing import Final, NamedTuple
 
 from mcs.log.merged_streams import MergedStreams
 from mcs.log.ranges import read_range
@@ -25,12 +25,11 @@ _POLL_S: Final = 1.0
 _LOOKBACK_MESSAGES: Final = 20_000
 
 
-class Ends:
+class Ends(NamedTuple):
     """A position in the log, given as the sequence of the last included message of each stream."""
 
-    def __init__(self, decisions: int, observations: int) -> None:
-        self.decisions = decisions
-        self.observations = observations
+    decisions: int
+    observations: int
 
     @classmethod
     async def of(cls, log: EventLog) -> Ends:

@@ -31,23 +31,11 @@ from mcs.events.observations import (
     Verb,
     VirtualNodeObserved,
 )
+from mcs.log.reader import Ends
 from mcs.ports import Stream
-from mcs.projections.state import State
 from mcs.text.log_lines import LogLine
 
 _CORDONS: Final = {Verb.CORDON, Verb.UNCORDON}
-
-
-class StreamPositions(NamedTuple):
-    """The last folded sequence of each of the two streams."""
-
-    decision: int
-    observation: int
-
-    @classmethod
-    def of(cls, state: State) -> StreamPositions:
-        """Return the position up to which a state was folded."""
-        return cls(state.decided.sequence, state.observed.sequence)
 
 
 class MessageRef(NamedTuple):
@@ -75,12 +63,12 @@ class FactSources:
         """Return the sequence of the decision that created a placement, or 0 if it is unknown."""
         return self._placed.get(placement, 0)
 
-    def find_source(self, fact: Fact, position: StreamPositions) -> MessageRef | None:
+    def find_source(self, fact: Fact, position: Ends) -> MessageRef | None:
         """Return the last message that changed a fact up to a position, if there is one."""
         if fact not in self._sequences:
             return None
         stream, sequences = self._sequences[fact]
-        upto = position.decision if stream is Stream.DECISIONS else position.observation
+        upto = position.decisions if stream is Stream.DECISIONS else position.observations
         count = bisect_right(sequences, upto)
         return MessageRef(stream, sequences[count - 1]) if count else None
 

@@ -26,7 +26,7 @@ from mcs.ports import EventLog, Fork, Snapshots, Stream
 from mcs.projections.state import State
 from mcs.projections.timeline import MARKS, SAMPLES, TimeLine, chosen
 from mcs.projections.usage import Sums, plus
-from mcs.query.cache.fact_sources import MessageRef, StreamPositions
+from mcs.query.cache.fact_sources import MessageRef
 from mcs.query.cache.message_index import build_fact_key
 from mcs.query.cache.segment import (
     CacheSegment,
@@ -201,7 +201,7 @@ class LogCache:
         """Return the messages with a key of `MessageIndex`, and possibly some false matches."""
         return [message for segment in self._segments for message in segment.index.find(key)]
 
-    def find_source(self, fact: Fact, position: StreamPositions) -> MessageRef | None:
+    def find_source(self, fact: Fact, position: Ends) -> MessageRef | None:
         """Return the last message that changed a fact up to a position, if there is one."""
         places = [MessageRef(*message) for message in self.find_messages(build_fact_key(fact))]
         upto = Ends(*position)

@@ -15,11 +15,12 @@ from mcs.decisions.verdict_basis import VerdictBasis
 from mcs.events.decisions import PodDeferred, PodPlaced
 from mcs.events.forecasts import Forecast
 from mcs.events.frames import DecisionFrame
+from mcs.log.reader import Ends
 from mcs.names import get_prospective_pool
 from mcs.projections.placement import Placement, PlacementStage
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
-from mcs.query.cache.fact_sources import FactSources, StreamPositions
+from mcs.query.cache.fact_sources import FactSources
 from mcs.query.status.stuck_pods import get_unreachable_reason
 from mcs.text.amounts import format_duration
 from mcs.text.cluster_verdicts import ClusterVerdict, explain_verdicts_in_queue_order
@@ -49,7 +50,7 @@ class VerdictsAtPosition(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     line: LogLine | None
-    position: StreamPositions
+    position: Ends
     verdicts: tuple[ClusterVerdict, ...]
 
 
@@ -86,7 +87,7 @@ class ExplanationBuilder:
             if line := self.decisions.get(sequence):
                 self.last_decision = VerdictsAtPosition(
                     line=line,
-                    position=StreamPositions.of(state),
+                    position=Ends.in_state(state),
                     verdicts=explain_verdicts_in_queue_order(state, self.uid),
                 )
 
@@ -138,7 +139,7 @@ def explain(
     """Complete a pod's explanation with the state at the Unix time `time_ns`."""
     now = VerdictsAtPosition(
         line=None,
-        position=StreamPositions.of(state),
+        position=Ends.in_state(state),
         verdicts=explain_verdicts_in_queue_order(state, builder.uid),
     )
     return ProxyExplanation(

@@ -7,14 +7,14 @@ from collections.abc import Mapping
 import msgspec
 
 from mcs.decisions.verdict_basis import Fact
-from mcs.query.cache.fact_sources import StreamPositions
+from mcs.log.reader import Ends
 from mcs.query.why.explanation import ProxyExplanation, VerdictsAtPosition
 from mcs.text.amounts import format_iso_time
 from mcs.text.cluster_verdicts import ClusterVerdict
 from mcs.text.log_lines import LogLine, log_line_to_dict
 from mcs.text.styled_text import to_plain_text
 
-VerdictEvidence = Mapping[tuple[Fact, StreamPositions], LogLine]
+VerdictEvidence = Mapping[tuple[Fact, Ends], LogLine]
 """The event that last changed each fact, keyed by the fact and the position of the verdict."""
 
 
@@ -29,8 +29,8 @@ def explanation_to_json(
         "name": pod.name,
         "uid": explanation.uid,
         "time": format_iso_time(explanation.time_ns),
-        "decision": explanation.now.position.decision,
-        "observation": explanation.now.position.observation,
+        "decision": explanation.now.position.decisions,
+        "observation": explanation.now.position.observations,
         "standing": to_plain_text(explanation.summary),
         "forecast": None
         if explanation.forecast is None
@@ -58,7 +58,7 @@ def _decision_to_json(verdicts: VerdictsAtPosition, evidence: VerdictEvidence) -
     assert verdicts.line is not None
     return {
         **log_line_to_dict(verdicts.line),
-        "based_on": verdicts.position.observation,
+        "based_on": verdicts.position.observations,
         "verdicts": _verdicts_to_json(verdicts, evidence),
     }
 

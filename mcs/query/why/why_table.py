@@ -80,7 +80,7 @@ def _format_last_decision(
     line = verdicts.line
     assert line is not None
     what = "placed" if isinstance(line.event, PodPlaced) else "deferred"
-    based_on = verdicts.position.observation
+    based_on = verdicts.position.observations
     by = f" at {format_clock_time(line.time_ns)}, based on observation {based_on}"
     heading = build_text(f"When it was last {what}, by decision {line.sequence}", quiet(by), ":")
     return [

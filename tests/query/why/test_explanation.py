@@ -7,10 +7,11 @@ import pytest
 
 from mcs.events.constraints import Dependency
 from mcs.events.observations import DelegateDelayed, NodePoolObserved, ObjectObserved, Phase
+from mcs.log.reader import Ends
 from mcs.ports import Stored
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
-from mcs.query.cache.fact_sources import FactSources, StreamPositions, get_line_facts
+from mcs.query.cache.fact_sources import FactSources, get_line_facts
 from mcs.query.why.explanation import ExplanationBuilder, explain, standing
 from mcs.text.log_lines import LogFormatter
 from mcs.text.styled_text import to_plain_text
@@ -90,7 +91,7 @@ def test_the_verdicts_are_those_at_the_time_of_the_decision():
 
     assert [(row.cluster, row.score) for row in found.last_decision.verdicts] == [("c1", 1)]
     assert "placed default/pod-u2" in to_plain_text(found.last_decision.line.words)
-    assert found.last_decision.position == StreamPositions(1, 6)
+    assert found.last_decision.position == Ends(1, 6)
     assert found.now.verdicts == ()
 
 
