@@ -1,7 +1,8 @@
-"""The command line. Each command is a module of ``mcs.commands``, imported when it is used, so that
-``mcs --help`` is fast.
+"""The entry point of the `mcs` command line.
 
-The help lists the exit codes: that of ``mcs`` those of all commands, and each command its own.
+Each command is a module of `mcs.commands`. A module is imported only when its command runs, so that
+`mcs --help` is fast. The top-level help lists the exit codes that all commands share, and the help
+of a command lists its own.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ import click
 from click.shell_completion import CompletionItem, ShellComplete
 
 import mcs
-from mcs.commands.completion import VARIABLE
+from mcs.commands.completion import COMPLETION_VARIABLE
 from mcs.errors import (
     BadManifest,
     BadName,
@@ -36,36 +37,37 @@ from mcs.text.styled_text import replace_control_characters
 
 CONTEXT: Final = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
 
-# The summary of each command, by its section in the help.
+# The summary of each command, grouped by help section. The summaries are repeated here so that the
+# top-level help does not have to import the commands.
 _GROUPS: Final = {
     "Try": {
         "demo": "Run two simulated clusters on this machine.",
-        "estimate": "Compare a federation with separate clusters, for a workload.",
+        "estimate": "Simulate a workload on a federation and on separate clusters.",
     },
     "Install": {
-        "install": "Install mcs in clusters, and join them.",
+        "install": "Install mcs in clusters and join them into a federation.",
         "uninstall": "Remove mcs from clusters.",
-        "nats": "Make accounts and certificates for nats-server.",
+        "nats": "Manage the accounts and certificates for nats-server.",
         "streams": "Create or check the streams in NATS.",
-        "manifests": "Print YAML for `kubectl apply -f -`.",
+        "manifests": "Print Kubernetes manifests for `kubectl apply -f -`.",
         "completion": "Print the completion script for a shell.",
     },
     "Run": {
         "scheduler": "Run a scheduler, active or standby.",
         "agent": "Run the agent of one cluster.",
-        "cert-controller": "Keep the webhooks' certificate, for agents that may not.",
+        "cert-controller": "Manage the webhook certificate on behalf of the agents.",
     },
     "Inspect": {
-        "ask": "Say whether pods would start now, and where.",
-        "check": "Find what is wrong with an installation.",
+        "ask": "Check whether and where pods would start now (dry run).",
+        "check": "Diagnose problems with an installation.",
         "status": "Show clusters, waiting pods and stuck pods.",
-        "ui": "Show the federation in a browser, now and in the past.",
-        "why": "Explain why a pod waits, or runs where it runs.",
+        "ui": "Serve the web UI, which shows current and past states.",
+        "why": "Explain why a pod is waiting, or how it was placed.",
         "log": "Print the events of the log.",
         "history": "Show all events of one pod, with durations.",
-        "replay": "Show the state at any past moment.",
-        "usage": "Show who used what, where, over some time.",
-        "what-if": "Decide again: another policy, other clusters, more pods.",
+        "replay": "Show the status at a past point in time.",
+        "usage": "Report resource usage by cluster, namespace or user.",
+        "what-if": "Simulate past pods with another policy, capacity or load.",
         "trace": "Send traces of pods to OpenTelemetry.",
     },
     "Operate": {
@@ -73,39 +75,39 @@ _GROUPS: Final = {
         "release": "Finish the deletion of a pod whose target is unreachable.",
     },
     "Audit": {
-        "verify": "Check the log and derive each decision again.",
+        "verify": "Check the log's integrity and recompute every decision.",
         "export": "Copy the log to a folder.",
-        "erase": "Erase what the log has of the past.",
+        "erase": "Erase all past events from the log.",
     },
 }
 _COMMANDS: Final = {name: each for group in _GROUPS.values() for name, each in group.items()}
 
 _EPILOG: Final = """\b
 Examples:
-  mcs demo                                         needs no cluster and no NATS
-  mcs install kind-c1 kind-c2                      two contexts of your kubeconfig
-  mcs status
-  mcs why default/step-3
-  mcs check                                        when something does not work
+  mcs demo                       try mcs without a cluster or a NATS server
+  mcs install kind-c1 kind-c2    install mcs in two contexts of your kubeconfig
+  mcs status                     show the clusters and their pods
+  mcs why default/step-3         explain the placement of a pod
+  mcs check                      find out why something does not work
 
 \b
-Environment variables set options, too: MCS_NATS_DIR sets --nats-dir.
-Exit codes: 0 done, 1 a cluster refused a request, 2 wrong usage, 3 NATS does not answer,
-  4 log missing or incomplete, 5 no such pod, cluster or moment, 130 interrupted;
-  the help of `streams apply`, `verify`, `check` and `ask` has the others."""
+You can also set options with environment variables, such as MCS_NATS_DIR for --nats-dir.
+Exit codes: 0 success, 1 a cluster rejected a request, 2 invalid usage, 3 NATS is unavailable,
+  4 log missing or incomplete, 5 no such pod, cluster or point in time, 130 interrupted.
+  For other exit codes, see the help of `streams apply`, `verify`, `check` and `ask`."""
 
 
 class _UnknownName(click.ClickException):
-    """The command line names a pod or a cluster that is not in the log."""
+    """The error for a pod or cluster name that is not in the log."""
 
     exit_code = 5
 
 
 class LazyGroup(click.Group):
-    """A group that imports a command when it is used."""
+    """A command group that imports each command only when it is used."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:  # noqa: ARG002 (click's signature)
-        """In the order of the table above."""
+        """Return the command names in the order of the help."""
         return list(_COMMANDS)
 
     def get_command(
@@ -113,28 +115,30 @@ class LazyGroup(click.Group):
         ctx: click.Context,  # noqa: ARG002 (click's signature)
         cmd_name: str,
     ) -> click.Command | None:
-        """Import one command."""
+        """Import and return a command, or return None if the name is unknown."""
         if cmd_name not in _COMMANDS:
             return None
         name = cmd_name.replace("-", "_")
-        found = getattr(importlib.import_module(f"mcs.commands.{name}"), name)
-        assert isinstance(found, click.Command)
-        return found
+        command = getattr(importlib.import_module(f"mcs.commands.{name}"), name)
+        assert isinstance(command, click.Command)
+        return command
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem[str]]:
-        """Commands with their summaries from the table above, else options."""
-        found = [
+        """Complete command names without importing the commands, or else complete options."""
+        commands = [
             CompletionItem(name, help=summary)
             for name, summary in _COMMANDS.items()
             if name.startswith(incomplete)
         ]
-        return found or super().shell_complete(ctx, incomplete)
+        return commands or super().shell_complete(ctx, incomplete)
 
     def invoke(self, ctx: click.Context) -> Any:
-        """Run the command; a closed pipe (`mcs log | head`) is no error."""
+        """Run the command, and treat a closed pipe (`mcs log | head`) as success."""
         try:
             return super().invoke(ctx)
-        except BrokenPipeError:  # caught before click does, which would exit with 1
+        except BrokenPipeError:
+            # click would exit with code 1. Redirect standard output, because Python flushes it at
+            # exit and would hit the closed pipe again.
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
             return 0
         except NotInLog as error:
@@ -145,7 +149,7 @@ class LazyGroup(click.Group):
         ctx: click.Context,  # noqa: ARG002 (click's signature)
         formatter: click.HelpFormatter,
     ) -> None:
-        """Print the table by groups, aligned with each other; imports no command."""
+        """Write the command summaries in aligned sections, without importing the commands."""
         width = max(map(len, _COMMANDS))
         for title, group in _GROUPS.items():
             with formatter.section(title):
@@ -156,22 +160,27 @@ class LazyGroup(click.Group):
 @click.command(cls=LazyGroup, context_settings=CONTEXT, epilog=_EPILOG)
 @click.version_option(mcs.__version__, prog_name="mcs")
 def mcs_group() -> None:
-    """Multi-cluster scheduler for Kubernetes: runs annotated pods in the cluster that has room.
+    """Multi-cluster scheduler for Kubernetes.
 
-    All observations and decisions are events in a NATS JetStream log.
+    mcs runs each annotated pod in a cluster that has free capacity. It records all observations and
+    decisions as events in a NATS JetStream log.
     """
 
 
 def main(arguments: list[str] | None = None) -> None:
-    """Run a command line; an expected error ends with one sentence and an exit code."""
+    """Run a command line, and turn expected errors into a message and an exit code."""
     program = "kubectl mcs" if Path(sys.argv[0]).name == "kubectl-mcs" else "mcs"
     for stream in (sys.stdout, sys.stderr):
-        if isinstance(stream, io.TextIOWrapper):  # a terminal may lack some letters
+        # The terminal's encoding may not support every character.
+        if isinstance(stream, io.TextIOWrapper):
             stream.reconfigure(errors="replace")
     try:
-        # With standalone_mode=False click returns the exit code in place of exiting.
+        # With standalone_mode=False, click returns the exit code instead of exiting.
         code = mcs_group.main(
-            args=arguments, prog_name=program, complete_var=VARIABLE, standalone_mode=False
+            args=arguments,
+            prog_name=program,
+            complete_var=COMPLETION_VARIABLE,
+            standalone_mode=False,
         )
         sys.exit(code)
     except click.ClickException as error:
@@ -182,28 +191,30 @@ def main(arguments: list[str] | None = None) -> None:
     except McsError as error:
         _exit_with(error)
     except ExceptionGroup as group:
-        expected, rest = group.split(McsError)
-        if expected is None or rest is not None:
+        expected, unexpected = group.split(McsError)
+        if expected is None or unexpected is not None:
             raise
-        _exit_with(_first(expected))
+        _exit_with(_find_first_error(expected))
 
 
 def complete_for_kubectl() -> None:
-    """Print what may follow the words of `kubectl mcs …`, as kubectl asks `kubectl_complete-mcs`.
+    """Print the completions for `kubectl mcs …`.
 
-    The last line is a directive of cobra, the library behind kubectl's completion.
+    kubectl runs this function as the program `kubectl_complete-mcs`. The last line of the output is
+    a directive for cobra, the library that implements kubectl's completion.
     """
     *words, typed = sys.argv[1:]
-    items = ShellComplete(mcs_group, {}, "mcs", VARIABLE).get_completions(words, typed)
+    items = ShellComplete(mcs_group, {}, "mcs", COMPLETION_VARIABLE).get_completions(words, typed)
     kinds = {item.type for item in items}
     for item in items:
         if item.type == "plain":
             click.echo(f"{item.value}\t{item.help}" if item.help else item.value)
+    # cobra's directives: 0 also completes files, 16 only directories, and 4 no paths.
     click.echo(":0" if "file" in kinds else ":16" if "dir" in kinds else ":4")
 
 
 def exit_code(error: McsError) -> int:
-    """The exit code of an error, for scripts."""
+    """Return the process exit code for an error."""
     match error:
         case BadSettings() | BadName() | BadQuantity() | BadManifest() | NewerFormat():
             return 2
@@ -223,7 +234,7 @@ def _exit_with(error: McsError) -> None:
     sys.exit(exit_code(error))
 
 
-def _first(group: ExceptionGroup[McsError]) -> McsError:
+def _find_first_error(group: ExceptionGroup[McsError]) -> McsError:
     first: BaseException = group
     while isinstance(first, BaseExceptionGroup):
         first = first.exceptions[0]

@@ -1,4 +1,4 @@
-"""The command line: help is fast and has examples; errors say what to do, with an exit code."""
+"""The command line has fast help with examples, and errors with a remedy and an exit code."""
 
 import ast
 import json
@@ -22,7 +22,7 @@ HEAVY = {"nats", "aiohttp", "kubernetes_asyncio", "cryptography", "prometheus_cl
 
 @pytest.fixture
 def run(capsys):
-    """Run a command line; its exit code, output and errors."""
+    """Return a function that runs a command line and returns its exit code, stdout and stderr."""
 
     def call(*arguments):
         try:
@@ -80,7 +80,7 @@ def test_help_imports_nothing_heavy():
     assert "Exit codes" in done.stdout
 
 
-def test_an_agent_does_without_the_schedulers_libraries():
+def test_the_agent_does_not_import_numpy():
     folder = Path(mcs.__file__).parent / "app"
     others = {"mcs.demo.folder", "mcs.adapters.archive.reader", "mcs.adapters.nats.object_store"}
     wanted = {
@@ -100,13 +100,13 @@ def test_an_agent_does_without_the_schedulers_libraries():
     assert done.stdout == "False\n"
 
 
-def test_examples_stand_beside_what_they_do(run):
+def test_the_agents_help_fits_in_100_columns(run):
     _, text, _ = run("agent", "--help")
 
     assert max(len(line) for line in text.splitlines()) <= 100
 
 
-def test_a_reader_who_has_enough_is_no_error():
+def test_a_closed_output_pipe_is_not_an_error():
     command = [sys.executable, "-m", "mcs", "manifests", "scheduler", "--image", "i"]
     pipe = subprocess.PIPE
     with subprocess.Popen(command, stdout=pipe, stderr=pipe, text=True) as process:
@@ -138,7 +138,7 @@ def test_a_reader_who_has_enough_is_no_error():
         ["release"],
     ],
 )
-def test_every_command_has_examples_and_variables(run, command):
+def test_the_help_of_every_command_has_examples_and_mentions_environment_variables(run, command):
     code, text, _ = run(*command, "--help")
 
     assert code == 0
@@ -151,7 +151,7 @@ def test_the_version_is_printed(run):
     assert run("--version") == (0, f"mcs, version {mcs.__version__}\n", "")
 
 
-def test_it_is_a_module_too():
+def test_mcs_runs_with_python_dash_m():
     done = subprocess.run(
         [sys.executable, "-m", "mcs", "--version"], check=True, capture_output=True, text=True
     )
@@ -206,7 +206,7 @@ def test_a_usage_error_says_what_to_do(run, arguments, code, remedy):
 
 
 @pytest.mark.live
-def test_an_unreachable_server_is_named_with_what_to_check(run):
+def test_the_error_for_an_unreachable_server_has_its_url_and_a_remedy(run):
     url = f"nats://127.0.0.1:{free_port()}"
 
     code, _, errors = run("status", "--nats", url)
@@ -231,7 +231,7 @@ def test_missing_streams_are_reported_with_the_command_that_creates_them(run, tm
 
 
 @pytest.mark.live
-def test_streams_are_created_then_correct_then_different(run, tmp_path):
+def test_streams_apply_reports_created_correct_and_differing_streams(run, tmp_path):
     import asyncio
 
     async def ask():
@@ -252,7 +252,7 @@ def test_streams_are_created_then_correct_then_different(run, tmp_path):
 
 
 @pytest.mark.live
-def test_status_is_data_on_request(run, served):
+def test_status_prints_json_with_the_json_option(run, served):
     code, text, _ = run("status", "--nats", served, "--json")
 
     found = json.loads(text)
@@ -262,7 +262,7 @@ def test_status_is_data_on_request(run, served):
 
 
 @pytest.mark.live
-def test_status_is_tables_otherwise(run, served):
+def test_status_prints_tables_by_default(run, served):
     code, text, _ = run("status", "--nats", served)
 
     assert code == 0
@@ -270,7 +270,7 @@ def test_status_is_tables_otherwise(run, served):
 
 
 @pytest.mark.live
-def test_the_log_may_be_narrowed_to_a_pod_a_cluster_or_a_time(run, served):
+def test_the_log_can_be_filtered_by_pod_cluster_or_time(run, served):
     _, whole, _ = run("log", "--nats", served)
     _, pod, _ = run("log", "--nats", served, "--pod", "default/pod-u1")
     _, c2, _ = run("log", "--nats", served, "--cluster", "c2")
@@ -300,7 +300,7 @@ def test_the_log_as_json_is_one_object_a_line(run, served):
 
 
 @pytest.mark.live
-def test_why_prints_the_numbers(run, served):
+def test_why_prints_the_requested_and_the_free_capacity(run, served):
     code, text, _ = run("why", "--nats", served, "default/pod-u2")
 
     assert code == 0
@@ -326,7 +326,7 @@ def test_replay_shows_the_state_as_it_was(run, served):
 
 
 @pytest.mark.live
-def test_history_is_played_as_lines_where_there_is_no_terminal(run, served):
+def test_replay_prints_plain_lines_without_a_terminal(run, served):
     code, text, errors = run("replay", "--nats", served, "--follow", "--speed", "1000")
     _, log, _ = run("log", "--nats", served)
     _, part, _ = run("replay", "--nats", served, "-f", "--since", "obs:11", "--at", "dec:3")
@@ -338,7 +338,7 @@ def test_history_is_played_as_lines_where_there_is_no_terminal(run, served):
 
 
 @pytest.mark.live
-def test_a_play_needs_a_beginning_before_its_end(run, served):
+def test_replay_rejects_a_start_after_the_end(run, served):
     code, _, errors = run("replay", "--nats", served, "-f", "--since", "obs:12", "--at", "obs:1")
 
     assert code == 2
@@ -346,7 +346,7 @@ def test_a_play_needs_a_beginning_before_its_end(run, served):
 
 
 @pytest.mark.live
-def test_a_moment_that_the_log_does_not_hold_has_a_code_of_its_own(run, served):
+def test_a_position_beyond_the_end_of_the_log_exits_with_5(run, served):
     code, _, errors = run("replay", "--nats", served, "--at", "dec:99")
 
     assert code == 5
@@ -381,7 +381,7 @@ def test_history_prints_a_pods_steps_and_stages(run, served):
 
 
 @pytest.mark.live
-def test_what_is_unknown_is_answered_with_what_is_known(run, served):
+def test_an_unknown_pod_or_cluster_exits_with_5_and_suggests_alternatives(run, served):
     for arguments, known in (
         (("why", "default/pod-u3"), "default/pod-u2"),
         (("history", "default/pod-u3"), "default/pod-u2"),
@@ -396,7 +396,7 @@ def test_what_is_unknown_is_answered_with_what_is_known(run, served):
 
 
 @pytest.mark.live
-def test_a_command_is_an_event_in_the_log(run, served):
+def test_an_operator_command_is_recorded_in_the_log(run, served):
     code, text, _ = run("cluster", "cordon", "c2", "--by", "ada", "--nats", served)
     _, log, _ = run("log", "--nats", served)
     _, status, _ = run("status", "--nats", served)

@@ -9,9 +9,9 @@ import click
 from mcs.commands.cli_support.option_types import LABEL
 from mcs.commands.cli_support.options import (
     epilog,
-    log_source,
     nats_options,
     option,
+    pop_log_source,
     process_options,
 )
 from mcs.commands.cli_support.processes import (
@@ -26,9 +26,9 @@ from mcs.commands.cli_support.processes import (
 
 @click.command(
     epilog=epilog(
-        ("mcs agent --cluster c1", "in a pod of c1, with its service account"),
-        ("mcs agent --cluster c1 --context kind-c1", "from a kubeconfig"),
-        ("mcs agent --cluster gpu --target", "only runs pods of other clusters"),
+        ("mcs agent --cluster c1", "run in a pod of c1, with its service account"),
+        ("mcs agent --cluster c1 --context kind-c1", "run outside the cluster, with a kubeconfig"),
+        ("mcs agent --cluster gpu --target", "only run pods from other clusters"),
         (
             "mcs agent --cluster c1 --context kind-c1 --webhook-url https://172.18.0.1:9443",
             "",
@@ -49,74 +49,81 @@ from mcs.commands.cli_support.processes import (
 @option(
     "--foreign-certificate",
     is_flag=True,
-    help="cert-manager writes the webhook's certificate; only read it.",
+    help="Read the webhook certificate, but let another controller such as cert-manager manage it.",
 )
 @option(
     "--node-address IP",
-    help="Address of this agent, as API servers and pods reach it: for `kubectl logs` and `exec` "
-    "of pods in other clusters, and for their Services. Default: not served.",
+    help="IP address at which the API server and pods reach this agent. It enables `kubectl "
+    "logs`, `kubectl exec` and Services for remote pods. Default: disabled.",
 )
 @option(
     "--node-port PORT",
     type=click.IntRange(1, 65535),
     default=10250,
-    help="Port of the first virtual node there; the others have the next ones, and Services the "
-    "last of 1000.",
+    help="First of 1000 ports on --node-address. Virtual nodes use one port each from the start "
+    "of the range, and Services use its last port.",
 )
 @option(
     "--node-certificate FILE",
-    help="Certificate (PEM) for it, if API servers verify those of kubelets.",
+    help="Serving certificate (PEM) for --node-address. It is needed if the API server verifies "
+    "kubelet certificates.",
 )
-@option("--node-key FILE", help="Key of --node-certificate.")
+@option("--node-key FILE", help="Private key for --node-certificate.")
 @option(
     "--joined-network PATTERN",
     "joined_networks",
     multiple=True,
-    help="Targets whose pod network is joined with this cluster's, such as c2 or '*': their pods "
-    "show their addresses, and Services send traffic to them.",
+    help="Targets whose pod network is reachable from this cluster, such as c2 or '*'. Proxies "
+    "show the IP addresses of pods in these targets, and Services send traffic directly to "
+    "them.",
 )
 @option(
     "--pool POOL",
     "pools",
     multiple=True,
-    help="A node pool to which an autoscaler adds nodes, such as "
-    "a100=8xnvidia.com/gpu,96cpu,1Ti,max=8: what a new node has free, and how many there may be. "
-    "Add its labels (KEY=VALUE) and taints (KEY=VALUE:EFFECT). Karpenter's pools are read.",
+    help="Node pool that an autoscaler can scale up, such as "
+    "a100=8xnvidia.com/gpu,96cpu,1Ti,max=8. Give the free capacity of a new node and the "
+    "maximum number of nodes. You can append labels (KEY=VALUE) and taints "
+    "(KEY=VALUE:EFFECT). Karpenter NodePools are detected automatically.",
 )
 @option(
     "--label KEY=VALUE",
     "labels",
     multiple=True,
     type=LABEL,
-    help="A label of this cluster, such as price=3: pods choose clusters by it as they choose "
-    "nodes. May be repeated.",
+    help="Label of this cluster, such as price=3. Pods select clusters by label in the same way "
+    "as they select nodes. May be repeated.",
 )
 @option(
     "--heartbeat SECONDS",
     "heartbeat_s",
     type=click.FloatRange(min=0.1),
     default=5.0,
-    help="Interval of heartbeats; well below --lost-after of the scheduler.",
+    help="Interval between heartbeats. Keep it well below the scheduler's --lost-after.",
 )
 @option(
     "--log-budget MIB",
     type=click.IntRange(min=0),
     default=256,
-    help="How much the pods of one namespace may add to the log in an hour; enough for some 80,000 "
-    "small pods. 0: no limit.",
+    help="Maximum data that the pods of one namespace may add to the log per hour. The default is "
+    "enough for about 80,000 small pods. 0 disables the limit.",
 )
 @process_options
 def agent(**options: Any) -> None:
-    """Run the agent of one cluster. Several may run: one leads, and all serve the webhook."""
+    """Run the agent of one cluster.
+
+    You can run several replicas. One replica is the leader, and all replicas serve the webhook.
+    """
     from mcs.adapters.http.node_server import TcpNodeServers
     from mcs.app.agent import run_agent
     from mcs.kubernetes.nodes.node_pools import parse_pool
     from mcs.names import parse_cluster_name
 
-    parse_cluster_name(options["cluster"])  # fail now, with the reason
-    source = log_source(options, "cluster", options["cluster"])
+    # Reject an invalid name with a specific error before anything starts.
+    parse_cluster_name(options["cluster"])
+    source = pop_log_source(options, "cluster", options["cluster"])
     address, port = options["node_address"], options["node_port"]
-    pair = {"certificate": options["node_certificate"], "key": options["node_key"]}
+    key_pair = {"certificate": options["node_certificate"], "key": options["node_key"]}
     options["log_budget"] <<= 20
     options["own_certificate"] = not options["foreign_certificate"]
     options["pools"] = tuple(parse_pool(text) for text in options["pools"])
@@ -125,7 +132,7 @@ def agent(**options: Any) -> None:
         to_agent_settings(options),
         to_webhook_settings(options),
         to_process_settings(options),
-        servers=TcpNodeServers(address, port, **pair) if address else None,
+        servers=TcpNodeServers(address, port, **key_pair) if address else None,
         kubeconfig=options["kubeconfig"],
         context=options["context"],
     )

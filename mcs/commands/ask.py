@@ -1,4 +1,4 @@
-"""``mcs ask``: would these pods start now?"""
+"""`mcs ask`: checks whether and where pods would start now, without creating them."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from mcs.commands.cli_support.name_completion import source_option
 from mcs.commands.cli_support.options import (
     epilog,
     json_option,
-    log_source,
     option,
+    pop_log_source,
     reading_options,
 )
 from mcs.errors import BadSettings
 
-WAITS: Final = 10
-NEVER: Final = 11
+EXIT_WOULD_WAIT: Final = 10
+EXIT_CANNOT_RUN: Final = 11
 # An API server accepts no larger object.
 MAX_BYTES: Final = 3 * 1024 * 1024
 
@@ -28,8 +28,12 @@ MAX_BYTES: Final = 3 * 1024 * 1024
     epilog=epilog(
         ("mcs ask -f job.yaml", ""),
         ("kubectl create job … --dry-run=client -o yaml | mcs ask -f -", ""),
-        ("mcs ask -f job.yaml && kubectl apply -f job.yaml", "only if all start now"),
-        notes="Exit codes: 0 all would start now, 10 some would wait, 11 some could run nowhere.",
+        (
+            "mcs ask -f job.yaml && kubectl apply -f job.yaml",
+            "apply only if all pods would start now",
+        ),
+        notes="Exit codes: 0 if all pods would start now, 10 if some would wait, 11 if some could "
+        "not run in any cluster.",
     )
 )
 @option(
@@ -39,27 +43,34 @@ MAX_BYTES: Final = 3 * 1024 * 1024
     metavar="FILE",
     multiple=True,
     required=True,
-    help="YAML or JSON; - for standard input. May be repeated.",
+    help="Manifest in YAML or JSON, or - for standard input. May be repeated.",
 )
-@option("--namespace", "-n", metavar="NAME", default="default", help="Of objects that state none.")
+@option(
+    "--namespace",
+    "-n",
+    metavar="NAME",
+    default="default",
+    help="Namespace for objects that do not specify one.",
+)
 @source_option
 @json_option
 @reading_options
 def ask(
     *, files: tuple[str, ...], namespace: str, cluster: str, as_json: bool, **options: Any
 ) -> None:
-    """Say whether pods would start now, where, and if not, why not in each cluster.
+    """Check whether and where pods would start now.
 
-    Takes anything with a pod template. Nothing is written, to no log and no cluster.
+    If a pod would not start, the output gives the reason for each cluster. The manifest can contain
+    any object with a pod template. This is a dry run that changes neither the log nor any cluster.
     """
-    from mcs.commands.cli_support.output import Output, echo_json
+    from mcs.commands.cli_support.output import SafeConsole, echo_json
     from mcs.commands.cli_support.queries import run_query
     from mcs.kubernetes.pod_templates import find_pod_templates
     from mcs.names import Keys
     from mcs.planning.ask.report import convert_dry_run_to_json, render_dry_run
     from mcs.query.ask import parse_documents
 
-    source = log_source(options)
+    source = pop_log_source(options)
     documents = [each for file in files for each in parse_documents(_read_file(file), file)]
     # Reject documents without a pod before connecting.
     find_pod_templates(documents, namespace)
@@ -69,10 +80,10 @@ def ask(
     if as_json:
         echo_json(convert_dry_run_to_json(result.answers, result.source, Keys()))
     else:
-        Output().print(render_dry_run(result.answers, result.source, Keys()))
+        SafeConsole().print(render_dry_run(result.answers, result.source, Keys()))
     if any(answer.waiting for answer in result.answers):
         can_all_run = all(answer.could_ever_run for answer in result.answers)
-        raise click.exceptions.Exit(WAITS if can_all_run else NEVER)
+        raise click.exceptions.Exit(EXIT_WOULD_WAIT if can_all_run else EXIT_CANNOT_RUN)
 
 
 def _read_file(name: str) -> bytes:
@@ -86,5 +97,5 @@ def _read_file(name: str) -> bytes:
     except OSError as error:
         raise BadSettings(f"{name} cannot be read: {error.strerror}") from error
     if len(data) > MAX_BYTES:
-        raise BadSettings(f"{name} has more than {MAX_BYTES >> 20} MiB: ask about fewer objects")
+        raise BadSettings(f"{name} has more than {MAX_BYTES >> 20} MiB: pass fewer objects")
     return data

@@ -23,20 +23,22 @@ from mcs.commands.cli_support.processes import (
 
 @click.command(
     epilog=epilog(
-        ("mcs cert-controller", "in a pod, as `mcs manifests agent` sets it up"),
+        ("mcs cert-controller", "run in a pod, as deployed by `mcs manifests agent`"),
         notes=STOPPING_NOTE,
     )
 )
 @option(
     "--cluster NAME",
-    help="The cluster's name: elected pods that may run in it do so while no agent answers.",
+    help="This cluster's name in the federation. While no agent responds, elected pods that are "
+    "allowed to run in this cluster run locally.",
 )
 @cluster_options
 @process_options
 def cert_controller(**options: Any) -> None:
-    """Keep the certificate and the registration of the webhooks that a cluster's agents serve.
+    """Manage the certificate and the registration of the agents' webhooks.
 
-    Agents, which talk to other clusters, need no right to change them then.
+    With this controller, the agents, which communicate with other clusters, need no RBAC
+    permissions to change the certificate or the registration.
     """
     from mcs.app.cert_controller import run_cert_controller
 

@@ -1,4 +1,4 @@
-"""``mcs check``: finds what is wrong with an installation."""
+"""`mcs check`: diagnoses problems with an installation."""
 
 from __future__ import annotations
 
@@ -7,49 +7,55 @@ from typing import Any, Final
 
 import click
 
-from mcs.commands.cli_support.options import epilog, json_option, log_source, nats_options, option
+from mcs.commands.cli_support.options import (
+    epilog,
+    json_option,
+    nats_options,
+    option,
+    pop_log_source,
+)
 
-BROKEN: Final = 9
+EXIT_CHECK_FAILED: Final = 9
 
 
 @click.command(
     epilog=epilog(
-        ("mcs check", "NATS, the log, and each cluster that your kubeconfig reaches"),
-        ("mcs check --context kind-c1", "only this API server"),
+        ("mcs check", "check NATS, the log and all clusters in your kubeconfig"),
+        ("mcs check --context kind-c1", "check NATS, the log and only this cluster"),
         ("mcs check --json | jq '.[] | select(.level != \"ok\")'", ""),
-        notes="Exit code 9: a check failed. Warnings do not count.",
+        notes="The exit code is 9 if a check fails. Warnings do not affect the exit code.",
     )
 )
 @nats_options
-@option("--kubeconfig FILE", help="Kubeconfig file. Default: as kubectl.")
+@option("--kubeconfig FILE", help="Kubeconfig file. Default: the same as for kubectl.")
 @option(
     "--context NAME",
     "contexts",
     multiple=True,
-    help="Context of a cluster (repeatable). Default: all in the kubeconfig.",
+    help="Kubeconfig context of a cluster to check. May be repeated. Default: all contexts.",
 )
-@option("--namespace NAME", default="mcs-system", help="Namespace of mcs.")
+@option("--namespace NAME", default="mcs-system", help="Namespace in which mcs is installed.")
 @json_option
 def check(*, as_json: bool, **options: Any) -> None:
-    """Find what is wrong with an installation, and print the command that resolves each problem.
+    """Diagnose an installation, and print the command that fixes each problem.
 
-    Nothing is changed: pods are created by dry runs only.
+    This command changes nothing. It creates test pods only as dry runs.
     """
-    from mcs.commands.cli_support.output import Output, echo_json
+    from mcs.commands.cli_support.output import SafeConsole, echo_json
     from mcs.install.checks.check import Level
     from mcs.install.checks.report import check_json, check_report
-    from mcs.install.diagnosis import check as run
+    from mcs.install.diagnosis import check as run_checks
     from mcs.text.rich_text import to_rich_text
 
-    source = log_source(options)  # takes its own ones out
-    results = asyncio.run(run(source, **options))
+    # This removes the NATS options, so that only the arguments of the checks remain.
+    source = pop_log_source(options)
+    results = asyncio.run(run_checks(source, **options))
     if as_json:
         echo_json(check_json(results))
     else:
-        console = Output(highlight=False)
+        console = SafeConsole(highlight=False)
         for line in check_report(results):
-            console.print(
-                to_rich_text(line), soft_wrap=True
-            )  # commands longer than the line stay whole
+            # Do not break long lines, because users copy the suggested commands.
+            console.print(to_rich_text(line), soft_wrap=True)
     if any(each.level is Level.ERROR for each in results):
-        raise click.exceptions.Exit(BROKEN)
+        raise click.exceptions.Exit(EXIT_CHECK_FAILED)

@@ -1,7 +1,7 @@
-"""`mcs cluster cordon|uncordon|remove`.
+"""`mcs cluster`: cordons, uncordons or removes a cluster.
 
-Each appends one event with the operator's name; the active scheduler carries it out. Without an
-active scheduler the command waits in the log.
+Each subcommand appends one event with the operator's name, and the active scheduler carries it out.
+If no scheduler is active, the event takes effect when a scheduler becomes active.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from mcs.commands.cli_support import name_completion
 from mcs.commands.cli_support.options import (
     by_option,
     epilog,
-    log_source,
     nats_options,
+    pop_log_source,
 )
 
 
@@ -30,7 +30,7 @@ def cluster() -> None:
 @by_option
 @click.argument("name", metavar="NAME", shell_complete=name_completion.clusters)
 def cordon(*, name: str, by: str, **options: Any) -> None:
-    """Place no new pods in a cluster. Running pods continue."""
+    """Stop placing new pods in a cluster. Running pods are not affected."""
     _send("cordon", name, by, options)
 
 
@@ -39,7 +39,7 @@ def cordon(*, name: str, by: str, **options: Any) -> None:
 @by_option
 @click.argument("name", metavar="NAME", shell_complete=name_completion.clusters)
 def uncordon(*, name: str, by: str, **options: Any) -> None:
-    """Place new pods in a cordoned cluster again."""
+    """Resume placing new pods in a cordoned cluster."""
     _send("uncordon", name, by, options)
 
 
@@ -47,18 +47,21 @@ def uncordon(*, name: str, by: str, **options: Any) -> None:
     short_help="Remove a dead cluster and release its pods.",
     epilog=epilog(
         ("mcs cluster remove c2 --confirm-dead", ""),
-        notes="If the cluster returns, its agent deletes what was replaced, and joins again.",
+        notes="If the cluster comes back, its agent deletes the pods that were replaced and "
+        "rejoins the federation.",
     ),
 )
 @nats_options
 @by_option
-@click.option("--confirm-dead", is_flag=True, help="Confirm that nothing runs there any more.")
+@click.option(
+    "--confirm-dead", is_flag=True, help="Confirm that no pods are running in the cluster."
+)
 @click.argument("name", metavar="NAME", shell_complete=name_completion.clusters)
 def remove(*, name: str, by: str, confirm_dead: bool, **options: Any) -> None:
     """Remove a dead cluster from the federation. This cannot be undone.
 
-    Pods placed in it are released: their controllers replace them in other clusters. Pods created
-    in it are deleted in the clusters where they run.
+    Pods that were placed in the cluster are released, so that their controllers replace them in
+    other clusters. Pods that were created in the cluster are deleted from their targets.
     """
     if not confirm_dead:
         raise click.UsageError(
@@ -71,4 +74,4 @@ def remove(*, name: str, by: str, confirm_dead: bool, **options: Any) -> None:
 def _send(verb: str, name: str, by: str, options: dict[str, Any]) -> None:
     from mcs.app.operator_commands import send_command
 
-    click.echo(asyncio.run(send_command(log_source(options), verb, name, by=by)))
+    click.echo(asyncio.run(send_command(pop_log_source(options), verb, name, by=by)))

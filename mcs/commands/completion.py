@@ -1,4 +1,4 @@
-"""``mcs completion bash|zsh|fish``: the script by which a shell completes command lines."""
+"""`mcs completion`: prints the completion script for bash, zsh or fish."""
 
 from __future__ import annotations
 
@@ -9,25 +9,25 @@ from click.shell_completion import get_completion_class
 
 from mcs.commands.cli_support.options import epilog
 
-VARIABLE: Final = "_MCS_COMPLETE"
-"""The environment variable by which the script asks mcs (see click's documentation)."""
+COMPLETION_VARIABLE: Final = "_MCS_COMPLETE"
+"""The environment variable through which click's script requests completions from mcs."""
 
 
 @click.command(
     epilog=epilog(
-        (". <(mcs completion bash)", "in ~/.bashrc"),
-        (". <(mcs completion zsh)", "in ~/.zshrc, after compinit"),
+        (". <(mcs completion bash)", "add this to ~/.bashrc"),
+        (". <(mcs completion zsh)", "add this to ~/.zshrc, after compinit"),
         ("mcs completion fish > ~/.config/fish/completions/mcs.fish", ""),
-        notes="The completion of kubectl completes `kubectl mcs`, too.",
+        notes="If kubectl's own completion is set up, it also completes `kubectl mcs`.",
     )
 )
 @click.argument("shell", type=click.Choice(["bash", "zsh", "fish"]))
 def completion(shell: str) -> None:
     """Print the completion script for a shell.
 
-    It completes commands, options, files, and the clusters and pods in the log.
+    The script completes commands, options, files, and the names of clusters and pods in the log.
     """
-    found = get_completion_class(shell)
-    assert found is not None
+    completion_class = get_completion_class(shell)
+    assert completion_class is not None
     program = click.get_current_context().find_root().command
-    click.echo(found(program, {}, "mcs", VARIABLE).source())
+    click.echo(completion_class(program, {}, "mcs", COMPLETION_VARIABLE).source())

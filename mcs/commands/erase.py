@@ -1,4 +1,4 @@
-"""``mcs erase``: has the scheduler erase what the log has of the past."""
+"""`mcs erase`: makes the scheduler erase all past events from the log."""
 
 from __future__ import annotations
 
@@ -10,37 +10,37 @@ import click
 from mcs.commands.cli_support.options import (
     by_option,
     epilog,
-    log_source,
     nats_options,
+    pop_log_source,
 )
 
 
 @click.command(
     epilog=epilog(
-        ("mcs export /backup/mcs", "first, if some of it must be kept"),
+        ("mcs export /backup/mcs", "first export any history that you must keep"),
         ("mcs erase --confirm", ""),
-        notes="What the log has of pods that still exist is stated again: delete such a pod first, "
-        "if its status is what must not be kept.",
+        notes="The current state of existing pods is written to the log again. If a pod's status "
+        "contains the data that you want to erase, delete that pod first.",
     )
 )
 @nats_options
 @by_option
-@click.option("--confirm", is_flag=True, help="Confirm that the past may be lost for good.")
+@click.option("--confirm", is_flag=True, help="Confirm that past events will be lost permanently.")
 def erase(*, by: str, confirm: bool, **options: Any) -> None:
-    """Erase all events up to now from the log, and the snapshots of their states.
+    """Erase all past events and their snapshots from the log.
 
-    Pods run on, and `mcs verify` still checks what is left. Exports are not changed: delete them
-    yourself.
+    Running pods are not affected, and `mcs verify` can still check the remaining log. Exported
+    copies are not changed, so delete them yourself.
     """
     from mcs.app.operator_commands import erase_log
     from mcs.ports import Stream
 
     if not confirm:
         raise click.UsageError(
-            "`mcs why`, `mcs replay` and `mcs history` cannot show the past any more after this. "
-            "To keep it elsewhere, run `mcs export` first. Then run: mcs erase --confirm"
+            "after erasing, `mcs why`, `mcs replay` and `mcs history` cannot show past "
+            "events. To keep a copy, run `mcs export` first. Then run: mcs erase --confirm"
         )
-    first = asyncio.run(erase_log(log_source(options), by=by, on_sent=click.echo))
+    first = asyncio.run(erase_log(pop_log_source(options), by=by, on_sent=click.echo))
     click.echo(
         f"Erased. The log begins at decision {first[Stream.DECISIONS]}, "
         f"observation {first[Stream.OBSERVATIONS]}."

@@ -1,22 +1,22 @@
-"""``mcs estimate``."""
+"""`mcs estimate`: simulates a workload on a federation and on separate clusters."""
 
 from __future__ import annotations
 
 import click
 
-from mcs.commands.cli_support.options import epilog, option, typed
+from mcs.commands.cli_support.options import epilog, is_on_command_line, option
 from mcs.commands.cli_support.workloads import load_option, load_workload
 
 
 @click.command(
     epilog=epilog(
-        ("mcs estimate bursts", "batch jobs: how long do pods wait, how many nodes are saved?"),
+        ("mcs estimate bursts", "waits and node savings for batch jobs"),
         ("mcs estimate steady --load 1.3", "the same clusters under more load"),
-        ("mcs estimate diurnal --clusters 3 --nodes 20", "clusters of your size"),
+        ("mcs estimate diurnal --clusters 3 --nodes 20", "choose the size of the clusters"),
         ("mcs estimate bursts --policy binpack --policy spread", "compare placement policies"),
-        ("mcs estimate bursts --pool extra=16cpu,64Gi,max=6", "clusters that buy machines"),
+        ("mcs estimate bursts --pool extra=16cpu,64Gi,max=6", "clusters with an autoscaler"),
         ("mcs estimate nodes.csv pods.csv", "a trace of your own cluster"),
-        notes="The meaning of each figure, the models and the format of a trace: docs/quality.md.",
+        notes="See docs/quality.md for the figures, the models and the format of a trace.",
     )
 )
 @click.argument("workload", nargs=-1, required=True)
@@ -25,7 +25,7 @@ from mcs.commands.cli_support.workloads import load_option, load_workload
     "policies",
     multiple=True,
     show_default="most-replicas",
-    help="Placement policy; may be repeated.",
+    help="Placement policy to simulate. May be repeated.",
 )
 @option("--separate/--no-separate", default=True, hidden=True)
 @option("--clusters N", type=click.IntRange(1, 1000), default=4, help="Number of clusters.")
@@ -34,7 +34,8 @@ from mcs.commands.cli_support.workloads import load_option, load_workload
     type=click.IntRange(1, 10_000),
     default=None,
     show_default="6",
-    help="Nodes in each cluster, of 16 cpu and 64Gi. A trace has its own.",
+    help="Number of nodes per cluster, each with 16 cpu and 64Gi. Not for traces, which define "
+    "their own nodes.",
 )
 @option(
     "--pods N",
@@ -49,8 +50,8 @@ from mcs.commands.cli_support.workloads import load_option, load_workload
     "pools",
     envvar=None,
     multiple=True,
-    help="Compare with clusters that add nodes, as `mcs agent --pool` describes them: each one up "
-    "to this number.",
+    help="Also simulate autoscaling, with this node pool in each cluster. The format is that of "
+    "`mcs agent --pool`.",
 )
 @option(
     "--boot SECONDS",
@@ -64,7 +65,7 @@ from mcs.commands.cli_support.workloads import load_option, load_workload
     "idle_s",
     type=click.IntRange(0),
     default=600,
-    help="Time until one without pods is removed.",
+    help="Time until an empty node of --pool is removed.",
 )
 @option(
     "--grow-after SECONDS",
@@ -72,15 +73,16 @@ from mcs.commands.cli_support.workloads import load_option, load_workload
     envvar=None,
     type=click.IntRange(0),
     default=0,
-    help="How long a pod waits for others to end before a node is added for it.",
+    help="Time that a pod waits for free capacity before its cluster scales up.",
 )
 @option(
     "--trials N",
     type=click.IntRange(0, 1000),
     default=5,
-    help="Random orders in which nodes are removed to find how few are enough; 0: skip this.",
+    help="Number of trials to find the minimum number of nodes. Each trial removes nodes in a "
+    "random order. 0 skips this step.",
 )
-@option("--seed N", type=click.IntRange(0), default=0, help="For everything random.")
+@option("--seed N", type=click.IntRange(0), default=0, help="Seed for all random choices.")
 @option("--json", "as_json", is_flag=True, help="Print JSON instead of tables.")
 def estimate(
     *,
@@ -99,13 +101,13 @@ def estimate(
     seed: int,
     as_json: bool,
 ) -> None:
-    """Estimate what a federation would do for a workload, compared with separate clusters.
+    """Simulate a workload on a federation and on separate clusters.
 
-    It needs no cluster: the scheduler places simulated pods on counted time. The result shows how
-    long pods wait, how well nodes are used, and how many nodes a federation saves.
+    No cluster is needed, because the scheduler places simulated pods in simulated time. The result
+    shows how long pods wait, how well nodes are utilized, and how many nodes a federation saves.
 
-    WORKLOAD is a model (steady, bursts, diurnal or heavy-tail), or the files of a trace: CSV lists
-    of nodes and of pods.
+    WORKLOAD is either a synthetic model (steady, bursts, diurnal or heavy-tail) or a trace, which
+    consists of CSV files that list nodes and pods.
     """
     import msgspec
 
@@ -116,19 +118,21 @@ def estimate(
     from mcs.planning.estimate.report import print_estimate_report
     from mcs.planning.estimate.workload_simulation import create_simulation_policy
 
-    if not pools and any(map(typed, ("boot_s", "idle_s", "after_s"))):
-        raise click.UsageError("--boot, --idle and --grow-after need a --pool, which adds nodes")
+    if not pools and any(map(is_on_command_line, ("boot_s", "idle_s", "after_s"))):
+        raise click.UsageError("--boot, --idle and --grow-after need a --pool to scale up")
     policies = policies or (Policy().score,)
     for policy in policies:
-        create_simulation_policy(policy)  # refuses an unknown one before the work begins
-    growth = AutoscalerSettings(
+        # Reject an unknown policy before the simulation starts.
+        create_simulation_policy(policy)
+    autoscaler = AutoscalerSettings(
         pools=tuple(map(parse_pool, pools)), boot_s=boot_s, idle_s=idle_s, after_s=after_s
     )
-    found = load_workload(workload, clusters=clusters, nodes=nodes, pods=pods, seed=seed).speed_up(
-        load
+    simulated = load_workload(workload, clusters=clusters, nodes=nodes, pods=pods, seed=seed)
+    simulated = simulated.speed_up(load)
+    compared = compare_setups(
+        simulated, policies, autoscaler, separate=separate, trials=trials, seed=seed
     )
-    compared = compare_setups(found, policies, growth, separate=separate, trials=trials, seed=seed)
     if as_json:
         click.echo(msgspec.json.encode(compared))
     else:
-        print_estimate_report(found, compared)
+        print_estimate_report(simulated, compared)

@@ -1,4 +1,4 @@
-"""``mcs export``: copies the log to a folder."""
+"""`mcs export`: copies the log to a folder."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ import click
 
 from mcs.commands.cli_support.options import (
     epilog,
-    log_source,
     option,
+    pop_log_source,
     reading_options,
 )
 
@@ -21,26 +21,27 @@ if TYPE_CHECKING:
 
 @click.command(
     epilog=epilog(
-        ("mcs export /backup/mcs", "the first time all, later what is new"),
-        ("mcs status --log /backup/mcs", "read it, without NATS"),
-        ("zcat /backup/mcs/decisions-*.gz | jq .frame.events", "read it, without mcs"),
-        ("mcs export --parquet tables --log /backup/mcs", "its events as tables"),
+        ("mcs export /backup/mcs", "copy the log, or add its new events"),
+        ("mcs status --log /backup/mcs", "read the export without NATS"),
+        ("zcat /backup/mcs/decisions-*.gz | jq .frame.events", "read the export without mcs"),
+        ("mcs export --parquet tables --log /backup/mcs", "convert the export to Parquet tables"),
     )
 )
 @reading_options
 @option(
     "--parquet",
     is_flag=True,
-    help="Write Parquet tables instead, one for each kind of event. Replaces those in FOLDER.",
+    help="Write one Parquet table for each kind of event instead of JSON lines. Existing tables "
+    "in FOLDER are replaced.",
 )
 @click.argument("target", metavar="FOLDER", type=click.Path(file_okay=False, path_type=Path))
 def export(*, target: Path, parquet: bool, **options: Any) -> None:
     """Copy the log to FOLDER, as compressed JSON lines with a manifest.
 
-    The next run adds what is new, also after an interruption. It refuses a FOLDER that holds
-    another log, or more of this log than NATS has now.
+    Running the command again adds only the new events, and resumes an interrupted export. The
+    command fails if FOLDER contains a different log, or events beyond the end of the log in NATS.
     """
-    source = log_source(options)
+    source = pop_log_source(options)
     if parquet:
         _export_tables(source, target)
     else:
@@ -53,11 +54,11 @@ def _export_log(source: LogSource, folder: Path) -> None:
 
     with QueryProgressDisplay(delay_s=0.0) as progress:
         manifest, copied = asyncio.run(export_log(source, folder, progress))
-    segments = [each for kept in manifest.streams.values() for each in kept.segments]
+    segments = [each for stream in manifest.streams.values() for each in stream.segments]
     for each in copied:
-        kept = manifest.streams[each.stream]
-        held = f"{kept.first} to {kept.last}" if kept.segments else "empty"
-        click.echo(f"{each.stream:<13} {held}, {each.messages} new")
+        stream = manifest.streams[each.stream]
+        sequences = f"{stream.first} to {stream.last}" if stream.segments else "empty"
+        click.echo(f"{each.stream:<13} {sequences}, {each.messages} new")
     size = sum(each.file_bytes for each in segments) / 2**20
     click.echo(f"{folder}: {size:.1f} MiB in {len(segments)} segments")
     click.echo(f"Checkpoint {manifest.checkpoint}")
@@ -71,8 +72,8 @@ def _export_tables(source: LogSource, folder: Path) -> None:
         tables = asyncio.run(export_tables(source, folder, progress))
     if tables.skipped:
         click.echo(
-            f"this version of mcs cannot read {tables.skipped} of the events, which are left out: "
-            "upgrade it, or see `mcs log`",
+            f"this version of mcs cannot read {tables.skipped} of the events, so it skipped them: "
+            "upgrade mcs, or see `mcs log`",
             err=True,
         )
-    click.echo(f"{folder}: {tables.events:,} events of {tables.messages:,} messages")
+    click.echo(f"{folder}: {tables.events:,} events from {tables.messages:,} messages")

@@ -12,7 +12,7 @@ from mcs.commands.cli_support.options import (
     at_option,
     epilog,
     json_option,
-    log_source,
+    pop_log_source,
     reading_options,
 )
 
@@ -31,18 +31,18 @@ from mcs.commands.cli_support.options import (
 def history(*, pod: str, cluster: str, at: str, as_json: bool, **options: Any) -> None:
     """Show all events of a pod with the time between them, and the duration of each stage.
 
-    Pods that had the same name one after the other are shown separately.
+    If several pods have used the same name, each pod is shown separately.
     """
-    from mcs.commands.cli_support.output import create_wide_output, echo_json
+    from mcs.commands.cli_support.output import create_wide_console, echo_json
     from mcs.commands.cli_support.queries import check_points_in_time, run_query
     from mcs.query.events import parse_pod
     from mcs.query.pods.history_table import history_data, history_view
 
-    source = log_source(options)
+    source = pop_log_source(options)
     parse_pod(pod)
     check_points_in_time(at)
     pods = run_query(source, lambda log: log.pod_history(pod, cluster=cluster, at=at))
     if as_json:
         echo_json([history_data(each) for each in pods])
     else:
-        create_wide_output().print(history_view(pods))
+        create_wide_console().print(history_view(pods))

@@ -13,7 +13,7 @@ from mcs.commands.cli_support.install_options import (
     nats_dir_option,
     replicas_option,
 )
-from mcs.commands.cli_support.nats_members import folder_of
+from mcs.commands.cli_support.nats_members import resolve_folder
 from mcs.commands.cli_support.option_types import NAMESPACE
 from mcs.commands.cli_support.options import epilog, option
 
@@ -21,11 +21,14 @@ from mcs.commands.cli_support.options import epilog, option
 @click.command(
     epilog=epilog(
         ("mcs install kind-c1 kind-c2", ""),
-        ("mcs install kind-c1 kind-c2 --open-namespace default", "whose pods may run in both"),
-        ("mcs install gpu=arn:aws:eks:eu-west-1:1:cluster/g c1", "called gpu and c1"),
+        (
+            "mcs install kind-c1 kind-c2 --open-namespace default",
+            "share the namespace between both",
+        ),
+        ("mcs install gpu=arn:aws:eks:eu-west-1:1:cluster/g c1", "name the clusters gpu and c1"),
         ("mcs install kind-c1 kind-c2 --dry-run", ""),
-        notes="Call it again to add a cluster, to repair an installation, and to upgrade it. "
-        "Namespaces that do not exist are created.",
+        notes="Run the command again to add a cluster, or to repair or upgrade an installation. "
+        "Missing namespaces are created.",
     )
 )
 @image_option
@@ -35,16 +38,19 @@ from mcs.commands.cli_support.options import epilog, option
     "namespaces",
     type=NAMESPACE,
     multiple=True,
-    help="Let pods of this namespace run in the same namespace of all these clusters (repeatable).",
+    help="Let pods of this namespace run in the same namespace of all these clusters. May be "
+    "repeated.",
 )
 @option(
     "--ui",
     is_flag=True,
-    help="Also run `mcs ui` beside the scheduler, for all who may forward ports there. It stays "
-    "when you install again.",
+    help="Also deploy the web UI next to the scheduler. Anyone who may forward ports there can "
+    "open it. Later installs keep it.",
 )
 @nats_dir_option
-@click.option("--dry-run", is_flag=True, help="Print the YAML, without Secrets; change nothing.")
+@click.option(
+    "--dry-run", is_flag=True, help="Print the manifests, except Secrets, and change nothing."
+)
 @contexts_argument
 def install(
     *,
@@ -56,11 +62,12 @@ def install(
     nats_dir: str,
     dry_run: bool,
 ) -> None:
-    """Install mcs in clusters, and join them.
+    """Install mcs in clusters and join them into a federation.
 
-    CONTEXT is one of your kubeconfig, or NAME=CONTEXT to call the cluster NAME. The first cluster
-    also gets the scheduler, and NATS unless --nats-dir has the credentials of another server. At
-    the end, a small pod of each cluster runs in the next one.
+    CONTEXT is a context in your kubeconfig. Use NAME=CONTEXT to give the cluster a different name.
+    The first cluster also runs the scheduler. It runs NATS as well, unless --nats-dir contains the
+    credentials for another server. As a final test, each cluster runs a small pod in the next
+    cluster.
     """
     from mcs.commands.cli_support.progress import StepDisplay
     from mcs.install import install as installation
@@ -69,7 +76,7 @@ def install(
     options = InstallOptions(
         clusters=clusters, image=image, replicas=replicas, open=namespaces, ui=ui
     )
-    folder = folder_of(nats_dir)
+    folder = resolve_folder(nats_dir)
     if dry_run:
         click.echo(asyncio.run(installation.dry_run(options, folder)), nl=False)
         return

@@ -12,9 +12,10 @@ import click
 
 from mcs.commands.cli_support import name_completion
 from mcs.commands.cli_support.options import (
+    SINCE_HELP,
     epilog,
-    log_source,
     option,
+    pop_log_source,
     reading_options,
 )
 
@@ -27,33 +28,37 @@ _DAY_NS: Final = 86_400_000_000_000
 @click.command(
     epilog=epilog(
         ("mcs log --follow", ""),
-        ("mcs log --pod default/step-3", "one pod"),
+        ("mcs log --pod default/step-3", "the events of one pod"),
         ("mcs log --cluster c2 --since 10m", "the last ten minutes of one cluster"),
         ("mcs log --json | jq .event", "complete events"),
-        ("mcs log --cloudevents --follow", "for other tools"),
+        ("mcs log --cloudevents --follow", "stream CloudEvents to other tools"),
     )
 )
 @reading_options
 @option("--follow", "-f", is_flag=True, help="Keep printing new events.")
 @option(
-    "--cluster NAME", help="Only events of this cluster.", shell_complete=name_completion.clusters
+    "--cluster NAME",
+    help="Print only the events of this cluster.",
+    shell_complete=name_completion.clusters,
 )
 @option(
-    "--pod NS/NAME", help="Only events of this elected pod.", shell_complete=name_completion.pods
+    "--pod NS/NAME",
+    help="Print only the events of this elected pod.",
+    shell_complete=name_completion.pods,
 )
-@option("--since TIME", help="90s, 10m, 2h30m or 1d ago, or RFC 3339.")
+@option("--since TIME", help=SINCE_HELP)
 @option("--all", "everything", is_flag=True, help="Include heartbeats and other routine events.")
 @option("--json", "as_json", is_flag=True, help="Print one complete JSON object for each event.")
 @option("--cloudevents", is_flag=True, help="Print each event as a CloudEvent 1.0 in JSON.")
 def log(*, follow: bool, cluster: str, pod: str, since: str, **options: Any) -> None:
-    """Print the events of both streams, oldest first.
+    """Print the events of the log, oldest first.
 
-    Columns: time (UTC), stream (obs or dec) and sequence, cluster (for decisions source → target),
-    event.
+    The columns are the time (UTC), the stream (obs for observations, dec for decisions), the
+    sequence number, the cluster (source → target for decisions) and the event.
     """
     from mcs.commands.cli_support.queries import check_event_filter, run_query
 
-    source = log_source(options)
+    source = pop_log_source(options)
     check_event_filter(pod=pod, since=since)
     shown, hidden = run_query(
         source,
@@ -75,11 +80,11 @@ async def print_events(
     cloudevents: bool = False,
 ) -> tuple[int, int]:
     """Print events as they arrive, and return how many were shown and how many were hidden."""
-    from mcs.commands.cli_support.output import Output, echo_json
+    from mcs.commands.cli_support.output import SafeConsole, echo_json
     from mcs.text import log_lines
     from mcs.text.rich_text import to_rich_text
 
-    console = Output(highlight=False, soft_wrap=not sys.stdout.isatty())
+    console = SafeConsole(highlight=False, soft_wrap=not sys.stdout.isatty())
     shown = hidden = 0
     async with aclosing(entries):
         async for entry in entries:

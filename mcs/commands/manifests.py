@@ -1,4 +1,4 @@
-"""``mcs manifests agent|argo|kueue|nats|scheduler|ui``: YAML for ``kubectl apply -f -``."""
+"""`mcs manifests`: prints Kubernetes manifests for `kubectl apply -f -`."""
 
 from __future__ import annotations
 
@@ -9,7 +9,13 @@ import msgspec
 
 from mcs.commands.cli_support.install_options import image_option, replicas_option
 from mcs.commands.cli_support.option_types import DOMAIN, NAMESPACE, NETWORK, SECRET
-from mcs.commands.cli_support.options import epilog, log_source, option, reading_options, together
+from mcs.commands.cli_support.options import (
+    combine_options,
+    epilog,
+    option,
+    pop_log_source,
+    reading_options,
+)
 from mcs.commands.cli_support.processes import REFUSE_HELP
 
 domain_option = option(
@@ -17,29 +23,35 @@ domain_option = option(
     metavar="NAME",
     type=DOMAIN,
     default="multicluster.admiralty.io",
-    help="Domain of annotations and labels.",
+    help="Domain prefix of annotations and labels.",
 )
-_place = together(
+_deployment_options = combine_options(
     option(
         "--nats",
         metavar="URL",
         default="tls://nats.mcs-nats:4222",
-        help="NATS servers, as the pods reach them.",
+        help="URLs at which the pods reach the NATS servers.",
     ),
     option(
         "--nats-secret",
         metavar="NAME",
         type=SECRET,
         default=None,
-        help="Secret with the credentials for NATS that `mcs nats` wrote; '' for none. Default: "
+        help="Secret with the NATS credentials that `mcs nats` created, or '' for none. Default: "
         "mcs-agent-nats, mcs-scheduler-nats or mcs-ui-nats.",
     ),
     image_option,
-    option("--namespace", metavar="NAME", type=NAMESPACE, default="mcs-system", help="Namespace."),
+    option(
+        "--namespace",
+        metavar="NAME",
+        type=NAMESPACE,
+        default="mcs-system",
+        help="Namespace to deploy to.",
+    ),
     option("--service-monitor", is_flag=True, help="Add a ServiceMonitor for Prometheus Operator."),
 )
-_shared = together(
-    _place,
+_replicated_options = combine_options(
+    _deployment_options,
     replicas_option,
     domain_option,
 )
@@ -47,23 +59,33 @@ _shared = together(
 
 @click.group()
 def manifests() -> None:
-    """Print YAML for `kubectl apply -f -`."""
+    """Print Kubernetes manifests for `kubectl apply -f -`."""
 
 
 @manifests.command(
     epilog=epilog(
         ("mcs manifests agent --cluster c1 | kubectl apply -f -", ""),
-        ("mcs manifests agent --cluster gpu --target", "only runs pods of other clusters"),
-        notes="Set other options of `mcs agent` as MCS_… variables of the Deployment.",
+        ("mcs manifests agent --cluster gpu --target", "only run pods from other clusters"),
+        notes="To set other options of `mcs agent`, add MCS_… environment variables to the "
+        "Deployment.",
     )
 )
 @option("--cluster", metavar="NAME", required=True, help="The cluster's name in the federation.")
-@option("--source", is_flag=True, help="Source only: pods are created here.")
-@option("--target", is_flag=True, help="Target only: pods run here. Default: both.")
+@option(
+    "--source",
+    is_flag=True,
+    help="Make the cluster only a source, in which elected pods are created.",
+)
+@option(
+    "--target",
+    is_flag=True,
+    help="Make the cluster only a target, in which pods run. Default: both source and target.",
+)
 @option(
     "--foreign-certificate",
     is_flag=True,
-    help="cert-manager keeps the webhooks' certificate, with a Certificate mcs-webhook of yours.",
+    help="Let cert-manager manage the webhook certificate. You must create a Certificate named "
+    "mcs-webhook.",
 )
 @option("--refuse-while-away", is_flag=True, help=REFUSE_HELP)
 @option(
@@ -71,11 +93,11 @@ def manifests() -> None:
     metavar="CIDR",
     type=NETWORK,
     multiple=True,
-    help="Let only these addresses reach the webhooks, by a NetworkPolicy (repeatable).",
+    help="Add a NetworkPolicy that lets only these addresses reach the webhooks. May be repeated.",
 )
-@_shared
+@_replicated_options
 def agent(**options: Any) -> None:
-    """Print what one cluster needs: agent, RBAC, webhook and admission policies."""
+    """Print the agent, RBAC, webhooks and admission policies for one cluster."""
     from mcs.deployment.manifests import render_agent_manifests
     from mcs.deployment.rbac import SOURCE_AND_TARGET
     from mcs.names import parse_cluster_name
@@ -84,7 +106,7 @@ def agent(**options: Any) -> None:
     chosen = tuple(role for role in SOURCE_AND_TARGET if options[role])
     click.echo(
         render_agent_manifests(
-            _settings(options, "agent"),
+            _to_deployment_settings(options, "agent"),
             cluster=options["cluster"],
             own_certificate=not options["foreign_certificate"],
             api_servers=options["api_server"],
@@ -99,8 +121,8 @@ def agent(**options: Any) -> None:
     epilog=epilog(
         ("mcs manifests argo --namespace ml | kubectl apply -f -", "for a target without Argo"),
         ("mcs manifests argo --namespace ml --installed", "for a target with Argo"),
-        notes="The service account, the artifacts' server and the images must be usable in the "
-        "target, too.",
+        notes="The workflow's service account, artifact repository and images must also be "
+        "available in the target.",
     )
 )
 @option(
@@ -110,13 +132,15 @@ def agent(**options: Any) -> None:
     type=NAMESPACE,
     multiple=True,
     required=True,
-    help="Namespace of workflows (repeatable).",
+    help="Namespace in which workflows run. May be repeated.",
 )
 @option(
-    "--installed", is_flag=True, help="Argo Workflows is installed there: keep its definitions."
+    "--installed",
+    is_flag=True,
+    help="Omit the CRDs, because Argo Workflows is already installed in the target.",
 )
 def argo(namespaces: tuple[str, ...], installed: bool) -> None:
-    """Print what a target needs to run steps of Argo Workflows of other clusters."""
+    """Print what a target needs to run Argo Workflows steps from other clusters."""
     from mcs.deployment.manifests import render_result_manifests
 
     click.echo(render_result_manifests(namespaces, definitions=not installed), nl=False)
@@ -125,28 +149,40 @@ def argo(namespaces: tuple[str, ...], installed: bool) -> None:
 @manifests.command(
     epilog=epilog(
         ("mcs manifests kueue --queue research | kubectl apply -f -", ""),
-        ("mcs manifests kueue --queue research --namespace ml --share 50", "half of all clusters"),
-        notes="Kueue must be installed there.",
+        (
+            "mcs manifests kueue --queue research --namespace ml --share 50",
+            "half of the total capacity",
+        ),
+        notes="Kueue must be installed in the cluster where you apply the manifests.",
     )
 )
 @reading_options
 @option("--queue", metavar="NAME", type=NAMESPACE, required=True, help="The queue's name.")
 @option(
-    "--namespace", metavar="NAME", type=NAMESPACE, default="default", help="Namespace of its users."
+    "--namespace",
+    metavar="NAME",
+    type=NAMESPACE,
+    default="default",
+    help="Namespace of the queue's users.",
 )
-@option("--share", type=click.IntRange(0, 100), default=100, help="Percent of all clusters.")
+@option(
+    "--share",
+    type=click.IntRange(0, 100),
+    default=100,
+    help="Quota, as a percentage of the capacity of all targets.",
+)
 @option(
     "--agent-namespace",
     metavar="NAME",
     type=NAMESPACE,
     default="mcs-system",
-    help="Namespace of the agent, which keeps the quota in step.",
+    help="Namespace of the agent, which updates the quota when the capacity changes.",
 )
 @domain_option
 def kueue(
     *, queue: str, namespace: str, share: int, agent_namespace: str, domain: str, **options: Any
 ) -> None:
-    """Print a queue of Kueue with a share of what all clusters have now, by the log."""
+    """Print a Kueue queue whose quota is a share of the federation's current capacity."""
     from mcs.commands.cli_support.queries import run_query
     from mcs.deployment.manifests import to_yaml
     from mcs.deployment.queues import QueueSettings, build_queue_objects
@@ -155,7 +191,7 @@ def kueue(
     settings = QueueSettings(
         name=queue, namespace=namespace, share=share, agent=agent_namespace, domain=domain
     )
-    state = run_query(log_source(options), lambda history: history.at())
+    state = run_query(pop_log_source(options), lambda history: history.at())
     click.echo(to_yaml(build_queue_objects(settings, sum_target_capacity(state))), nl=False)
 
 
@@ -167,7 +203,7 @@ def kueue(
     )
 )
 def nats() -> None:
-    """Print one nats-server, which uses the Secret that `mcs nats init` wrote."""
+    """Print a single nats-server, which uses the Secret that `mcs nats init` created."""
     from mcs.deployment.manifests import to_yaml
     from mcs.deployment.nats_objects import build_nats_objects
 
@@ -177,41 +213,41 @@ def nats() -> None:
 @manifests.command(
     epilog=epilog(
         ("mcs manifests scheduler | kubectl apply -f -", ""),
-        notes="The scheduler connects to NATS only; it needs no access to Kubernetes.",
+        notes="The scheduler connects only to NATS and needs no access to the Kubernetes API.",
     )
 )
-@_shared
+@_replicated_options
 def scheduler(**options: Any) -> None:
-    """Print the scheduler's Deployment, for any cluster that reaches NATS."""
+    """Print the scheduler's Deployment, for any cluster that can reach NATS."""
     from mcs.deployment.manifests import render_scheduler_manifests
 
-    click.echo(render_scheduler_manifests(_settings(options, "scheduler")), nl=False)
+    click.echo(render_scheduler_manifests(_to_deployment_settings(options, "scheduler")), nl=False)
 
 
 @manifests.command(
     epilog=epilog(
         ("mcs manifests ui | kubectl apply -f -", ""),
-        ("kubectl -n mcs-system port-forward deployment/mcs-ui 8440", "shows it to you"),
-        notes="It connects to NATS only, and may only read.",
+        ("kubectl -n mcs-system port-forward deployment/mcs-ui 8440", "open it on localhost:8440"),
+        notes="The web UI connects only to NATS, with read-only permissions.",
     )
 )
-@_place
+@_deployment_options
 def ui(**options: Any) -> None:
-    """Print the page of `mcs ui`, for any cluster that reaches NATS."""
+    """Print the web UI's Deployment, for any cluster that can reach NATS."""
     from mcs.deployment.manifests import build_ui_objects, to_yaml
 
-    click.echo(to_yaml(build_ui_objects(_settings(options, "ui"))), nl=False)
+    click.echo(to_yaml(build_ui_objects(_to_deployment_settings(options, "ui"))), nl=False)
 
 
-def _settings(options: dict[str, Any], process: str) -> Any:
+def _to_deployment_settings(options: dict[str, Any], process: str) -> Any:
     from mcs.deployment.nats_server import get_default_secret_name
     from mcs.deployment.workloads import DeploymentSettings
     from mcs.errors import BadSettings
 
     if "@" in options["nats"]:
         raise BadSettings(
-            "--nats contains a user or password, which all who read Deployments would see: use the "
-            "certificates that `mcs nats` writes, with --nats-secret"
+            "--nats contains a user name or password, which anyone who can read Deployments "
+            "would see: use --nats-secret with the certificates that `mcs nats` creates"
         )
     if options["nats_secret"] is None:
         options["nats_secret"] = get_default_secret_name(process)

@@ -1,4 +1,4 @@
-"""``mcs nats``: the members of a federation, their certificates, and the files of nats-server."""
+"""`mcs nats`: manages a federation's members, their certificates and the files of nats-server."""
 
 from __future__ import annotations
 
@@ -8,23 +8,23 @@ import click
 
 from mcs.commands.cli_support.install_options import nats_dir_option
 from mcs.commands.cli_support.nats_members import (
-    folder_of,
     open_existing_folder,
     remove_members,
+    resolve_folder,
     to_members,
     update_folder,
     utc_now,
 )
-from mcs.commands.cli_support.options import epilog, option, together
+from mcs.commands.cli_support.options import combine_options, epilog, option
 from mcs.deployment.nats_server import list_initial_members
 
-_member = together(
+_member_options = combine_options(
     nats_dir_option,
     option(
         "--role",
         type=click.Choice(["cluster", "scheduler", "operator", "auditor", "admin"]),
         default="cluster",
-        help="What NATS allows it: see docs/security.md.",
+        help="Role of the member, which determines its permissions in NATS. See docs/security.md.",
     ),
     click.argument("names", metavar="NAME…", nargs=-1, required=True),
 )
@@ -32,14 +32,15 @@ _member = together(
 
 @click.group()
 def nats() -> None:
-    """Make accounts, certificates and the configuration for nats-server."""
+    """Manage the accounts, certificates and configuration for nats-server."""
 
 
 @nats.command(
     epilog=epilog(
         ("mcs nats init c1 c2", "for a server on this machine"),
         ("mcs nats init c1 c2 --host nats.example.com", ""),
-        notes="Nothing that exists is lost: called again, it adds what is missing.",
+        notes="It is safe to run this command again. It keeps existing credentials and adds "
+        "missing ones.",
     )
 )
 @nats_dir_option
@@ -47,17 +48,19 @@ def nats() -> None:
     "--host NAME",
     "hosts",
     multiple=True,
-    help="DNS name or IP address of the server, the first one for members (repeatable). Its "
-    "certificate has localhost and the names in deploy/nats, too. Default: 127.0.0.1.",
+    help="DNS name or IP address of the server. May be repeated, and members connect to the first "
+    "one. The server's certificate also covers localhost and the names in deploy/nats. "
+    "Default: 127.0.0.1.",
 )
 @click.argument("clusters", metavar="[CLUSTER]…", nargs=-1)
 def init(*, nats_dir: str, hosts: tuple[str, ...], clusters: tuple[str, ...]) -> None:
-    """Create a certificate authority, nats-server's configuration, and credentials for each cluster
-    and for one scheduler, operator, auditor and admin.
+    """Create a CA, the configuration of nats-server, and credentials.
+
+    Credentials are created for each CLUSTER, and for one scheduler, operator, auditor and admin.
     """
-    folder = folder_of(nats_dir)
+    folder = resolve_folder(nats_dir)
     exists = folder.exists()
-    update_folder(folder, runs=exists, add=list_initial_members(clusters), server_hosts=hosts)
+    update_folder(folder, is_running=exists, add=list_initial_members(clusters), server_hosts=hosts)
     if not exists:
         click.echo(f"Start nats-server in {folder.server}: nats-server --config nats.conf")
 
@@ -68,30 +71,32 @@ def init(*, nats_dir: str, hosts: tuple[str, ...], clusters: tuple[str, ...]) ->
         ("mcs nats add ann --role operator", "for a person"),
     )
 )
-@_member
+@_member_options
 def add(*, nats_dir: str, role: str, names: tuple[str, ...]) -> None:
-    """Make credentials for clusters, and let the running server know them."""
+    """Create credentials for new members, and reload the running server."""
     update_folder(open_existing_folder(nats_dir), add=to_members(role, names))
 
 
 @nats.command(
     epilog=epilog(
         ("mcs nats remove c3", ""),
-        notes="The server ends their connections, and this command says when it knows. "
-        "They are not valid again if the cluster is added later. `mcs cluster remove` removes a "
-        "cluster from the log.",
+        notes="The server closes the members' connections, and this command reports when the "
+        "server has loaded the change. The old credentials stay invalid even if you add the "
+        "member again. To remove a cluster from scheduling, use `mcs cluster remove`.",
     )
 )
-@_member
+@_member_options
 def remove(*, nats_dir: str, role: str, names: tuple[str, ...]) -> None:
-    """Delete credentials, and have the running server reject them."""
+    """Delete the credentials of members, and make the running server reject them."""
     remove_members(nats_dir, role, names)
 
 
-@nats.command(epilog=epilog(("mcs nats renew", "at least every four months: see `mcs nats list`")))
+@nats.command(
+    epilog=epilog(("mcs nats renew", "run at least every four months (see `mcs nats list`)"))
+)
 @nats_dir_option
 def renew(*, nats_dir: str) -> None:
-    """Renew certificates of which two thirds of the lifetime have passed."""
+    """Renew the certificates that are past two thirds of their lifetime."""
     update_folder(open_existing_folder(nats_dir))
 
 

@@ -11,15 +11,15 @@ from mcs.commands.cli_support import name_completion
 from mcs.commands.cli_support.options import (
     by_option,
     epilog,
-    log_source,
     nats_options,
+    pop_log_source,
 )
 
 
 @click.command(
     epilog=epilog(
         ("mcs release c1/default/step-3", ""),
-        notes="`mcs status` lists the pods that need it.",
+        notes="`mcs status` lists the pods that need to be released.",
     )
 )
 @nats_options
@@ -28,8 +28,8 @@ from mcs.commands.cli_support.options import (
 def release(*, pod: str, by: str, **options: Any) -> None:
     """Finish the deletion of a pod without waiting for its delegate.
 
-    For a pod that hangs in Terminating because the cluster where it runs does not answer. When that
-    cluster returns, its agent deletes the delegate.
+    Use this command if a pod is stuck in Terminating because its target cluster is unreachable.
+    When the target comes back, its agent deletes the delegate.
     """
     from mcs.app.operator_commands import send_command
 
@@ -39,6 +39,6 @@ def release(*, pod: str, by: str, **options: Any) -> None:
             f"{pod!r} is not a pod: use CLUSTER/NAMESPACE/NAME, such as c1/default/step-3"
         )
     cluster, namespace, name = parts
-    source = log_source(options)
+    source = pop_log_source(options)
     sending = send_command(source, "release", cluster, namespace=namespace, name=name, by=by)
     click.echo(asyncio.run(sending))

@@ -12,11 +12,11 @@ import click
 from mcs.commands.cli_support.options import (
     at_option,
     epilog,
+    is_on_command_line,
     json_option,
-    log_source,
     option,
+    pop_log_source,
     reading_options,
-    typed,
 )
 
 if TYPE_CHECKING:
@@ -36,29 +36,29 @@ if TYPE_CHECKING:
 @reading_options
 @at_option
 @json_option
-@option("--follow", "-f", is_flag=True, help="Play history up to --at.")
+@option("--follow", "-f", is_flag=True, help="Play back the log from --since to --at.")
 @option(
     "--speed FACTOR",
     type=click.FloatRange(min=0, min_open=True),
     default=10.0,
-    help="With --follow: seconds of history per second.",
+    help="Playback speed for --follow, in seconds of the log per second.",
 )
-@option("--since MOMENT", help="With --follow: where to begin, as --at.")
-@option("--plain", is_flag=True, help="With --follow: print lines in place of the live view.")
+@option("--since MOMENT", help="Start of the playback for --follow, in the same format as --at.")
+@option("--plain", is_flag=True, help="With --follow, print plain lines instead of the live view.")
 def replay(*, at: str, as_json: bool, follow: bool, **options: Any) -> None:
-    """Show the state at any past moment, as `mcs status` does for the present.
+    """Show the output of `mcs status` for a past point in time.
 
-    With --follow, play the history: a live view on a terminal, lines elsewhere. Pauses of more than
-    two seconds are shortened.
+    With --follow, the command plays back the log. It shows a live view on a terminal, and otherwise
+    prints lines. Pauses of more than two seconds are shortened.
     """
     from mcs.commands.cli_support.queries import check_points_in_time
     from mcs.commands.cli_support.status_output import print_status
 
-    source = log_source(options)
+    source = pop_log_source(options)
     if follow and as_json:
         raise click.UsageError("--follow and --json cannot be combined: leave out one of them")
     for name in ("since", "speed", "plain"):
-        if typed(name) and not follow:
+        if is_on_command_line(name) and not follow:
             raise click.UsageError(f"--{name} needs --follow: add it, or leave out --{name}")
     check_points_in_time(at)
     if follow:
@@ -70,14 +70,14 @@ def replay(*, at: str, as_json: bool, follow: bool, **options: Any) -> None:
 
 def _play(source: LogSource, *, since: str, at: str, speed: float, plain: bool) -> None:
     """Play back the log from `since` to `at`, in a live view or as lines."""
-    from mcs.commands.cli_support.output import Output
+    from mcs.commands.cli_support.output import SafeConsole
     from mcs.commands.cli_support.progress import QueryProgressDisplay
     from mcs.commands.cli_support.queries import run_query
     from mcs.query.status.replay_view import ReplayView, format_step
     from mcs.text.amounts import format_duration
     from mcs.text.rich_text import to_rich_text
 
-    console, progress = Output(highlight=False), QueryProgressDisplay()
+    console, progress = SafeConsole(highlight=False), QueryProgressDisplay()
     is_live = console.is_terminal and not plain
 
     async def play(history: History) -> tuple[Player, int, float]:

@@ -9,11 +9,11 @@ import msgspec
 
 from mcs.commands.cli_support.options import (
     epilog,
-    log_source,
+    is_on_command_line,
     nats_options,
     option,
+    pop_log_source,
     process_options,
-    typed,
 )
 from mcs.commands.cli_support.processes import (
     STOPPING_NOTE,
@@ -27,7 +27,7 @@ from mcs.commands.cli_support.processes import (
         ("mcs scheduler", ""),
         ("mcs scheduler --lost-after 120", "for clusters with unreliable networks"),
         ("mcs scheduler --score prefer:onprem", "use other clusters when onprem is full"),
-        ("mcs scheduler --rehearse binpack", "what would another policy choose?"),
+        ("mcs scheduler --rehearse binpack", "compare another policy without placing pods"),
         notes=STOPPING_NOTE,
     )
 )
@@ -36,30 +36,30 @@ from mcs.commands.cli_support.processes import (
 @option(
     "--score POLICY",
     default="most-replicas",
-    help="Which of the clusters where a pod fits gets it: most-replicas, binpack, spread, "
-    "cheapest, prefer-home, prefer:CLUSTER,CLUSTER,… or a blend such as 2*most-replicas+spread "
-    "(policy).",
+    help="How to choose among the clusters in which a pod fits: most-replicas, binpack, spread, "
+    "cheapest, prefer-home, prefer:CLUSTER,CLUSTER,… or a weighted sum such as "
+    "2*most-replicas+spread (policy).",
 )
 @option(
     "--lost-after SECONDS",
     "lost_after_s",
     type=click.IntRange(min=10),
     default=40,
-    help="A cluster without a heartbeat for so long is lost (policy).",
+    help="Time without a heartbeat after which a cluster is considered lost (policy).",
 )
 @option(
     "--stuck-after SECONDS",
     "stuck_after_s",
     type=click.IntRange(min=1),
     default=30,
-    help="A pod that cannot start for so long is tried in another cluster (policy).",
+    help="Time after which a pod that has not started is retried in another cluster (policy).",
 )
 @option(
     "--grow-after SECONDS",
     "grow_after_s",
     type=click.IntRange(min=0),
     default=0,
-    help="A pod that fits nowhere waits so long for others to end, before a cluster adds a node "
+    help="Time that a pod which fits nowhere waits for free capacity before a cluster scales up "
     "for it (policy).",
 )
 @option(
@@ -67,60 +67,67 @@ from mcs.commands.cli_support.processes import (
     "grow_within_s",
     type=click.IntRange(min=1),
     default=600,
-    help="A pod that waits for a new node for so long is tried in another cluster (policy).",
+    help="Time that a pod waits for a new node before it is retried in another cluster (policy).",
 )
 @option(
     "--backoff SECONDS",
     "backoff_s",
     type=click.IntRange(min=1),
     default=10,
-    help="First wait before a pod is tried again in a cluster that rejected it (policy).",
+    help="Initial back-off before a pod is retried in a cluster that rejected it (policy).",
 )
 @option(
     "--backoff-max SECONDS",
     "backoff_max_s",
     type=click.IntRange(min=1),
     default=300,
-    help="Longest such wait (policy).",
+    help="Maximum back-off before a pod is retried in a cluster that rejected it (policy).",
 )
 @option(
     "--snapshot-every SECONDS",
     "snapshot_every_s",
     type=click.IntRange(min=0),
     default=300,
-    help="Interval between snapshots of the state, for faster starts. 0: none, and no trimming.",
+    help="Interval between snapshots of the state, which speed up restarts. 0 disables snapshots "
+    "and log trimming.",
 )
 @option(
     "--keep HOURS",
     type=click.FloatRange(min=1),
     default=48.0,
-    help="How long events stay in NATS at least; export them to keep them longer.",
+    help="Minimum time for which NATS retains events. To keep them longer, use `mcs export`.",
 )
 @option(
     "--log-limit MIB",
     type=click.IntRange(min=0),
     default=0,
-    help="Space for the log in NATS: beyond 80%, events are kept for less time. 0: no limit.",
+    help="Size limit for the log in NATS. Above 80% of the limit, the retention time is reduced. "
+    "0 disables the limit.",
 )
 @option(
     "--rehearse POLICY",
-    help="Only rehearse this policy: follow the log beside the other schedulers, never become "
-    "active, and report every hour where it would have placed pods.",
+    help="Try this policy without placing pods. The process follows the log, never becomes "
+    "active, and reports every hour where it would have placed pods.",
 )
 def scheduler(**options: Any) -> None:
-    """Run a scheduler. Several may run: one is active, the others stand by.
+    """Run a scheduler.
 
-    Options marked (policy) apply to the whole federation: the scheduler that becomes active records
-    them in the log. Give all schedulers the same.
+    You can run several replicas. One replica is active, and the others are on standby.
+
+    Options marked (policy) apply to the whole federation, because a scheduler records them in the
+    log when it becomes active. Give all replicas the same values.
     """
     from mcs.app.scheduler import run_rehearsal, run_scheduler
     from mcs.decisions.policies.registry import scoring
     from mcs.settings import SchedulerSettings
 
-    scoring(options["score"])  # fail now, not when this scheduler becomes active
-    source = log_source(options, "scheduler")
-    if (policy := options.pop("rehearse")) or typed("rehearse"):
-        scoring(policy)  # refuses an empty one: --rehearse "$POLICY" must not place pods
+    # Reject an invalid policy at startup. A standby would otherwise fail only when it takes over.
+    scoring(options["score"])
+    source = pop_log_source(options, "scheduler")
+    if (policy := options.pop("rehearse")) or is_on_command_line("rehearse"):
+        # This rejects an empty policy, so that `--rehearse "$POLICY"` with an unset variable cannot
+        # start a scheduler that places pods.
+        scoring(policy)
         run_until_stopped(
             "scheduler", options, run_rehearsal(source, policy, to_process_settings(options))
         )

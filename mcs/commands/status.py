@@ -9,8 +9,8 @@ import click
 from mcs.commands.cli_support.options import (
     epilog,
     json_option,
-    log_source,
     option,
+    pop_log_source,
     reading_options,
 )
 
@@ -19,7 +19,7 @@ from mcs.commands.cli_support.options import (
     epilog=epilog(
         ("mcs status", ""),
         ("mcs status --since 1d", "what has changed since yesterday"),
-        ("mcs status --forecasts", "did pods start when they were expected to?"),
+        ("mcs status --forecasts", "check how accurate the forecast start times were"),
         ("mcs status --json | jq .waiting", ""),
         ("mcs status --demo-dir ./mcs-demo", "after `mcs demo`"),
     )
@@ -28,36 +28,41 @@ from mcs.commands.cli_support.options import (
 @option(
     "--since TIME",
     envvar=None,
-    help="Show what has changed since then: 10m, 2h30m or 1d ago, or RFC 3339.",
+    help="Show the changes since this time: a duration before now (10m, 2h30m, 1d) or an RFC 3339 "
+    "time.",
 )
-@option("--forecasts", is_flag=True, help="Show how often forecasts held; may take minutes.")
+@option(
+    "--forecasts",
+    is_flag=True,
+    help="Show how accurate past forecasts of start times were. This may take minutes.",
+)
 @json_option
 def status(*, since: str, forecasts: bool, as_json: bool, **options: Any) -> None:
-    """Show clusters with their free capacity, running, waiting and stuck pods.
+    """Show the free capacity of each cluster, and the running, waiting and stuck pods.
 
-    The state is computed from the log, as a scheduler does; no cluster is contacted.
+    The command computes the state from the log and does not contact any cluster.
     """
-    from mcs.commands.cli_support.output import Output, echo_json
+    from mcs.commands.cli_support.output import SafeConsole, echo_json
     from mcs.commands.cli_support.queries import check_points_in_time, run_query
     from mcs.commands.cli_support.status_output import print_status
     from mcs.query.forecasts import accuracy_to_json, format_accuracy
     from mcs.query.status.changes_since import changes_view
 
-    source = log_source(options)
+    source = pop_log_source(options)
     if since and forecasts:
-        raise click.UsageError("--forecasts looks at the whole log: leave out --since")
+        raise click.UsageError("--forecasts always covers the whole log: leave out --since")
     check_points_in_time(since)
     if forecasts:
         accuracy = run_query(source, lambda history: history.review_forecasts())
         if as_json:
             echo_json(accuracy_to_json(accuracy))
         else:
-            Output().print(format_accuracy(accuracy))
+            SafeConsole().print(format_accuracy(accuracy))
     elif since:
         changes = run_query(source, lambda history: history.changes(since))
         if as_json:
             echo_json(changes)
         else:
-            Output(highlight=False).print(changes_view(changes))
+            SafeConsole(highlight=False).print(changes_view(changes))
     else:
         print_status(source, as_json=as_json)

@@ -1,4 +1,4 @@
-"""``mcs streams apply``: creates the streams in NATS, or compares them with what mcs needs."""
+"""`mcs streams apply`: creates the streams in NATS, or checks their settings."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ import click
 
 from mcs.adapters.nats.streams import AppliedStream, AppliedStreams, apply_streams
 from mcs.app.log_source import open_nats
-from mcs.commands.cli_support.options import epilog, log_source, nats_options, option
+from mcs.commands.cli_support.options import epilog, nats_options, option, pop_log_source
 
-DIFFERS = 6
+EXIT_STREAM_DIFFERS = 6
 
 
 @click.group()
@@ -25,22 +25,30 @@ def streams() -> None:
         ("mcs streams apply", ""),
         ("mcs streams apply --replicas 3", "for a cluster of three NATS servers"),
         ("mcs streams apply --change", "also correct settings of existing streams"),
-        notes="Exit code 6: a stream still differs.",
+        notes="The exit code is 6 if a stream still differs from the required settings.",
     ),
 )
 @nats_options
-@option("--replicas", type=click.IntRange(1, 5), default=1, help="Copies of each stream.")
-@option("--change", is_flag=True, help="Correct settings where no data can be lost.")
+@option(
+    "--replicas", type=click.IntRange(1, 5), default=1, help="Number of replicas of each stream."
+)
+@option(
+    "--change",
+    is_flag=True,
+    help="Correct the settings of existing streams, unless that could lose data.",
+)
 def apply(*, replicas: int, change: bool, **options: Any) -> None:
-    """Create the streams OBSERVATIONS and DECISIONS and the store for snapshots, or compare
-    existing ones with what mcs needs. Deletes nothing.
+    """Create the streams OBSERVATIONS and DECISIONS and the snapshot store.
+
+    If they already exist, the command compares their settings with those that mcs requires. It
+    never deletes anything.
     """
-    applied = asyncio.run(_apply(log_source(options, "admin"), replicas, change=change))
+    applied = asyncio.run(_apply(pop_log_source(options, "admin"), replicas, change=change))
     click.echo(f"nats-server {applied.server_version}")
     for stream in (*applied.streams, applied.snapshots):
-        _print(stream, change=change)
+        _print_stream(stream, change=change)
     if not applied.correct:
-        raise click.exceptions.Exit(DIFFERS)
+        raise click.exceptions.Exit(EXIT_STREAM_DIFFERS)
 
 
 async def _apply(source: Any, replicas: int, *, change: bool) -> AppliedStreams:
@@ -48,10 +56,10 @@ async def _apply(source: Any, replicas: int, *, change: bool) -> AppliedStreams:
         return await apply_streams(log, replicas=replicas, change=change)
 
 
-def _print(stream: AppliedStream, *, change: bool) -> None:
-    what = "created" if stream.created else "correct" if stream.correct else "differs"
-    colour = "red" if what == "differs" else "green"
-    click.echo(f"{stream.stream:<13} {click.style(what, fg=colour)}  identity {stream.identity}")
+def _print_stream(stream: AppliedStream, *, change: bool) -> None:
+    outcome = "created" if stream.created else "correct" if stream.correct else "differs"
+    colour = "red" if outcome == "differs" else "green"
+    click.echo(f"{stream.stream:<13} {click.style(outcome, fg=colour)}  identity {stream.identity}")
     for difference in stream.differences:
         if difference.applied:
             remedy = click.style("changed", fg="green")

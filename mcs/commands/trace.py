@@ -1,4 +1,4 @@
-"""``mcs trace``: sends the way of pods through the federation to OpenTelemetry."""
+"""`mcs trace`: sends a trace of each pod's life cycle to OpenTelemetry."""
 
 from __future__ import annotations
 
@@ -6,34 +6,40 @@ from typing import Any
 
 import click
 
-from mcs.commands.cli_support.options import epilog, log_source, option, reading_options
+from mcs.commands.cli_support.options import (
+    SINCE_HELP,
+    epilog,
+    option,
+    pop_log_source,
+    reading_options,
+)
 
 
 @click.command(
     epilog=epilog(
         ("mcs trace", "all pods in the log"),
         ("mcs trace --pod default/step-3", "one pod"),
-        ("mcs trace --since 1h --follow", "as a service, which may be restarted"),
-        notes="The collector is that of OTEL_EXPORTER_OTLP_ENDPOINT, by default "
-        "http://localhost:4318. OpenTelemetry's other variables apply as well.",
+        ("mcs trace --since 1h --follow", "keep sending spans (safe to restart)"),
+        notes="Set the collector's address with OTEL_EXPORTER_OTLP_ENDPOINT (default: "
+        "http://localhost:4318). The other OpenTelemetry environment variables also apply.",
     )
 )
 @reading_options
-@option("--pod NS/NAME", help="Only traces of this elected pod.")
-@option("--since TIME", help="90s, 10m, 2h30m or 1d ago, or RFC 3339.")
+@option("--pod NS/NAME", help="Send only the traces of this elected pod.")
+@option("--since TIME", help=SINCE_HELP)
 @option("--follow", "-f", is_flag=True, help="Keep sending new spans.")
 def trace(*, pod: str, since: str, follow: bool, **options: Any) -> None:
-    """Send traces of pods to an OpenTelemetry collector, made from the log.
+    """Build traces of pods from the log, and send them to an OpenTelemetry collector.
 
-    A trace has the pod's uid as its id, and a span for each stage of `mcs history`, sent when the
-    stage has ended. Spans that are sent again have the same ids.
+    The trace ID is the pod's UID. Each stage that `mcs history` shows is a span, which is sent when
+    the stage ends. A span that is sent again keeps its ID.
     """
     from mcs.app.traces import send_traces
     from mcs.commands.cli_support.queries import check_event_filter, run_query
 
     check_event_filter(pod=pod, since=since)
     sent = run_query(
-        log_source(options),
+        pop_log_source(options),
         lambda history: send_traces(history, pod=pod, since=since, follow=follow),
     )
     click.echo(f"sent {sent} spans")

@@ -1,4 +1,4 @@
-"""``mcs ui``: a page that shows the federation, now and at any moment of its past."""
+"""`mcs ui`: serves the web UI, which shows current and past states of the federation."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from mcs.app.log_source import LogSource, meter_certificate, wait_for_log
 from mcs.app.process import ProcessSettings, run_process, serve_metrics
 from mcs.commands.cli_support.options import (
     epilog,
-    log_source,
     option,
+    pop_log_source,
     process_options,
     reading_options,
 )
@@ -33,32 +33,36 @@ from mcs.ui import backend
     "--listen",
     metavar="HOST:PORT",
     default="127.0.0.1:8440",
-    help="Where to serve the page. Everybody who reaches it sees the log.",
+    help="Address on which to serve the web UI. There is no login, so anyone who can reach this "
+    "address can read the log.",
 )
 @process_options
 def ui(*, listen: str, **options: Any) -> None:
-    """Serve a page with clusters, their nodes and pods, who waits and why, and a time line.
+    """Serve the web UI, which shows clusters, nodes, waiting pods and a timeline.
 
-    It only reads the log, with your credentials. A link opens the moment that it was copied at.
+    The web UI reads the log with your credentials and never writes to it. To share a past point in
+    time, copy the URL from your browser.
     """
     process = msgspec.convert(options, ProcessSettings)
-    run_process(_main(log_source(options), listen, process), process, "ui")
+    run_process(_serve(pop_log_source(options), listen, process), process, "ui")
 
 
-async def _main(source: LogSource, listen: str, process: ProcessSettings) -> None:
+async def _serve(source: LogSource, listen: str, process: ProcessSettings) -> None:
     async with contextlib.AsyncExitStack() as stack:
-        if process.metrics_port:  # in a cluster, where NATS may start later
-            registry, missing = CollectorRegistry(), "NATS does not answer yet"
+        # A metrics port indicates a deployment in a cluster, where NATS may start later. Wait for
+        # NATS in that case, instead of failing at once.
+        if process.metrics_port:
+            registry, unready_reason = CollectorRegistry(), "not connected to NATS yet"
             meter_certificate(source, registry)
-            await serve_metrics(stack, process, registry, lambda: missing)
+            await serve_metrics(stack, process, registry, lambda: unready_reason)
             async with contextlib.AsyncExitStack() as connection:
                 await wait_for_log(connection, source, "mcs ui")
-            missing = ""
+            unready_reason = ""
         await backend.serve(source, listen, on_started=_print_address, on_error=_print_error)
 
 
 def _print_address(url: str) -> None:
-    click.echo(f"Open {url} in a browser. Ctrl+C ends it.")
+    click.echo(f"Open {url} in a browser. Press Ctrl+C to stop.")
 
 
 def _print_error(error: Exception) -> None:

@@ -12,7 +12,7 @@ from mcs.commands.cli_support.install_options import (
     contexts_argument,
     nats_dir_option,
 )
-from mcs.commands.cli_support.nats_members import folder_of, remove_members
+from mcs.commands.cli_support.nats_members import remove_members, resolve_folder
 from mcs.commands.cli_support.options import (
     epilog,
 )
@@ -21,45 +21,47 @@ from mcs.commands.cli_support.options import (
 @click.command(
     epilog=epilog(
         ("mcs uninstall kind-c1 kind-c2", ""),
-        notes="To remove a cluster that no longer exists: mcs cluster remove.",
+        notes="To remove a cluster that no longer exists, use `mcs cluster remove`.",
     )
 )
 @click.option(
     "--delete-pods",
     is_flag=True,
-    help="Delete elected pods; otherwise there may be none. What controllers create in their place "
-    "runs in its own cluster.",
+    help="Delete all elected pods. Without this option, the command fails if any exist. "
+    "Replacement pods that controllers create run locally.",
 )
 @nats_dir_option
 @contexts_argument
 def uninstall(*, clusters: tuple[str, ...], nats_dir: str, delete_pods: bool) -> None:
-    """Remove mcs, and all that it made, from clusters.
+    """Remove mcs and all objects that it created from clusters.
 
-    With the cluster that has NATS, the log and all credentials are deleted. Other clusters stay
-    together when some leave.
+    Uninstalling the cluster that runs NATS also deletes the log and all credentials. If you
+    uninstall other clusters, the remaining clusters continue to work as a federation.
     """
     from mcs.commands.cli_support.progress import StepDisplay
     from mcs.errors import ClusterError, LogError, NotReady
     from mcs.install import uninstall as removal
 
-    folder = folder_of(nats_dir)
+    folder = resolve_folder(nats_dir)
     with StepDisplay() as steps:
-        left = asyncio.run(removal.uninstall(clusters, folder, steps, delete_pods=delete_pods))
-    if left and folder.exists():
+        uninstalled = asyncio.run(
+            removal.uninstall(clusters, folder, steps, delete_pods=delete_pods)
+        )
+    if uninstalled and folder.exists():
         try:
-            asyncio.run(_leave(left, str(folder.path)))
+            asyncio.run(_remove_from_federation(uninstalled, str(folder.path)))
         except (LogError, ClusterError) as error:
-            names = ", ".join(left)
+            names = ", ".join(uninstalled)
             raise NotReady(
-                f"mcs is gone from {names}, but the federation does not know it: {error}\n"
-                "Run this again when NATS answers. If it is gone for good, uninstall the other "
-                f"clusters, too, and delete {folder.path}"
+                f"mcs was uninstalled from {names}, but the log could not be updated: {error}\n"
+                "Run this command again when NATS is available. If NATS is permanently lost, "
+                f"uninstall the other clusters too, and delete {folder.path}"
             ) from error
-        remove_members(str(folder.path), "cluster", left)
+        remove_members(str(folder.path), "cluster", uninstalled)
 
 
-async def _leave(clusters: Sequence[str], nats_dir: str) -> None:
-    """Have the scheduler release the pods of removed clusters, and those placed there."""
+async def _remove_from_federation(clusters: Sequence[str], nats_dir: str) -> None:
+    """Remove clusters from the federation, so that the scheduler releases their pods."""
     from mcs.app.log_source import LogSource
     from mcs.app.operator_commands import send_command
     from mcs.query.errors import NotInLog

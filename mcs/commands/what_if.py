@@ -1,4 +1,4 @@
-"""``mcs what-if``: the same pods, decided again."""
+"""`mcs what-if`: simulates past pods with another policy, capacity or load."""
 
 from __future__ import annotations
 
@@ -8,12 +8,13 @@ import click
 
 from mcs.commands.cli_support import name_completion
 from mcs.commands.cli_support.options import (
+    SINCE_HELP,
     epilog,
+    is_on_command_line,
     json_option,
-    log_source,
     option,
+    pop_log_source,
     reading_options,
-    typed,
 )
 from mcs.commands.cli_support.workloads import load_option, load_workload
 
@@ -21,32 +22,35 @@ from mcs.commands.cli_support.workloads import load_option, load_workload
 @click.command(
     "what-if",
     epilog=epilog(
-        ("mcs what-if --since 2d", "does deciding again give what happened?"),
+        ("mcs what-if --since 2d", "compare the simulation with reality"),
         ("mcs what-if --since 2d --policy binpack --policy spread", ""),
-        ("mcs what-if --without gpu-east --add gpu-west=20", "other clusters"),
-        ("mcs what-if --since 2d --until 1d --load 1.5", "yesterday, with half as many pods again"),
+        ("mcs what-if --without gpu-east --add gpu-west=20", "change the clusters' nodes"),
+        ("mcs what-if --since 2d --until 1d --load 1.5", "yesterday, with 50% more load"),
         ("mcs what-if --log /backup/mcs --since 30d", "from an exported log"),
         ("mcs what-if nodes.csv pods.csv --policy binpack", "a trace, as for `mcs estimate`"),
-        notes="The meaning of each figure: docs/monitoring.md.",
+        notes="See docs/monitoring.md for the meaning of each figure.",
     ),
 )
 @click.argument("workload", nargs=-1)
-@option("--since TIME", default="1d", help="90s, 10m, 2h30m or 1d ago, or RFC 3339.")
-@option("--until TIME", help="As --since. By default, up to now.")
+@option("--since TIME", default="1d", help=SINCE_HELP)
+@option("--until TIME", help="End time, in the same format as --since. Default: now.")
 @option(
-    "--policy TEXT", "policies", multiple=True, help="Another placement policy; may be repeated."
+    "--policy TEXT",
+    "policies",
+    multiple=True,
+    help="Placement policy to simulate. May be repeated.",
 )
 @option(
     "--without CLUSTER",
     multiple=True,
-    help="Take this cluster's nodes away; may be repeated.",
+    help="Remove all nodes of this cluster. May be repeated.",
     shell_complete=name_completion.clusters,
 )
 @option(
     "--add CLUSTER=N",
     "added",
     multiple=True,
-    help="Add N nodes to a cluster, like those that it has; may be repeated.",
+    help="Add N nodes to a cluster, modeled on its existing nodes. May be repeated.",
 )
 @load_option
 @option(
@@ -70,28 +74,28 @@ def what_if(
     as_json: bool,
     **options: Any,
 ) -> None:
-    """Decide again about the pods of the log: under another policy, with other clusters, or with
-    more pods.
+    """Simulate the pods in the log with another policy, capacity or load.
 
-    The scheduler's own code decides, and each pod runs as long as it did. Without an option, the
-    result should be what happened, and the command says how closely it is. Nothing is written.
+    The simulation uses the real scheduler code, and each pod runs for as long as it really did.
+    Without options, the simulation should reproduce what happened, and the output shows how closely
+    it does. The log and the clusters are not changed.
 
-    WORKLOAD is what `mcs estimate` takes: the files of a trace, or a model. It replaces the log.
+    WORKLOAD is a trace or a model, as for `mcs estimate`. It is used instead of the log.
     """
-    from mcs.commands.cli_support.output import Output, echo_json
+    from mcs.commands.cli_support.output import SafeConsole, echo_json
     from mcs.commands.cli_support.progress import QueryProgressDisplay
     from mcs.commands.cli_support.queries import check_points_in_time, run_query
     from mcs.planning.what_if.report import render_what_if_report
     from mcs.query.what_if import Alternatives, simulate_workload
 
-    if workload and (typed("since") or typed("until")):
-        raise click.UsageError("--since and --until are for the log: a trace is taken as a whole")
-    if typed("clusters") and not workload:
-        raise click.UsageError("--clusters is for a trace: the log has clusters of its own")
+    if workload and (is_on_command_line("since") or is_on_command_line("until")):
+        raise click.UsageError("--since and --until apply only to the log, not to a trace or model")
+    if is_on_command_line("clusters") and not workload:
+        raise click.UsageError("--clusters applies only to a trace or model, not to the log")
     alternatives = Alternatives.from_options(
         policies=policies, without=without, add=added, load=load
     )
-    source = log_source(options)
+    source = pop_log_source(options)
     with QueryProgressDisplay() as progress:
         if workload:
             trace = load_workload(workload, clusters=clusters)
@@ -103,4 +107,4 @@ def what_if(
     if as_json:
         echo_json(answer)
     else:
-        Output(highlight=False).print(render_what_if_report(answer))
+        SafeConsole(highlight=False).print(render_what_if_report(answer))

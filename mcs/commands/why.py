@@ -1,4 +1,4 @@
-"""`mcs why`: explains why a pod waits, or why it runs where it runs."""
+"""`mcs why`: explains why a pod is waiting, or how it was placed."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from mcs.commands.cli_support.options import (
     at_option,
     epilog,
     json_option,
-    log_source,
     option,
+    pop_log_source,
     reading_options,
 )
 
@@ -23,28 +23,33 @@ from mcs.commands.cli_support.options import (
         ("mcs why default/step-3", ""),
         ("mcs why default/step-3 --at 10m", "ten minutes ago"),
         ("mcs why default/step-3 --at dec:45", "just after decision 45"),
-        ("mcs why default/step-3 --compare 7d", "what is different since then"),
+        ("mcs why default/step-3 --compare 7d", "show what changed in the last week"),
     )
 )
 @reading_options
 @source_option
 @at_option
-@option("--compare MOMENT", help="Also show what has changed for the pod since then, as in --at.")
+@option(
+    "--compare MOMENT",
+    help="Also show what has changed for the pod since this point in time, in the same format as "
+    "--at.",
+)
 @json_option
 @click.argument("pod", metavar="NS/NAME", shell_complete=name_completion.pods)
 def why(*, pod: str, cluster: str, at: str, compare: str, as_json: bool, **options: Any) -> None:
-    """Explain why a pod waits, or runs where it runs.
+    """Explain why a pod is waiting, or how it was placed.
 
-    Shows the pod's events, and for each cluster whether the pod fits, with the numbers, events and
-    bookings that this is based on: at its last decision, and now or --at.
+    The output lists the pod's events. For each cluster, it shows whether the pod fits, and the
+    capacity, events and reservations behind that result. It does so for the pod's last decision,
+    and for the present or the time of --at.
     """
-    from mcs.commands.cli_support.output import create_wide_output, echo_json
+    from mcs.commands.cli_support.output import create_wide_console, echo_json
     from mcs.commands.cli_support.queries import check_points_in_time, run_query
     from mcs.query.events import parse_pod
     from mcs.query.why.comparison import changes_view
     from mcs.query.why.why_table import why_view
 
-    source = log_source(options)
+    source = pop_log_source(options)
     parse_pod(pod)
     check_points_in_time(at, compare)
     pods = run_query(
@@ -53,7 +58,7 @@ def why(*, pod: str, cluster: str, at: str, compare: str, as_json: bool, **optio
     if as_json:
         echo_json([each.to_json() for each in pods])
         return
-    console = create_wide_output()
+    console = create_wide_console()
     for each in pods:
         console.print(why_view(each.explanation, each.evidence))
         if each.comparison is not None:

@@ -1,4 +1,4 @@
-"""``mcs ask`` from the command line, on an exported log."""
+"""`mcs ask` from the command line, on an exported log."""
 
 import asyncio
 import io
@@ -45,7 +45,7 @@ def log(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def busy(tmp_path_factory):
-    """The log of the same clusters, where pods ran for ten minutes; one runs, one waits."""
+    """A log in which earlier pods ran for ten minutes each, one pod runs and one is waiting."""
     world = two_clusters()
     for number in range(21):
         now = format_meta_time(world.now_ns / 1e9)
@@ -83,7 +83,7 @@ def exported(world, tmp_path_factory):
 
 @pytest.fixture
 def ask(capsys, monkeypatch, log, tmp_path):
-    """Run `mcs ask` with this text as a file; its exit code, output and errors."""
+    """Return a function that runs `mcs ask` on a text and returns exit code, stdout and stderr."""
     monkeypatch.setenv("COLUMNS", "120")
 
     def call(text, *arguments):
@@ -97,14 +97,14 @@ def ask(capsys, monkeypatch, log, tmp_path):
     return call
 
 
-def test_pods_that_would_start(ask):
+def test_ask_reports_where_pods_would_start(ask):
     code, text, _ = ask(JOB.format(pods=3, cpu=2))
     assert code == 0
     assert "would start now: 1 in c1, 2 in c2" in text
     assert "multicluster.admiralty.io/elect" in text
 
 
-def test_the_example_of_the_page_is_real_output(ask):
+def test_the_documented_example_matches_the_real_output(ask):
     (example,) = re.findall(r"mcs ask -f train.yaml\n(.*?)```", PAGE.read_text(), re.DOTALL)
     elected = f"template:\n    metadata: {{annotations: {{{Keys().elect}: ''}}}}"
     job = JOB.format(pods=4, cpu=2).replace("größer", "train").replace("template:", elected)
@@ -112,7 +112,7 @@ def test_the_example_of_the_page_is_real_output(ask):
     assert text.split() == example.split()
 
 
-def test_a_pod_that_no_cluster_could_run_gets_the_size_that_would_start(ask):
+def test_ask_suggests_smaller_requests_for_a_pod_that_fits_nowhere(ask):
     code, text, _ = ask(JOB.format(pods=1, cpu=8))
     assert code == 11
     assert "no cluster could ever run it" in text
@@ -120,7 +120,7 @@ def test_a_pod_that_no_cluster_could_run_gets_the_size_that_would_start(ask):
     assert "all would start now with 5 cpu" in text
 
 
-def test_earlier_runs_tell_when_a_pod_would_start(ask, busy):
+def test_ask_forecasts_the_start_time_from_earlier_runs(ask, busy):
     code, text, _ = ask(JOB.format(pods=1, cpu=4), "--log", busy)
     assert code == 10
     assert "starts in about 20 min, within 20 min in nine of ten cases" in text
@@ -141,7 +141,7 @@ def test_status_and_why_say_when_a_waiting_pod_starts(capsys, monkeypatch, busy)
         assert row["forecast"] == {"likely_s": 599, "within_s": 599}
 
 
-def test_json_has_the_same(ask):
+def test_ask_prints_its_result_as_json(ask):
     code, text, _ = ask(JOB.format(pods=4, cpu=2), "--json")
     (answer,) = json.loads(text)
     assert code == 10
@@ -155,14 +155,14 @@ def test_json_has_the_same(ask):
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-8"])
-def test_files_read_alike_as_people_save_them(ask, encoding):
+def test_ask_reads_utf_8_and_utf_16_files_with_windows_line_endings(ask, encoding):
     text = JOB.format(pods=1, cpu=1).replace("\n", "\r\n")
     code, shown, error = ask(text.encode(encoding))
     assert (code, error) == (0, "")
     assert "Job/größer" in shown
 
 
-def test_standard_input(ask, monkeypatch):
+def test_ask_reads_a_manifest_from_standard_input(ask, monkeypatch):
     stdin = io.TextIOWrapper(io.BytesIO(JOB.format(pods=1, cpu=1).encode()))
     monkeypatch.setattr(sys, "stdin", stdin)
     assert ask("", "-f", "-")[0] == 0
@@ -183,7 +183,7 @@ def test_standard_input(ask, monkeypatch):
         (JOB.format(pods=1, cpu=1), ("-f", "missing.yaml"), "missing.yaml cannot be read"),
     ],
 )
-def test_what_cannot_be_answered_is_refused_in_a_sentence(ask, text, arguments, words):
+def test_invalid_input_is_rejected_with_a_one_line_error(ask, text, arguments, words):
     code, shown, error = ask(text, *arguments)
     assert (code, shown) == (2, "")
     assert words in error

@@ -1,4 +1,4 @@
-"""``mcs check`` ends with exit code 9 if a check fails, and prints the remedy, also as JSON."""
+"""`mcs check` ends with exit code 9 if a check fails, and prints the remedy, also as JSON."""
 
 import asyncio
 import json
@@ -6,7 +6,7 @@ import json
 import pytest
 from click.testing import CliRunner
 
-from mcs.commands.check import BROKEN, check
+from mcs.commands.check import EXIT_CHECK_FAILED, check
 from mcs.testing.nats_server import embedded_server
 
 pytestmark = pytest.mark.live
@@ -19,7 +19,7 @@ async def test_a_problem_is_printed_with_its_remedy(tmp_path, as_json):
         words += ["--json"] if as_json else []
         done = await asyncio.to_thread(CliRunner().invoke, check, words)
 
-    assert done.exit_code == BROKEN
+    assert done.exit_code == EXIT_CHECK_FAILED
     if as_json:
         found = {each["check"]: each for each in json.loads(done.output)}
         assert found["nats-server"]["level"] == "ok"

@@ -26,8 +26,8 @@ printf '%s\\n' "${COMPREPLY[@]}"
 served = test_cli.served
 
 
-def ran(*command, **variables):
-    """The lines that a program prints; it must not write errors into the prompt."""
+def run_program(*command, **variables):
+    """Run a program, check that it prints no traceback, and return its output lines."""
     path = f"{PROGRAMS}{os.pathsep}{os.environ['PATH']}"
     environment = {**os.environ, "PATH": path, **variables}
     done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
@@ -36,8 +36,8 @@ def ran(*command, **variables):
 
 
 def bash(*words, **variables):
-    """What bash offers after these words."""
-    return ran("bash", "--norc", "-c", BASH, "bash", "mcs", *words, **variables)
+    """Return the completions that bash offers for these words."""
+    return run_program("bash", "--norc", "-c", BASH, "bash", "mcs", *words, **variables)
 
 
 def test_bash_completes_commands_and_options():
@@ -59,7 +59,7 @@ def test_bash_completes_clusters_and_pods_of_the_log(served):
 
 
 @pytest.mark.live
-def test_without_a_log_it_completes_nothing_and_is_silent():
+def test_completion_silently_offers_nothing_if_nats_is_unreachable():
     assert bash("why", "", MCS_NATS=f"nats://127.0.0.1:{free_port()}") == [""]
 
 
@@ -72,21 +72,22 @@ def test_a_server_that_never_answers_does_not_hang_the_prompt():
 def test_fish_completes_commands():
     script = "mcs completion fish | source; complete --do-complete 'mcs stat'"
 
-    assert ran("fish", "--no-config", "-c", script) == ["status\tShow clusters"]  # to the comma
+    # click's fish script cuts the summary at the first comma.
+    assert run_program("fish", "--no-config", "-c", script) == ["status\tShow clusters"]
 
 
 @pytest.mark.needs("zsh")
-def test_zsh_takes_the_script():
+def test_zsh_loads_the_completion_script():
     script = "autoload -U compinit; compinit -D; . <(mcs completion zsh); print $_comps[mcs]"
 
-    assert ran("zsh", "--no-rcs", "-c", script) == ["_mcs_completion"]
+    assert run_program("zsh", "--no-rcs", "-c", script) == ["_mcs_completion"]
 
 
 @pytest.mark.needs("kubernetes")
 def test_kubectl_runs_and_completes_the_plug_in():
     kubectl = str(parts.locate("kubernetes")["kubectl"])
 
-    usage = ran(kubectl, "mcs", "status", "--help")[0]
-    commands = ran(kubectl, "__complete", "mcs", "stat")
+    usage = run_program(kubectl, "mcs", "status", "--help")[0]
+    commands = run_program(kubectl, "__complete", "mcs", "stat")
     assert usage == "Usage: kubectl mcs status [OPTIONS]"
     assert commands == ["status\tShow clusters, waiting pods and stuck pods.", ":4"]

@@ -1,4 +1,4 @@
-"""``mcs estimate``: output and refused input."""
+"""`mcs estimate` prints its comparison and rejects invalid input."""
 
 import json
 
@@ -18,7 +18,7 @@ PODS = (
 
 @pytest.fixture
 def estimate(capsys):
-    """Run the command; its exit code, output and errors."""
+    """Return a function that runs the command and returns its exit code, stdout and stderr."""
 
     def call(*arguments):
         with pytest.raises(SystemExit) as end:
@@ -52,19 +52,19 @@ def test_the_same_seed_gives_the_same_output(estimate):
     assert estimate("steady", "--seed", 4, *SMALL) != first
 
 
-def test_options_of_new_nodes_need_a_pool(estimate):
+def test_autoscaling_options_require_a_pool(estimate):
     code, _, error = estimate("steady", "--grow-after", 60, *SMALL)
     assert code == 2
     assert "need a --pool" in error
 
 
-def test_variables_of_an_agent_change_nothing(estimate, monkeypatch):
+def test_estimate_ignores_the_agents_pool_environment_variable(estimate, monkeypatch):
     plain = estimate("steady", *SMALL)
     monkeypatch.setenv("MCS_POOL", "extra=16cpu,64Gi,max=6")
     assert estimate("steady", *SMALL) == plain
 
 
-def test_json_has_the_same_figures(estimate):
+def test_json_has_the_same_figures_as_the_tables(estimate):
     _, out, _ = estimate("steady", "--json", *SMALL)
 
     found = json.loads(out)
@@ -94,7 +94,7 @@ def test_there_is_one_row_for_each_policy(estimate):
         assert [each["policy"] for each in rows] == ["most-replicas", "binpack"]
 
 
-def test_clusters_that_buy_machines_are_compared_with_fixed_ones(estimate):
+def test_autoscaled_clusters_are_compared_with_fixed_size_clusters(estimate):
     grow = ["--pool", "big=16cpu,64Gi,max=2", "--boot", 30, "--idle", 60, "--trials", 0]
     _, out, _ = estimate("bursts", "--json", *SMALL, "--load", 3, *grow)
 
@@ -155,12 +155,12 @@ def test_an_invalid_trace_is_rejected_with_file_and_line(estimate, tmp_path):
     ("arguments", "message"),
     [
         ([], "Missing argument"),
-        (["no-such"], "no-such: no such file, and no model (steady, bursts"),
-        (["steady", "bursts"], "one workload at a time: steady is a model"),
+        (["no-such"], "no-such: no such file or model (models: steady, bursts"),
+        (["steady", "bursts"], "steady is a model and cannot be combined"),
         (["steady", "--policy", "no-such"], "no-such"),
         (["steady", "--load", 0], "0 is not in the range"),
         (["steady", "--pool", "big=16cpu"], "--pool big lacks max=NUMBER"),
-        ([__file__, "--nodes", 5], "--nodes is for models"),
+        ([__file__, "--nodes", 5], "--nodes applies only to models"),
     ],
 )
 def test_invalid_input_is_rejected_before_the_simulation(estimate, arguments, message):
@@ -170,19 +170,19 @@ def test_invalid_input_is_rejected_before_the_simulation(estimate, arguments, me
     assert message in err
 
 
-def test_a_workload_that_takes_days_is_played(estimate):
+def test_a_workload_that_spans_days_can_be_simulated(estimate):
     assert estimate("steady", *SMALL, "--load", 0.001)[0] == 0
 
 
-def test_more_pods_than_a_machine_can_play_are_refused(estimate):
+def test_too_many_pods_are_rejected(estimate):
     code, _, errors = estimate("steady", "--pods", 10**9)
 
     assert code == 2
-    assert "--pods 1000000000: a model has 1000000 pods at most" in errors
+    assert "--pods 1000000000: the maximum is 1000000" in errors
 
 
-def test_a_name_that_no_file_can_have_is_refused(estimate):
+def test_an_overlong_file_name_is_rejected(estimate):
     code, _, errors = estimate("9" * 300)
 
     assert code == 2
-    assert "no such file, and no model" in errors
+    assert "no such file or model" in errors

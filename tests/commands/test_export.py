@@ -1,4 +1,4 @@
-"""``mcs export`` and ``--log``: options, output and errors."""
+"""`mcs export` and `--log`: options, output and errors."""
 
 import asyncio
 import contextlib
@@ -31,7 +31,7 @@ UNREACHABLE = "nats://127.0.0.1:1"
 
 @pytest.fixture
 def run(capsys):
-    """Run a command line; its exit code, output and errors."""
+    """Return a function that runs a command line and returns its exit code, stdout and stderr."""
 
     def call(*arguments):
         with pytest.raises(SystemExit) as end:
@@ -67,7 +67,7 @@ def url(tmp_path_factory, loop):
 
 @contextlib.contextmanager
 def serving(store, loop):
-    """The URL of a server of its own."""
+    """Start a separate NATS server, and yield its URL."""
     server = embedded_server(store)
     yield loop.run_until_complete(server.__aenter__()).url
     loop.run_until_complete(server.__aexit__(None, None, None))
@@ -83,7 +83,7 @@ async def append(url, *messages):
 
 @pytest.fixture
 def folder(run, url, tmp_path):
-    """An export of it."""
+    """An export of the server's log."""
     code, _, error = run("export", tmp_path / "log", "--nats", url)
     assert (code, error) == (0, "")
     return tmp_path / "log"
@@ -188,7 +188,7 @@ def test_an_export_of_an_export_is_the_same(run, folder, tmp_path):
 
 @pytest.mark.e2e
 def test_an_export_killed_and_restarted_several_times_is_complete(run, loop, tmp_path):
-    """Kills a real process again and again, each time after one more file than before."""
+    """Each export process is killed after it has written one more file than the previous one."""
     messages = [(f"mcs.dec.c{number % 9}.s", b"%5d" % number * 200) for number in range(15_000)]
     folder, killed = tmp_path / "log", 0
 

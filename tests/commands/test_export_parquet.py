@@ -1,4 +1,4 @@
-"""``mcs export --parquet``: the query in the documentation, sources and errors."""
+"""`mcs export --parquet`: the query in the documentation, sources and errors."""
 
 import asyncio
 import re
@@ -22,7 +22,7 @@ PAGE = Path(__file__).parents[2] / "docs/monitoring.md"
 
 
 def export(*arguments):
-    """Run ``mcs export``; returns its exit code."""
+    """Run `mcs export`, and return its exit code."""
     with pytest.raises(SystemExit) as end:
         cli.main(["export", *map(str, arguments)])
     return end.value.code or 0
@@ -30,7 +30,7 @@ def export(*arguments):
 
 @pytest.fixture
 def world():
-    """One pod is placed at once; one of another namespace waits a minute for a node."""
+    """A log in which one pod is placed at once, and a pod in another namespace waits a minute."""
     world = World()
     world.join("c1", namespace("research"), node("n1", cpu=200))
     other = msgspec.structs.replace(proxy("u2"), namespace="research")
@@ -42,7 +42,9 @@ def world():
     return world
 
 
-def test_the_documented_query_tells_how_long_pods_waited(world, tmp_path, monkeypatch, capsys):
+def test_the_documented_query_returns_the_waiting_times_of_pods(
+    world, tmp_path, monkeypatch, capsys
+):
     asyncio.run(export_to_folder(WorldLog(world).broker, tmp_path / "log"))
     monkeypatch.chdir(tmp_path)
     (query,) = re.findall(r"```sql\n(.*?)```", PAGE.read_text(), re.DOTALL)
@@ -80,7 +82,7 @@ async def test_nats_gives_the_same_tables_as_its_export(world, tmp_path):
     assert one == two
 
 
-def test_what_this_version_cannot_read_is_counted(world, tmp_path, capsys):
+def test_unreadable_events_are_counted(world, tmp_path, capsys):
     world.store("mcs.obs.c1.capacity", b'{"new":')
     asyncio.run(export_to_folder(WorldLog(world).broker, tmp_path / "log"))
 
@@ -88,7 +90,7 @@ def test_what_this_version_cannot_read_is_counted(world, tmp_path, capsys):
     assert "cannot read 1 of the events" in capsys.readouterr().err
 
 
-def test_without_the_extra_the_error_names_it(tmp_path, monkeypatch, capsys):
+def test_without_pyarrow_the_error_says_what_to_install(tmp_path, monkeypatch, capsys):
     monkeypatch.setitem(sys.modules, "pyarrow", None)
     monkeypatch.delitem(sys.modules, "mcs.adapters.parquet", raising=False)
 

@@ -1,4 +1,4 @@
-"""``mcs log --cloudevents``: what CloudEvents 1.0 asks of each event, and new ones as they come."""
+"""`mcs log --cloudevents` conforms to CloudEvents 1.0 and prints new events as they arrive."""
 
 import asyncio
 import json
@@ -24,7 +24,7 @@ CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f]")
 
 @pytest.fixture
 def printed(capsys):
-    """The events that ``mcs log`` prints of a recorded log."""
+    """The events that `mcs log` prints of a recorded log."""
 
     def run(*options):
         with pytest.raises(SystemExit) as end:
@@ -35,7 +35,7 @@ def printed(capsys):
     return run
 
 
-def test_each_event_has_the_attributes_that_the_specification_asks_for(printed):
+def test_each_event_has_the_attributes_that_cloudevents_requires(printed):
     events, complete = printed("--cloudevents", "--all"), printed("--json")
 
     assert [each["data"] for each in events] == [each["event"] for each in complete]
@@ -53,7 +53,7 @@ def test_each_event_has_the_attributes_that_the_specification_asks_for(printed):
             assert isinstance(value, str) and value and not CONTROL.search(value)
 
 
-def test_a_decision_is_about_a_pod(printed):
+def test_the_subject_of_a_placement_event_is_its_pod(printed):
     placed = [each for each in printed("--cloudevents") if each["type"].endswith(".pod.placed")]
 
     assert placed

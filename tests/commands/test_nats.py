@@ -1,4 +1,4 @@
-"""`mcs nats` makes credentials for members, and a running server knows them at once."""
+"""`mcs nats` creates credentials for members, and a running server loads them at once."""
 
 import asyncio
 import datetime as dt
@@ -14,7 +14,7 @@ from mcs.errors import BadSettings
 from mcs.testing.nats_server import NatsServer
 
 C1, C3 = NatsMember(NatsRole.CLUSTER, "c1"), NatsMember(NatsRole.CLUSTER, "c3")
-# Python 3.11 forgets a connection that is made while nats-py is told to stop connecting.
+# Python 3.11 leaks a connection that is established while nats-py is cancelling the attempt.
 pytestmark = pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
 
 PROCESSES = {NatsMember(role, "default") for role in NatsRole if role is not NatsRole.CLUSTER}
@@ -22,7 +22,7 @@ PROCESSES = {NatsMember(role, "default") for role in NatsRole if role is not Nat
 
 @pytest.fixture(autouse=True)
 def folder(tmp_path, monkeypatch):
-    """The default folder of this test, which also writes what it exports below ``tmp_path``."""
+    """The default credentials folder. It and the working directory are in `tmp_path`."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     return CredentialsFolder(tmp_path / "mcs" / "nats")
@@ -30,7 +30,7 @@ def folder(tmp_path, monkeypatch):
 
 @pytest.fixture
 def run(capsys):
-    """Run a command line; its exit code, output and errors."""
+    """Return a function that runs a command line and returns its exit code, stdout and stderr."""
 
     def call(*arguments):
         with pytest.raises(SystemExit) as end:
@@ -48,7 +48,8 @@ def server(run, folder):
     running = NatsServer(store=folder.server, config=folder.server / "nats.conf")
     (folder.path / "url").write_text(running.url)
     asyncio.run(running.start())
-    run("nats", "renew")  # each member's folder gets the address
+    # This writes the server's address to each member's folder.
+    run("nats", "renew")
     yield running
     asyncio.run(running.stop())
 
@@ -66,7 +67,7 @@ def test_a_new_federation_has_credentials_for_everything_that_connects(run, fold
     assert f"Start nats-server in {folder.server}" in text
 
 
-def test_commands_need_a_folder_and_say_so(run):
+def test_commands_without_a_credentials_folder_suggest_nats_init(run):
     for command in (["add", "c3"], ["remove", "c3"], ["renew"], ["list"]):
         code, _, error = run("nats", *command)
         assert (code, "run `mcs nats init` first" in error) == (2, True)
@@ -80,7 +81,7 @@ def test_an_agent_without_credentials_names_the_command_that_makes_them(run):
     assert (code, "`mcs nats add c3`" in error) == (2, True)
 
 
-def test_a_wrong_name_ends_with_a_sentence(run, folder):
+def test_an_invalid_member_name_is_rejected(run, folder):
     run("nats", "init")
 
     code, _, error = run("nats", "add", "C_3")
@@ -89,7 +90,7 @@ def test_a_wrong_name_ends_with_a_sentence(run, folder):
     assert set(folder.list_members()) == PROCESSES
 
 
-def test_a_server_that_cannot_be_reached_leaves_exact_instructions(run, folder):
+def test_manual_update_steps_are_printed_if_the_server_is_unreachable(run, folder):
     run("nats", "init", "c1")
     (folder.get_member_path(NatsMember(NatsRole.ADMIN, "default")) / "url").write_text(
         "tls://127.0.0.1:1"
@@ -98,20 +99,20 @@ def test_a_server_that_cannot_be_reached_leaves_exact_instructions(run, folder):
     code, text, _ = run("nats", "add", "c3")
 
     assert code == 0
-    assert "nats-server does not know this yet" in text
+    assert "nats-server has not loaded this change yet" in text
     assert f"kubectl apply -f {folder.server}/secret.json" in text
     assert f"--values {folder.server}/values.json" in text
 
 
 @pytest.mark.live
-def test_who_removes_nobody_hears_of_it(run, server):
+def test_removing_an_unknown_member_is_reported(run, server):
     run("nats", "add", "ann", "--role", "operator")
 
     assert "cluster c2: no such member\n" in run("nats", "remove", "c2")[1]
     assert "cluster ann: no such member; use --role operator" in run("nats", "remove", "ann")[1]
 
 
-def test_the_list_has_each_member_with_the_end_of_its_certificate(run, folder):
+def test_list_shows_each_member_with_its_certificate_expiry(run, folder):
     run("nats", "init", "c1")
 
     _, text, _ = run("nats", "list")
@@ -123,11 +124,11 @@ def test_the_list_has_each_member_with_the_end_of_its_certificate(run, folder):
 
 
 @pytest.mark.live
-def test_a_running_server_knows_an_added_cluster_at_once_and_forgets_a_removed_one(
+def test_a_running_server_admits_an_added_cluster_and_rejects_a_removed_one(
     run, folder, server, tmp_path
 ):
     code, text, _ = run("nats", "add", "c3")
-    assert (code, "knows all members" in text) == (0, True)
+    assert (code, "has loaded the current list" in text) == (0, True)
     asyncio.run(logged_in(server.url, folder.get_login(C3).credentials))
     shutil.copytree(folder.get_member_path(C3), tmp_path / "stolen")
     stolen = CredentialsFolder(tmp_path / "stolen").get_login(C3).credentials
@@ -161,7 +162,7 @@ WRONG = [
 
 @pytest.mark.live
 @pytest.mark.parametrize(("place", "command", "lacks", "better"), WRONG)
-def test_credentials_that_do_not_suffice_are_named_with_better_ones(
+def test_the_error_for_insufficient_credentials_suggests_the_right_ones(
     run, folder, server, place, command, lacks, better
 ):
     code, _, error = run(*command.split(), "--nats-dir", str(folder.path / place))
@@ -179,7 +180,7 @@ def test_auditors_read_the_log(run, folder, server):
     assert run("status", "--nats-dir", str(folder.path / "auditors/default"))[0] == 0
 
 
-def test_the_folder_of_one_member_has_no_list_of_members(run, folder):
+def test_nats_commands_reject_the_folder_of_a_single_member(run, folder):
     run("nats", "init", "c1")
     for command in (["list"], ["add", "c3"], ["init"], ["renew"]):
         code, _, error = run("nats", *command, "--nats-dir", str(folder.path / "clusters" / "c1"))
@@ -188,7 +189,7 @@ def test_the_folder_of_one_member_has_no_list_of_members(run, folder):
 
 @pytest.fixture
 def copied(run, folder, tmp_path):
-    """A server that has the files only when somebody copies them, as in Kubernetes."""
+    """Run a server that sees new files only when they are copied to it, as in Kubernetes."""
     run("nats", "init", "c1")
     place = tmp_path / "elsewhere"
     shutil.copytree(folder.server, place)
@@ -201,7 +202,7 @@ def copied(run, folder, tmp_path):
 
 
 @pytest.mark.live
-def test_nothing_is_reported_as_done_that_the_server_does_not_know(run, folder, copied):
+def test_success_is_reported_only_after_the_server_has_loaded_the_change(run, folder, copied):
     added = run("nats", "add", "c3")[1]
     again = run("nats", "add", "c3")[1]
     shutil.copytree(folder.server, copied, dirs_exist_ok=True)
@@ -212,11 +213,11 @@ def test_nothing_is_reported_as_done_that_the_server_does_not_know(run, folder, 
     unknown = run("nats", "remove", "c3")[1]
 
     for text in (added, again, removed, again_removed):
-        assert "knows all members" not in text
-        assert "removed ones still get in" in text
+        assert "has loaded the current list" not in text
+        assert "removed members can still connect" in text
         assert f"kubectl apply -f {folder.server}/secret.json" in text
     for text in (known, unknown):
-        assert "knows all members, and no others" in text
+        assert "has loaded the current list of members" in text
 
 
 @pytest.mark.live
@@ -225,4 +226,5 @@ def test_commands_find_the_server_and_their_credentials_in_the_default_folder(ru
     code, text, _ = run("status")
 
     assert (code, "No cluster has joined yet" in text) == (0, True)
-    assert run("status", "--nats", server.url)[0] == 2  # another federation's, perhaps
+    # An explicit URL may belong to another federation, so the default credentials are not used.
+    assert run("status", "--nats", server.url)[0] == 2

@@ -1,4 +1,4 @@
-"""``mcs replay --follow`` on a terminal: the live view of the demo, on an exported log."""
+"""`mcs replay --follow` shows a live view of an exported log on a terminal."""
 
 import asyncio
 import io
@@ -28,7 +28,7 @@ def terminal(monkeypatch):
     console = Console(
         file=io.StringIO(), width=100, height=40, force_terminal=True, color_system=None
     )
-    monkeypatch.setattr(output, "Output", lambda **_: console)
+    monkeypatch.setattr(output, "SafeConsole", lambda **_: console)
     return console.file
 
 

@@ -1,4 +1,4 @@
-"""``mcs status --since``: what has changed, on an exported log."""
+"""`mcs status --since`: what has changed, on an exported log."""
 
 import json
 
@@ -38,7 +38,7 @@ def status(capsys, monkeypatch, log):
     return call
 
 
-def test_it_is_a_summary(status):
+def test_status_since_summarizes_the_changes(status):
     code, text, error = status("--since", "10m")
     assert (code, error) == (0, "")
     lines = [" ".join(line.split()) for line in text.splitlines()]
@@ -52,31 +52,31 @@ def test_it_is_a_summary(status):
     assert "c2 default 0 → 5" in lines
 
 
-def test_programs_get_all_of_it(status):
+def test_status_since_prints_the_changes_as_json(status):
     found = json.loads(status("--since", "40m", "--json")[1])
     assert (found["placed"], found["ended"], found["waiting"]) == (1, 1, 1)
     assert [each["cluster"] for each in found["clusters"]] == ["c1", "c2"]
 
 
-def test_a_younger_log_is_taken_from_its_beginning(status):
+def test_a_start_before_the_log_begins_covers_the_whole_log(status):
     _, text, error = status("--since", "2d")
     assert "pods placed: 3, ended: 1" in text
     assert "the log begins at 2023-11-14 22:13:20 UTC" in error
 
 
-def test_an_empty_log_begins_at_its_end(status, tmp_path):
+def test_an_empty_log_gives_a_period_of_zero_length(status, tmp_path):
     _, text, _ = status("--since", "1d", "--log", exported(World(), tmp_path / "log"))
     assert text.startswith("From 2023-11-14 22:13:20 to 2023-11-14 22:13:20 UTC:")
 
 
 @pytest.mark.parametrize("since", ["2999-01-01", "dec:999", "obs:999", "cycle:999"])
-def test_what_comes_later_than_the_log_is_no_beginning(status, since):
+def test_a_start_after_the_end_of_the_log_is_rejected(status, since):
     code, text, error = status("--since", since)
     assert (code, text) == (5, "")
     assert "the log ends at" in error or "it has 1 to" in error or "the latest is" in error
 
 
-def test_the_variable_of_other_commands_changes_nothing(status, monkeypatch):
+def test_status_ignores_the_since_environment_variable(status, monkeypatch):
     plain = status("--json")
     monkeypatch.setenv("MCS_SINCE", "10m")
     assert status("--json") == plain

@@ -1,4 +1,4 @@
-"""``mcs trace`` sends spans from an exported log, and from a live one as they end."""
+"""`mcs trace` sends spans from an exported log, and from a live one as they end."""
 
 import asyncio
 import sys
@@ -30,7 +30,7 @@ def folder(tmp_path):
 
 
 def trace(*arguments):
-    """Run ``mcs trace``; returns its exit code."""
+    """Run `mcs trace`, and return its exit code."""
     with pytest.raises(SystemExit) as end:
         cli.main(["trace", *map(str, arguments)])
     return end.value.code or 0
@@ -40,7 +40,7 @@ def names(collector):
     return sorted(span.name for _, span in collector.spans)
 
 
-def test_an_exported_log_is_sent_and_again_with_the_same_ids(folder, monkeypatch, capsys):
+def test_sending_an_exported_log_twice_uses_the_same_span_ids(folder, monkeypatch, capsys):
     with collecting() as collector:
         monkeypatch.setenv(VARIABLE, collector.url)
 
@@ -52,7 +52,7 @@ def test_an_exported_log_is_sent_and_again_with_the_same_ids(folder, monkeypatch
     assert sorted(ids[:7]) == sorted(ids[7:])
 
 
-def test_pod_and_since_choose_spans(folder, monkeypatch):
+def test_the_pod_and_since_options_filter_spans(folder, monkeypatch):
     with collecting() as collector:
         monkeypatch.setenv(VARIABLE, collector.url)
         assert trace("--log", folder, "--pod", "default/other") == 0
@@ -68,14 +68,14 @@ def test_an_exported_log_cannot_be_followed(folder, capsys):
     assert "leave out --follow" in capsys.readouterr().err
 
 
-def test_without_the_extra_the_error_names_it(folder, monkeypatch, capsys):
+def test_without_the_otel_exporter_the_error_says_what_to_install(folder, monkeypatch, capsys):
     monkeypatch.setitem(sys.modules, "mcs.adapters.otlp", None)
 
     assert trace("--log", folder) == 2
     assert "'opentelemetry-exporter-otlp-proto-http>=" in capsys.readouterr().err
 
 
-async def test_with_follow_a_refused_batch_delays_no_other(monkeypatch, caplog):
+async def test_with_follow_a_rejected_batch_does_not_delay_later_batches(monkeypatch, caplog):
     spans = spans_of(whole_life())
     with collecting() as collector:
         monkeypatch.setenv(VARIABLE, collector.url)

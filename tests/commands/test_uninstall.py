@@ -9,8 +9,8 @@ from tools.process.free_ports import reserve_port
 from tools.servers.nats_credentials import FederationCredentials
 
 
-def test_a_federation_without_nats_is_told_from_one_that_knows_who_left(tmp_path, monkeypatch):
-    """NATS was in a cluster that died: the others can be cleaned up, and people hear the rest."""
+def test_uninstall_reports_the_remaining_steps_if_nats_is_unreachable(tmp_path, monkeypatch):
+    """If the cluster that ran NATS is lost, the others can still be uninstalled."""
 
     async def removed(clusters, *_, **__):
         return list(clusters)
@@ -23,6 +23,6 @@ def test_a_federation_without_nats_is_told_from_one_that_knows_who_left(tmp_path
     result = CliRunner().invoke(uninstall, ["c2", "--nats-dir", str(folder.path)])
 
     assert isinstance(result.exception, NotReady)
-    assert "mcs is gone from c2, but the federation does not know it" in str(result.exception)
+    assert "uninstalled from c2, but the log could not be updated" in str(result.exception)
     assert f"delete {folder.path}" in str(result.exception)
     assert "c2" in {member.name for member in folder.list_members()}

@@ -1,4 +1,4 @@
-"""``mcs usage`` from the command line, on an exported log."""
+"""`mcs usage` from the command line, on an exported log."""
 
 import json
 
@@ -15,7 +15,7 @@ USER = "[bold]ann[/bold]"
 
 @pytest.fixture(scope="module")
 def log(tmp_path_factory):
-    """Two pods of c1: one runs in c2 for two hours, the other one from then on."""
+    """A log in which one pod of c1 runs in c2 for two hours, and a second pod runs after it."""
     world = World()
     world.join("c1")
     world.join("c2", node("n1", cpu=1000, more={"nvidia.com/gpu": 4}))
@@ -50,7 +50,7 @@ def rows(answer, *fields):
     return [tuple(round(r[f], 2) if "hours" in f else r[f] for f in fields) for r in answer]
 
 
-def test_hours_are_those_of_the_time_in_question(usage):
+def test_usage_counts_only_the_hours_in_the_requested_period(usage):
     _, text, _ = usage("--json", "--since", "1d")
     answer = json.loads(text)
     fields = ("source", "target", "user", "core_hours", "gpu_hours")
@@ -64,14 +64,14 @@ def test_hours_are_those_of_the_time_in_question(usage):
     ]
 
 
-def test_a_table_shows_users_text_as_it_is(usage):
+def test_markup_in_a_user_name_is_printed_literally(usage):
     code, text, error = usage("--by", "user,target", "--since", "2h")
     assert (code, error) == (0, "")
     assert USER in text
     assert "12" not in text.split(USER)[0].splitlines()[-1]
 
 
-def test_a_wrong_field_is_refused(usage):
+def test_an_unknown_grouping_field_is_rejected(usage):
     code, _, error = usage("--by", "team")
     assert code == 2
     assert "source, namespace, user, target" in error

@@ -1,4 +1,4 @@
-"""``mcs verify`` from the command line, on exported logs: output and exit codes."""
+"""`mcs verify` from the command line, on exported logs: output and exit codes."""
 
 import asyncio
 import json
@@ -48,7 +48,7 @@ def exported(log, folder):
 
 
 def cut(log):
-    """The log without its last cycle and the observation that led to it."""
+    """Remove the last cycle from a log, together with the observation that caused it."""
     del log.streams[Stream.OBSERVATIONS][-1]
     del log.streams[Stream.DECISIONS][-1]
     return log
@@ -69,7 +69,7 @@ def test_a_clean_log_exits_with_0(run, good):
     assert "Clean: no gap up to cycle 3" in text
 
 
-def test_another_checkpoint_exits_with_7(run, good):
+def test_a_checkpoint_mismatch_exits_with_7(run, good):
     folder, checkpoint = good
     decision, _, rest = checkpoint.split(":", 2)
 
@@ -107,7 +107,7 @@ def test_a_changed_observation_is_shown_with_the_events_before_it(run, tmp_path)
     assert f"obs {len(messages)}" in led
 
 
-def test_a_changed_decision_is_shown_beside_the_derived_one(run, tmp_path):
+def test_a_changed_decision_is_shown_beside_the_recomputed_one(run, tmp_path):
     log = StoredLog.of(world())
     messages = log.streams[Stream.DECISIONS]
     stored = messages[-1]

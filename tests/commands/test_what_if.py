@@ -1,4 +1,4 @@
-"""``mcs what-if`` from the command line, on an exported log and on a trace."""
+"""`mcs what-if` from the command line, on an exported log and on a trace."""
 
 import json
 from datetime import datetime
@@ -30,7 +30,7 @@ def what_if(capsys, monkeypatch, log):
     return call
 
 
-def test_the_log_decided_again_is_compared_with_what_happened(what_if, log):
+def test_the_simulation_is_compared_with_the_recorded_log(what_if, log):
     code, text, error = what_if("--log", log, "--since", "1m")
     assert (code, error) == (0, "")
     assert "recorded" in text
@@ -40,7 +40,7 @@ def test_the_log_decided_again_is_compared_with_what_happened(what_if, log):
     )
 
 
-def test_a_log_of_real_control_planes_is_decided_again_as_it_was(what_if):
+def test_the_simulation_reproduces_a_log_from_real_control_planes(what_if):
     # Two full clusters: pods of three sizes, plain pods, and a Deployment that is scaled.
     log = Path(__file__).parents[1] / "planning" / "real_log"
     recorded, again = json.loads(what_if("--log", str(log), "--json")[1])["outcomes"]
@@ -48,7 +48,7 @@ def test_a_log_of_real_control_planes_is_decided_again_as_it_was(what_if):
     assert again["figures"] == recorded["figures"]
 
 
-def test_a_time_that_ended_is_decided_again_as_it_was_until_then(what_if, log):
+def test_the_simulation_reproduces_a_period_that_ends_at_until(what_if, log):
     _, text, _ = what_if("--log", log, "--since", "1m", "--until", "30s", "--json")
     answer = json.loads(text)
     recorded, again = (each["figures"] for each in answer["outcomes"])
@@ -78,7 +78,7 @@ def test_each_policy_has_its_column_with_all_other_changes(what_if, log):
     assert not any("c1" in running for *_, running in lines[2])
 
 
-def test_names_of_resources_stay_text(what_if, tmp_path):
+def test_markup_in_a_resource_name_is_printed_literally(what_if, tmp_path):
     world, asks = RunningPodsWorld(), {"cpu": 1, "example.com/[red]gpu": 1}
     world.join("c1", node("n1", more=asks))
     world.proxies("c1", proxy("u1", requests=asks))
@@ -104,12 +104,12 @@ def test_a_trace_needs_no_log(what_if, tmp_path):
         (["--policy", "best"], 2, "there is no policy 'best'"),
         (["--add", "c1"], 2, "use CLUSTER=N, such as gpu-west=20"),
         (["--add", "c1=1", "--without", "c1"], 2, "leave out --without, or --add"),
-        (["--clusters", "2"], 2, "--clusters is for a trace"),
+        (["--clusters", "2"], 2, "--clusters applies only to a trace"),
         (["--since", "soon"], 2, "is not a valid time"),
         (["--since", "10s", "--until", "20s"], 2, "--until is before --since"),
     ],
 )
-def test_a_refusal_says_what_to_use(what_if, log, options, code, message):
+def test_an_invalid_option_is_rejected_with_a_remedy(what_if, log, options, code, message):
     found, text, error = what_if("--log", log, *options)
     assert (found, text) == (code, "")
     assert message in error

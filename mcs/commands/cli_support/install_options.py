@@ -15,17 +15,18 @@ image_option = option(
     metavar="IMAGE",
     type=IMAGE,
     default=mcs.IMAGE,
-    help="Image, built from the Dockerfile; best by digest: REGISTRY/mcs@sha256:…",
+    help="Container image of mcs, built from the Dockerfile. Prefer a digest: "
+    "REGISTRY/mcs@sha256:…",
 )
 replicas_option = option(
     "--replicas",
     type=click.IntRange(1, 9),
     default=2,
-    help="One is active, the others stand by.",
+    help="Number of replicas. One replica is active, and the others are on standby.",
 )
 nats_dir_option = option(
     "--nats-dir FOLDER",
-    help="Folder with the authority, the server's files and all credentials. Default: "
+    help="Folder with the CA, the files of nats-server and all credentials. Default: "
     "~/.config/mcs/nats.",
 )
 contexts_argument = click.argument("clusters", metavar="CONTEXT…", nargs=-1, required=True)

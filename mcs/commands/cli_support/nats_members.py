@@ -1,4 +1,4 @@
-"""Changes the folder of NATS credentials for a command, and prints what has changed."""
+"""Updates to the folder of NATS credentials, with a printed report of the changes."""
 
 from __future__ import annotations
 
@@ -20,17 +20,17 @@ from mcs.kubernetes.kinds import CERTIFICATE
 def remove_members(nats_dir: str, role: str, names: Sequence[str]) -> None:
     """Remove members of one role, and report the names that are not members."""
     folder, unwanted = open_existing_folder(nats_dir), to_members(role, names)
-    known = folder.list_members()
-    for each in unwanted:
-        if each not in known:
-            roles = [other.role for other in known if other.name == each.name]
+    members = folder.list_members()
+    for member in unwanted:
+        if member not in members:
+            roles = [other.role for other in members if other.name == member.name]
             hint = f"; use --role {roles[0]}" if roles else ""
-            click.echo(f"{role} {each.name}: no such member{hint}")
+            click.echo(f"{role} {member.name}: no such member{hint}")
     update_folder(folder, remove=unwanted)
 
 
-def update_folder(folder: CredentialsFolder, *, runs: bool = True, **changes: Any) -> None:
-    """Update the folder and print the changes. If the server `runs`, have it reload them."""
+def update_folder(folder: CredentialsFolder, *, is_running: bool = True, **changes: Any) -> None:
+    """Update the folder, print the changes, and reload the server if it is running."""
     change = folder.update(utc_now(), **changes)
     for member in change.issued:
         click.echo(f"{member.role} {member.name}: credentials in {folder.get_member_path(member)}")
@@ -38,12 +38,12 @@ def update_folder(folder: CredentialsFolder, *, runs: bool = True, **changes: An
         click.echo(f"{member.role} {member.name}: removed")
     if change.server_certificate:
         click.echo(f"nats-server: certificate in {folder.server}")
-    if runs:
+    if is_running:
         _reload(folder, change)
 
 
 def _reload(folder: CredentialsFolder, change: FolderUpdate) -> None:
-    """Have the running server read what changed, or print how to."""
+    """Make the running server reload its configuration, or print how to do that manually."""
     from mcs.install.nats_reload import how_to_update, reload_nats
 
     if not (change.configuration or change.server_certificate or change.issued):
@@ -55,14 +55,14 @@ def _reload(folder: CredentialsFolder, change: FolderUpdate) -> None:
             asyncio.run(reload_nats(folder))
     except McsError as error:
         text = (
-            f"nats-server does not know this yet: {error}. Until then, new members are refused, "
-            "and removed ones still get in."
+            f"nats-server has not loaded this change yet: {error}. Until it does, new members are "
+            "rejected, and removed members can still connect."
         )
         if folder.context:
-            raise NotReady(f"{text}\n`mcs nats renew` tries again.") from error
+            raise NotReady(f"{text}\nRun `mcs nats renew` to try again.") from error
         click.echo(f"{text}\n{how_to_update(folder)}")
     else:
-        click.echo(f"nats-server at {folder.url} knows all members, and no others.")
+        click.echo(f"nats-server at {folder.url} has loaded the current list of members.")
 
 
 def _update_server(folder: CredentialsFolder) -> None:
@@ -75,29 +75,29 @@ def _update_server(folder: CredentialsFolder) -> None:
 
 
 def to_members(role: str, names: Sequence[str]) -> list[NatsMember]:
-    """Return the members that have one role and these names."""
+    """Return a member with the given role for member name."""
     return [NatsMember(NatsRole(role), name) for name in names]
 
 
-def folder_of(nats_dir: str) -> CredentialsFolder:
+def resolve_folder(nats_dir: str) -> CredentialsFolder:
     """Return the folder of `--nats-dir`, which may not exist yet.
 
     Raises:
-        BadSettings: it is that of one member.
+        BadSettings: The folder contains the credentials of a single member only.
     """
     folder = CredentialsFolder(Path(nats_dir).absolute() if nats_dir else get_default_folder())
-    own = folder.path / CERTIFICATE
-    if own.exists() and (member := read_member(str(own))):
+    certificate = folder.path / CERTIFICATE
+    if certificate.exists() and (member := read_member(str(certificate))):
         raise BadSettings(
             f"{folder.path} has the credentials of {member.role} {member.name} only: use the "
-            "folder that `mcs nats init` made, such as ~/.config/mcs/nats"
+            "folder that `mcs nats init` created, such as ~/.config/mcs/nats"
         )
     return folder
 
 
 def open_existing_folder(nats_dir: str) -> CredentialsFolder:
     """Return the folder of `--nats-dir`, which `mcs nats init` must have created."""
-    folder = folder_of(nats_dir)
+    folder = resolve_folder(nats_dir)
     if not folder.exists():
         raise BadSettings(f"{folder.path} has no certificate authority: run `mcs nats init` first")
     return folder

@@ -1,7 +1,7 @@
-"""Types of options whose text becomes part of Kubernetes objects.
+"""Types for options whose values become part of Kubernetes objects.
 
-What an API server would refuse is refused at once: otherwise `kubectl apply` stops half-way. The
-schema of the Helm chart has the same patterns.
+These types reject values that an API server would reject, because `kubectl apply` would otherwise
+fail halfway through the manifests. The schema of the Helm chart uses the same patterns.
 """
 
 from __future__ import annotations
@@ -13,28 +13,34 @@ from typing import Final
 import click
 
 
-class Text(click.ParamType):  # type: ignore[type-arg]  # click 8.2 takes none
-    """Text that matches a pattern; ``longest``: in characters."""
+class PatternType(click.ParamType):  # type: ignore[type-arg]  # not generic in click 8.2
+    """An option type for text that must match a regular expression.
+
+    Attributes:
+        pattern: The regular expression that the whole value must match.
+        expected: The end of the error message "… is not", which describes a valid value.
+        max_length: The maximum number of characters.
+    """
 
     name = "text"
 
-    def __init__(self, pattern: str, expected: str, longest: int = 253) -> None:
+    def __init__(self, pattern: str, expected: str, max_length: int = 253) -> None:
         self.pattern = pattern
-        self.longest = longest
+        self.max_length = max_length
         self.expected = expected
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        """``value``, if it matches."""
-        if len(value) > self.longest or not re.fullmatch(self.pattern, value):
+        """Return the value unchanged, or fail if it is too long or does not match."""
+        if len(value) > self.max_length or not re.fullmatch(self.pattern, value):
             self.fail(f"{value!r} is not {self.expected}.", param, ctx)
         return value
 
 
-class _Network(Text):
-    """A network as Kubernetes writes it; one address is a network, too."""
+class _NetworkType(PatternType):
+    """An option type for a CIDR range, which also accepts a single IP address."""
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        """``value`` without bits beyond the prefix."""
+        """Return the range in canonical CIDR notation, with the host bits cleared."""
         try:
             return str(ipaddress.ip_network(value, strict=False))
         except ValueError:
@@ -42,25 +48,25 @@ class _Network(Text):
 
 
 _NAME: Final = "[a-z0-9]([-a-z0-9]*[a-z0-9])?"
-NAMESPACE: Final = Text(
+NAMESPACE: Final = PatternType(
     f"^{_NAME}$", "a namespace: use lower-case letters, digits and '-', such as ml-prod", 63
 )
-DOMAIN: Final = Text(
+DOMAIN: Final = PatternType(
     rf"^{_NAME}(\.{_NAME})+$", "a domain: use lower-case letters, such as mcs.example.com", 200
 )
-SECRET: Final = Text(
-    rf"^({_NAME}(\.{_NAME})*)?$", "a Secret's name: use lower-case letters, digits, '-' and '.'"
+SECRET: Final = PatternType(
+    rf"^({_NAME}(\.{_NAME})*)?$", "a Secret name: use lower-case letters, digits, '-' and '.'"
 )
-IMAGE: Final = Text(
+IMAGE: Final = PatternType(
     r"^([a-zA-Z0-9.-]+(:[0-9]+)?/)?[a-z0-9]+([._/-]+[a-z0-9]+)*"
     r"(:[a-zA-Z0-9_][a-zA-Z0-9_.-]{0,127})?(@[a-z0-9]+:[0-9a-f]{32,128})?$",
-    "an image: use NAME:TAG, or with a registry, such as registry.example.com/mcs:1",
+    "an image: use NAME:TAG, optionally with a registry, such as registry.example.com/mcs:1",
     512,
 )
-NETWORK: Final = _Network(
+NETWORK: Final = _NetworkType(
     r"^[0-9a-fA-F.:]+/[0-9]{1,3}$", "a range of IP addresses, such as 10.0.0.0/28"
 )
 _WORD: Final = "([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)"
-LABEL: Final = Text(
+LABEL: Final = PatternType(
     rf"^({_NAME}(\.{_NAME})*/)?{_WORD}={_WORD}?$", "a label: use KEY=VALUE, such as price=3", 380
 )

@@ -1,4 +1,4 @@
-"""Options that several commands share. Each can be set by an environment variable ``MCS_…``."""
+"""Options that several commands share, each with an `MCS_…` environment variable."""
 
 from __future__ import annotations
 
@@ -10,12 +10,17 @@ from click.shell_completion import CompletionItem
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-VARIABLES: Final = "Environment variables set options, too: MCS_NATS_DIR sets --nats-dir."
+VARIABLES: Final = (
+    "You can also set options with environment variables, such as MCS_NATS_DIR for --nats-dir."
+)
 
-LARGEST: Final = 2**53
-"""The largest number of an option: JSON holds it exactly, and its milliseconds fit the log."""
+MAX_NUMBER: Final = 2**53
+"""The maximum value of a numeric option.
 
-_OTHER_LOGINS: Final = {
+JSON represents this number exactly, and as a duration in milliseconds it still fits in 64 bits.
+"""
+
+_LOGIN_OPTIONS: Final = {
     "creds_file": "--nats-creds FILE",
     "nkey_file": "--nats-nkey FILE",
     "user": "--nats-user NAME",
@@ -24,17 +29,25 @@ _OTHER_LOGINS: Final = {
     "tls_cert": "--nats-cert FILE",
     "tls_key": "--nats-key FILE",
 }
-"""Logins without a folder of `mcs nats`. They work, but members need none: `--help` is silent."""
+"""The options for logging in without a folder from `mcs nats`, by parameter name.
+
+They are hidden from `--help`, because a standard installation does not need them.
+"""
 
 _PATHS: Final = {"FILE": "file", "FOLDER": "dir", "DIR": "dir"}
 
 
 def option(name: str, *more: str, **settings: Any) -> Callable[[F], F]:
-    """A click option with its environment variable, ``--metrics-port`` → ``MCS_METRICS_PORT``.
+    """Create a click option that can also be set by an environment variable.
 
-    ``name`` is what `--help` shows: ``--metrics-port PORT``. Without a type, that is a text, by
-    default an empty one. ``envvar=None``: no variable, for a command that got the option later than
-    others, and would do something else where their variable is set.
+    The variable is named after the option, such as `MCS_METRICS_PORT` for `--metrics-port`.
+
+    Args:
+        name: The option as `--help` shows it, such as `--metrics-port PORT`. An option with a
+            placeholder and no `type` is a string that defaults to "".
+        *more: Further declarations for `click.option`, such as a short flag or a parameter name.
+        **settings: Keyword arguments for `click.option`. Pass `envvar=None` if users may have set
+            the variable for another command, and it would change what this command does.
     """
     name, _, value = name.partition(" ")
     if value:
@@ -42,37 +55,38 @@ def option(name: str, *more: str, **settings: Any) -> Callable[[F], F]:
         if not settings.keys() & {"type", "multiple", "required"}:
             settings.setdefault("default", "")
     flag = name.partition("/")[0].removeprefix("--")
-    settings.setdefault("envvar", _variable(flag))
+    settings.setdefault("envvar", _get_variable_name(flag))
     settings.setdefault("show_default", settings.get("default") not in (None, "", ()))
     if isinstance(settings.get("type"), click.IntRange | click.FloatRange):
-        settings.setdefault("callback", _countable)
+        settings.setdefault("callback", _validate_number)
     if settings.get("metavar") in _PATHS:
-        settings.setdefault("shell_complete", _path)
+        settings.setdefault("shell_complete", _complete_path)
     return click.option(name, *more, **settings)
 
 
-def _variable(flag: str) -> str:
+def _get_variable_name(flag: str) -> str:
     return "MCS_" + flag.removeprefix("--").upper().replace("-", "_")
 
 
-def _countable(
+def _validate_number(
     _context: click.Context, _parameter: click.Parameter, value: float | None
 ) -> float | None:
-    """Refuse what is within a range, and no number to work with: ``nan``, or ``1e300``."""
-    if value is not None and not abs(value) <= LARGEST:  # nan is not less either
-        raise click.BadParameter(f"{value} is not a number up to {LARGEST:,}.")
+    """Reject values such as `nan` and `1e300`, which pass click's range check."""
+    # The comparison is negated so that it also catches NaN, for which every comparison is false.
+    if value is not None and not abs(value) <= MAX_NUMBER:
+        raise click.BadParameter(f"{value} is not a number up to {MAX_NUMBER:,}.")
     return value
 
 
-def _path(
+def _complete_path(
     _context: click.Context, parameter: click.Parameter, typed: str
 ) -> list[CompletionItem[str]]:
-    """Lets the shell complete a path."""
+    """Let the shell complete the path of a file or folder."""
     return [CompletionItem(typed, type=_PATHS[str(parameter.metavar)])]
 
 
-def together(*options: Callable[[F], F]) -> Callable[[F], F]:
-    """Several options as one decorator, in the order given."""
+def combine_options(*options: Callable[[F], F]) -> Callable[[F], F]:
+    """Combine several option decorators into one, and keep their order in the help."""
 
     def decorate(function: F) -> F:
         for each in reversed(options):
@@ -82,39 +96,46 @@ def together(*options: Callable[[F], F]) -> Callable[[F], F]:
     return decorate
 
 
-nats_options: Callable[[F], F] = together(
-    option("--nats URL", help="NATS servers, separated by commas. Default: as in --nats-dir."),
+nats_options: Callable[[F], F] = combine_options(
+    option(
+        "--nats URL",
+        help="URLs of the NATS servers, separated by commas. Default: the URL in --nats-dir.",
+    ),
     option(
         "--nats-dir FOLDER",
-        help="Folder of `mcs nats init`, or of one member's credentials. Default: "
-        "~/.config/mcs/nats, unless --nats is given.",
+        help="Folder that `mcs nats init` created, or the credentials folder of one member. "
+        "Default: ~/.config/mcs/nats, unless --nats is given.",
     ),
-    *(option(flag, name, hidden=True) for name, flag in _OTHER_LOGINS.items()),
+    *(option(flag, name, hidden=True) for name, flag in _LOGIN_OPTIONS.items()),
 )
 
-reading_options: Callable[[F], F] = together(
+reading_options: Callable[[F], F] = combine_options(
     nats_options,
     option("--demo-dir DIR", help="Read the log of `mcs demo` in DIR."),
     option("--log FOLDER", "folder", help="Read the log that `mcs export` wrote to FOLDER."),
 )
 
+SINCE_HELP: Final = "Start time: a duration before now (90s, 10m, 2h30m, 1d) or an RFC 3339 time."
+
 at_option: Callable[[F], F] = option(
     "--at MOMENT",
-    help="90s or 10m ago, an RFC 3339 time, or a position: dec:45, cycle:45, obs:678.",
+    help="Point in time: a duration before now (90s, 10m), an RFC 3339 time, or a log position "
+    "(dec:45, cycle:45, obs:678).",
 )
 
 json_option: Callable[[F], F] = option("--json", "as_json", is_flag=True, help="Print JSON.")
 
 by_option: Callable[[F], F] = option(
-    "--by NAME", help="Your name in the log. Default: your user name."
+    "--by NAME",
+    help="Name to record in the log as the author of this command. Default: your user name.",
 )
 
-process_options: Callable[[F], F] = together(
+process_options: Callable[[F], F] = combine_options(
     option(
         "--metrics-port PORT",
         type=click.IntRange(0, 65535),
         default=0,
-        help="Serve /metrics, /healthz and /readyz. 0: off.",
+        help="Port for /metrics, /healthz and /readyz. 0 disables them.",
     ),
     option(
         "--log-format",
@@ -126,37 +147,46 @@ process_options: Callable[[F], F] = together(
         "--log-level",
         type=click.Choice(["debug", "info", "warning", "error"]),
         default="info",
-        help="Lowest level that is logged.",
+        help="Minimum level of log lines.",
     ),
 )
 
 
-def typed(name: str) -> bool:
-    """Whether a parameter of the running command was given on its command line."""
+def is_on_command_line(name: str) -> bool:
+    """Return whether a parameter of the running command was given on the command line."""
     source = click.get_current_context().get_parameter_source(name)
     return source is click.core.ParameterSource.COMMANDLINE
 
 
-def log_source(options: dict[str, Any], role: str = "operator", name: str = "default") -> Any:
-    """Remove the options about the log from a command's options, and return them as one value. The
-    command connects as the member ``name`` with this ``role``.
+def pop_log_source(options: dict[str, Any], role: str = "operator", name: str = "default") -> Any:
+    """Remove the options that locate the log from `options`, and return them as a `LogSource`.
+
+    Args:
+        options: The parsed options of the command, which are modified in place.
+        role: The NATS role of the member as which the command connects.
+        name: The name of that member.
+
+    Raises:
+        click.UsageError: More than one location of the log is on the command line.
     """
     from mcs.adapters.nats.credentials import Credentials
     from mcs.app.log_source import LogSource
     from mcs.deployment.nats_accounts import NatsMember, NatsRole
 
-    credentials = Credentials(**{name: options.pop(name) for name in _OTHER_LOGINS})
-    places = {"nats": "--nats", "demo_dir": "--demo-dir", "folder": "--log"}
-    named = [name for name in places if typed(name)]
-    if len(named) > 1:
-        flags = " and ".join(places[name] for name in named)
-        raise click.UsageError(f"{flags} cannot be combined: leave out all but one")
-    if named:  # options take precedence over environment variables
-        options |= {name: "" for name in ("demo_dir", "folder") if name not in named}
+    credentials = Credentials(**{name: options.pop(name) for name in _LOGIN_OPTIONS})
+    locations = {"nats": "--nats", "demo_dir": "--demo-dir", "folder": "--log"}
+    given = [name for name in locations if is_on_command_line(name)]
+    if len(given) > 1:
+        flags = " and ".join(locations[name] for name in given)
+        raise click.UsageError(f"{flags} cannot be combined: use only one of them")
+    # A location on the command line overrides other locations from environment variables.
+    if given:
+        options |= {name: "" for name in ("demo_dir", "folder") if name not in given}
     return LogSource(
         url=options.pop("nats"),
         nats_dir=options.pop("nats_dir"),
         member=NatsMember(NatsRole(role), name),
+        # Most commands of an operator only read, so an auditor's credentials are sufficient.
         needs=NatsRole.AUDITOR if role == "operator" else NatsRole(role),
         folder=options.pop("folder", ""),
         demo_dir=options.pop("demo_dir", ""),
@@ -165,7 +195,12 @@ def log_source(options: dict[str, Any], role: str = "operator", name: str = "def
 
 
 def epilog(*examples: tuple[str, str], notes: str = "") -> str:
-    """The end of a command's help: examples, each with an explanation or an empty text."""
-    width = max((len(typed) for typed, meaning in examples if meaning), default=0) + 2
-    lines = [f"  {typed:<{width}}{meaning}".rstrip() for typed, meaning in examples]
+    """Format the end of a command's help.
+
+    Args:
+        *examples: Pairs of a command line and its explanation, which may be empty.
+        notes: A paragraph to print after the examples.
+    """
+    width = max((len(command) for command, meaning in examples if meaning), default=0) + 2
+    lines = [f"  {command:<{width}}{meaning}".rstrip() for command, meaning in examples]
     return "\n\n".join(filter(None, ("\b\nExamples:\n" + "\n".join(lines), notes, VARIABLES)))

@@ -1,4 +1,4 @@
-"""Prints what others wrote without their control characters, which could command a terminal."""
+"""Terminal output that neutralizes the control characters in untrusted text."""
 
 from __future__ import annotations
 
@@ -17,27 +17,27 @@ _WIDE_COLUMNS = 160
 
 
 def echo_json(value: object) -> None:
-    """Print a value as JSON; control characters are escaped, so readers get them unchanged."""
+    """Print a value as JSON, with control characters escaped so that no data is lost."""
     text = (value if isinstance(value, bytes) else msgspec.json.encode(value)).decode()
-    click.echo(CONTROL_CHARACTERS.sub(lambda found: f"\\u{ord(found[0]):04x}", text))
+    click.echo(CONTROL_CHARACTERS.sub(lambda match: f"\\u{ord(match[0]):04x}", text))
 
 
-class Output(Console):
-    """A console that leaves closed pipes (`mcs log | head`) to ``cli.main``."""
+class SafeConsole(Console):
+    """A console that replaces control characters and lets `mcs.cli` handle closed pipes."""
 
     def on_broken_pipe(self) -> None:
-        """Raise, in place of rich's exit with code 1."""
+        """Raise `BrokenPipeError` instead of exiting with code 1, as rich would."""
         raise BrokenPipeError
 
     def render(
         self, renderable: RenderableType, options: ConsoleOptions | None = None
     ) -> Iterable[Segment]:
-        """See ``Console.render``."""
+        """Render an object, and replace the control characters in its text."""
         for text, style, control in super().render(renderable, options):
             yield Segment(text if control else replace_control_characters(text), style, control)
 
 
-def create_wide_output() -> Output:
+def create_wide_console() -> SafeConsole:
     """Create a console that is wide enough for tables, unless a terminal limits its width."""
     is_limited = sys.stdout.isatty() or "COLUMNS" in os.environ
-    return Output(highlight=False, width=None if is_limited else _WIDE_COLUMNS)
+    return SafeConsole(highlight=False, width=None if is_limited else _WIDE_COLUMNS)

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from mcs.commands.cli_support.options import (
+    combine_options,
     option,
-    together,
 )
 
 if TYPE_CHECKING:
@@ -21,22 +21,31 @@ if TYPE_CHECKING:
 
 
 REFUSE_HELP = (
-    "While mcs is away, refuse elected pods that could run in their own cluster. Default: they do."
+    "While mcs is unavailable, reject elected pods that could run in their source cluster. "
+    "By default, such pods run locally."
 )
-STOPPING_NOTE = "SIGTERM or Ctrl-C stops it gracefully, a second one at once."
+STOPPING_NOTE = "SIGTERM or Ctrl-C stops the process gracefully. A second signal stops it at once."
 
-cluster_options = together(
-    option("--kubeconfig FILE", help="Kubeconfig file. Default: as kubectl."),
-    option("--context NAME", help="Context in the kubeconfig."),
-    option("--source", is_flag=True, help="Source only: pods are created here."),
-    option("--target", is_flag=True, help="Target only: pods run here. Default: both."),
+cluster_options = combine_options(
+    option("--kubeconfig FILE", help="Kubeconfig file. Default: the same as for kubectl."),
+    option("--context NAME", help="Kubeconfig context of the cluster."),
+    option(
+        "--source",
+        is_flag=True,
+        help="Make the cluster only a source, in which elected pods are created.",
+    ),
+    option(
+        "--target",
+        is_flag=True,
+        help="Make the cluster only a target, in which pods run. Default: both source and target.",
+    ),
     option(
         "--namespace NAME", default="mcs-system", help="Namespace of the agent's Lease and Secret."
     ),
     option(
         "--webhook-url URL",
         "url",
-        help="Webhook, as the API server reaches it. Default: through its Service.",
+        help="URL at which the API server reaches the webhook. Default: the webhook's Service.",
     ),
     option("--webhook-service NAME", "service", default="mcs-agent", hidden=True),
     option("--webhook-secret NAME", "secret", default="mcs-webhook", hidden=True),
@@ -44,7 +53,7 @@ cluster_options = together(
     option(
         "--domain NAME",
         default="multicluster.admiralty.io",
-        help="Domain of annotations and labels; the same in all clusters.",
+        help="Domain prefix of annotations and labels. It must be the same in all clusters.",
     ),
 )
 
@@ -52,7 +61,7 @@ cluster_options = together(
 def run_until_stopped(
     component: str, options: dict[str, Any], work: Any, cluster: str = ""
 ) -> None:
-    """Set up logging as the options say, and run a coroutine until a signal stops it."""
+    """Configure logging from the options, and run a coroutine until a signal stops it."""
     from mcs.app.process import run_process
 
     run_process(work, to_process_settings(options), component, cluster)
@@ -62,12 +71,12 @@ def to_agent_settings(options: dict[str, Any]) -> AgentSettings:
     """Convert a command's options to the settings of an agent."""
     from mcs.settings import SOURCE, TARGET, AgentSettings
 
-    made = {
+    derived = {
         "roles": [each for each in (SOURCE, TARGET) if options[each]] or [SOURCE, TARGET],
         "lease": {"namespace": options["namespace"]},
         "labels": dict(each.split("=", 1) for each in options.get("labels", ())),
     }
-    return msgspec.convert({**options, **made}, AgentSettings)
+    return msgspec.convert({**options, **derived}, AgentSettings)
 
 
 def to_webhook_settings(options: dict[str, Any]) -> WebhookSettings:

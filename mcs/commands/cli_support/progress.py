@@ -1,4 +1,4 @@
-"""Progress of long work on standard error: bars, and steps that are done one after the other."""
+"""Progress bars and step-by-step progress reports on standard error."""
 
 from __future__ import annotations
 
@@ -23,12 +23,17 @@ from rich.text import Text
 from mcs.query.progress import QueryProgress
 from mcs.text.styled_text import replace_control_characters
 
-_LINE_S: Final = 5.0
+_LINE_INTERVAL_S: Final = 5.0
 
 
 class ProgressDisplay:
-    """Shows the progress of consecutive steps, counted in ``unit`` (such as ``messages``), from
-    ``delay_s`` on.
+    """A display for the progress of consecutive steps.
+
+    It shows a bar on a terminal, and otherwise prints a line every few seconds.
+
+    Args:
+        unit: The name of the items that are counted, such as "messages".
+        delay_s: The time before anything is shown, so that short work prints nothing.
     """
 
     def __init__(self, unit: str, *, delay_s: float = 0.0) -> None:
@@ -43,7 +48,7 @@ class ProgressDisplay:
                 TextColumn("{task.description}"),
                 BarColumn(),
                 MofNCompleteColumn(),
-                _Rate(unit),
+                _RateColumn(unit),
                 TimeRemainingColumn(),
                 console=Console(stderr=True),
             )
@@ -60,7 +65,7 @@ class ProgressDisplay:
             self._bar.stop()
 
     def show(self, title: str, done: int, total: int) -> None:
-        """Report that ``done`` of ``total`` are done in the step ``title``."""
+        """Report that `done` of `total` items are complete in the step `title`."""
         now = time.monotonic()
         if title != self._title:
             self._title = title
@@ -74,7 +79,7 @@ class ProgressDisplay:
             self._task = self._bar.add_task(title, total=total)
         if self._bar is not None and self._task is not None:
             self._bar.update(self._task, completed=done, total=total)
-        elif now - self._printed_s >= _LINE_S:
+        elif now - self._printed_s >= _LINE_INTERVAL_S:
             self._printed_s = now
             progress = QueryProgress(title, done, total, self._unit)
             click.echo(progress.describe(now - self._began_s), err=True)
@@ -110,8 +115,10 @@ class QueryProgressDisplay:
 
 
 class StepDisplay:
-    """Prints each step of long work when it is done, and what it waits for: on a terminal at once,
-    elsewhere after 5 s.
+    """A display that prints each completed step and the conditions that are being waited for.
+
+    A terminal shows the conditions at once. Otherwise, a condition is printed only after five
+    seconds without other output.
     """
 
     def __init__(self) -> None:
@@ -130,21 +137,24 @@ class StepDisplay:
         self._status.stop()
 
     def waiting(self, subject: str, text: str) -> None:
-        """Show what ``subject`` waits for now; empty: nothing."""
+        """Show what `subject` is waiting for. An empty `text` clears the entry."""
         self._waiting[subject] = text
         if self._console.is_terminal:
             lines = [f"{name}: {each}" for name, each in self._waiting.items() if each]
             self._status.update(Text(replace_control_characters("\n".join(lines)), overflow="fold"))
-        elif text not in {"", self._printed} and time.monotonic() - self._printed_s >= _LINE_S:
+        elif (
+            text not in {"", self._printed}
+            and time.monotonic() - self._printed_s >= _LINE_INTERVAL_S
+        ):
             self._printed = text
             self._print("… ", f"{subject}: {text}")
 
     def done(self, text: str) -> None:
-        """Print a step that is done."""
+        """Print a completed step."""
         self._print("✓ ", text)
 
     def warn(self, text: str) -> None:
-        """Print what is not right, though the work goes on."""
+        """Print a warning about a problem that does not stop the work."""
         self._print("! ", text, "yellow")
 
     def _print(self, mark: str, text: str, color: str = "green") -> None:
@@ -154,12 +164,12 @@ class StepDisplay:
         )
 
 
-class _Rate(ProgressColumn):
+class _RateColumn(ProgressColumn):
     def __init__(self, unit: str) -> None:
         super().__init__()
         self._unit = unit
 
     def render(self, task: Task) -> Text:
-        """The recent rate."""
+        """Render the recent number of items per second."""
         speed = task.finished_speed or task.speed
         return Text(f"{speed:,.0f} {self._unit}/s" if speed else "", style="magenta")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from mcs.app.log_source import LogSource
-from mcs.commands.cli_support.output import Output, echo_json
+from mcs.commands.cli_support.output import SafeConsole, echo_json
 from mcs.commands.cli_support.queries import run_query
 from mcs.query.history import History
 from mcs.query.status.log_size import LogSize
@@ -31,7 +31,7 @@ def print_status(source: LogSource, *, as_json: bool, at: str = "") -> None:
     if as_json:
         echo_json(status)
         return
-    console = Output()
+    console = SafeConsole()
     if at:
         console.print(
             to_rich_text(
@@ -40,7 +40,7 @@ def print_status(source: LogSource, *, as_json: bool, at: str = "") -> None:
         )
     elif source.folder:
         console.print(exported_view(source.folder, time_ns))
-    # Suggested commands that are longer than the line must stay whole, to be copied.
+    # Do not crop long lines, because users copy the suggested commands.
     console.print(status_view(status), crop=False)
     if size is not None:
         console.print(format_log_size(size))

@@ -1,4 +1,4 @@
-"""The arguments by which `mcs estimate` and `mcs what-if` take a workload."""
+"""The workload arguments of `mcs estimate` and `mcs what-if`."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from mcs.commands.cli_support.options import option
 if TYPE_CHECKING:
     from mcs.planning.workload import SimulatedWorkload
 
-_MOST_PODS: Final = 1_000_000
+_MAX_PODS: Final = 1_000_000
 
 
 load_option = option(
     "--load X",
     type=click.FloatRange(0.001, 1000),
     default=1.0,
-    help="Let pods arrive X times as fast.",
+    help="Multiply the arrival rate of pods by X.",
 )
 
 
@@ -32,17 +32,19 @@ def load_workload(
     pods: int | None = None,
     seed: int = 0,
 ) -> SimulatedWorkload:
-    """Generate the workload of a model, or read it from the files of a trace."""
+    """Generate a synthetic workload from a model, or read a workload from trace files."""
     from mcs.planning.estimate.alibaba_trace import read_trace
     from mcs.planning.estimate.synthetic import MODELS, WorkloadSize, generate_workload
 
     models = [name for name in names if name in MODELS]
     if models and len(names) > 1:
-        raise click.UsageError(f"one workload at a time: {models[0]} is a model, not a file")
+        raise click.UsageError(
+            f"{models[0]} is a model and cannot be combined with other workloads"
+        )
     if models:
-        if pods is not None and pods > _MOST_PODS:
+        if pods is not None and pods > _MAX_PODS:
             raise click.UsageError(
-                f"--pods {pods}: a model has {_MOST_PODS} pods at most, which take hours"
+                f"--pods {pods}: the maximum is {_MAX_PODS}, which takes hours to simulate"
             )
         defaults = WorkloadSize()
         size = WorkloadSize(
@@ -51,8 +53,9 @@ def load_workload(
         return generate_workload(models[0], size, seed)
     paths = [Path(name) for name in names]
     for path in paths:
-        if not os.path.isfile(path):  # noqa: PTH113 (a name that is too long is no file either)
-            raise click.UsageError(f"{path}: no such file, and no model ({', '.join(MODELS)})")
+        # Unlike `Path.is_file`, this does not raise an error if the name is too long.
+        if not os.path.isfile(path):  # noqa: PTH113
+            raise click.UsageError(f"{path}: no such file or model (models: {', '.join(MODELS)})")
     if nodes is not None:
-        raise click.UsageError("--nodes is for models: a trace has its own nodes")
+        raise click.UsageError("--nodes applies only to models: a trace defines its own nodes")
     return read_trace(paths, clusters=clusters, seed=seed, limit=pods)

@@ -1,4 +1,4 @@
-"""Options that nobody needs are not shown, and go on working, as do their variables."""
+"""Rarely needed options are hidden from the help, but they and their variables still work."""
 
 import asyncio
 
@@ -8,7 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 from mcs.cli import mcs_group
-from mcs.commands.cli_support.options import log_source, nats_options
+from mcs.commands.cli_support.options import nats_options, pop_log_source
 from mcs.testing.nats_server import embedded_server
 
 LOGIN = {
@@ -27,7 +27,7 @@ def variable(option):
 
 
 @pytest.mark.parametrize("command", HIDDEN)
-def test_help_shows_only_what_somebody_needs(command):
+def test_hidden_options_are_not_in_the_help(command):
     done = CliRunner().invoke(mcs_group, [command, "--help"])
 
     assert "--help" in done.output
@@ -35,13 +35,13 @@ def test_help_shows_only_what_somebody_needs(command):
 
 
 @pytest.mark.parametrize("by_variable", [False, True])
-def test_logins_without_a_folder_reach_the_connection(by_variable):
+def test_hidden_login_options_set_the_credentials(by_variable):
     found = []
 
     @click.command()
     @nats_options
     def command(**options):
-        found.append(log_source(options))
+        found.append(pop_log_source(options))
 
     words = [] if by_variable else [word for pair in LOGIN.items() for word in pair]
     variables = {variable(name): value for name, value in LOGIN.items()} if by_variable else {}

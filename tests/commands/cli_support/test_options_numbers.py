@@ -1,4 +1,4 @@
-"""No number and no time that a user can type ends in a traceback."""
+"""Extreme numbers and times on the command line never cause a traceback."""
 
 import asyncio
 
@@ -6,7 +6,7 @@ import click
 import pytest
 
 from mcs import cli
-from mcs.commands.cli_support.options import LARGEST
+from mcs.commands.cli_support.options import MAX_NUMBER
 from mcs.errors import BadSettings
 from mcs.events.decisions import Policy
 from mcs.log.moments import parse_moment
@@ -26,16 +26,16 @@ ABSURD = ["nan", "-nan", "inf", "-inf", "1e400", "9" * 30, "9" * 5000, "-" + "9"
 
 
 @pytest.mark.parametrize("typed", ABSURD, ids=lambda typed: typed[:9] or "empty")
-def test_every_option_refuses_what_is_no_number(typed):
+def test_every_numeric_option_rejects_nan_infinity_and_huge_values(typed):
     assert len(NUMBERS) > 20
     for command, option in NUMBERS:
         with pytest.raises(click.BadParameter):
             option.process_value(click.Context(command), typed)
 
 
-def test_the_log_holds_the_largest_number_of_an_option():
-    assert LARGEST * 1000 < 2**63
-    assert Policy(lost_after_s=LARGEST).lost_after_s == LARGEST
+def test_the_maximum_option_value_fits_in_the_log():
+    assert MAX_NUMBER * 1000 < 2**63
+    assert Policy(lost_after_s=MAX_NUMBER).lost_after_s == MAX_NUMBER
 
 
 @pytest.mark.parametrize(
@@ -49,18 +49,18 @@ def test_the_log_holds_the_largest_number_of_an_option():
     ],
     ids=lambda typed: typed[-20:],
 )
-def test_any_time_can_be_shown(typed):
+def test_extreme_times_can_be_formatted(typed):
     assert format_clock_time(parse_since_ns(typed, 1e9), date=True)
 
 
 @pytest.mark.parametrize("typed", ["dec:" + "9" * 5000, "nan", "infs", "1e9s", "-5s", "9s9s"])
-def test_what_is_no_moment_is_refused(typed):
+def test_an_invalid_point_in_time_is_rejected(typed):
     with pytest.raises(BadSettings):
         parse_moment(typed, 1e9)
 
 
 @pytest.mark.parametrize("typed", ["9" * 20 + "s", "dec:" + "9" * 19, "9999-12-31T23:59:59-14:00"])
-async def test_a_moment_outside_the_log_is_named(typed, tmp_path, capsys):
+async def test_a_point_in_time_outside_the_log_exits_with_5(typed, tmp_path, capsys):
     await export_to_folder(WorldLog(whole_life()).broker, tmp_path / "log")
 
     def run():

@@ -1,11 +1,11 @@
-"""What others wrote reaches a terminal without control characters."""
+"""Untrusted text reaches the terminal without control characters."""
 
 import io
 import json
 
 import pytest
 
-from mcs.commands.cli_support.output import Output, echo_json
+from mcs.commands.cli_support.output import SafeConsole, echo_json
 from mcs.query.status.model import build_status
 from mcs.query.status.status_table import status_view
 from mcs.text.rich_text import to_rich_text
@@ -16,12 +16,12 @@ NASTY = "\x1b]0;owned\x07\x1b[2J\x9b31m\u202e\r\x00"
 
 
 def printed(renderable):
-    console = Output(file=io.StringIO(), width=200, force_terminal=True)
+    console = SafeConsole(file=io.StringIO(), width=200, force_terminal=True)
     console.print(renderable)
     return console.file.getvalue()
 
 
-def test_control_characters_of_others_are_replaced_and_our_colours_stay():
+def test_untrusted_control_characters_are_replaced_but_styles_are_kept():
     text = printed(to_rich_text(build_text(bad(f"a{NASTY}b"))))
 
     assert "owned" in text
@@ -41,7 +41,7 @@ def test_the_status_has_no_control_characters_of_members():
     assert "a\ufffd]0;owned" in text
 
 
-def test_json_has_them_escaped(capsys):
+def test_json_output_escapes_control_characters(capsys):
     echo_json({"name": NASTY})
 
     written = capsys.readouterr().out
@@ -50,5 +50,5 @@ def test_json_has_them_escaped(capsys):
 
 
 @pytest.mark.parametrize("text", ["", "a\tb\nc", "é ✗ → 日本"])
-def test_other_text_stays(text):
+def test_printable_text_tabs_and_newlines_are_unchanged(text):
     assert replace_control_characters(text) == text

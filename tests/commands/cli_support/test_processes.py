@@ -26,7 +26,7 @@ PLACE = (
 
 @pytest.fixture
 def called(monkeypatch):
-    """What a command passes on, instead of running a process."""
+    """Record the arguments that a command passes to its process, instead of running it."""
     found = []
 
     def note(*values, **named):
@@ -66,7 +66,7 @@ def test_a_schedulers_options_reach_its_settings(called):
     assert process == ProcessSettings(metrics_port=8080, log_format="json", log_level="debug")
 
 
-def test_a_rehearsal_of_no_policy_is_no_scheduler(called):
+def test_an_empty_rehearse_option_does_not_start_a_scheduler(called):
     with pytest.raises(BadSettings, match="'' is not a valid policy"):
         invoke(scheduler, "--rehearse=")
     assert called == []
@@ -110,7 +110,7 @@ def test_a_cert_controllers_options_reach_its_settings(called):
     assert (kubeconfig, context) == ("file", "ctx")
 
 
-def test_an_agent_needs_a_name(called):
+def test_an_agent_rejects_an_empty_cluster_name(called):
     with pytest.raises(BadName):
         invoke(agent, "--cluster=")
     assert not called

@@ -1,4 +1,4 @@
-"""Progress: nothing for short work, a line every few seconds, a bar on a terminal."""
+"""Progress is a bar on a terminal and periodic lines otherwise. Short work prints nothing."""
 
 import io
 
@@ -15,7 +15,7 @@ class Terminal(io.StringIO):
 
 @pytest.fixture
 def clock(monkeypatch):
-    """The clock that progress reads, set by the test."""
+    """Replace the monotonic clock with a value that the test sets."""
     now = [100.0]
     monkeypatch.setattr(progress.time, "monotonic", lambda: now[0])
     return now
@@ -72,7 +72,7 @@ def test_a_terminal_shows_a_bar(monkeypatch):
     assert "3/3" in screen.getvalue()
 
 
-def test_a_delay_leaves_short_work_without_a_bar(clock, monkeypatch):
+def test_the_progress_bar_appears_only_after_the_delay(clock, monkeypatch):
     screen = Terminal()
     monkeypatch.setattr(progress.sys, "stderr", screen)
     with ProgressDisplay("messages", delay_s=1.0) as display:
@@ -93,7 +93,7 @@ def test_steps_are_printed_when_they_are_done(clock, capsys):
     assert capsys.readouterr() == ("", "✓ mcs runs in c1�[2J\n")
 
 
-def test_what_a_step_waits_for_is_printed_after_a_while_and_once(clock, capsys):
+def test_a_wait_reason_is_printed_once_after_a_delay(clock, capsys):
     with StepDisplay() as steps:
         for _ in range(10):
             clock[0] += 2

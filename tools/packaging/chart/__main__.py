@@ -1,4 +1,4 @@
-"""Writes the chart: `python -m tools.packaging.chart`."""
+"""The generator of the Helm chart. Run it with `python -m tools.packaging.chart`."""
 
 from pathlib import Path
 from typing import Final
@@ -10,22 +10,23 @@ from tools.packaging.chart.templates import generate_templates
 from tools.packaging.chart.values import values_schema, values_yaml
 
 CHART: Final = Path(__file__).parents[3] / "deploy" / "helm" / "mcs"
-DESCRIPTION: Final = "Multi-cluster scheduler for Kubernetes: the agent of a cluster, the scheduler"
+DESCRIPTION: Final = "Multi-cluster scheduler for Kubernetes: agent, scheduler and web UI"
 
 
 def files() -> dict[str, str]:
-    """The text of each written file, by its path in the chart."""
-    about = {
+    """Return the content of each generated file, by its path in the chart."""
+    metadata = {
         "apiVersion": "v2",
         "name": "mcs",
         "description": DESCRIPTION,
         "type": "application",
         "version": __version__,
         "appVersion": __version__,
-        "kubeVersion": ">=1.30.0-0",  # mcs.install.checks.api_server
+        # Keep this consistent with the version check in `mcs.install.checks.api_server`.
+        "kubeVersion": ">=1.30.0-0",
     }
     return {
-        "Chart.yaml": yaml.safe_dump(about, sort_keys=False),
+        "Chart.yaml": yaml.safe_dump(metadata, sort_keys=False),
         "values.yaml": values_yaml(),
         "values.schema.json": values_schema(),
         **{f"templates/{name}": text for name, text in generate_templates().items()},
@@ -33,7 +34,7 @@ def files() -> dict[str, str]:
 
 
 def main() -> None:
-    """Write all files."""
+    """Write the generated files to the chart's folder."""
     for path, text in files().items():
         (CHART / path).write_text(text)
 

@@ -1,6 +1,6 @@
-"""The chart's values and their schema, from the options of `mcs` commands.
+"""The Helm chart's values and their schema, generated from the options of `mcs` commands.
 
-`log-level` of `mcs agent` is the value `agent.options.logLevel`.
+For example, `--log-level` of `mcs agent` becomes the value `agent.options.logLevel`.
 """
 
 import json
@@ -12,7 +12,7 @@ import click
 import yaml
 
 from mcs.commands import agent, manifests, scheduler, ui
-from mcs.commands.cli_support.option_types import Text
+from mcs.commands.cli_support.option_types import PatternType
 from mcs.commands.cli_support.options import nats_options
 from mcs.deployment.manifests import build_agent_objects, build_scheduler_objects, build_ui_objects
 from mcs.deployment.nats_server import get_default_secret_name
@@ -31,7 +31,7 @@ WITHOUT_VALUE: Final = {
     "--source": "agent.roles",
     "--target": "agent.roles",
     "--refuse-while-away": "agent.refuseWhileAway",
-    "--rehearse": "all schedulers of the release would rehearse, and none place pods",
+    "--rehearse": "all schedulers of the release would rehearse, so none would place pods",
     "--demo-dir": "a pod has no such folder",
     "--log": "a pod has no such folder",
     **{
@@ -40,12 +40,15 @@ WITHOUT_VALUE: Final = {
         for name in option.opts
     },
 }
-"""Options of the processes that are no values, and why."""
+"""The options that have no Helm value, each with the reason or the value that replaces it."""
 
 _NAME: Final = "[a-z0-9]([-a-z0-9]*[a-z0-9])?"
-_PATTERNS: Final = {  # parts of the templates' text, so they must not end a string in YAML
+# These values are inserted into the templates as text, so they must not be able to terminate a YAML
+# string.
+_PATTERNS: Final = {
     "cluster": f"^({_NAME})?$",
-    "nats": "^[^@]*$",  # no password, which all who read Deployments would see
+    # Reject URLs with a password, which anyone who can read Deployments would see.
+    "nats": "^[^@]*$",
 }
 _POD_FIELDS: Final = {
     "affinity": "object",
@@ -57,29 +60,38 @@ _POD_FIELDS: Final = {
 }
 
 
-class Value(NamedTuple):
-    """One value of the chart; ``parts`` of a group, ``hidden`` ones as comments."""
+class HelmValue(NamedTuple):
+    """One value of the Helm chart, or a group of values.
+
+    Attributes:
+        name: The key in values.yaml.
+        help: The description, which is preset_variables as a comment and into the schema.
+        default: The default value.
+        schema: The JSON schema of the value. It is not used for a group.
+        parts: The nested values, if this is a group.
+        hidden: Whether the value is commented out in values.yaml.
+    """
 
     name: str
     help: str
     default: Any
     schema: Mapping[str, Any] = {}
-    parts: tuple["Value", ...] = ()
+    parts: tuple["HelmValue", ...] = ()
     hidden: bool = False
 
 
-def values() -> list[Value]:
-    """All values, in the order of values.yaml."""
-    shared = _options(manifests.scheduler, ("image", "nats", "domain", "service-monitor"))
-    pod = Value(
+def build_values() -> list[HelmValue]:
+    """Return all values in the order of values.yaml."""
+    shared = _convert_options(manifests.scheduler, ("image", "nats", "domain", "service-monitor"))
+    pod = HelmValue(
         "pod",
-        f"Fields of all pods: {', '.join(_POD_FIELDS)}.",
+        f"Pod spec fields for all pods: {', '.join(_POD_FIELDS)}.",
         {},
-        _object({name: {"type": type} for name, type in _POD_FIELDS.items()}),
+        _build_object_schema({name: {"type": type} for name, type in _POD_FIELDS.items()}),
     )
-    roles = Value(
+    roles = HelmValue(
         "roles",
-        "source: pods are created here; target: pods run here.",
+        "Roles of this cluster. Elected pods are created in a source, and run in a target.",
         list(SOURCE_AND_TARGET),
         {
             "type": "array",
@@ -91,49 +103,52 @@ def values() -> list[Value]:
     own = ("cluster", "foreign-certificate", "refuse-while-away", "api-server")
     return [
         *shared,
-        _switch("alerts", "Add a PrometheusRule with the alerts of mcs."),
-        _switch("dashboard", "Add a ConfigMap with the dashboard, which Grafana's sidecar loads."),
+        _build_flag("alerts", "Add a PrometheusRule with the alerts of mcs."),
+        _build_flag(
+            "dashboard", "Add a ConfigMap with the dashboard, which Grafana's sidecar loads."
+        ),
         pod,
-        _process("agent", [*_options(manifests.agent, own), roles]),
-        _process("scheduler", []),
-        _process("ui", []),
+        _build_process_values("agent", [*_convert_options(manifests.agent, own), roles]),
+        _build_process_values("scheduler", []),
+        _build_process_values("ui", []),
     ]
 
 
-def _switch(name: str, help: str) -> Value:
-    return Value(name, help, False, {"type": "boolean"})
+def _build_flag(name: str, help: str) -> HelmValue:
+    return HelmValue(name, help, False, {"type": "boolean"})
 
 
-def _process(name: str, own: list[Value]) -> Value:
-    """The values of `mcs agent`, `mcs scheduler` or `mcs ui`."""
-    container = _container(name)
-    written = {each["name"] for each in container["env"]}
+def _build_process_values(name: str, own: list[HelmValue]) -> HelmValue:
+    """Return the group of values for `mcs agent`, `mcs scheduler` or `mcs ui`."""
+    container = _find_container(name)
+    preset_variables = {each["name"] for each in container["env"]}
     command = {"agent": agent.agent, "scheduler": scheduler.scheduler, "ui": ui.ui}[name]
     options = [
-        _value(each)._replace(hidden=True)
+        _convert_option(each)._replace(hidden=True)
         for each in command.params
         if isinstance(each, click.Option)
         and not WITHOUT_VALUE.keys() & {*each.opts}
-        and each.envvar not in written
+        and each.envvar not in preset_variables
     ]
-    (secret, replicas) = _options(manifests.scheduler, ("nats-secret", "replicas"))
-    where = "in each cluster" if name == "agent" else "in any one cluster that reaches NATS"
-    what = "page of `mcs ui`" if name == "ui" else name
+    (secret, replicas) = _convert_options(manifests.scheduler, ("nats-secret", "replicas"))
+    where = "in every cluster" if name == "agent" else "in one cluster that can reach NATS"
+    component = "web UI" if name == "ui" else name
     parts = (
-        _switch("enabled", "")._replace(default=name == "agent"),
+        _build_flag("enabled", "")._replace(default=name == "agent"),
         *own,
         secret._replace(
-            default=get_default_secret_name(name), help="Secret that `mcs nats` wrote; '': none."
+            default=get_default_secret_name(name),
+            help="Secret with the NATS credentials that `mcs nats` created, or '' for none.",
         ),
         *([replicas] if name != "ui" else []),
-        Value("resources", "", container["resources"], {"type": "object"}),
-        Value("options", f"Other options of `mcs {name}`.", {}, parts=tuple(options)),
+        HelmValue("resources", "", container["resources"], {"type": "object"}),
+        HelmValue("options", f"Other options of `mcs {name}`.", {}, parts=tuple(options)),
     )
-    return Value(name, f"The {what}, {where}.", {}, parts=parts)
+    return HelmValue(name, f"The {component}. Enable it {where}.", {}, parts=parts)
 
 
-def _container(process: str) -> Any:
-    """As `mcs manifests` prints it."""
+def _find_container(process: str) -> Any:
+    """Return the container of a process, as `mcs manifests` prints it."""
     settings = DeploymentSettings(image="", namespace="", nats="-", nats_secret="-", domain="-")
     objects: list[Any] = [
         *build_agent_objects(settings, cluster=""),
@@ -149,31 +164,32 @@ def _container(process: str) -> Any:
     return next(each for each in containers if each["name"] == process)
 
 
-def _options(command: click.Command, names: Iterable[str]) -> list[Value]:
-    found = {each.opts[0]: each for each in command.params if isinstance(each, click.Option)}
-    return [_value(found[f"--{name}"]) for name in names]
+def _convert_options(command: click.Command, names: Iterable[str]) -> list[HelmValue]:
+    by_flag = {each.opts[0]: each for each in command.params if isinstance(each, click.Option)}
+    return [_convert_option(by_flag[f"--{name}"]) for name in names]
 
 
-def _value(option: click.Option) -> Value:
-    """The value of an option, with its help text."""
+def _convert_option(option: click.Option) -> HelmValue:
+    """Convert a command-line option to a Helm value with the same help text."""
     words = option.opts[0].removeprefix("--").split("-")
     name = words[0] + "".join(map(str.capitalize, words[1:]))
-    schema = _type(option)
+    schema = _build_option_schema(option)
     if name in _PATTERNS:
         schema["pattern"] = _PATTERNS[name]
     if name == "cluster":
         schema["maxLength"] = MAX_CLUSTER_NAME
     default = option.get_default(click.Context(click.Command("")), call=False)
-    if option.multiple or not isinstance(default, str | int | float):  # click has no default
+    # For an option without a default, click returns a placeholder that YAML cannot represent.
+    if option.multiple or not isinstance(default, str | int | float):
         default = [] if option.multiple else False if option.is_flag else ""
-    return Value(name, option.help or "", default, schema)
+    return HelmValue(name, option.help or "", default, schema)
 
 
-def _type(option: click.Option) -> dict[str, Any]:
-    """The schema of an option's type."""
+def _build_option_schema(option: click.Option) -> dict[str, Any]:
+    """Return the JSON schema for the type of an option."""
     text: dict[str, Any] = {"type": "string"}
-    if isinstance(option.type, Text):
-        text |= {"pattern": option.type.pattern, "maxLength": option.type.longest}
+    if isinstance(option.type, PatternType):
+        text |= {"pattern": option.type.pattern, "maxLength": option.type.max_length}
     if option.multiple:
         return {"type": "array", "items": text}
     if option.is_flag:
@@ -182,21 +198,24 @@ def _type(option: click.Option) -> dict[str, Any]:
         return {"type": "string", "enum": list(option.type.choices)}
     if isinstance(option.type, click.IntRange | click.FloatRange):
         limits = {"minimum": option.type.min, "maximum": option.type.max}
-        found = {key: limit for key, limit in limits.items() if limit is not None}
+        bounds = {key: limit for key, limit in limits.items() if limit is not None}
         if isinstance(option.type, click.IntRange):
-            return {"type": "integer", **found}
-        return {"type": ["number", "string"], "pattern": r"^[0-9.]+$", **found}  # --set keep=1.5
+            return {"type": "integer", **bounds}
+        # Also accept strings, because Helm parses `--set keep=1.5` as a string.
+        return {"type": ["number", "string"], "pattern": r"^[0-9.]+$", **bounds}
     return text
 
 
 def values_yaml() -> str:
-    """The chart's values.yaml."""
+    """Return the content of the chart's values.yaml."""
     return "# `make chart` writes this file from the options of mcs.\n" + "".join(
-        f"\n{text}" for each in values() for text in ["\n".join(_lines(each, "")) + "\n"]
+        f"\n{text}"
+        for each in build_values()
+        for text in ["\n".join(_format_value(each, "")) + "\n"]
     )
 
 
-def _lines(value: Value, indent: str) -> Iterator[str]:
+def _format_value(value: HelmValue, indent: str) -> Iterator[str]:
     if value.help:
         yield from textwrap.wrap(
             value.help, 100, initial_indent=f"{indent}# ", subsequent_indent=f"{indent}# "
@@ -204,30 +223,37 @@ def _lines(value: Value, indent: str) -> Iterator[str]:
     if value.parts and not any(each.hidden for each in value.parts):
         yield f"{indent}{value.name}:"
         for each in value.parts:
-            yield from _lines(each, indent + "  ")
+            yield from _format_value(each, indent + "  ")
         return
     mark = "# " if value.hidden else ""
-    flow = None if isinstance(value.default, dict | list) else False  # None: the innermost ones
+    # With None, PyYAML uses the flow style only for the innermost collections.
+    flow = None if isinstance(value.default, dict | list) else False
     text = yaml.safe_dump({value.name: value.default}, sort_keys=False, default_flow_style=flow)
     yield from (f"{indent}{mark}{line}" for line in text.splitlines())
     for each in value.parts:
-        yield from _lines(each, indent + "  ")
+        yield from _format_value(each, indent + "  ")
 
 
 def values_schema() -> str:
-    """The chart's values.schema.json, which refuses unknown values."""
-    properties = {each.name: _schema(each) for each in values()}
-    properties["global"] = {"type": "object"}  # Helm adds it to the values of a subchart
-    schema = {"$schema": "http://json-schema.org/draft-07/schema#", **_object(properties)}
+    """Return the content of the chart's values.schema.json, which rejects unknown values."""
+    properties = {each.name: _build_value_schema(each) for each in build_values()}
+    # Helm adds `global` to the values of a subchart.
+    properties["global"] = {"type": "object"}
+    schema = {
+        "$schema": "http://json-schema.org/draft-07/schema#",
+        **_build_object_schema(properties),
+    }
     return json.dumps(schema, indent=2) + "\n"
 
 
-def _schema(value: Value) -> dict[str, Any]:
+def _build_value_schema(value: HelmValue) -> dict[str, Any]:
     schema = (
-        _object({each.name: _schema(each) for each in value.parts}) if value.parts else value.schema
+        _build_object_schema({each.name: _build_value_schema(each) for each in value.parts})
+        if value.parts
+        else value.schema
     )
     return ({"description": value.help} if value.help else {}) | dict(schema)
 
 
-def _object(properties: Mapping[str, Any]) -> dict[str, Any]:
+def _build_object_schema(properties: Mapping[str, Any]) -> dict[str, Any]:
     return {"type": "object", "additionalProperties": False, "properties": properties}
