@@ -34,12 +34,12 @@ def open_history(
         nats: The URLs of the NATS servers, separated by commas, as in `--nats`.
         nats_dir: A folder with credentials for NATS, as in `--nats-dir`.
         on_progress: A function that receives the progress of long queries.
-        on_notice: A function that receives a sentence if a period begins before the log does.
+        on_notice: A function that receives a warning if a requested period begins before the log.
 
     Raises:
         BadSettings: The folder, the URLs or the credentials are invalid.
         LogLost: The exported log is damaged.
-        Unavailable: NATS does not answer.
+        Unavailable: NATS is unavailable.
     """
     if folder and (nats or nats_dir):
         raise BadSettings("open_history takes either a folder, or nats and nats_dir")

@@ -1,6 +1,7 @@
 """The composition root, which builds adapters from settings and connects them to the roles.
 
-There is one module for each process that mcs runs (`scheduler`, `agent`, `cert_controller`), and
-`process` has what they share. `log_source` opens the log and `history` connects the queries to it.
-`export`, `traces` and `operator_commands` do the work of commands that also write somewhere.
+Each process that mcs runs has a module (`scheduler`, `agent`, `cert_controller`), and `process`
+contains their shared code. `log_source` opens the log, and `history` connects the queries to it.
+`export`, `traces` and `operator_commands` implement the commands that write to a folder, a
+collector or the log.
 """

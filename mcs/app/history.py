@@ -27,7 +27,7 @@ async def connect_history(
     Raises:
         BadSettings: The source or the credentials are invalid.
         LogLost: The exported log is damaged.
-        Unavailable: NATS does not answer.
+        Unavailable: NATS is unavailable.
     """
     async with open_log(source, name=name) as log:
         yield create_history(
@@ -42,7 +42,7 @@ def create_history(
     on_progress: ProgressCallback = ignore_report,
     on_notice: NoticeCallback = ignore_report,
 ) -> History:
-    """Create the history of a log that is already open. Messages call an export by `folder`."""
+    """Create a `History` for an open log. `folder` is the name of an export in messages."""
     export = storage = None
     if isinstance(log, FolderLog):
         export = ExportInfo(

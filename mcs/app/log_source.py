@@ -1,6 +1,4 @@
-"""Opens the event log that a command reads or writes: in NATS, in an exported folder, or in the
-folder of a demo.
-"""
+"""Access to the event log in NATS, in an exported folder, or in the folder of a demo."""
 
 from __future__ import annotations
 
@@ -29,24 +27,31 @@ if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry
 
 Log = JetStream | FolderLog
-"""A live log, or an exported one."""
+"""A live log in NATS, or an exported log in a folder."""
 DEFAULT_URL: Final = "nats://127.0.0.1:4222"
 OPERATOR: Final = NatsMember(NatsRole.OPERATOR, DEFAULT_MEMBER_NAME)
 
 
 class LogSource(msgspec.Struct, frozen=True, kw_only=True):
-    """Where the log is, and the credentials for NATS. An exported ``folder`` takes precedence over
-    ``demo_dir``, and that over ``url``.
+    """The location of the log, and the credentials for NATS.
 
-    Without a ``url``, it is that of ``nats_dir``, whose credentials for ``member`` are used unless
-    others are given. Without a ``nats_dir``, the default one is used if it exists.
+    `folder` takes precedence over `demo_dir`, which takes precedence over `url`.
+
+    Attributes:
+        url: The URLs of the NATS servers. The default is the URL that is stored in `nats_dir`.
+        nats_dir: The folder of credentials. If both this and `url` are empty, the default folder is
+            used if it exists.
+        member: The member whose credentials are taken from `nats_dir`.
+        needs: The role whose permissions the caller needs. Most commands only read.
+        folder: The folder of an exported log.
+        demo_dir: The folder of `mcs demo`, whose newest run is opened.
+        credentials: Explicit credentials, which take precedence over those in `nats_dir`.
     """
 
     url: str = ""
     nats_dir: str = ""
     member: NatsMember = OPERATOR
     needs: NatsRole = NatsRole.AUDITOR
-    """Whose rights are needed; most commands only read."""
     folder: str = ""
     demo_dir: str = ""
     credentials: Credentials = Credentials()
@@ -54,11 +59,12 @@ class LogSource(msgspec.Struct, frozen=True, kw_only=True):
 
 @contextlib.asynccontextmanager
 async def open_log(source: LogSource, *, name: str) -> AsyncGenerator[Log, None]:
-    """The log to read, live or exported. ``name`` identifies the connection in NATS' monitoring.
+    """Open a live or exported log. `name` identifies the connection in the monitoring of NATS.
 
     Raises:
-        BadSettings, Unavailable: as ``open_nats``; or the folder holds no exported log.
-        LogLost: the exported log is damaged.
+        BadSettings: The source or the credentials are invalid, or the folder contains no export.
+        LogLost: The exported log is damaged.
+        Unavailable: NATS is unavailable.
     """
     if not source.folder:
         async with open_nats(source, name=name) as live:
@@ -73,15 +79,17 @@ async def open_log(source: LogSource, *, name: str) -> AsyncGenerator[Log, None]
 
 @contextlib.asynccontextmanager
 async def open_nats(source: LogSource, *, name: str) -> AsyncGenerator[JetStream, None]:
-    """A connection to the live log. ``name`` identifies it in NATS' monitoring.
+    """Connect to the live log. `name` identifies the connection in the monitoring of NATS.
 
     Raises:
-        BadSettings: a wrong URL, file or folder, or credentials that are refused or do not suffice.
-        Unavailable: NATS does not answer.
+        BadSettings: A URL, file or folder is invalid, or the credentials are rejected or lack the
+            required permissions.
+        Unavailable: NATS is unavailable.
     """
     async with contextlib.AsyncExitStack() as stack:
         if source.demo_dir:
-            from mcs.demo.folder import credentials_of, newest_run, serve_run  # an extra
+            # This import is deferred because the demo depends on an optional extra.
+            from mcs.demo.folder import credentials_of, newest_run, serve_run
 
             run = newest_run(Path(source.demo_dir))
             url = await stack.enter_async_context(serve_run(run))
@@ -99,21 +107,25 @@ async def open_nats(source: LogSource, *, name: str) -> AsyncGenerator[JetStream
 
 @contextlib.asynccontextmanager
 async def reached(url: str) -> AsyncGenerator[str, None]:
-    """``url``, or an address of this machine that leads there."""
+    """Yield a local port forward for a `kubernetes://` URL, and any other URL unchanged."""
     if not url.startswith("kubernetes://"):
         yield url
         return
-    from mcs.adapters.kubernetes.port_forward import (
-        open_port_forward,  # half a second, and few need it
-    )
+    # This import takes half a second, and most connections do not need it.
+    from mcs.adapters.kubernetes.port_forward import open_port_forward
 
-    async with open_port_forward(url) as near:
-        yield near
+    async with open_port_forward(url) as local_url:
+        yield local_url
 
 
 def find_login(source: LogSource) -> tuple[str, Credentials]:
-    """The URL of NATS, and the credentials. Raises BadSettings."""
+    """Return the URL of NATS and the credentials to connect with.
+
+    Raises:
+        BadSettings: The folder is invalid or has no credentials for the member.
+    """
     folder = Path(source.nats_dir) if source.nats_dir else get_default_folder()
+    # An explicit URL may belong to another federation, so do not send it the default credentials.
     if not source.nats_dir and (source.url or not folder.exists()):
         return source.url or DEFAULT_URL, source.credentials
     login = CredentialsFolder(folder).get_login(source.member)
@@ -121,9 +133,11 @@ def find_login(source: LogSource) -> tuple[str, Credentials]:
     return source.url or login.url or DEFAULT_URL, credentials
 
 
-def reader_of(source: LogSource) -> str:
-    """Whose credentials read the log, such as ``auditor default``; empty if it needs none. Raises
-    BadSettings.
+def describe_reader(source: LogSource) -> str:
+    """Return the identity that reads the log, such as "auditor default", or "" if there is none.
+
+    Raises:
+        BadSettings: The credentials cannot be read.
     """
     if source.folder:
         return ""
@@ -135,10 +149,13 @@ def reader_of(source: LogSource) -> str:
 
 
 def meter_certificate(source: LogSource, registry: CollectorRegistry) -> None:
-    """Report when the certificate for NATS expires, if there is one. Raises BadSettings."""
-    from mcs.adapters.process.metrics import (
-        register_certificate_expiry_metric,  # only processes have metrics
-    )
+    """Register a metric for the expiry time of the NATS client certificate, if there is one.
+
+    Raises:
+        BadSettings: The credentials cannot be read.
+    """
+    # This import is deferred because only long-running processes have metrics.
+    from mcs.adapters.process.metrics import register_certificate_expiry_metric
 
     certificate = find_login(source)[1].tls_cert
     if certificate:
@@ -148,12 +165,13 @@ def meter_certificate(source: LogSource, registry: CollectorRegistry) -> None:
 
 
 async def wait_for_log(stack: contextlib.AsyncExitStack, source: LogSource, name: str) -> JetStream:
-    """Connect to the log, retrying until NATS answers and both streams exist: processes may be
-    started in any order.
+    """Connect to the log, and retry until NATS is available and both streams exist.
+
+    This allows the processes of a federation to start in any order.
 
     Raises:
-        BadSettings: no retry can help.
-        LogLost: a stream is incomplete.
+        BadSettings: The source or the credentials are invalid, so a retry cannot succeed.
+        LogLost: A stream is incomplete.
     """
     wait = functools.partial(
         retry, clock=SystemClock(), on=(Unavailable, NoStream), what="waiting for NATS", wait_s=1.0

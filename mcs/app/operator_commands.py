@@ -26,7 +26,7 @@ from mcs.query.status.model import SILENT_S
 from mcs.runtime.timestamps import format_micro_time
 
 _ATTEMPTS: Final = 3
-_SUGGESTED: Final = 10
+_MAX_SUGGESTIONS: Final = 10
 _ERASE_TIMEOUT_S: Final = 120.0
 _POLL_S: Final = 0.5
 
@@ -53,12 +53,13 @@ async def send_command(
     `by` is the operator's name in the log. It defaults to the name of the local user.
 
     Raises:
-        BadSettings: these are not the credentials of an operator.
-        NotInLog: the log has no such cluster or pod.
-        Unavailable, Uncertain, LogLost: the log cannot be read or written.
+        BadSettings: The credentials do not belong to an operator.
+        NotInLog: The log has no such cluster or pod.
+        Unavailable, Uncertain, LogLost: The log cannot be read or written.
     """
     command = OperatorCommanded(
-        id=uuid.uuid4().hex,  # readers ignore a second copy of it
+        # Readers ignore a second event with the same ID, so the append can be retried.
+        id=uuid.uuid4().hex,
         verb=Verb(verb),
         cluster=cluster,
         namespace=namespace,
@@ -70,7 +71,7 @@ async def send_command(
         history = create_history(log)
         present = await history.locate()
         state = await history.at(present)
-        _check(state, command)
+        _validate_command(state, command)
         now_s = time.time()
         frame = ObservationFrame(
             cluster=OPERATOR, channel=command.verb, at=format_micro_time(now_s), events=(command,)
@@ -81,13 +82,13 @@ async def send_command(
     )
     is_active = now_s - present.decided_ns / 1e9 < SILENT_S
     inactive = "" if is_active else "\nNo scheduler is active: start one."
-    return f"Observation {sequence}: {effect}.{inactive}{_delete_first(state, command)}"
+    return f"Observation {sequence}: {effect}.{inactive}{_format_deletion_hint(state, command)}"
 
 
 async def erase_log(
     source: LogSource, *, by: str, on_sent: Callable[[str], None]
 ) -> dict[Stream, int]:
-    """Have the scheduler erase all earlier events, and wait until it has done so.
+    """Make the scheduler erase all earlier events, and wait until it has done so.
 
     Args:
         source: The log in NATS.
@@ -98,7 +99,7 @@ async def erase_log(
         The first sequence of each stream afterwards.
 
     Raises:
-        Unavailable: NATS does not answer, or no scheduler carries out the command in time.
+        Unavailable: NATS is unavailable, or no scheduler carries out the command in time.
     """
     async with open_nats(source, name="mcs erase") as log:
         before = (await log.info(Stream.OBSERVATIONS)).last
@@ -107,20 +108,21 @@ async def erase_log(
         while (await log.info(Stream.OBSERVATIONS)).first <= before:
             if time.monotonic() > deadline_s:
                 raise Unavailable(
-                    "no scheduler has erased anything yet. The command stays in the log; the "
-                    "active scheduler's log says what hinders it"
+                    "timed out waiting for a scheduler to erase the log. The command is "
+                    "still pending. Check the output of the active scheduler for the cause"
                 )
             await asyncio.sleep(_POLL_S)
         return {stream: (await log.info(stream)).first for stream in Stream}
 
 
-def _check(state: State, command: OperatorCommanded) -> None:
+def _validate_command(state: State, command: OperatorCommanded) -> None:
+    """Raise `NotInLog` if the command names an unknown cluster or pod."""
     members = state.membership.members
     if command.verb is Verb.ERASE:
         return
     if command.cluster not in members:
-        known = ", ".join(sorted(members)) or "none yet"
-        raise NotInLog(f"no cluster {command.cluster} has joined; clusters: {known}")
+        clusters = ", ".join(sorted(members)) or "none yet"
+        raise NotInLog(f"no cluster {command.cluster} has joined; clusters: {clusters}")
     if command.verb is not Verb.RELEASE:
         return
     if not state.backlog.find(command.cluster, command.namespace, command.name):
@@ -129,28 +131,28 @@ def _check(state: State, command: OperatorCommanded) -> None:
             for proxy in state.backlog.proxies.values()
             if proxy.deleting
         )
-        listed = f"being deleted: {', '.join(deleting[:_SUGGESTED])}"
+        listed = f"being deleted: {', '.join(deleting[:_MAX_SUGGESTIONS])}"
         pod = f"{command.cluster}/{command.namespace}/{command.name}"
         raise NotInLog(
             f"there is no elected pod {pod}; {listed if deleting else 'no pod is being deleted'}"
         )
 
 
-def _delete_first(state: State, command: OperatorCommanded) -> str:
+def _format_deletion_hint(state: State, command: OperatorCommanded) -> str:
     """Return a hint if the command releases a pod that is not being deleted."""
     if command.verb is not Verb.RELEASE:
         return ""
-    found = state.backlog.find(command.cluster, command.namespace, command.name)
-    if any(proxy.deleting for proxy in found):
+    proxies = state.backlog.find(command.cluster, command.namespace, command.name)
+    if any(proxy.deleting for proxy in proxies):
         return ""
     return (
         f"\nThis takes effect when the pod in cluster {command.cluster} is deleted. It is not "
-        "being deleted now, and needs no release"
+        "being deleted now, so it does not need to be released yet"
     )
 
 
 async def _append(log: EventLog, subject: str, data: bytes) -> int:
-    """Append, and repeat without an answer: a second copy has the same id and is ignored."""
+    """Append a command, and retry if NATS does not respond. Readers ignore duplicates."""
     for attempt in range(1, _ATTEMPTS + 1):
         try:
             return await log.append([(subject, data)])

@@ -52,7 +52,7 @@ def _create_sender() -> SpanSender:
 
 
 async def send_batch(sender: SpanSender, spans: list[PodSpan], *, keep_trying: bool) -> None:
-    """Send spans. With `keep_trying`, retry until the collector accepts or finally refuses them.
+    """Send spans. With `keep_trying`, retry until they are accepted or permanently rejected.
 
     Raises:
         Unavailable: The collector does not accept the spans, and `keep_trying` is not set.

@@ -1,7 +1,7 @@
-"""What the page of ``mcs ui`` asks beside what happened: would pods start, when, and what if.
+"""The web UI's simulations: dry runs of manifests, forecasts of start times, and what-ifs.
 
-Each is answered in a process of its own, so the page goes on meanwhile. Nothing is written, to no
-log and no cluster.
+Each simulation runs in a child process, so that the web UI stays responsive. Simulations change
+neither the log nor any cluster.
 """
 
 from __future__ import annotations
@@ -34,127 +34,155 @@ from mcs.scheduler.forecaster import MAX_FORECAST_PODS
 from mcs.ui import what_if_worker
 from mcs.ui.what_if_worker import WhatIfRequest, WorkerLine
 
-EVERY_S: Final = 60.0  # between two forecasts for a pod
-ASK_S: Final = 120.0  # for one manifest, during which all others wait
-_TELL_S: Final = 1.0  # between two reports of progress; a page that went away is noticed by them
-_ENDING_S: Final = 3.0
-_CHANGES: Final = ("since", "until", "policy", "without", "add", "load")
+# The time for which a pod's forecast is reused.
+FORECAST_MAX_AGE_S: Final = 60.0
+# The timeout for the dry run of one manifest. Dry runs execute one at a time, so a slow one delays
+# the others.
+DRY_RUN_TIMEOUT_S: Final = 120.0
+# The interval between progress reports. Writing a report also detects that the browser has
+# disconnected.
+_PROGRESS_INTERVAL_S: Final = 1.0
+# The time that a new what-if waits for a cancelled what-if to end.
+_CANCEL_GRACE_S: Final = 3.0
+_WHAT_IF_OPTIONS: Final = ("since", "until", "policy", "without", "add", "load")
 _NICE: Final = 10
-_MS: Final = 1_000_000
+_NS_PER_MS: Final = 1_000_000
 # The worker's answer is one line, with a timeline and figures for every cluster.
 _MAX_LINE_BYTES: Final = 2**30
 
 
-class Questions:
-    """Answers them; ``present``: the newest state, which is not changed."""
+class Simulations:
+    """The handlers for the web UI's simulation requests.
+
+    Args:
+        source: The log, which the what-if process opens by itself.
+        get_state: A function that returns the current state. The handlers do not modify the state.
+        fork: The port that runs dry runs and forecasts in a child process.
+    """
 
     def __init__(
-        self, source: LogSource, present: Callable[[], Awaitable[State]], fork: Fork
+        self, source: LogSource, get_state: Callable[[], Awaitable[State]], fork: Fork
     ) -> None:
         self._source = source
-        self._present = present
+        self._get_state = get_state
         self._fork = fork
-        self._asking = asyncio.Lock()
-        self._deciding = asyncio.Lock()
+        self._dry_run_lock = asyncio.Lock()
+        self._what_if_lock = asyncio.Lock()
         self._forecasts = _RecentForecasts(fork)
 
-    async def policies(self, _asked: Mapping[str, str]) -> bytes:
-        """The placement policies without an argument."""
+    async def policies(self, _query: Mapping[str, str]) -> bytes:
+        """Return the names of the placement policies that take no argument."""
         return msgspec.json.encode(list(PLAIN))
 
-    async def forecast(self, asked: Mapping[str, str]) -> bytes:
-        """When the first waiting pods start, and the one with this ``uid`` if it waits: in words by
-        uid, empty if that is ``unknown``.
+    async def forecast(self, query: Mapping[str, str]) -> bytes:
+        """Return the forecast start times of the first waiting pods, and of the pod `uid`.
+
+        In the JSON response, `pods` maps each UID to a sentence. The sentence is empty if there is
+        no forecast, and `unknown` then gives the reason.
         """
-        uid, state = asked.get("uid", ""), await self._present()
-        queue, made_ms = state.backlog.queue, state.now_ns // _MS
+        uid, state = query.get("uid", ""), await self._get_state()
+        queue, computed_ms = state.backlog.queue, state.now_ns // _NS_PER_MS
         uids = [each for _, _, each in queue.waiting[:MAX_FORECAST_PODS]]
         if queue.get_class(uid) is not None and uid not in uids:
             uids.append(uid)
-        made: Mapping[str, Forecast] = {}
+        forecasts: Mapping[str, Forecast] = {}
         unknown = NO_FORECAST
         if len(state.ledger.placements) > MAX_PLACEMENTS_FOR_QUICK_FORECAST:
             unknown = (
-                "`mcs why` says when it starts: "
-                f"more than {MAX_PLACEMENTS_FOR_QUICK_FORECAST:,} pods run"
+                "use `mcs why` for a forecast, because "
+                f"more than {MAX_PLACEMENTS_FOR_QUICK_FORECAST:,} pods are running"
             )
         elif uids:
-            made, made_ms = await self._forecasts.of(state, uids, uid)
-        pods = {each: format_forecast(made.get(each, Forecast())) for each in uids}
-        return msgspec.json.encode({"pods": pods, "unknown": unknown, "time_ms": made_ms})
+            forecasts, computed_ms = await self._forecasts.get(state, uids, uid)
+        pods = {each: format_forecast(forecasts.get(each, Forecast())) for each in uids}
+        return msgspec.json.encode({"pods": pods, "unknown": unknown, "time_ms": computed_ms})
 
-    async def ask(self, asked: Mapping[str, str], body: bytes) -> AsyncGenerator[bytes, None]:
-        """What ``mcs ask --json`` prints for the manifest ``body``, whose pods are created in
-        ``cluster``, and in ``namespace`` if it states none.
+    async def ask(self, query: Mapping[str, str], body: bytes) -> AsyncGenerator[bytes, None]:
+        """Yield progress reports, and then the output of `mcs ask --json` for a manifest.
+
+        Args:
+            query: The source `cluster`, and the `namespace` for objects that do not specify one.
+            body: The manifest.
+
+        Raises:
+            Unavailable: The dry run has timed out.
         """
 
         async def answer() -> bytes:
             try:
-                async with self._asking, asyncio.timeout(ASK_S):
-                    state = await self._present()
-                    return await self._fork.start(lambda: _try(state, asked, body))
+                async with self._dry_run_lock, asyncio.timeout(DRY_RUN_TIMEOUT_S):
+                    state = await self._get_state()
+                    return await self._fork.start(lambda: _dry_run(state, query, body))
             except TimeoutError:
                 raise Unavailable(
-                    f"there is no answer after {ASK_S:g} s, which is the limit of the web UI. "
-                    "Ask about fewer pods, or use `mcs ask`"
+                    f"the dry run timed out after {DRY_RUN_TIMEOUT_S:g} s, the web UI's limit. "
+                    "Submit fewer pods, or use `mcs ask`"
                 ) from None
 
         work = asyncio.create_task(answer())
-        async with aclosing(_reports(work, deque([""]))) as reports:
+        async with aclosing(_report_progress(work, deque([""]))) as reports:
             async for report in reports:
                 yield report
         yield work.result()
 
-    async def what_if(self, asked: Mapping[str, str], _body: bytes) -> AsyncGenerator[bytes, None]:
-        """What ``mcs what-if --json`` prints with these options. It ends with the page's request.
+    async def what_if(self, query: Mapping[str, str], _body: bytes) -> AsyncGenerator[bytes, None]:
+        """Yield progress reports, and then the output of `mcs what-if --json`.
+
+        Closing the generator cancels the simulation.
 
         Raises:
-            BadSettings: another one is under way, or an option is invalid.
+            BadSettings: Another what-if is running, or an option is invalid.
         """
         try:
-            async with asyncio.timeout(_ENDING_S):  # who stops one may ask again at once
-                await self._deciding.acquire()
+            # A cancelled what-if may hold the lock for a moment longer, so wait briefly.
+            async with asyncio.timeout(_CANCEL_GRACE_S):
+                await self._what_if_lock.acquire()
         except TimeoutError:
             raise BadSettings(
-                "another what-if is under way: wait for its end, or stop it on its page"
+                "another what-if is running: wait for it, or stop it in the tab that started it"
             ) from None
         try:
-            options = {name: asked[name] for name in _CHANGES if asked.get(name)}
+            options = {name: query[name] for name in _WHAT_IF_OPTIONS if query.get(name)}
             async with aclosing(_run_worker(WhatIfRequest(self._source, **options))) as reports:
                 async for report in reports:
                     yield report
         finally:
-            self._deciding.release()
+            self._what_if_lock.release()
 
 
 class _RecentForecasts:
-    """Forecasts for the pods that pages show, all made together, once a minute."""
+    """A cache of the forecasts for waiting pods, which are computed together."""
 
     def __init__(self, fork: Fork) -> None:
         self._fork = fork
-        self._made: dict[str, Forecast] = {}
-        self._made_s = 0.0  # monotonic, and
-        self._made_ms = 0  # in the log's time
-        self._making = asyncio.Lock()
+        self._forecasts: dict[str, Forecast] = {}
+        # The time of the last computation, on the monotonic clock and on the log's clock.
+        self._computed_s = 0.0
+        self._computed_ms = 0
+        self._lock = asyncio.Lock()
 
-    async def of(
+    async def get(
         self, state: State, uids: Sequence[str], needed: str
     ) -> tuple[Mapping[str, Forecast], int]:
-        """The newest ones for waiting pods, that for ``needed`` among them, and their time (Unix
-        ms).
+        """Return the forecasts for `uids`, and the Unix time in ms at which they were computed.
+
+        The forecasts are recomputed if they are too old, or if they lack the pod `needed`.
         """
-        async with self._making:  # who asks meanwhile gets the next ones
-            lacking = needed in uids and needed not in self._made
-            if lacking or time.monotonic() - self._made_s >= EVERY_S:
-                made = self._fork.start(lambda: msgspec.json.encode(forecast_if_quick(state, uids)))
-                self._made = decode_forecasts(await made)
-                self._made_s, self._made_ms = time.monotonic(), state.now_ns // _MS
-            return self._made, self._made_ms
+        # Concurrent requests wait here and then reuse the new forecasts.
+        async with self._lock:
+            is_missing = needed in uids and needed not in self._forecasts
+            if is_missing or time.monotonic() - self._computed_s >= FORECAST_MAX_AGE_S:
+                encoded = self._fork.start(
+                    lambda: msgspec.json.encode(forecast_if_quick(state, uids))
+                )
+                self._forecasts = decode_forecasts(await encoded)
+                self._computed_s, self._computed_ms = time.monotonic(), state.now_ns // _NS_PER_MS
+            return self._forecasts, self._computed_ms
 
 
-def _try(state: State, asked: Mapping[str, str], body: bytes) -> bytes:
-    """In a process of its own: the answers for a manifest, or why there are none."""
-    namespace, cluster = asked.get("namespace") or "default", asked.get("cluster", "")
+def _dry_run(state: State, query: Mapping[str, str], body: bytes) -> bytes:
+    """Return the result of a dry run, or its error, as JSON. This runs in a child process."""
+    namespace, cluster = query.get("namespace") or "default", query.get("cluster", "")
     try:
         documents = parse_documents(body, "this text")
         result = simulate_submission(state, documents, namespace=namespace, cluster=cluster)
@@ -185,13 +213,13 @@ async def _run_worker(request: WhatIfRequest) -> AsyncGenerator[bytes, None]:
     try:
         with suppress(ProcessLookupError):
             os.setpriority(os.PRIO_PROCESS, process.pid, _NICE)
-        async with aclosing(_reports(work, progress)) as reports:
+        async with aclosing(_report_progress(work, progress)) as reports:
             async for report in reports:
                 yield report
         if (status := await process.wait()) < 0:
             raise Unavailable(
-                f"the process that decides again was ended by {signal.Signals(-status).name}, "
-                "maybe as it took too much memory: ask about a shorter time"
+                f"the what-if process was killed by {signal.Signals(-status).name}, "
+                "possibly because it ran out of memory: choose a shorter period"
             )
         if status:
             raise Unavailable(
@@ -224,11 +252,13 @@ async def _exchange(
     return line.rstrip()
 
 
-async def _reports(work: asyncio.Task[bytes], said: deque[str]) -> AsyncGenerator[bytes, None]:
-    """What a work said last, until it is done; it is cancelled if the reader closes."""
+async def _report_progress(
+    work: asyncio.Task[bytes], progress: deque[str]
+) -> AsyncGenerator[bytes, None]:
+    """Yield the latest progress until `work` is done. Closing the generator cancels `work`."""
     try:
         while not work.done():
-            yield msgspec.json.encode({"progress": said[0]})
-            await asyncio.wait([work], timeout=_TELL_S)
+            yield msgspec.json.encode({"progress": progress[0]})
+            await asyncio.wait([work], timeout=_PROGRESS_INTERVAL_S)
     finally:
         work.cancel()

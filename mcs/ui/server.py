@@ -1,8 +1,12 @@
-"""Serves the page of ``mcs ui``: its files, its data as JSON, and changes as they happen.
+"""The HTTP server of the web UI, which serves static files, JSON and live updates.
 
-It only reads. The page loads nothing from other hosts and runs no script but its own. On loopback,
-requests for another host's name are refused: a foreign page could read the answers otherwise. Only
-this page may ask at all: any other in the same browser could keep this machine busy.
+The server is read-only. Its content security policy allows only its own scripts and resources. It
+has two defenses against other websites that are open in the same browser:
+
+- On a loopback address, it rejects requests for any other host name. A website could otherwise read
+  the responses through DNS rebinding.
+- It rejects cross-origin API requests. A website cannot read those responses, but it could keep
+  this machine busy.
 """
 
 from __future__ import annotations
@@ -23,21 +27,26 @@ from mcs.adapters.http.request_slots import limit_concurrency, write_with_timeou
 from mcs.adapters.http.serving import serve_application
 from mcs.errors import McsError
 
-Answer = Callable[[Mapping[str, str]], Awaitable[bytes]]
-"""JSON for the parameters of a request. Raises McsError."""
-News = Callable[[], AsyncGenerator[bytes, None]]
-"""JSON for one page, as things happen."""
-Question = Callable[[Mapping[str, str], bytes], AsyncGenerator[bytes, None]]
-"""What is asked with a body, and takes long: lines of JSON with its progress, then its answer.
-Raises McsError. It is closed when the page went away.
+LookupHandler = Callable[[Mapping[str, str]], Awaitable[bytes]]
+"""A handler that returns JSON for the query parameters of a request, or raises `McsError`."""
+UpdateSource = Callable[[], AsyncGenerator[bytes, None]]
+"""A function that returns the stream of JSON updates for one browser."""
+StreamingHandler = Callable[[Mapping[str, str], bytes], AsyncGenerator[bytes, None]]
+"""A handler for a slow request with a body, which yields JSON lines: progress, then the result.
+
+It may raise `McsError`. The server closes the generator when the browser disconnects.
 """
 
-MAX_QUESTIONS: Final = 4  # of each kind; each keeps its body in memory while it waits
-MAX_LOOKUPS: Final = 32  # of each kind; a page sends one at a time
-MAX_PAGES: Final = 256
-LOOKUP_S: Final = 300.0  # a lookup may wait until the past is read: a minute per million events
+# The limit on concurrent requests per POST route. Each request keeps its body in memory.
+MAX_STREAMING_REQUESTS: Final = 4
+# The limit on concurrent requests per GET route. A browser tab sends one at a time.
+MAX_LOOKUPS: Final = 32
+# The limit on browser tabs that receive live updates.
+MAX_LIVE_CONNECTIONS: Final = 256
+# A lookup may have to wait until the log is read, which takes about a minute per million events.
+LOOKUP_TIMEOUT_S: Final = 300.0
 
-_TYPES: Final = {"html": "text/html", "js": "text/javascript", "css": "text/css"}
+_CONTENT_TYPES: Final = {"html": "text/html", "js": "text/javascript", "css": "text/css"}
 _HEADERS: Final = {
     "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; "
     "connect-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'none'; "
@@ -46,79 +55,104 @@ _HEADERS: Final = {
     "Referrer-Policy": "no-referrer",
     "Cache-Control": "no-store",
 }
-_BODY_MAX: Final = 3 * 1024 * 1024  # an API server takes no larger object
-_BODIES_MAX: Final = MAX_QUESTIONS * _BODY_MAX
+# An API server accepts no larger object.
+_BODY_MAX: Final = 3 * 1024 * 1024
+_BODIES_MAX: Final = MAX_STREAMING_REQUESTS * _BODY_MAX
 _LOOPBACK: Final = frozenset({"127.0.0.1", "localhost", "::1"})
 
 
 @contextlib.asynccontextmanager
-async def page_server(
+async def serve_web_ui(
     host: str,
     port: int,
-    answers: Mapping[str, Answer],
-    news: News,
-    questions: Mapping[str, Question] | None = None,
+    lookups: Mapping[str, LookupHandler],
+    updates: UpdateSource,
+    streaming_handlers: Mapping[str, StreamingHandler] | None = None,
 ) -> AsyncGenerator[int, None]:
-    """Serve; yields the port (``port`` 0 chooses a free one). Raises BadSettings."""
-    app = web.Application(middlewares=[_guard(near=host in _LOOPBACK)])
+    """Serve the web UI for the duration of the context.
+
+    Args:
+        host: The address to listen on.
+        port: The port to listen on, or 0 for any free port.
+        lookups: The handlers for `GET /api/NAME`, by name.
+        updates: The source of the server-sent events at `/api/live`.
+        streaming_handlers: The handlers for `POST /api/NAME`, by name.
+
+    Yields:
+        The port that the server listens on.
+
+    Raises:
+        BadSettings: The server cannot listen on the address.
+    """
+    app = web.Application(middlewares=[_create_origin_guard(is_loopback=host in _LOOPBACK)])
     folder = resources.files("mcs.ui") / "static"
     for file in folder.iterdir():
         path = "/" if file.name == "index.html" else f"/{file.name}"
-        kind = _TYPES[file.name.rpartition(".")[2]]
-        app.router.add_get(path, _file(file.read_bytes(), kind))
+        kind = _CONTENT_TYPES[file.name.rpartition(".")[2]]
+        app.router.add_get(path, _create_file_handler(file.read_bytes(), kind))
     limit = functools.partial(limit_concurrency, headers=_HEADERS)
-    for name, answer in answers.items():
-        handler = limit(_json(answer), MAX_LOOKUPS, what=f"`{name}` requests")
+    for name, lookup in lookups.items():
+        handler = limit(_create_json_handler(lookup), MAX_LOOKUPS, what=f"`{name}` requests")
         app.router.add_get(f"/api/{name}", handler)
     bodies = RequestBodyReader(_BODY_MAX, _BODIES_MAX)
-    for name, question in (questions or {}).items():
-        handler = limit(_lines(question, bodies), MAX_QUESTIONS, what=f"`{name}` requests")
+    for name, stream_lines in (streaming_handlers or {}).items():
+        handler = limit(
+            _create_json_lines_handler(stream_lines, bodies),
+            MAX_STREAMING_REQUESTS,
+            what=f"`{name}` requests",
+        )
         app.router.add_post(f"/api/{name}", handler)
-    app.router.add_get("/api/live", limit(_stream(news), MAX_PAGES, what="open pages"))
-    where, remedy = f"on {host}:{port}", "give another with --listen"
+    app.router.add_get(
+        "/api/live",
+        limit(_create_event_stream_handler(updates), MAX_LIVE_CONNECTIONS, what="open pages"),
+    )
+    where, remedy = f"on {host}:{port}", "choose another address with --listen"
     async with serve_application(
         app, host, port, what=where, remedy=remedy, ending_s=0.1, cancel_on_disconnect=True
     ) as bound:
         yield bound
 
 
-def _guard(*, near: bool) -> Middleware:
+def _create_origin_guard(*, is_loopback: bool) -> Middleware:
     @web.middleware
     async def guard(request: web.Request, handler: Handler) -> web.StreamResponse:
-        if near and request.url.host not in _LOOPBACK:
-            raise web.HTTPForbidden(text="this page is served for this machine only\n")
-        if request.path.startswith("/api/") and _is_foreign(request):
-            raise web.HTTPForbidden(text="only the page of this server may ask\n")
+        if is_loopback and request.url.host not in _LOOPBACK:
+            raise web.HTTPForbidden(text="the web UI is served only to localhost\n")
+        if request.path.startswith("/api/") and _is_cross_origin(request):
+            raise web.HTTPForbidden(text="cross-origin requests are not allowed\n")
         return await handler(request)
 
     return guard
 
 
-def _is_foreign(request: web.Request) -> bool:
-    """Whether a page of another origin asks: browsers say so, those before 2023 by ``Origin``."""
+def _is_cross_origin(request: web.Request) -> bool:
+    """Return whether a request comes from a web page of another origin."""
     site, origin = request.headers.get("Sec-Fetch-Site"), request.headers.get("Origin")
     if site is not None:
         return site not in {"same-origin", "none"}
+    # Browsers from before 2023 may not send Sec-Fetch-Site, so fall back to Origin.
     return origin is not None and origin.partition("://")[2] != request.host
 
 
-def _file(body: bytes, kind: str) -> Handler:
+def _create_file_handler(body: bytes, kind: str) -> Handler:
     async def send(_request: web.Request) -> web.Response:
         return web.Response(body=body, content_type=kind, charset="utf-8", headers=_HEADERS)
 
     return send
 
 
-def _json(answer: Answer) -> Handler:
+def _create_json_handler(lookup: LookupHandler) -> Handler:
     async def send(request: web.Request) -> web.Response:
         try:
-            async with asyncio.timeout(LOOKUP_S):
-                body = await answer(request.query)
+            async with asyncio.timeout(LOOKUP_TIMEOUT_S):
+                body = await lookup(request.query)
         except McsError as error:
             return web.json_response({"error": str(error)}, status=400, headers=_HEADERS)
         except TimeoutError:
-            late = f"mcs ui did not read this part of the log within {LOOKUP_S:g} s. Try again"
-            return web.json_response({"error": late}, status=503, headers=_HEADERS)
+            text = (
+                f"mcs ui did not read this part of the log within {LOOKUP_TIMEOUT_S:g} s. Try again"
+            )
+            return web.json_response({"error": text}, status=503, headers=_HEADERS)
         response = web.Response(body=body, content_type="application/json", headers=_HEADERS)
         # The response is sent here so that it counts against the limit while it is in memory.
         with contextlib.suppress(ConnectionResetError):
@@ -129,15 +163,18 @@ def _json(answer: Answer) -> Handler:
     return send
 
 
-def _lines(question: Question, bodies: RequestBodyReader) -> Handler:
+def _create_json_lines_handler(
+    stream_lines: StreamingHandler, bodies: RequestBodyReader
+) -> Handler:
     async def send(request: web.Request) -> web.StreamResponse:
         body = await bodies.read(request)
         headers = {**_HEADERS, "Content-Type": "application/x-ndjson"}
         response = web.StreamResponse(headers=headers)
         await response.prepare(request)
-        with contextlib.suppress(ConnectionResetError):  # the page went away
+        # A connection reset means that the browser has disconnected.
+        with contextlib.suppress(ConnectionResetError):
             try:
-                async with contextlib.aclosing(question(request.query, body)) as lines:
+                async with contextlib.aclosing(stream_lines(request.query, body)) as lines:
                     async for line in lines:
                         await write_with_timeout(request, response.write(line + b"\n"))
             except McsError as error:
@@ -148,13 +185,13 @@ def _lines(question: Question, bodies: RequestBodyReader) -> Handler:
     return send
 
 
-def _stream(news: News) -> Handler:
+def _create_event_stream_handler(updates: UpdateSource) -> Handler:
     async def send(request: web.Request) -> web.StreamResponse:
         headers = {**_HEADERS, "Content-Type": "text/event-stream"}
         response = web.StreamResponse(headers=headers)
         await response.prepare(request)
         with contextlib.suppress(ConnectionResetError):
-            async with contextlib.aclosing(news()) as events:
+            async with contextlib.aclosing(updates()) as events:
                 async for data in events:
                     await write_with_timeout(
                         request, response.write(b"event: now\ndata: %b\n\n" % data)

@@ -1,7 +1,7 @@
-"""The present, as open pages get it: each only what changed since it looked last.
+"""Live updates of the current view, in which each browser receives only the changed parts.
 
-Every part is encoded once, whatever the number of pages. A slow page leaves out what was in
-between; nothing is kept for it.
+Each part is encoded once, regardless of the number of browsers. A slow browser skips intermediate
+versions, so nothing is queued for it.
 """
 
 from __future__ import annotations
@@ -14,10 +14,16 @@ import msgspec
 from mcs.query.status.web_view import WebView
 
 
-class Standing(msgspec.Struct, frozen=True, kw_only=True):
-    """How current a picture is. ``live``: more will come; ``read``: the part of the log that was
-    read so far; ``missing``: what keeps the page from being current; ``reader``: whose credentials
-    read the log, if it needs some.
+class LogReadStatus(msgspec.Struct, frozen=True, kw_only=True):
+    """The status of reading the log, which shows how current a view is.
+
+    The field names are JSON keys that the browser reads.
+
+    Attributes:
+        live: Whether new events are arriving.
+        read: The fraction of the log that has been read, from 0 to 1.
+        missing: The reason why the log is unavailable, or "".
+        reader: The identity that reads the log, or "" if no credentials are needed.
     """
 
     live: bool
@@ -26,59 +32,72 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
     reader: str = ""
 
 
-class News:
-    """The newest picture, in parts: its fields, and each cluster by itself. ``watched``: a page is
-    open.
+class UpdateBroadcaster:
+    """A broadcaster that sends the changed parts of the latest view to all browsers.
+
+    Each field of the view is a part, except that each cluster is a separate part.
+
+    Attributes:
+        watched: An event that is set while at least one browser is connected.
     """
 
     def __init__(self) -> None:
         self.watched = asyncio.Event()
-        self._pages = 0
+        self._subscribers = 0
         self._version = 0
-        self._standing = b""
-        self._parts: dict[tuple[str, str], tuple[int, bytes]] = {}  # with the last change of each
-        self._texts: dict[int, bytes] = {}  # of this version, by the one that a page has
+        self._status = b""
+        # For each part, the version in which it last changed and its JSON.
+        self._parts: dict[tuple[str, str], tuple[int, bytes]] = {}
+        # The encoded updates to the current version, by the version that a browser has.
+        self._encoded_updates: dict[int, bytes] = {}
         self._changed = asyncio.Event()
 
-    def show(self, standing: Standing, picture: WebView) -> None:
-        """Show pages a new picture."""
+    def publish(self, status: LogReadStatus, view: WebView) -> None:
+        """Publish a new view to all connected browsers."""
         self._version += 1
-        self._standing = msgspec.json.encode(standing)[1:-1]
+        # Strip the braces, so that the fields can be inserted into each update.
+        self._status = msgspec.json.encode(status)[1:-1]
         parts = {}
-        for key, value in _parts(picture):
-            text, known = msgspec.json.encode(value), self._parts.get(key)
-            parts[key] = known if known and known[1] == text else (self._version, text)
+        for key, value in _split_view(view):
+            text, previous = msgspec.json.encode(value), self._parts.get(key)
+            parts[key] = previous if previous and previous[1] == text else (self._version, text)
         self._parts = parts
-        self._texts.clear()
+        self._encoded_updates.clear()
         self._changed.set()
         self._changed = asyncio.Event()
 
     async def follow(self) -> AsyncGenerator[bytes, None]:
-        """The news of one page: first the whole picture, then what changes."""
+        """Yield the updates for one browser: first the complete view, then only the changes."""
         seen = 0
-        self._pages += 1
+        self._subscribers += 1
         self.watched.set()
         try:
             while True:
                 changed = self._changed
                 if self._version > seen:
-                    text, seen = self._since(seen), self._version
+                    text, seen = self._encode_update(seen), self._version
                     yield text
                 else:
                     await changed.wait()
         finally:
-            self._pages -= 1
-            if not self._pages:
+            self._subscribers -= 1
+            if not self._subscribers:
                 self.watched.clear()
 
-    def _since(self, version: int) -> bytes:
-        if version not in self._texts:
-            fields = [b'"%b":%b' % (name.encode(), text) for name, text in self._fields(version)]
-            self._texts[version] = b'{%b,"picture":{%b}}' % (self._standing, b",".join(fields))
-        return self._texts[version]
+    def _encode_update(self, version: int) -> bytes:
+        if version not in self._encoded_updates:
+            fields = [
+                b'"%b":%b' % (name.encode(), text)
+                for name, text in self._list_changed_fields(version)
+            ]
+            self._encoded_updates[version] = b'{%b,"picture":{%b}}' % (
+                self._status,
+                b",".join(fields),
+            )
+        return self._encoded_updates[version]
 
-    def _fields(self, version: int) -> Iterator[tuple[str, bytes]]:
-        """The fields that changed; of ``clusters``, those that did."""
+    def _list_changed_fields(self, version: int) -> Iterator[tuple[str, bytes]]:
+        """Yield the fields that changed after `version`. `clusters` has only changed clusters."""
         new = {key: text for key, (changed, text) in self._parts.items() if changed > version}
         yield from ((name, text) for (name, cluster), text in new.items() if not cluster)
         clusters = [text for (_, cluster), text in new.items() if cluster]
@@ -86,10 +105,11 @@ class News:
             yield "clusters", b"[%b]" % b",".join(clusters)
 
 
-def _parts(picture: WebView) -> Iterator[tuple[tuple[str, str], object]]:
-    yield ("names", ""), [each.name for each in picture.clusters]
-    for field in picture.__struct_fields__:
+def _split_view(view: WebView) -> Iterator[tuple[tuple[str, str], object]]:
+    # The list of names lets the browser order the clusters and drop those that were removed.
+    yield ("names", ""), [each.name for each in view.clusters]
+    for field in view.__struct_fields__:
         if field != "clusters":
-            yield (field, ""), getattr(picture, field)
-    for each in picture.clusters:
+            yield (field, ""), getattr(view, field)
+    for each in view.clusters:
         yield ("clusters", each.name), each

@@ -1,4 +1,4 @@
-"""What `mcs ui` answers on real logs: while NATS is away, after a purge, if asked wrongly."""
+"""The API of `mcs ui` on real logs, including NATS outages, purges and invalid requests."""
 
 import asyncio
 import contextlib
@@ -36,7 +36,7 @@ def history():
 
 @contextlib.asynccontextmanager
 async def served(*source):
-    """A client of a running `mcs ui`."""
+    """Run `mcs ui`, and yield an HTTP client for it."""
     command = ["-m", "mcs", "ui", *source, "--listen", "127.0.0.1:0"]
     process = await asyncio.create_subprocess_exec(
         sys.executable, *command, stdout=asyncio.subprocess.PIPE
@@ -55,21 +55,21 @@ async def ask(client, what, **parameters):
         return answer.status, await answer.json()
 
 
-async def read_matching_news(client, holds):
-    """Follow the news until they are as expected; returns them."""
+async def wait_for_update(client, matches):
+    """Return the first live update for which `matches` is true."""
     async with asyncio.timeout(60), client.get("/api/live") as answer:
         async for line in answer.content:
-            if line.startswith(b"data: ") and holds(news := json.loads(line[6:])):
-                return news
-    raise AssertionError("the news ended")
+            if line.startswith(b"data: ") and matches(update := json.loads(line[6:])):
+                return update
+    raise AssertionError("the stream of updates ended")
 
 
-async def test_an_exported_log_tells_who_held_what_and_is_not_live(tmp_path):
+async def test_an_exported_log_serves_usage_and_decisions_and_is_not_live(tmp_path):
     with open_archive(tmp_path / "log", SystemClock()) as archive:
         await export(WorldLog(history()).connection, archive)
     async with served("--log", str(tmp_path / "log")) as client:
-        news = await read_matching_news(client, lambda news: news["read"] == 1)
-        assert (news["live"], news["missing"]) == (False, "")
+        update = await wait_for_update(client, lambda update: update["read"] == 1)
+        assert (update["live"], update["missing"]) == (False, "")
 
         status, usage = await ask(client, "usage", **{"from": "2023-11-14T22:33:20Z"})
         assert status == 200
@@ -99,18 +99,18 @@ async def test_an_exported_log_tells_who_held_what_and_is_not_live(tmp_path):
             assert message in answer["error"]
 
 
-async def test_it_answers_questions_about_an_exported_log(tmp_path):
+async def test_dry_runs_what_ifs_and_forecasts_work_on_an_exported_log(tmp_path):
     with open_archive(tmp_path / "log", SystemClock()) as archive:
         await export(WorldLog(history()).connection, archive)
     job = b"{kind: Pod, apiVersion: v1, metadata: {name: p}, spec: {containers: [{name: c}]}}"
     async with served("--log", str(tmp_path / "log")) as client:
-        for question, body, holds in (
+        for question, body, matches in (
             ("ask?cluster=c1", job, lambda answer: answer[0]["starts"] == {"c1": 1}),
             ("what-if?without=c1", b"", lambda answer: answer["outcomes"][2]["line"][0][2] == {}),
         ):
             async with client.post(f"/api/{question}", data=body) as answer:
                 lines = (await answer.read()).splitlines()
-            assert holds(json.loads(lines[-1])["answer"])
+            assert matches(json.loads(lines[-1])["answer"])
         status, forecast = await ask(client, "forecast", uid="u2")
         assert (status, forecast["pods"]["u2"]) == (200, "")
         assert "too few earlier runs" in forecast["unknown"]
@@ -118,7 +118,7 @@ async def test_it_answers_questions_about_an_exported_log(tmp_path):
 
 
 async def store(server, world):
-    """The log of a world in this server."""
+    """Write the log of a `World` to the server, and return the connection."""
     log = await connect(server.url)
     await apply_streams(log)
     for _, subject, _, data in world.observations:
@@ -128,22 +128,22 @@ async def store(server, world):
     return log
 
 
-async def test_it_goes_on_after_nats_was_away_and_after_a_purge(tmp_path):
+async def test_the_web_ui_recovers_from_a_nats_outage_and_from_a_purge(tmp_path):
     server = NatsServer(store=tmp_path)
     await server.start()
     log = await store(server, history())
     try:
         async with served("--nats", server.url) as client:
-            await read_matching_news(client, lambda news: news["read"] == 1)
+            await wait_for_update(client, lambda update: update["read"] == 1)
             # A log is live only while its newest message is recent, and the start may be slow.
             await log.append([(TICKS, b"{}")])
-            news = await read_matching_news(client, lambda news: news["live"])
-            assert news["missing"] == ""
+            update = await wait_for_update(client, lambda update: update["live"])
+            assert update["missing"] == ""
             await server.stop()
-            news = await read_matching_news(client, lambda news: news["missing"])
-            assert not news["live"]
+            update = await wait_for_update(client, lambda update: update["missing"])
+            assert not update["live"]
             await server.start()
-            await read_matching_news(client, lambda news: not news["missing"])
+            await wait_for_update(client, lambda update: not update["missing"])
             assert (await ask(client, "moment", at="obs:5"))[0] == 200
 
             ends = [(await log.info(stream)).last for stream in Stream]
@@ -151,20 +151,22 @@ async def test_it_goes_on_after_nats_was_away_and_after_a_purge(tmp_path):
                 await log.trim(stream, last + 1)
             status, answer = await ask(client, "moment", at="obs:5")
             assert (status, answer["error"]) == (400, "the log has no observation 5: it has none")
-            await read_matching_news(client, lambda news: news["picture"]["observation"] == ends[0])
+            await wait_for_update(
+                client, lambda update: update["picture"]["observation"] == ends[0]
+            )
     finally:
         await log.close()
         await server.stop()
 
 
-async def test_another_log_in_its_place_is_shown(tmp_path):
+async def test_the_web_ui_shows_the_new_log_after_the_log_is_replaced(tmp_path):
     server = NatsServer(store=tmp_path / "one")
     await server.start()
     log = await store(server, history())
     await log.close()
     try:
         async with served("--nats", server.url) as client:
-            await read_matching_news(client, lambda news: news["read"] == 1)
+            await wait_for_update(client, lambda update: update["read"] == 1)
             await server.stop()
             server = NatsServer(store=tmp_path / "two", port=server.port)
             await server.start()
@@ -173,7 +175,9 @@ async def test_another_log_in_its_place_is_shown(tmp_path):
             world.mark()
             log = await store(server, world)
             await log.close()
-            await read_matching_news(client, lambda news: news["picture"].get("names") == ["other"])
+            await wait_for_update(
+                client, lambda update: update["picture"].get("names") == ["other"]
+            )
             assert (await ask(client, "moment", at="obs:2"))[0] == 200
     finally:
         await server.stop()

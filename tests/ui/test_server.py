@@ -1,4 +1,4 @@
-"""The page's server: its own files, JSON, events; and no answer for other hosts' pages."""
+"""The web UI's server serves files, JSON and events, and rejects requests from other websites."""
 
 import asyncio
 import io
@@ -7,7 +7,7 @@ import aiohttp
 import pytest
 
 from mcs.errors import BadSettings, NoSuchMoment
-from mcs.ui.server import page_server
+from mcs.ui.server import serve_web_ui
 
 
 async def moment(asked):
@@ -16,13 +16,13 @@ async def moment(asked):
     return b'{"at":"%b"}' % asked.get("at", "").encode()
 
 
-async def news():
+async def updates():
     yield b"{}"
 
 
-async def test_it_serves_its_files_data_and_events():
+async def test_the_server_serves_static_files_json_and_events():
     async with (
-        page_server("127.0.0.1", 0, {"moment": moment}, news) as port,
+        serve_web_ui("127.0.0.1", 0, {"moment": moment}, updates) as port,
         aiohttp.ClientSession(f"http://127.0.0.1:{port}") as client,
     ):
         page = await client.get("/")
@@ -38,9 +38,9 @@ async def test_it_serves_its_files_data_and_events():
 
 
 async def test_on_loopback_it_answers_for_no_other_name():
-    """Else any page that somebody has open could read the log, by a name that leads here."""
+    """Any website could otherwise read the log through DNS rebinding."""
     async with (
-        page_server("127.0.0.1", 0, {"moment": moment}, news) as port,
+        serve_web_ui("127.0.0.1", 0, {"moment": moment}, updates) as port,
         aiohttp.ClientSession(f"http://127.0.0.1:{port}") as client,
     ):
         for host, status in (
@@ -59,9 +59,9 @@ async def echo(asked, body):
     yield b'{"answer":"%b%b"}' % (asked["at"].encode(), body)
 
 
-async def test_questions_are_answered_in_lines_with_their_progress():
+async def test_a_post_request_streams_its_progress_and_result_as_json_lines():
     async with (
-        page_server("127.0.0.1", 0, {}, news, {"echo": echo}) as port,
+        serve_web_ui("127.0.0.1", 0, {}, updates, {"echo": echo}) as port,
         aiohttp.ClientSession(f"http://127.0.0.1:{port}") as client,
     ):
         answer = await client.post("/api/echo?at=10m", data=b"!")
@@ -73,7 +73,7 @@ async def test_questions_are_answered_in_lines_with_their_progress():
         assert (await client.get("/api/echo")).status == 405
 
 
-async def test_a_question_is_closed_when_its_page_went_away():
+async def test_a_streaming_handler_is_closed_when_the_browser_disconnects():
     closed = asyncio.Event()
 
     async def endless(_asked, _body):
@@ -85,7 +85,7 @@ async def test_a_question_is_closed_when_its_page_went_away():
             closed.set()
 
     async with (
-        page_server("127.0.0.1", 0, {}, news, {"endless": endless}) as port,
+        serve_web_ui("127.0.0.1", 0, {}, updates, {"endless": endless}) as port,
         aiohttp.ClientSession(f"http://127.0.0.1:{port}") as client,
     ):
         answer = await client.post("/api/endless")
@@ -96,16 +96,17 @@ async def test_a_question_is_closed_when_its_page_went_away():
 
 
 async def test_only_its_own_page_may_ask():
-    """Any other in the same browser could not read the answers, but keep the machine busy."""
+    """Another website could not read the responses, but it could keep the machine busy."""
     async with (
-        page_server("127.0.0.1", 0, {"moment": moment}, news, {"echo": echo}) as port,
+        serve_web_ui("127.0.0.1", 0, {"moment": moment}, updates, {"echo": echo}) as port,
         aiohttp.ClientSession(f"http://127.0.0.1:{port}") as client,
     ):
         for headers, status in (
             ({"Sec-Fetch-Site": "same-origin", "Origin": "https://rewritten.example"}, 200),
             ({"Sec-Fetch-Site": "none"}, 200),
             ({"Sec-Fetch-Site": "cross-site"}, 403),
-            ({"Sec-Fetch-Site": "same-site"}, 403),  # another port of this machine
+            # This request comes from another port of the same machine.
+            ({"Sec-Fetch-Site": "same-site"}, 403),
             ({"Origin": f"http://127.0.0.1:{port}"}, 200),
             ({"Origin": "http://127.0.0.1:1"}, 403),
             ({"Origin": "null"}, 403),
@@ -114,11 +115,12 @@ async def test_only_its_own_page_may_ask():
             assert asked.status == status, headers
             assert (await client.get("/api/moment", headers=headers)).status == status, headers
         followed = await client.get("/", headers={"Sec-Fetch-Site": "cross-site"})
-        assert followed.status == 200  # a link from a chat
+        # Links from other websites to the web UI must still work.
+        assert followed.status == 200
 
 
-async def test_a_port_in_use_is_named_with_the_option():
-    async with page_server("127.0.0.1", 0, {}, news) as port:
+async def test_the_error_for_a_port_in_use_names_the_port_and_the_option():
+    async with serve_web_ui("127.0.0.1", 0, {}, updates) as port:
         with pytest.raises(BadSettings, match=rf"127.0.0.1:{port}: .*--listen"):
-            async with page_server("127.0.0.1", port, {}, news):
+            async with serve_web_ui("127.0.0.1", port, {}, updates):
                 pass

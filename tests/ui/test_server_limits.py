@@ -10,7 +10,7 @@ import pytest
 from mcs.adapters.http import request_slots
 from mcs.adapters.http.request_bodies import RequestBodyReader
 from mcs.ui import server as server_module
-from mcs.ui.server import page_server
+from mcs.ui.server import serve_web_ui
 from tools.polling import eventually
 
 ROUTES = [("GET", "/api/usage"), ("POST", "/api/ask"), ("GET", "/api/live")]
@@ -19,12 +19,12 @@ LARGER_THAN_SOCKET_BUFFERS = 32 * 2**20
 
 @pytest.fixture(autouse=True)
 def two_slots(monkeypatch):
-    for name in ("MAX_QUESTIONS", "MAX_LOOKUPS", "MAX_PAGES"):
+    for name in ("MAX_STREAMING_REQUESTS", "MAX_LOOKUPS", "MAX_LIVE_CONNECTIONS"):
         monkeypatch.setattr(server_module, name, 2)
 
 
 class Server:
-    """A server whose handlers wait until ``proceed`` is set, and then send ``response``."""
+    """A server whose handlers wait until `proceed` is set, and then send `response`."""
 
     def __init__(self):
         self.started = 0
@@ -44,7 +44,7 @@ class Server:
     async def run(self):
         answers = {"usage": self._look_up, "other": self._look_up}
         async with (
-            page_server("127.0.0.1", 0, answers, self._stream, {"ask": self._stream}) as self.port,
+            serve_web_ui("127.0.0.1", 0, answers, self._stream, {"ask": self._stream}) as self.port,
             aiohttp.ClientSession(f"http://127.0.0.1:{self.port}") as self.client,
         ):
             try:
@@ -93,7 +93,7 @@ async def test_requests_beyond_the_limit_get_429_and_other_kinds_are_served(meth
         await server.wait_for_a_slot("GET", "/api/other")
 
 
-async def test_a_question_is_refused_before_its_body_is_read():
+async def test_a_post_beyond_the_limit_is_rejected_before_its_body_is_read():
     async with Server().run() as server:
         await server.take_all_slots("POST", "/api/ask")
 
@@ -136,7 +136,7 @@ async def test_a_client_that_does_not_send_its_body_loses_its_slot(monkeypatch):
 
 
 async def test_a_lookup_that_never_ends_gets_503(monkeypatch):
-    monkeypatch.setattr(server_module, "LOOKUP_S", 0.01)
+    monkeypatch.setattr(server_module, "LOOKUP_TIMEOUT_S", 0.01)
     async with Server().run() as server:
         late = await server.client.get("/api/usage")
 

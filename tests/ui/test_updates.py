@@ -1,63 +1,63 @@
-"""What open pages get: first all, then what changed; slow ones leave out what was in between."""
+"""Browsers receive the complete view and then its changes. Slow browsers skip versions."""
 
 import json
 
 import msgspec
 
 from mcs.query.status.web_view import build_web_view
-from mcs.ui.updates import News, Standing
+from mcs.ui.updates import LogReadStatus, UpdateBroadcaster
 from tests.log_builder import World, node, proxy
 
-STANDING = Standing(live=True, read=1.0, missing="")
+STATUS = LogReadStatus(live=True, read=1.0, missing="")
 
 
-def merged(old, news):
-    """As ``model.js`` does it."""
+def merge_update(old, updates):
+    """Merge an update into a view, as `model.js` does."""
     known = {each["name"]: each for each in (old or {}).get("clusters", [])}
-    known |= {each["name"]: each for each in news["picture"].get("clusters", [])}
-    both = {**(old or {}), **news["picture"]}
+    known |= {each["name"]: each for each in updates["picture"].get("clusters", [])}
+    both = {**(old or {}), **updates["picture"]}
     return {**both, "clusters": [known[name] for name in both["names"]]}
 
 
-def whole(drawn):
-    names = [each.name for each in drawn.clusters]
-    return {**json.loads(msgspec.json.encode(drawn)), "names": names}
+def to_json(view):
+    names = [each.name for each in view.clusters]
+    return {**json.loads(msgspec.json.encode(view)), "names": names}
 
 
-async def test_a_page_gets_what_changed_since_it_looked_last():
-    world, news = World(), News()
+async def test_a_browser_receives_only_the_changes_since_its_last_update():
+    world, updates = World(), UpdateBroadcaster()
     world.join("c1", node("n1"))
     world.join("c2", node("n1"))
-    fast, slow = news.follow(), news.follow()
+    fast, slow = updates.follow(), updates.follow()
     shown = {fast: None, slow: None}
 
-    async def look(page, drawn):
+    async def receive(page, view):
         got = json.loads(await anext(page))
         assert (got["live"], got["read"], got["missing"]) == (True, 1.0, "")
-        shown[page] = merged(shown[page], got)
-        assert shown[page] == whole(drawn)
+        shown[page] = merge_update(shown[page], got)
+        assert shown[page] == to_json(view)
         return got["picture"]
 
-    def draw():
-        drawn = build_web_view(world.state, world.state.now_ns)
-        news.show(STANDING, drawn)
-        return drawn
+    def publish():
+        view = build_web_view(world.state, world.state.now_ns)
+        updates.publish(STATUS, view)
+        return view
 
-    drawn = draw()
-    assert len((await look(fast, drawn))["clusters"]) == 2
-    await look(slow, drawn)
+    view = publish()
+    assert len((await receive(fast, view))["clusters"]) == 2
+    await receive(slow, view)
 
     world.proxies("c1", proxy("u1"))
     world.cycle()
-    assert [each["name"] for each in (await look(fast, draw()))["clusters"]] == ["c1"]
+    assert [each["name"] for each in (await receive(fast, publish()))["clusters"]] == ["c1"]
     world.tick()
-    assert (await look(fast, draw())).keys() == {"time_ms", "observation"}
+    assert (await receive(fast, publish())).keys() == {"time_ms", "observation"}
     world.join("c3")
-    drawn = draw()
-    await look(fast, drawn)
-    assert [each["name"] for each in (await look(slow, drawn))["clusters"]] == ["c1", "c3"]
+    view = publish()
+    await receive(fast, view)
+    assert [each["name"] for each in (await receive(slow, view))["clusters"]] == ["c1", "c3"]
 
     await fast.aclose()
-    assert news.watched.is_set()
+    assert updates.watched.is_set()
     await slow.aclose()
-    assert not news.watched.is_set()
+    assert not updates.watched.is_set()
