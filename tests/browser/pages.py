@@ -1,4 +1,4 @@
-"""Pages of `mcs ui` in a real Chromium."""
+"""Helpers that open the web UI in a real Chromium."""
 
 import contextlib
 import re
@@ -16,7 +16,7 @@ MCS = [sys.executable, "-m", "mcs"]
 
 @contextlib.contextmanager
 def served(*source):
-    """A running `mcs ui`; its address."""
+    """Run `mcs ui`, and yield its address."""
     command = [*MCS, "ui", *source, "--listen", "127.0.0.1:0"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
         try:
@@ -26,7 +26,7 @@ def served(*source):
 
 
 def running_demo(folder):
-    """A demo that has just begun, on its own nats-server."""
+    """Start a demo with its own nats-server, and return the process once it is running."""
     command = [*MCS, "demo", "--plain", "--speed=3", f"--dir={folder}"]
     process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
     process.stdout.readline()
@@ -35,8 +35,9 @@ def running_demo(folder):
 
 @contextlib.asynccontextmanager
 async def shown(address, **settings):
-    """A page of this address, without an error in its console at the end; of refused questions, the
-    page itself tells.
+    """Open the web UI, yield the page, and check afterwards that its console has no errors.
+
+    Responses with status 400 or 429 are allowed, because the web UI displays them itself.
     """
     async with launch_browser() as started:
         page = await (await started.new_context(**settings)).new_page()
@@ -44,9 +45,9 @@ async def shown(address, **settings):
         page.on("pageerror", lambda error: errors.append(str(error)))
         page.on(
             "console",
-            lambda said: (
-                errors.append(said.text)
-                if said.type == "error" and not re.search(r"status of (400|429)", said.text)
+            lambda message: (
+                errors.append(message.text)
+                if message.type == "error" and not re.search(r"status of (400|429)", message.text)
                 else None
             ),
         )
@@ -57,7 +58,7 @@ async def shown(address, **settings):
 
 
 async def exported(world, folder):
-    """The log of a world, for `--log`."""
+    """Export the log of a `World`, and return the folder for `--log`."""
     with open_archive(folder, SystemClock()) as archive:
         await export(WorldLog(world).connection, archive)
     return str(folder)

@@ -1,4 +1,4 @@
-"""The page of `mcs ui` in a real Chromium, on a demo's log and on a running demo."""
+"""The web UI in a real Chromium, on the log of a finished demo and on a running demo."""
 
 import re
 import subprocess
@@ -16,7 +16,8 @@ from tests.log_builder import World, deleted, node, proxy
 from tools.servers.partitionable_link import PartitionableLink
 
 pytestmark = pytest.mark.browser
-CREATED = "2023-11-14T22:13:20Z"  # when the log of a World begins
+# The time at which the log of a `World` begins.
+CREATED = "2023-11-14T22:13:20Z"
 HOSTILE = "<img src=x onerror=document.title='owned'>"
 
 
@@ -28,11 +29,12 @@ def demo(tmp_path_factory):
         yield address
 
 
-async def crowded(address):
-    """A moment at which pods ran in both clusters, and others waited."""
+async def find_busy_time(address):
+    """Return a time at which pods were running in both clusters and other pods were waiting."""
     found = []
     async with aiohttp.ClientSession() as client:
-        while not found:  # the log is being read
+        # Retry until the server has read enough of the log.
+        while not found:
             async with client.get(f"{address}/api/line") as answer:
                 samples = (await answer.json())["samples"]
             found = [each[0] for each in samples if each[1] and len(each[2]) == 2]
@@ -40,7 +42,7 @@ async def crowded(address):
 
 
 async def test_a_link_shows_who_waited_then_and_why(demo):
-    at = await crowded(demo)
+    at = await find_busy_time(demo)
     async with shown(f"{demo}/#at={at}") as page:
         waiting = page.get_by_role("region", name="Waiting")
         await waiting.get_by_text("not enough cpu on any one node").wait_for()
@@ -53,31 +55,34 @@ async def test_a_link_shows_who_waited_then_and_why(demo):
         ).wait_for()
         link = page.url
 
-    async with shown(link) as page:  # as a colleague opens it
+    # Open the copied link in a new browser.
+    async with shown(link) as page:
         await page.get_by_role("complementary").get_by_role("heading", name=name).wait_for()
-        assert await page.get_by_text("then", exact=True).is_visible()
+        assert await page.get_by_text("past", exact=True).is_visible()
         await page.get_by_role("button", name="now").click()
-        await page.get_by_text("No pod waits.").wait_for()
+        await page.get_by_text("No pods are waiting.").wait_for()
 
 
-async def test_the_time_line_leads_to_what_happened_by_mouse_and_keys(demo):
+async def test_the_timeline_can_be_navigated_by_mouse_and_keyboard(demo):
     async with shown(demo) as page:
-        slider = page.get_by_role("slider", name="Moment")
+        slider = page.get_by_role("slider", name="Point in time")
         await slider.focus()
         await page.keyboard.press("Home")
-        await page.get_by_text("then", exact=True).wait_for()
+        await page.get_by_text("past", exact=True).wait_for()
         assert await slider.evaluate("each => each === document.activeElement")
         await page.keyboard.press("ArrowRight")
-        await page.get_by_role("button", name="before").click()
+        await page.get_by_role("button", name="previous").click()
         await page.get_by_role("button", name="next").click()
         await page.get_by_role("heading", name="cluster1").wait_for()
         assert await page.get_by_role("heading", name="cluster2").count() == 0
         waiting = page.get_by_text("not enough cpu on any one node").first
-        if not await waiting.count():  # the first moment may be that of the join, or already this
+        # The first event is either the cluster joining or the start of the wait.
+        if not await waiting.count():
             await page.get_by_role("button", name="next").click()
             await waiting.wait_for()
         await page.get_by_role("button", name="next").click()
-        await page.get_by_role("heading", name="cluster2").wait_for()  # it joined then
+        # The next event is cluster2 joining.
+        await page.get_by_role("heading", name="cluster2").wait_for()
         before = await slider.input_value()
         await page.get_by_role("button", name="play").click()
         await page.wait_for_function(
@@ -85,42 +90,43 @@ async def test_the_time_line_leads_to_what_happened_by_mouse_and_keys(demo):
         )
 
 
-async def test_it_says_whose_credentials_read_the_log(demo):
+async def test_the_web_ui_shows_whose_credentials_read_the_log(demo):
     async with shown(demo) as page:
         await page.get_by_text("Read with the credentials of operator default").wait_for()
 
 
-async def test_it_shows_who_holds_what(demo):
-    async with shown(f"{demo}/#at={await crowded(demo)}") as page:
-        rows = page.get_by_role("region", name="Who").get_by_role("row")
+async def test_the_web_ui_shows_resource_usage(demo):
+    async with shown(f"{demo}/#at={await find_busy_time(demo)}") as page:
+        rows = page.get_by_role("region", name="Usage").get_by_role("row")
         await rows.nth(2).wait_for()
         assert (await rows.nth(1).inner_text()).split()[:2] == ["cluster1", "default"]
 
 
 @pytest.mark.parametrize("colors", ["light", "dark"])
-async def test_it_fits_a_narrow_window(demo, colors):
+async def test_the_web_ui_fits_a_narrow_window(demo, colors):
     size = {"width": 360, "height": 700}
     async with shown(
-        f"{demo}/#at={await crowded(demo)}", viewport=size, color_scheme=colors
+        f"{demo}/#at={await find_busy_time(demo)}", viewport=size, color_scheme=colors
     ) as page:
         assert await page.evaluate("document.documentElement.scrollWidth") <= size["width"]
         back = await page.evaluate("getComputedStyle(document.body).backgroundColor")
         assert (int(re.search(r"\d+", back)[0]) > 128) == (colors == "light")
 
 
-async def test_a_running_demo_moves_without_a_reload_and_stays_after_its_end(tmp_path):
+async def test_the_web_ui_follows_a_running_demo_and_works_after_it_ends(tmp_path):
     with running_demo(tmp_path) as running, served("--demo-dir", str(tmp_path)) as address:
         async with shown(address) as page:
-            await page.get_by_text(re.compile(r"^\d pods? of cluster1$")).first.wait_for()
+            await page.get_by_text(re.compile(r"^\d pods? from cluster1$")).first.wait_for()
             running.stdout.read()
             assert running.wait() == 0
             await page.get_by_text("left").first.wait_for()
             await page.get_by_role("slider").focus()
-            await page.keyboard.press("Home")  # from the log, which has another server now
-            await page.get_by_text("then", exact=True).wait_for()
+            # The demo's NATS server has stopped, so this reads the log through a new server.
+            await page.keyboard.press("Home")
+            await page.get_by_text("past", exact=True).wait_for()
 
 
-async def test_it_says_when_nats_is_away_and_shows_what_it_knew(tmp_path):
+async def test_the_web_ui_reports_a_nats_outage_and_shows_the_last_known_state(tmp_path):
     async with embedded_server(tmp_path) as server, PartitionableLink(server.port) as link:
         log = await connect(server.url)
         await apply_streams(log)
@@ -130,10 +136,10 @@ async def test_it_says_when_nats_is_away_and_shows_what_it_knew(tmp_path):
                 await page.get_by_text("No cluster has joined yet.").wait_for()
                 link.close()
                 status = page.get_by_role("status")
-                await status.get_by_text("is unreachable: the page shows what it knew").wait_for()
+                await status.get_by_text("is unreachable: showing the last known state").wait_for()
 
 
-async def test_a_chosen_pod_is_followed_through_its_life_by_keyboard(tmp_path):
+async def test_a_selected_pod_can_be_followed_over_time_by_keyboard(tmp_path):
     world = World()
     for number in range(9):
         world.join(f"c{number}", *[node("n1")] * (number == 0))
@@ -147,7 +153,7 @@ async def test_a_chosen_pod_is_followed_through_its_life_by_keyboard(tmp_path):
         async with shown(f"{address}/#at=2023-11-14T22:13:30Z") as page:
             await page.get_by_text("in other clusters").wait_for()
             await page.get_by_label("show").select_option("1 min")
-            slider = page.get_by_role("slider", name="Moment")
+            slider = page.get_by_role("slider", name="Point in time")
             assert await slider.evaluate("each => each.max - each.min") in {60_000, 60_001}
             await page.get_by_text("c0, 10 s old").first.wait_for()
             last = page.get_by_role("button", name="default/pod-u2")
@@ -164,13 +170,13 @@ async def test_a_chosen_pod_is_followed_through_its_life_by_keyboard(tmp_path):
             await story.locator(".later").first.wait_for()
             await page.get_by_role("button", name="next").click()
             await story.get_by_text("it is released").wait_for()
-            assert await page.get_by_text("then", exact=True).is_visible()
+            assert await page.get_by_text("past", exact=True).is_visible()
 
             await page.evaluate("location.hash = 'pod=c0/default/none'")
             await story.get_by_text("there is no elected pod default/none").wait_for()
 
 
-async def test_text_of_others_is_never_markup(tmp_path):
+async def test_untrusted_text_is_never_rendered_as_markup(tmp_path):
     world = World()
     world.join("c1", node("n1"))
     world.proxies("c1", proxy("u1"))

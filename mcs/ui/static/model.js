@@ -1,80 +1,104 @@
-// What the page knows and what it shows: the present, or a moment of the past, and what was chosen.
+// The state of the web UI: the data from the server, and the user's selection of time, pod and
+// filters.
 
-const LOOK_MS = 2000; // between two looks at the time line
-const LATE_MS = 20000; // what it may lack, at most
-const SHIFTS = 50; // the present moves out of a drawn part in so many steps,
-const SHIFT_MS = 10000; // at least so long
+// The interval between checks for changes to the timeline and the selected pod.
+const POLL_MS = 2000;
+// The maximum time by which the timeline may lag behind the log.
+const MAX_LAG_MS = 20000;
+// In live mode, the visible range advances in steps, to limit the number of requests. A step is
+// this fraction of the range (1/50), but at least MIN_SHIFT_MS.
+const SHIFTS = 50;
+const MIN_SHIFT_MS = 10000;
 const MINUTE_MS = 60000;
-const AGAIN_MS = 5000; // after which a refused question is asked again
+// The delay before a failed request is retried.
+const RETRY_MS = 5000;
 
-// Text without the signs by which it would turn round what stands beside it.
-const straight = (text) => text.replace(/[\u202a-\u202e\u2066-\u2069]/g, "\ufffd");
-const read = (json) => JSON.parse(straight(json));
+// Replace bidirectional control characters, with which untrusted text could reverse the text next
+// to it.
+const replaceBidiControls = (text) => text.replace(/[\u202a-\u202e\u2066-\u2069]/g, "\ufffd");
+const parseJson = (json) => JSON.parse(replaceBidiControls(json));
 
 export const model = {
-  now: null, // the newest news
-  past: null, // the picture of the chosen moment
-  at: null, // that moment (Unix ms); null: the present
+  // The latest live update, with the current view in `picture`.
+  now: null,
+  // The view at the selected time.
+  past: null,
+  // The selected time in Unix ms, or null for the present.
+  at: null,
   line: { samples: [], marks: [], gap_ms: 0, begins_ms: 0 },
-  span: Infinity, // how much of the past is drawn
-  left: 0, // where that begins
-  over: false, // whether the page tells what was held in all that time
-  only: "", // the chosen cluster, to which the time line and the jumps keep,
-  space: "", // or a source and its namespace
-  led: { at: null, text: "" }, // where the last jump led, and what happened there
-  pod: null, // the chosen pod: {source, namespace, name}
-  story: null, // as `mcs why --json`, at that moment; or {error}
-  events: [], // of the pod, up to the present
-  behind: false, // whether somebody asked for the events behind verdicts
+  // The length of the timeline's visible range, in ms.
+  span: Infinity,
+  // The start of the visible range, in Unix ms.
+  left: 0,
+  // Whether the usage table covers the visible range instead of the selected time.
+  usageOverRange: false,
+  // The cluster to which the timeline and the navigation are limited.
+  clusterFilter: "",
+  // The namespace to which the navigation is limited, as SOURCE/NAMESPACE.
+  namespaceFilter: "",
+  // The time and the description of the event that the user last jumped to.
+  lastJump: { at: null, text: "" },
+  // The selected pod, as {source, namespace, name}.
+  pod: null,
+  // The output of `mcs why --json` for the selected pod and time, or {error}.
+  story: null,
+  // The events of the selected pod, up to the present.
+  events: [],
+  // Whether the user has requested the events behind the verdicts.
+  behind: false,
   error: "",
   connected: true,
-  refused: "", // why the server sends this page no news
+  // The reason why the server refuses to send live updates.
+  refused: "",
   draw: () => {},
 };
 
-export const shown = () => (model.at === null ? model.now && model.now.picture : model.past);
-export const begin = () => model.line.begins_ms || end();
-export const end = () => (model.now ? model.now.picture.time_ms : 0);
-export const id = (pod) => [pod.source, pod.namespace, pod.name].join("/");
+export const getView = () => (model.at === null ? model.now && model.now.picture : model.past);
+export const getLogStart = () => model.line.begins_ms || getLogEnd();
+export const getLogEnd = () => (model.now ? model.now.picture.time_ms : 0);
+export const getPodKey = (pod) => [pod.source, pod.namespace, pod.name].join("/");
 
-async function ask(what, parameters = {}) {
-  const response = await fetch(`api/${what}?${new URLSearchParams(parameters)}`);
-  const data = read(await response.text());
-  if (!response.ok) throw new Error(straight(data.error));
+async function fetchJson(route, parameters = {}) {
+  const response = await fetch(`api/${route}?${new URLSearchParams(parameters)}`);
+  const data = parseJson(await response.text());
+  if (!response.ok) throw new Error(replaceBidiControls(data.error));
   return data;
 }
 
 // Return the reason for which the server refused a request.
-async function refusal(response) {
+async function readRefusal(response) {
   const text = await response.text();
-  return response.headers.get("Content-Type")?.startsWith("application/json") ? read(text).error : straight(text);
+  return response.headers.get("Content-Type")?.startsWith("application/json") ? parseJson(text).error : replaceBidiControls(text);
 }
 
-// Ask what takes long. `tell` gets its progress, `signal` takes the question back.
-export async function question(what, parameters, body, tell, signal) {
-  const response = await fetch(`api/${what}?${new URLSearchParams(parameters)}`, { method: "POST", body, signal });
-  if (!response.ok) throw new Error(await refusal(response));
+// Run a slow request, and return its result. `onProgress` receives progress reports, and `signal`
+// cancels the request.
+export async function postQuery(route, parameters, body, onProgress, signal) {
+  const response = await fetch(`api/${route}?${new URLSearchParams(parameters)}`, { method: "POST", body, signal });
+  if (!response.ok) throw new Error(await readRefusal(response));
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
   for (let part = await reader.read(); !part.done; part = await reader.read()) {
     const lines = (rest + part.value).split("\n");
     rest = lines.pop();
-    for (const each of lines.map(read)) {
+    for (const each of lines.map(parseJson)) {
       if (each.error) throw new Error(each.error);
       if (each.answer) return each.answer;
-      tell(each.progress);
+      onProgress(each.progress);
     }
   }
-  throw new Error("mcs ui ended before the answer was there: start it again");
+  throw new Error("mcs ui stopped before it sent the result: start it again");
 }
 
-// Moments have whole milliseconds here: each includes what happened within it.
-const whole = (ms) => new Date(ms).toISOString().replace("Z", "999999Z");
-const moment = (ms) => ({ at: whole(ms) });
-const then = () => (model.at === null || (model.now.read === 1 && model.at >= end()) ? {} : moment(model.at));
+// The browser has millisecond precision, but the log has nanoseconds. Use the end of the
+// millisecond, so that all events within it are included.
+const toTimestamp = (ms) => new Date(ms).toISOString().replace("Z", "999999Z");
+const toTimeParameter = (ms) => ({ at: toTimestamp(ms) });
+const getSelectedTimeParameter = () => (model.at === null || (model.now.read === 1 && model.at >= getLogEnd()) ? {} : toTimeParameter(model.at));
 
-// Do one work at a time. The newest wish counts: those that came meanwhile are left out.
-function newest(work) {
+// Wrap an async function so that it never runs concurrently. Any number of calls during a run cause
+// one more run.
+function coalesce(work) {
   let [wanted, busy] = [false, false];
   return async () => {
     wanted = true;
@@ -89,81 +113,86 @@ function newest(work) {
   };
 }
 
-const find = newest(async () => {
+const loadPastView = coalesce(async () => {
   if (model.at === null) return;
   let [picture, error] = [model.past, ""];
   try {
-    picture = await ask("moment", then());
+    picture = await fetchJson("moment", getSelectedTimeParameter());
   } catch (problem) {
     error = problem.message;
   }
   if (model.at !== null) [model.past, model.error] = [picture, error];
 });
 
-// Answers that are asked for when somebody needs them: the newest, and whether it is the one for these parameters.
-function asked(what) {
+// Create a lookup that fetches in the background when its parameters change. The lookup returns the
+// latest response, and whether that response matches the parameters.
+function createLookup(route) {
   let [wanted, known, answer] = ["", "", null];
-  const find = newest(async () => {
+  const refresh = coalesce(async () => {
     const now = wanted;
     try {
-      [answer, known] = [await ask(what, JSON.parse(now)), now];
+      [answer, known] = [await fetchJson(route, JSON.parse(now)), now];
     } catch {
-      setTimeout(() => { wanted = ""; }, AGAIN_MS);
+      setTimeout(() => { wanted = ""; }, RETRY_MS);
     }
   });
   return (parameters) => {
     const key = JSON.stringify(parameters);
     if (key !== wanted) {
       wanted = key;
-      find();
+      refresh();
     }
     return [answer, known === key];
   };
 }
 
-const compared = asked("moment");
-const nearer = asked("line");
-const used = asked("usage");
-const foretold = asked("forecast");
-const scores = asked("policies");
+const lookUpView = createLookup("moment");
+const lookUpTimeline = createLookup("line");
+const lookUpUsage = createLookup("usage");
+const lookUpForecasts = createLookup("forecast");
+const lookUpPolicies = createLookup("policies");
 
-export const policies = () => scores({})[0] || [];
+export const getPolicies = () => lookUpPolicies({})[0] || [];
 
-// When the first pods that wait now will start, and the chosen one; asked once a minute.
-export const forecasts = () => foretold({ uid: model.story?.uid || "", minute: Math.floor(end() / MINUTE_MS) })[0] || { pods: {} };
+// Return the forecast start times of the first waiting pods and the selected pod. The `minute`
+// parameter makes the lookup refresh once a minute.
+export const getForecasts = () => lookUpForecasts({ uid: model.story?.uid || "", minute: Math.floor(getLogEnd() / MINUTE_MS) })[0] || { pods: {} };
 
-// The picture of a moment to compare with: undefined until it is there, null before the log begins.
-export function pictured(ms) {
-  if (ms < begin()) return null;
-  const [picture, current] = compared(moment(ms));
+// Return the view at a given time. The result is undefined while it loads, and null before the log
+// begins.
+export function getViewAt(ms) {
+  if (ms < getLogStart()) return null;
+  const [picture, current] = lookUpView(toTimeParameter(ms));
   return current ? picture : undefined;
 }
 
-// The drawn part of the past, as parameters. While time passes, they change now and then only.
-export function drawn() {
-  const wide = Math.min(model.span, end() - begin());
-  const step = model.at === null ? Math.max(wide / SHIFTS, SHIFT_MS) : 1;
-  const [from, to] = [model.left, model.left + wide].map((ms) => whole(Math.max(begin(), Math.floor(ms / step) * step)));
-  return model.left + wide < end() ? { from, to } : { from, until: to }; // without `to`, it is up to now
+// Return the visible range as request parameters. In live mode, they change only once per step.
+export function getRangeParameters() {
+  const length = Math.min(model.span, getLogEnd() - getLogStart());
+  const step = model.at === null ? Math.max(length / SHIFTS, MIN_SHIFT_MS) : 1;
+  const [from, to] = [model.left, model.left + length].map((ms) => toTimestamp(Math.max(getLogStart(), Math.floor(ms / step) * step)));
+  // Without `to`, the range extends to the present. The server ignores `until`, which only
+  // refreshes the lookup.
+  return model.left + length < getLogEnd() ? { from, to } : { from, until: to };
 }
 
-// The time line, finer where it is drawn.
-export function line() {
-  const [near] = model.span < Infinity && model.line.begins_ms ? nearer(drawn()) : [null];
-  if (!near || !near.samples.length) return model.line;
-  const [first, last] = [near.samples[0][0], near.samples[near.samples.length - 1][0]];
-  return { ...model.line, samples: [...model.line.samples.filter((each) => each[0] < first), ...near.samples, ...model.line.samples.filter((each) => each[0] > last)] };
+// Return the timeline, with more detailed samples in the visible range.
+export function getTimeline() {
+  const [detailed] = model.span < Infinity && model.line.begins_ms ? lookUpTimeline(getRangeParameters()) : [null];
+  if (!detailed || !detailed.samples.length) return model.line;
+  const [first, last] = [detailed.samples[0][0], detailed.samples[detailed.samples.length - 1][0]];
+  return { ...model.line, samples: [...model.line.samples.filter((each) => each[0] < first), ...detailed.samples, ...model.line.samples.filter((each) => each[0] > last)] };
 }
 
-// Who held what in the drawn part of the past.
-export const usage = () => (model.line.begins_ms ? used(drawn())[0] : null);
+// Return the resource usage in the visible range.
+export const getUsage = () => (model.line.begins_ms ? lookUpUsage(getRangeParameters())[0] : null);
 
-const tell = newest(async () => {
+const loadPodDetails = coalesce(async () => {
   const { pod, at, behind } = model;
   if (!pod) return;
-  const answer = (when) => ask("pod", { cluster: pod.source, pod: `${pod.namespace}/${pod.name}`, ...when, ...(behind && { behind }) })
+  const answer = (when) => fetchJson("pod", { cluster: pod.source, pod: `${pod.namespace}/${pod.name}`, ...when, ...(behind && { behind }) })
     .then((stories) => stories.pop(), (problem) => ({ error: problem.message }));
-  const story = await answer(then());
+  const story = await answer(getSelectedTimeParameter());
   if (model.pod !== pod) return;
   model.story = story;
   if (at !== null && model.events.length) return;
@@ -172,142 +201,146 @@ const tell = newest(async () => {
   if (model.pod === pod) model.events = later.events || [];
 });
 
-// Show the moment `ms`; null: the present.
-export async function show(ms) {
-  if (model.at === null) model.past = shown(); // until the answer is there
+// Show the state at the time `ms`, or the present if `ms` is null.
+export async function showTime(ms) {
+  // Keep showing the current view until the response arrives.
+  if (model.at === null) model.past = getView();
   model.at = ms;
   model.error = "";
   model.draw();
-  keep();
-  await find();
-  tell();
+  updateUrl();
+  await loadPastView();
+  loadPodDetails();
 }
 
-// Show the story of a pod; null: of none.
-export function choose(pod) {
+// Select a pod to show its details, or pass null to clear the selection.
+export function selectPod(pod) {
   Object.assign(model, { pod, story: null, events: [] });
-  keep();
+  updateUrl();
   model.draw();
-  tell();
+  loadPodDetails();
 }
 
-// Keep to a cluster, or to a namespace of one; to what was chosen before: to all again.
-export function keepTo(cluster, space = "") {
-  const again = model.only === cluster && model.space === space;
-  [model.only, model.space] = again ? ["", ""] : [cluster, space];
-  keep();
+// Filter by a cluster or a namespace. Selecting the active filter again clears it.
+export function toggleFilter(cluster, space = "") {
+  const isActive = model.clusterFilter === cluster && model.namespaceFilter === space;
+  [model.clusterFilter, model.namespaceFilter] = isActive ? ["", ""] : [cluster, space];
+  updateUrl();
   model.draw();
 }
 
-// Whether what pods of a namespace hold in a cluster belongs to what was chosen.
-export const chosen = (each) => (!model.only || each.source === model.only || each.target === model.only)
-  && (!model.space || model.space === `${each.source}/${each.namespace}`);
+// Return whether a row of the usage table matches the filter.
+export const matchesFilter = (each) => (!model.clusterFilter || each.source === model.clusterFilter || each.target === model.clusterFilter)
+  && (!model.namespaceFilter || model.namespaceFilter === `${each.source}/${each.namespace}`);
 
-// Show the next decision, loss or wait of what was chosen, or the last one.
+// Jump to the next or previous decision that matches the filter.
 export async function jumpTo(forward) {
-  const from = model.at === null ? {} : forward ? moment(model.at) : { at: new Date(model.at).toISOString() };
-  const found = await ask("next", { ...from, ...(forward ? {} : { back: 1 }), ...(model.only ? { cluster: model.only } : { namespace: model.space }) }).catch(() => null);
-  if (found) model.led = { at: found.time_ms, text: found.text };
-  if (found || forward) await show(found && found.time_ms);
+  const from = model.at === null ? {} : forward ? toTimeParameter(model.at) : { at: new Date(model.at).toISOString() };
+  const found = await fetchJson("next", { ...from, ...(forward ? {} : { back: 1 }), ...(model.clusterFilter ? { cluster: model.clusterFilter } : { namespace: model.namespaceFilter }) }).catch(() => null);
+  if (found) model.lastJump = { at: found.time_ms, text: found.text };
+  if (found || forward) await showTime(found && found.time_ms);
 }
 
-// Draw this much of the past.
+// Set the length of the visible range.
 export function zoom(ms) {
   model.span = ms;
   model.draw();
-  keep();
+  updateUrl();
 }
 
-// Tell what was held at the moment, or in all the time that is drawn.
-export function tellOver(over) {
-  model.over = over;
-  keep();
+// Switch the usage table between the selected time and the visible range.
+export function setUsageOverRange(over) {
+  model.usageOverRange = over;
+  updateUrl();
   model.draw();
 }
 
-export function showBehind() {
+export function loadEvidence() {
   if (model.behind) return;
   model.behind = true;
-  tell();
+  loadPodDetails();
 }
 
-// The address names what is shown, so that a copied link opens exactly that.
-export function keep() {
+// Store the selection in the URL, so that a copied link opens the same view.
+export function updateUrl() {
   const link = new URLSearchParams();
   if (model.at !== null) link.set("at", new Date(model.at).toISOString());
   if (model.span < Infinity) link.set("show", model.span / 1000);
   if (model.span < Infinity && model.at !== null) link.set("from", new Date(model.left).toISOString());
-  if (model.over) link.set("held", "over");
-  if (model.only) link.set("cluster", model.only);
-  if (model.space) link.set("namespace", model.space);
-  if (model.pod) link.set("pod", id(model.pod));
+  if (model.usageOverRange) link.set("held", "over");
+  if (model.clusterFilter) link.set("cluster", model.clusterFilter);
+  if (model.namespaceFilter) link.set("namespace", model.namespaceFilter);
+  if (model.pod) link.set("pod", getPodKey(model.pod));
   history.replaceState(null, "", String(link) ? `#${link}` : location.pathname);
 }
 
-function open() {
+function applyUrl() {
   const link = new URLSearchParams(location.hash.slice(1));
   const [source, namespace, name] = (link.get("pod") || "").split("/");
   const at = Date.parse(link.get("at") || "");
   Object.assign(model, {
-    pod: name ? { source, namespace, name } : null, story: null, events: [], only: link.get("cluster") || "", space: link.get("namespace") || "",
+    pod: name ? { source, namespace, name } : null, story: null, events: [], clusterFilter: link.get("cluster") || "", namespaceFilter: link.get("namespace") || "",
     span: Number(link.get("show")) * 1000 || Infinity, left: Date.parse(link.get("from") || "") || 0,
-    over: link.get("held") === "over",
+    usageOverRange: link.get("held") === "over",
   });
-  show(Number.isNaN(at) ? null : at);
+  showTime(Number.isNaN(at) ? null : at);
 }
 
-// What changed since the last look: the time line, and the chosen pod.
-async function look() {
+// Reload the timeline and the selected pod if they are out of date.
+async function poll() {
   const { samples, gap_ms: gap } = model.line;
   const known = samples.length ? samples[samples.length - 1][0] : 0;
-  if (end() - known >= Math.min(gap, LATE_MS)) {
-    model.line = await ask("line").catch(() => model.line); // the page says when nobody answers
+  if (getLogEnd() - known >= Math.min(gap, MAX_LAG_MS)) {
+    // Ignore errors here, because the header already reports a lost connection.
+    model.line = await fetchJson("line").catch(() => model.line);
     model.draw();
   }
-  if (model.at === null && model.story && Date.parse(model.story.time) < end()) await tell();
-  setTimeout(look, LOOK_MS);
+  if (model.at === null && model.story && Date.parse(model.story.time) < getLogEnd()) await loadPodDetails();
+  setTimeout(poll, POLL_MS);
 }
 
-// The first news have a whole picture; later ones only what changed of it, and which clusters.
-function merged(old, news) {
+// The first update contains the complete view. Later updates contain only the changed fields and
+// clusters.
+function mergeUpdate(old, update) {
   const clusters = new Map((old ? old.picture.clusters : []).map((each) => [each.name, each]));
-  (news.picture.clusters || []).forEach((each) => clusters.set(each.name, each));
-  const picture = { ...(old && old.picture), ...news.picture };
-  return { ...news, picture: { ...picture, clusters: picture.names.map((name) => clusters.get(name)) } };
+  (update.picture.clusters || []).forEach((each) => clusters.set(each.name, each));
+  const picture = { ...(old && old.picture), ...update.picture };
+  return { ...update, picture: { ...picture, clusters: picture.names.map((name) => clusters.get(name)) } };
 }
 
-// Begin: follow the present, and open what the address names.
+// Subscribe to live updates, and show the selection from the URL.
 export function start(draw) {
   model.draw = draw;
-  follow(draw);
-  addEventListener("hashchange", open);
+  subscribe(draw);
+  addEventListener("hashchange", applyUrl);
 }
 
-function follow(draw) {
-  const news = new EventSource("api/live");
-  news.addEventListener("now", (event) => {
+function subscribe(draw) {
+  const source = new EventSource("api/live");
+  source.addEventListener("now", (event) => {
     const first = !model.now;
     const reading = !first && model.now.read < 1;
-    model.now = merged(model.now, read(event.data));
+    model.now = mergeUpdate(model.now, parseJson(event.data));
     [model.connected, model.refused] = [true, ""];
     if (first) {
-      open();
-      look();
+      applyUrl();
+      poll();
     }
     draw();
     if (reading && model.now.read === 1) {
-      model.events = []; // they may have lacked the oldest
-      tell();
+      // The pod's oldest events may have been missing while the log was being read.
+      model.events = [];
+      loadPodDetails();
     }
   });
-  news.addEventListener("error", async () => {
+  source.addEventListener("error", async () => {
     model.connected = false;
     // After an error status, an EventSource neither shows the response nor connects again.
-    if (news.readyState === EventSource.CLOSED) {
+    if (source.readyState === EventSource.CLOSED) {
       const response = await fetch("api/live").catch(() => null);
-      model.refused = response?.status === 429 ? await refusal(response) : "";
+      model.refused = response?.status === 429 ? await readRefusal(response) : "";
       if (response?.ok) response.body.cancel();
-      setTimeout(() => follow(draw), AGAIN_MS);
+      setTimeout(() => subscribe(draw), RETRY_MS);
     }
     draw();
   });

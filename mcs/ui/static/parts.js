@@ -1,60 +1,60 @@
-// The parts of the page: clusters, and who waits.
+// The cluster cards, and the lists of waiting and starting pods.
 import { html, nothing } from "./lit-html.js";
-import { colour } from "./colours.js";
-import { forecasts, id, keepTo, model } from "./model.js";
-import { nodes, together } from "./nodes.js";
-import { open } from "./story.js";
-import { cores, held, number, pods, since, sum, waits } from "./words.js";
+import { getColour } from "./colours.js";
+import { getForecasts, getPodKey, model, toggleFilter } from "./model.js";
+import { renderClusterBar, renderNodes } from "./nodes.js";
+import { openPodDetails } from "./story.js";
+import { countPlaced, countWaiting, formatAge, formatCores, formatNumber, formatPods, sum } from "./words.js";
 
-// `small`: there are so many that a cluster shows its nodes only if it was chosen.
-export function cluster(each, place, largest, small) {
-  const well = each.states.length === 1 && each.states[0] === "ok";
+// Render a cluster. If `small` is set, only the selected cluster shows its nodes.
+export function renderCluster(each, index, largest, small) {
+  const isHealthy = each.states.length === 1 && each.states[0] === "ok";
   const width = Math.sqrt(each.whole / largest);
-  const tile = small && model.only !== each.name;
-  return html`<article class=${`cluster ${well ? "" : "bad"} ${tile ? "tile" : ""}`} .style=${`--width:${width}`}>
-    <h2><b .style=${`background:${colour(each.name)}`}></b><button data-key=${`cluster ${each.name}`} aria-pressed=${model.only === each.name}
-      @click=${() => keepTo(each.name)}>${each.name}</button>
-      ${well ? nothing : html`<em>${each.states.join(", ")}</em>`}</h2>
-    <p>${cores(each.free)} ${tile ? "cores free" : `of ${cores(each.whole)} cores free, ${number(each.ready)} of ${number(each.nodes)} nodes ready`}</p>
-    ${tile ? together(each) : nodes(each, place)}
-    <p>${Object.entries(each.pods).map(([source, count]) => html`<span class="from"><b .style=${`background:${colour(source)}`}></b>${pods(count)} of ${source}</span>`)}
-      <span class="from"><b class="others"></b>others: ${cores(sum(each.cells.map((one) => one.others)))} cores</span></p>
+  const tile = small && model.clusterFilter !== each.name;
+  return html`<article class=${`cluster ${isHealthy ? "" : "bad"} ${tile ? "tile" : ""}`} .style=${`--width:${width}`}>
+    <h2><b .style=${`background:${getColour(each.name)}`}></b><button data-key=${`cluster ${each.name}`} aria-pressed=${model.clusterFilter === each.name}
+      @click=${() => toggleFilter(each.name)}>${each.name}</button>
+      ${isHealthy ? nothing : html`<em>${each.states.join(", ")}</em>`}</h2>
+    <p>${formatCores(each.free)} ${tile ? "cores free" : `of ${formatCores(each.whole)} cores free, ${formatNumber(each.ready)} of ${formatNumber(each.nodes)} nodes ready`}</p>
+    ${tile ? renderClusterBar(each) : renderNodes(each, index)}
+    <p>${Object.entries(each.pods).map(([source, count]) => html`<span class="from"><b .style=${`background:${getColour(source)}`}></b>${formatPods(count)} from ${source}</span>`)}
+      <span class="from"><b class="others"></b>other pods: ${formatCores(sum(each.cells.map((one) => one.others)))} cores</span></p>
   </article>`;
 }
 
-const age = (each, now) => {
-  const words = since(each.since, now);
-  return words && `, ${words} old`;
+const describeAge = (each, now) => {
+  const text = formatAge(each.since, now);
+  return text && `, ${text} old`;
 };
 
-const start = (each) => {
-  const words = model.at === null && forecasts().pods[each.uid];
-  return words ? `, ${words}` : "";
+const describeForecast = (each) => {
+  const text = model.at === null && getForecasts().pods[each.uid];
+  return text ? `, ${text}` : "";
 };
 
-const pod = (each, now, way = "") => html`<li><button data-key=${id(each)} @click=${() => open(each)}
-  aria-pressed=${Boolean(model.pod && id(model.pod) === id(each))}>${each.namespace}/${each.name}</button>
-  <small>${each.source}${way}${age(each, now)}${way ? "" : start(each)}</small></li>`;
+const renderPod = (each, now, destination = "") => html`<li><button data-key=${getPodKey(each)} @click=${() => openPodDetails(each)}
+  aria-pressed=${Boolean(model.pod && getPodKey(model.pod) === getPodKey(each))}>${each.namespace}/${each.name}</button>
+  <small>${each.source}${destination}${describeAge(each, now)}${destination ? "" : describeForecast(each)}</small></li>`;
 
-export const more = (count) => (count > 0 ? html`<p>and ${number(count)} more</p>` : nothing);
+export const renderOmittedCount = (count) => (count > 0 ? html`<p>and ${formatNumber(count)} more</p>` : nothing);
 
-// The whole picture in a sentence.
-export function summary(picture) {
-  const [running, waiting] = [sum(picture.clusters.map(held)), waits(picture)];
-  const clusters = `${number(picture.clusters.length)} ${picture.clusters.length === 1 ? "cluster" : "clusters"}`;
-  return `${clusters}, ${running ? pods(running) : "no elected pod"} there, ${number(waiting)} waiting`;
+// Summarize the view in one line.
+export function summarize(picture) {
+  const [running, waitingCount] = [sum(picture.clusters.map(countPlaced)), countWaiting(picture)];
+  const clusters = `${formatNumber(picture.clusters.length)} ${picture.clusters.length === 1 ? "cluster" : "clusters"}`;
+  return `${clusters}, ${running ? formatPods(running) : "no elected pods"} placed, ${formatNumber(waitingCount)} waiting`;
 }
 
-export const waiting = (picture) => {
-  const count = waits(picture);
+export const renderWaitingPods = (picture) => {
+  const count = countWaiting(picture);
   return html`<section aria-label="Waiting">
-    <h2 tabindex="-1">Waiting <span class=${count ? "count waits" : "count"}>${number(count)}</span></h2>
-    ${count ? nothing : html`<p>No pod waits.</p>`}
-    ${picture.waiting.map((group) => html`<details open><summary>${pods(group.count)}: <q>${group.reason}</q></summary>
-      <ul>${group.pods.map((each) => pod(each, picture.time_ms))}</ul>
-      ${more(group.count - group.pods.length)}</details>`)}
-    <h2>On their way <span class="count">${number(picture.moving_count)}</span></h2>
-    <ul>${picture.moving.map((each) => pod(each.pod, picture.time_ms, ` → ${each.target}${each.problem ? `: ${each.problem}` : ""}`))}</ul>
-    ${more(picture.moving_count - picture.moving.length)}
+    <h2 tabindex="-1">Waiting <span class=${count ? "count waits" : "count"}>${formatNumber(count)}</span></h2>
+    ${count ? nothing : html`<p>No pods are waiting.</p>`}
+    ${picture.waiting.map((group) => html`<details open><summary>${formatPods(group.count)}: <q>${group.reason}</q></summary>
+      <ul>${group.pods.map((each) => renderPod(each, picture.time_ms))}</ul>
+      ${renderOmittedCount(group.count - group.pods.length)}</details>`)}
+    <h2>Starting <span class="count">${formatNumber(picture.moving_count)}</span></h2>
+    <ul>${picture.moving.map((each) => renderPod(each.pod, picture.time_ms, ` → ${each.target}${each.problem ? `: ${each.problem}` : ""}`))}</ul>
+    ${renderOmittedCount(picture.moving_count - picture.moving.length)}
   </section>`;
 };

@@ -1,38 +1,42 @@
-// Moves through time: plays the past, and jumps to what happened.
-import { moments } from "./moments.js";
-import { begin, end, jumpTo, model, show } from "./model.js";
+// Navigation in time: playback, and jumps between events.
+import { listNotableEvents } from "./moments.js";
+import { getLogEnd, getLogStart, jumpTo, model, showTime } from "./model.js";
 
-const STEP_MS = 250; // between two moments while playing
-const WHOLE_MS = 30000; // in which the drawn part of the past is played, unless somebody chose a speed
+// The interval between playback steps.
+const STEP_MS = 250;
+// The time in which the visible range is played at the default speed.
+const PLAYBACK_MS = 30000;
 export const player = { speed: 0, playing: false };
 
-// As many times as fast as it was.
-export function speed() {
+// Return the playback speed as a multiple of real time.
+export function getSpeed() {
   if (player.speed) return player.speed;
-  const fit = Math.max(1, Math.min(model.span, end() - begin()) / WHOLE_MS);
+  const fit = Math.max(1, Math.min(model.span, getLogEnd() - getLogStart()) / PLAYBACK_MS);
   return Number(fit.toPrecision(1));
 }
 
-// Go to a moment by hand; from the end on, it is the present.
-export function go(ms) {
+// Stop the playback and go to a point in time. A time at or after the end of the log selects the
+// present.
+export function goToTime(ms) {
   player.playing = false;
-  return show(ms === null || ms >= end() ? null : Math.max(ms, begin()));
+  return showTime(ms === null || ms >= getLogEnd() ? null : Math.max(ms, getLogStart()));
 }
 
-// To the next or the last thing that happened: to the chosen pod, cluster or namespace, else to the federation.
+// Jump to the next or previous event of the selected pod, cluster or namespace, or else of the
+// federation.
 export async function jump(forward) {
   player.playing = false;
-  if (!model.pod && (model.only || model.space)) return jumpTo(forward);
+  if (!model.pod && (model.clusterFilter || model.namespaceFilter)) return jumpTo(forward);
   const at = model.at ?? Infinity;
-  const times = model.pod ? model.events.map((each) => Date.parse(each.time)) : moments().map((each) => each.ms);
-  const found = times.filter((each) => (forward ? each > at : each < at));
-  if (found.length) return show(forward ? Math.min(...found) : Math.max(...found));
-  return forward && show(null);
+  const times = model.pod ? model.events.map((each) => Date.parse(each.time)) : listNotableEvents().map((each) => each.ms);
+  const candidates = times.filter((each) => (forward ? each > at : each < at));
+  if (candidates.length) return showTime(forward ? Math.min(...candidates) : Math.max(...candidates));
+  return forward && showTime(null);
 }
 
-export function play() {
+export function togglePlayback() {
   player.playing = !player.playing;
-  if (player.playing && model.at === null) show(model.span < Infinity ? Math.max(model.left, begin()) : begin());
+  if (player.playing && model.at === null) showTime(model.span < Infinity ? Math.max(model.left, getLogStart()) : getLogStart());
   model.draw();
 }
 
@@ -40,7 +44,7 @@ let ready = true;
 setInterval(async () => {
   if (!player.playing || !ready) return;
   ready = false;
-  const next = model.at + STEP_MS * speed();
-  await (next < end() ? show(next) : go(null));
+  const next = model.at + STEP_MS * getSpeed();
+  await (next < getLogEnd() ? showTime(next) : goToTime(null));
   ready = true;
 }, STEP_MS);

@@ -1,80 +1,80 @@
-// What if it had been different? What `mcs what-if` says about the time that is drawn.
+// The what-if form, which shows the result of `mcs what-if` for the visible range.
 import { html, nothing } from "./lit-html.js";
-import { drawn, model, policies, question } from "./model.js";
-import { lasted, number } from "./words.js";
+import { getPolicies, getRangeParameters, model, postQuery } from "./model.js";
+import { formatDuration, formatNumber } from "./words.js";
 
-export const tried = { answer: null, error: "", progress: "", running: null };
+export const simulation = { answer: null, error: "", progress: "", running: null };
 
-// The run to be drawn below what happened; null: none.
-export const other = () => tried.answer && tried.answer.outcomes[tried.answer.outcomes.length - 1];
+// Return the simulated outcome to draw below the recorded timeline, or null.
+export const getSimulatedOutcome = () => simulation.answer && simulation.answer.outcomes[simulation.answer.outcomes.length - 1];
 
-const change = ({ nodes, cluster, ...rest }) => ({ ...rest, add: nodes > 0 ? `${cluster}=${nodes}` : "" });
+const toWhatIfOptions = ({ nodes, cluster, ...rest }) => ({ ...rest, add: nodes > 0 ? `${cluster}=${nodes}` : "" });
 
-async function decide(form) {
+async function simulate(form) {
   const running = new AbortController();
-  const { from: since, to: until = "" } = drawn();
-  Object.assign(tried, { answer: null, error: "", progress: "", running });
+  const { from: since, to: until = "" } = getRangeParameters();
+  Object.assign(simulation, { answer: null, error: "", progress: "", running });
   model.draw();
   try {
-    tried.answer = await question("what-if", { since, until, ...change(Object.fromEntries(new FormData(form))) }, "", (progress) => {
-      if (progress === tried.progress) return;
-      tried.progress = progress;
+    simulation.answer = await postQuery("what-if", { since, until, ...toWhatIfOptions(Object.fromEntries(new FormData(form))) }, "", (progress) => {
+      if (progress === simulation.progress) return;
+      simulation.progress = progress;
       model.draw();
     }, running.signal);
   } catch (problem) {
-    tried.error = running.signal.aborted ? "Stopped." : problem.message;
+    simulation.error = running.signal.aborted ? "Stopped." : problem.message;
   }
-  tried.running = null;
+  simulation.running = null;
   model.draw();
 }
 
-// The page says what happens by the text of one button, so that it keeps the focus.
-function press(event) {
+// One button both starts and stops the simulation, so that it keeps the keyboard focus.
+function handleSubmit(event) {
   event.preventDefault();
-  if (tried.running) tried.running.abort();
-  else decide(event.target);
+  if (simulation.running) simulation.running.abort();
+  else simulate(event.target);
 }
 
-function forget(event) {
+function clearResult(event) {
   event.target.closest("details").querySelector("summary").focus();
-  tried.answer = null;
+  simulation.answer = null;
   model.draw();
 }
 
-const share = (value) => `${number(100 * (value || 0))} %`;
+const formatPercent = (value) => `${formatNumber(100 * (value || 0))} %`;
 
-function rows(found) {
-  const names = (field) => [...new Set(found.flatMap((each) => Object.keys(each[field])))];
+function listRows(figures) {
+  const names = (field) => [...new Set(figures.flatMap((each) => Object.keys(each[field])))];
   return [
-    ["ran", (each) => number(each.ran)],
-    ["still wait", (each) => number(each.waiting)],
-    ["did not wait", (each) => share(each.waits.no_wait)],
-    ["mean wait", (each) => lasted(each.waits.mean_s * 1000)],
-    ["longest wait", (each) => lasted(each.waits.max_s * 1000)],
-    ...names("used").map((name) => [`${name} used`, (each) => share(each.used[name])]),
-    ...names("clusters").map((name) => [`ran in ${name}`, (each) => number(each.clusters[name]?.pods || 0)]),
+    ["ran", (each) => formatNumber(each.ran)],
+    ["still waiting", (each) => formatNumber(each.waiting)],
+    ["did not wait", (each) => formatPercent(each.waits.no_wait)],
+    ["mean wait", (each) => formatDuration(each.waits.mean_s * 1000)],
+    ["longest wait", (each) => formatDuration(each.waits.max_s * 1000)],
+    ...names("used").map((name) => [`${name} used`, (each) => formatPercent(each.used[name])]),
+    ...names("clusters").map((name) => [`ran in ${name}`, (each) => formatNumber(each.clusters[name]?.pods || 0)]),
   ];
 }
 
-function comparison({ outcomes, notes }) {
-  const found = outcomes.map((each) => each.figures);
+function renderComparison({ outcomes, notes }) {
+  const figures = outcomes.map((each) => each.figures);
   return html`${notes.map((each) => html`<p>${each}</p>`)}
     <div class="wide" tabindex="0" role="group" aria-label="Outcomes"><table class="outcomes">
       <thead><tr><th>pods</th>${outcomes.map((each) => html`<th scope="col">${each.name}</th>`)}</tr></thead>
-      <tbody>${rows(found).map(([name, tell]) => html`<tr><th scope="row">${name}</th>${found.map((each) => html`<td>${tell(each)}</td>`)}</tr>`)}</tbody></table></div>
-    <button type="button" @click=${forget}>Remove it from the time line</button>`;
+      <tbody>${listRows(figures).map(([name, format]) => html`<tr><th scope="row">${name}</th>${figures.map((each) => html`<td>${format(each)}</td>`)}</tr>`)}</tbody></table></div>
+    <button type="button" @click=${clearResult}>Remove from the timeline</button>`;
 }
 
-export const whatIf = (picture) => html`<details><summary>What if it had been different?</summary>
-  <form @submit=${press}>
-    <p>The scheduler decides again about all pods in the time shown below. If nothing is different, the result shows how exactly it repeats what happened.</p>
-    <label>policy <input name="policy" list="policies" placeholder="as it was" autocapitalize="off"></label>
-    <datalist id="policies">${policies().map((each) => html`<option value=${each}></option>`)}</datalist>
-    <label>without <select name="without"><option value="">–</option>${picture.clusters.map((each) => html`<option value=${each.name}>${each.name}</option>`)}</select></label>
+export const renderWhatIfForm = (picture) => html`<details><summary>What if the policy, capacity or load had been different?</summary>
+  <form @submit=${handleSubmit}>
+    <p>This simulates the scheduling of all pods in the period that the timeline shows. Without changes, the result shows how closely the simulation reproduces what happened.</p>
+    <label>policy <input name="policy" list="policies" placeholder="unchanged" autocapitalize="off"></label>
+    <datalist id="policies">${getPolicies().map((each) => html`<option value=${each}></option>`)}</datalist>
+    <label>without cluster <select name="without"><option value="">–</option>${picture.clusters.map((each) => html`<option value=${each.name}>${each.name}</option>`)}</select></label>
     <span><label>with <input name="nodes" type="number" min="0" max="99999" placeholder="0"> more nodes</label>
       <label>in <select name="cluster">${picture.clusters.map((each) => html`<option value=${each.name}>${each.name}</option>`)}</select></label></span>
     <label>pods arrive <input name="load" type="number" min="0.001" max="1000" step="any" value="1">× as fast</label>
-    <button>${tried.running ? "Stop" : "Decide again"}</button>
+    <button>${simulation.running ? "Stop" : "Simulate"}</button>
   </form>
-  <div class="answer" role="status">${tried.running ? tried.progress || "Deciding again …" : nothing}${tried.error ? html`<p class="problem">${tried.error}</p>` : nothing}</div>
-  ${tried.answer ? comparison(tried.answer) : nothing}</details>`;
+  <div class="answer" role="status">${simulation.running ? simulation.progress || "Simulating …" : nothing}${simulation.error ? html`<p class="problem">${simulation.error}</p>` : nothing}</div>
+  ${simulation.answer ? renderComparison(simulation.answer) : nothing}</details>`;

@@ -1,51 +1,52 @@
-// Who holds what: at the moment that is shown, or in all the time that is drawn.
+// The table of resource usage, at the selected time or over the visible range.
 import { html } from "./lit-html.js";
-import { chosen, keepTo, model, tellOver, usage } from "./model.js";
-import { more } from "./parts.js";
-import { cores, memory, number, sum } from "./words.js";
+import { getUsage, matchesFilter, model, setUsageOverRange, toggleFilter } from "./model.js";
+import { renderOmittedCount } from "./parts.js";
+import { formatCores, formatMemory, formatNumber, sum } from "./words.js";
 
-const ACCOUNT = "system:serviceaccount:";
-const LISTED = 100;
+const SERVICE_ACCOUNT_PREFIX = "system:serviceaccount:";
+const MAX_ROWS = 100;
 const UNITS = [["h", 1], ["min", 60], ["s", 3600]];
 
-const user = (name) => (name.startsWith(ACCOUNT) ? html`${name.slice(ACCOUNT.length).replace(":", "/")} <small>service account</small>` : name || "–");
+const renderUser = (name) => (name.startsWith(SERVICE_ACCOUNT_PREFIX) ? html`${name.slice(SERVICE_ACCOUNT_PREFIX.length).replace(":", "/")} <small>service account</small>` : name || "–");
 
-const now = (picture) => ({
-  columns: [["pods", (each) => number(each.pods)], ["cores", (each) => cores(each.cpu)], ["memory", (each) => memory(each.memory)]],
+const getUsageAtTime = (picture) => ({
+  columns: [["pods", (each) => formatNumber(each.pods)], ["cores", (each) => formatCores(each.cpu)], ["memory", (each) => formatMemory(each.memory)]],
   listed: picture.held,
   count: picture.held_count,
-  none: "No elected pod runs.",
+  none: "No elected pods are running.",
 });
 
-// In hours, or in what is left of them.
-function over() {
-  const found = usage();
-  const rows = found ? found.rows : [];
+// Return the usage over the visible range in hours, or in minutes or seconds if the values are
+// small.
+function getUsageOverRange() {
+  const report = getUsage();
+  const rows = report ? report.rows : [];
   const most = Math.max(0, ...rows.map((each) => each.core_hours));
   const [unit, times] = UNITS.find((each) => most * each[1] >= 1) || UNITS[2];
-  const column = (name, field) => [`${name} ${unit}`, (each) => number(each[field] * times)];
+  const column = (name, field) => [`${name} ${unit}`, (each) => formatNumber(each[field] * times)];
   const gpus = sum(rows.map((each) => each.gpu_hours)) ? [column("GPU", "gpu_hours")] : [];
   return {
     columns: [column("pod", "pod_hours"), column("core", "core_hours"), column("GiB", "memory_gib_hours"), ...gpus],
-    listed: rows.slice(0, LISTED),
+    listed: rows.slice(0, MAX_ROWS),
     count: rows.length,
-    none: found ? "No elected pod ran." : "Reading the log …",
+    none: report ? "No elected pods ran." : "Reading the log …",
   };
 }
 
-const space = ({ source, namespace }) => html`<button aria-pressed=${model.space === `${source}/${namespace}`}
-  @click=${() => keepTo("", `${source}/${namespace}`)}>${namespace}</button>`;
+const renderNamespace = ({ source, namespace }) => html`<button aria-pressed=${model.namespaceFilter === `${source}/${namespace}`}
+  @click=${() => toggleFilter("", `${source}/${namespace}`)}>${namespace}</button>`;
 
-export function who(picture) {
-  const { columns, listed, count, none } = model.over ? over() : now(picture);
-  const rows = listed.filter(chosen);
-  return html`<section aria-label="Who"><h2>Who holds what
+export function renderUsage(picture) {
+  const { columns, listed, count, none } = model.usageOverRange ? getUsageOverRange() : getUsageAtTime(picture);
+  const rows = listed.filter(matchesFilter);
+  return html`<section aria-label="Usage"><h2>Resource usage
       <span class="choice" role="group" aria-label="When">
-        <button aria-pressed=${!model.over} @click=${() => tellOver(false)}>at this moment</button>
-        <button aria-pressed=${model.over} @click=${() => tellOver(true)}>in all the time shown</button></span></h2>
-    ${rows.length ? html`<div class="wide" tabindex="0" role="group" aria-label="Who holds what"><table>
-      <thead><tr><th>from</th><th>namespace</th><th>user</th><th>runs in</th>${columns.map(([name]) => html`<th>${name}</th>`)}</tr></thead>
-      <tbody>${rows.map((each) => html`<tr><td>${each.source}</td><td>${space(each)}</td><td>${user(each.user)}</td><td>${each.target}</td>
-        ${columns.map(([, tell]) => html`<td>${tell(each)}</td>`)}</tr>`)}</tbody></table></div>${more(count - listed.length)}`
+        <button aria-pressed=${!model.usageOverRange} @click=${() => setUsageOverRange(false)}>at this time</button>
+        <button aria-pressed=${model.usageOverRange} @click=${() => setUsageOverRange(true)}>over the period shown</button></span></h2>
+    ${rows.length ? html`<div class="wide" tabindex="0" role="group" aria-label="Resource usage"><table>
+      <thead><tr><th>source</th><th>namespace</th><th>user</th><th>target</th>${columns.map(([name]) => html`<th>${name}</th>`)}</tr></thead>
+      <tbody>${rows.map((each) => html`<tr><td>${each.source}</td><td>${renderNamespace(each)}</td><td>${renderUser(each.user)}</td><td>${each.target}</td>
+        ${columns.map(([, format]) => html`<td>${format(each)}</td>`)}</tr>`)}</tbody></table></div>${renderOmittedCount(count - listed.length)}`
     : html`<p>${none}</p>`}</section>`;
 }

@@ -1,4 +1,4 @@
-"""Whoever reads the page: by eye, by keyboard, or by ear; and what strangers wrote into it."""
+"""The web UI is accessible and navigable, and it displays untrusted text safely."""
 
 import asyncio
 
@@ -10,13 +10,15 @@ from tests.browser.pages import exported, served, shown
 from tests.log_builder import World, delegate, deleted, node, pod, proxy
 
 pytestmark = pytest.mark.browser
-CREATED = "2023-11-14T22:13:20Z"  # when the log of a World begins
+# The time at which the log of a `World` begins.
+CREATED = "2023-11-14T22:13:20Z"
 LONG = "x" * 253
-REVERSED = "\u202e"  # turns round all that follows
+# The right-to-left override, which reverses the text after it.
+REVERSED = "\u202e"
 NARROW = {"width": 360, "height": 700}
 
-# Texts whose contrast is below that of WCAG AA, with the colours as they are drawn.
-FAINT = """() => {
+# This script returns the texts whose rendered contrast is below the minimum of WCAG AA.
+FIND_LOW_CONTRAST = """() => {
   const canvas = new OffscreenCanvas(1, 1).getContext("2d", {willReadFrequently: true});
   const rgba = (colour) => {
     canvas.clearRect(0, 0, 1, 1);
@@ -48,7 +50,7 @@ FAINT = """() => {
 
 
 def two_clusters():
-    """c1 has two nodes, of which one is full; c2 joins a minute later, and takes what waited."""
+    """Build a log in which pods wait in c1 until c2 joins and runs them."""
     world = World()
     world.join("c1", node("c1-n1"), node("c1-n2"), pod("dns", "c1-n1", 900))
     world.proxies(
@@ -76,15 +78,15 @@ def address(tmp_path_factory):
         yield found
 
 
-async def test_the_page_tells_what_changed_when_the_second_cluster_joined(address):
+async def test_the_web_ui_shows_what_changed_when_a_cluster_joined(address):
     async with shown(f"{address}/#at=2023-11-14T22:15:50Z") as page:
         told = page.get_by_role("region", name="What happened").get_by_role("listitem")
         joined = told.filter(has_text="c2 joined")
         await joined.get_by_text("cores 2 → 4, pods 1 → 3, waiting 2 → 0").wait_for()
-        await page.get_by_text("2 clusters, 3 pods there, 0 waiting").wait_for()
+        await page.get_by_text("2 clusters, 3 pods placed, 0 waiting").wait_for()
 
 
-async def test_each_node_tells_its_numbers_by_keyboard_and_to_screen_readers(address):
+async def test_node_details_are_available_by_keyboard_and_to_screen_readers(address):
     async with shown(f"{address}/#at=2023-11-14T22:13:50Z") as page:
         nodes = page.get_by_role("listbox", name="Nodes of c1")
         await nodes.focus()
@@ -93,7 +95,7 @@ async def test_each_node_tells_its_numbers_by_keyboard_and_to_screen_readers(add
         ).wait_for()
         await page.keyboard.press("ArrowRight")
         chosen = nodes.get_by_role("option", selected=True)
-        words = "c1-n2: 0.3 of 1 cores free, pods of c1 0.7, other pods 0"
+        words = "c1-n2: 0.3 of 1 cores free, pods from c1 0.7, other pods 0"
         assert await chosen.get_attribute("aria-label") == words
         assert await nodes.get_attribute("aria-activedescendant") == await chosen.get_attribute(
             "id"
@@ -103,7 +105,7 @@ async def test_each_node_tells_its_numbers_by_keyboard_and_to_screen_readers(add
         assert not await page.locator(".tip").is_visible()
 
 
-async def test_the_focus_is_always_seen(address):
+async def test_the_keyboard_focus_is_always_visible(address):
     async with shown(f"{address}/#at=2023-11-14T22:13:50Z", viewport=NARROW) as page:
         seen = set()
         for _ in range(30):
@@ -128,10 +130,10 @@ async def test_all_text_has_the_contrast_of_wcag_aa(address, colors):
     link = f"{address}/#at=2023-11-14T22:13:50Z&pod=c1/default/pod-u1"
     async with shown(link, color_scheme=colors) as page:
         await page.get_by_role("complementary").get_by_text("not enough cpu").first.wait_for()
-        assert await page.evaluate(FAINT) == []
+        assert await page.evaluate(FIND_LOW_CONTRAST) == []
 
 
-async def test_nothing_moves_for_those_who_prefer_that(address):
+async def test_the_reduced_motion_preference_disables_transitions(address):
     moving = """() => [...document.querySelectorAll("*")]
         .filter((each) => getComputedStyle(each).transitionDuration !== "0s").length"""
     for motion, some in ("reduce", False), ("no-preference", True):
@@ -139,7 +141,7 @@ async def test_nothing_moves_for_those_who_prefer_that(address):
             assert (await page.evaluate(moving) > 0) is some
 
 
-async def test_a_verdict_opens_to_the_events_behind_it_and_the_logs_are_a_command_away(address):
+async def test_pod_details_show_a_verdicts_events_and_a_copyable_logs_command(address):
     link = f"{address}/#at=2023-11-14T22:13:50Z&pod=c1/default/pod-u1"
     async with shown(link, permissions=["clipboard-read", "clipboard-write"]) as page:
         story = page.get_by_role("complementary", name="Pod")
@@ -153,31 +155,32 @@ async def test_a_verdict_opens_to_the_events_behind_it_and_the_logs_are_a_comman
         assert copied == "kubectl logs -n default pod-u1"
 
 
-async def test_jumps_and_links_keep_to_the_chosen_cluster_and_the_drawn_span(address):
+async def test_navigation_and_links_preserve_the_cluster_filter_and_visible_range(address):
     async with shown(f"{address}/#at=2023-11-14T22:13:50Z") as page:
         await page.get_by_role("heading", name="c1").get_by_role("button").click()
         await page.get_by_label("show").select_option("1 min")
         told = page.get_by_role("banner")
         await page.get_by_role("button", name="next").click()
         await told.get_by_text("placed default/pod-u1 on c2").wait_for()
-        await page.get_by_role("button", name="before").click()
+        await page.get_by_role("button", name="previous").click()
         await told.get_by_text("placed default/pod-u0 on c1").wait_for()
         await page.get_by_role("heading", name="What happened to c1").wait_for()
         assert await page.get_by_text("c2 joined").count() == 0
-        slider, link = page.get_by_role("slider", name="Moment"), page.url
+        slider, link = page.get_by_role("slider", name="Point in time"), page.url
         span = [await slider.get_attribute(each) for each in ("min", "max", "aria-valuetext")]
 
-    async with shown(link) as page:  # as a colleague opens it
+    # Open the copied link in a new browser.
+    async with shown(link) as page:
         await page.get_by_role("heading", name="What happened to c1").wait_for()
-        slider = page.get_by_role("slider", name="Moment")
+        slider = page.get_by_role("slider", name="Point in time")
         assert span == [
             await slider.get_attribute(each) for each in ("min", "max", "aria-valuetext")
         ]
-        await page.get_by_role("button", name="All clusters again").click()
+        await page.get_by_role("button", name="Clear the filter").click()
         await page.get_by_role("heading", name="What happened", exact=True).wait_for()
 
 
-async def test_jumps_keep_to_a_namespace(address):
+async def test_navigation_respects_the_namespace_filter(address):
     async with shown(f"{address}/#at=2023-11-14T22:15:50Z") as page:
         await page.get_by_role("cell", name="default").get_by_role("button").first.click()
         await page.get_by_role("button", name="next").click()
@@ -185,10 +188,10 @@ async def test_jumps_keep_to_a_namespace(address):
         assert "namespace=c1%2Fdefault" in page.url
 
 
-async def test_it_tells_what_each_user_held_in_all_the_time_that_is_shown(address):
+async def test_the_usage_table_sums_up_each_user_over_the_visible_range(address):
     async with shown(f"{address}/#at=2023-11-14T22:16:20Z") as page:
-        await page.get_by_role("button", name="in all the time shown").click()
-        rows = page.get_by_role("region", name="Who").get_by_role("row")
+        await page.get_by_role("button", name="over the period shown").click()
+        rows = page.get_by_role("region", name="Usage").get_by_role("row")
         await rows.filter(has_text="core min").wait_for()
         link, told = page.url, await rows.all_inner_texts()
         assert [each.split()[:4] for each in told[1:]] == [
@@ -196,18 +199,19 @@ async def test_it_tells_what_each_user_held_in_all_the_time_that_is_shown(addres
             ["c1", "default", "ann", "c2"],
         ]
 
-    async with shown(link) as page:  # as a colleague opens it
-        rows = page.get_by_role("region", name="Who").get_by_role("row")
+    # Open the copied link in a new browser.
+    async with shown(link) as page:
+        rows = page.get_by_role("region", name="Usage").get_by_role("row")
         await rows.filter(has_text="core min").wait_for()
         assert await rows.all_inner_texts() == told
 
 
-async def test_the_past_is_played_at_any_speed(address):
+async def test_playback_uses_the_speed_that_the_user_enters(address):
     async with shown(address) as page:
         await page.get_by_label("speed").fill("0.5")
         await page.get_by_label("speed").press("Enter")
         await page.get_by_role("button", name="play").click()
-        slider = page.get_by_role("slider", name="Moment")
+        slider = page.get_by_role("slider", name="Point in time")
         begin = int(await slider.get_attribute("min"))
         await page.wait_for_function(
             "begin => document.querySelector('[type=range]').value > begin", arg=begin
@@ -216,7 +220,7 @@ async def test_the_past_is_played_at_any_speed(address):
         assert (int(await slider.input_value()) - begin) % 125 == 0
 
 
-async def test_names_of_any_length_and_direction_leave_the_page_in_order(tmp_path):
+async def test_long_and_right_to_left_names_do_not_break_the_layout(tmp_path):
     world = World()
     world.join("c1", node(LONG), node("n2", cpu=100))
     waits = proxy("u1", name=LONG, cpu=5000, user=LONG)
@@ -238,6 +242,5 @@ async def test_names_of_any_length_and_direction_leave_the_page_in_order(tmp_pat
                 await page.get_by_role("complementary").locator(".standing").wait_for()
                 assert await page.evaluate("document.documentElement.scrollWidth") <= 360
                 assert REVERSED not in await page.locator("body").inner_text()
-            assert (
-                await page.get_by_text("kubectl logs").count() == 0
-            )  # no name that a shell would run
+            # No command is offered for a name that a shell would interpret.
+            assert await page.get_by_text("kubectl logs").count() == 0

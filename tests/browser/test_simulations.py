@@ -1,11 +1,11 @@
-"""The page of `mcs ui` answers whether pods would start, and what if, by mouse and by keyboard."""
+"""The web UI runs dry runs and what-ifs, by mouse and by keyboard."""
 
 import asyncio
 
 import pytest
 
 from tests.browser.pages import exported, served, shown
-from tests.browser.test_reading import FAINT, NARROW
+from tests.browser.test_usability import FIND_LOW_CONTRAST, NARROW
 from tests.log_builder import node
 from tests.planning.histories import RunningPodsWorld, generate_busy_log
 from tools.installation.browser import launch_browser
@@ -28,10 +28,10 @@ def address(tmp_path_factory):
         yield found
 
 
-async def test_a_manifest_is_tried_when_its_file_is_dropped_on_the_page(address):
+async def test_dropping_a_manifest_file_starts_a_dry_run(address):
     async with shown(address) as page:
         await page.evaluate(DROP, POD.format(f'"{HOSTILE}"'))
-        questions = page.get_by_role("region", name="Questions")
+        questions = page.get_by_role("region", name="Simulations")
         await questions.get_by_text("1 pod").first.wait_for()
         await questions.get_by_text("would start now").first.wait_for()
         assert await page.locator("img").count() == 0
@@ -47,9 +47,9 @@ async def test_a_manifest_is_tried_when_its_file_is_dropped_on_the_page(address)
 
 
 @pytest.mark.parametrize("colors", ["light", "dark"])
-async def test_both_runs_of_a_what_if_are_drawn_side_by_side_and_read_by_keyboard(address, colors):
+async def test_a_what_if_runs_by_keyboard_and_is_drawn_below_the_recorded_timeline(address, colors):
     async with shown(address, viewport=NARROW, color_scheme=colors) as page:
-        summary = page.get_by_text("What if it had been different?")
+        summary = page.get_by_text("What if the policy, capacity or load had been different?")
         await summary.focus()
         await page.keyboard.press("Enter")
         await page.get_by_label("policy").fill("binpack")
@@ -58,19 +58,19 @@ async def test_both_runs_of_a_what_if_are_drawn_side_by_side_and_read_by_keyboar
         await button.focus()
         await page.keyboard.press("Enter")
         await page.get_by_text("Stopped.").wait_for()
-        again = page.get_by_role("button", name="Decide again")
+        again = page.get_by_role("button", name="Simulate")
         assert await again.evaluate("each => each === document.activeElement")
         await page.keyboard.press("Enter")
         await page.get_by_role("columnheader", name="binpack").wait_for()
-        await page.get_by_text("above: what happened; below: binpack").wait_for()
+        await page.get_by_text("above: recorded; below: binpack").wait_for()
         assert await page.locator(".past svg g").count() == 2
         assert await page.evaluate("document.documentElement.scrollWidth") <= NARROW["width"]
-        assert await page.evaluate(FAINT) == []
-        await page.get_by_role("button", name="Remove it from the time line").click()
+        assert await page.evaluate(FIND_LOW_CONTRAST) == []
+        await page.get_by_role("button", name="Remove from the timeline").click()
         assert await page.locator(".past svg g").count() == 0
 
 
-async def test_a_waiting_pod_says_when_it_starts(tmp_path):
+async def test_a_waiting_pod_shows_its_forecast_start_time(tmp_path):
     world = RunningPodsWorld()
     world.join("c1", node("n1", cpu=1000))
     for number in range(6):
@@ -84,8 +84,8 @@ async def test_a_waiting_pod_says_when_it_starts(tmp_path):
             await story.get_by_text("starts in about 60 s, within").wait_for()
 
 
-async def test_a_page_of_another_origin_cannot_ask(address):
-    """`localhost` is another origin than 127.0.0.1, though of the same machine."""
+async def test_a_page_of_another_origin_cannot_call_the_api(address):
+    """`localhost` and 127.0.0.1 are different origins, although they are the same machine."""
     ask = "address => { location = `${address}/api/policies`; }"
     async with launch_browser() as started:
         page = await (await started.new_context()).new_page()
@@ -106,7 +106,7 @@ async def test_the_page_shows_that_the_server_is_busy(address):
     async with shown(address) as page:
         await page.route("**/api/ask?*", refuse)
         await page.evaluate(DROP, POD.format("web"))
-        questions = page.get_by_role("region", name="Questions")
+        questions = page.get_by_role("region", name="Simulations")
         await questions.get_by_text(busy_text, exact=True).wait_for()
 
         await page.route("**/api/live", refuse)
