@@ -20,7 +20,7 @@ HEAD = """\
 # Reference
 
 All commands and options, as in `mcs COMMAND --help`.
-Environment variables set options, too: `MCS_NATS_DIR` sets `--nats-dir`.
+You can also set options with environment variables, such as `MCS_NATS_DIR` for `--nats-dir`.
 
 `python -m tests.reference` writes this page.
 """

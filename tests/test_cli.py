@@ -385,7 +385,7 @@ def test_an_unknown_pod_or_cluster_exits_with_5_and_suggests_alternatives(run, s
     for arguments, known in (
         (("why", "default/pod-u3"), "default/pod-u2"),
         (("history", "default/pod-u3"), "default/pod-u2"),
-        (("why", "default/pod-u2", "--at", "obs:10"), "up to obs:10; there are none at all"),
+        (("why", "default/pod-u2", "--at", "obs:10"), "up to obs:10; the log has no elected pods"),
         (("why", "default/pod-u1", "--cluster", "c2"), "from cluster c2"),
         (("cluster", "cordon", "c9"), "c1, c2"),
         (("release", "c1/default/nothing"), "no pod is being deleted"),

@@ -28,7 +28,7 @@ from mcs.query.reader import StateReader
 from mcs.text.amounts import format_clock_time, format_iso_time
 
 # These two names of outcomes appear in the JSON output.
-_UNCHANGED_LOG: Final = "decided again"
+_UNCHANGED_LOG: Final = "simulated"
 _UNCHANGED_WORKLOAD: Final = "as it is"
 _ADDED_NODES: Final = re.compile(r"(.+)=([0-9]{1,5})")
 _NS_PER_MS: Final = 1_000_000

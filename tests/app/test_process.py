@@ -77,7 +77,7 @@ async def test_the_web_ui_waits_for_nats_and_shows_whose_credentials_it_uses(tmp
     try:
         await process.start()
         assert http_get(metrics.port, "/healthz") == (200, "ok\n")
-        assert http_get(metrics.port, "/readyz") == (503, "NATS does not answer yet\n")
+        assert http_get(metrics.port, "/readyz") == (503, "not connected to NATS yet\n")
         await server.start()
         log = await connect(where[1], credentials=members.credentials)
         await apply_streams(log)

@@ -78,7 +78,7 @@ async def test_what_an_operator_has_erased_is_gone_from_nats(tmp_path):
         assert PERSONAL.encode() not in await everything(log, snapshots)
         code, output, _ = await mcs(federation, "verify")
         assert code == 0
-        assert "Erased: bob had all events before decision" in output
+        assert "Erased: bob erased all events before decision" in output
         running.cancel()
 
 

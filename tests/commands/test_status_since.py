@@ -45,8 +45,8 @@ def test_status_since_summarizes_the_changes(status):
     assert lines[1:6] == [
         "c1: ok → cordoned",
         "c2: joined, ok",
-        "c1 nodes: 1 (1 went)",
-        "c2 nodes: 1 (1 came)",
+        "c1 nodes: 1 (1 removed)",
+        "c2 nodes: 1 (1 added)",
         "pods placed: 1, ended: 0",
     ]
     assert "c2 default 0 → 5" in lines

@@ -36,7 +36,8 @@ def test_the_simulation_is_compared_with_the_recorded_log(what_if, log):
     assert "recorded" in text
     assert "pods run in the same cluster; waits differ by 0 on average" in text
     assert what_if("--log", log, "--since", "30d")[2] == (
-        "the log begins at 2023-11-14 22:13:20 UTC, so this is not all since 30d\n"
+        "the log begins at 2023-11-14 22:13:20 UTC, "
+        "so the result does not cover the whole period since 30d\n"
     )
 
 
@@ -65,7 +66,7 @@ def test_each_policy_has_its_column_with_all_other_changes(what_if, log):
     answer = json.loads(text)
     assert [each["name"] for each in answer["outcomes"]] == [
         "recorded",
-        "decided again",
+        "simulated",
         "binpack, without c1, c2 +3",
         "spread, without c1, c2 +3",
     ]
@@ -100,10 +101,10 @@ def test_a_trace_needs_no_log(what_if, tmp_path):
 @pytest.mark.parametrize(
     ("options", "code", "message"),
     [
-        (["--without", "c9"], 5, "in that time; those that had: c1, c2, c3"),
+        (["--without", "c9"], 5, "clusters with nodes: c1, c2, c3"),
         (["--policy", "best"], 2, "there is no policy 'best'"),
         (["--add", "c1"], 2, "use CLUSTER=N, such as gpu-west=20"),
-        (["--add", "c1=1", "--without", "c1"], 2, "leave out --without, or --add"),
+        (["--add", "c1=1", "--without", "c1"], 2, "both --without and --add"),
         (["--clusters", "2"], 2, "--clusters applies only to a trace"),
         (["--since", "soon"], 2, "is not a valid time"),
         (["--since", "10s", "--until", "20s"], 2, "--until is before --since"),

@@ -190,7 +190,7 @@ async def test_changed_rbac_permissions_are_restored(federation):
     role = "/apis/rbac.authorization.k8s.io/v1/clusterroles/mcs-copies"
     await plane.api.merge(role, {"rules": []})
 
-    remedy = await reported(federation, "c1", "agent-rights", "ClusterRole mcs-copies is not that")
+    remedy = await reported(federation, "c1", "agent-rights", "ClusterRole mcs-copies does not")
 
     await run(federation, remedy)
     await well(federation)
@@ -316,7 +316,7 @@ async def test_a_virtual_node_that_the_api_server_does_not_reach_is_found(federa
             return ("c1", "kubelet") in await problems(federation)
 
         await federation.wait("the policy holds", unreached)
-        await reported(federation, "c1", "kubelet", "does not reach node mcs-c2 at")
+        await reported(federation, "c1", "kubelet", "cannot reach node mcs-c2 at")
     await well(federation)
 
 
@@ -339,7 +339,9 @@ async def test_a_namespace_that_only_the_source_labelled_is_labelled_by_the_reme
     try:
         remedy = await reported(federation, "c1", "namespace-labels", "alone has the label")
         await run(federation, remedy)
-        await reported(federation, "c1 c2", "open-namespaces", "no other cluster takes pods of c1")
+        await reported(
+            federation, "c1 c2", "open-namespaces", "no other cluster accepts pods from c1"
+        )
     finally:
         await remove(federation, "alone")
 
@@ -357,7 +359,7 @@ async def test_a_namespace_that_only_the_target_labelled_is_found(federation):
 
         await federation.wait("it is found", both)
         await run(federation, found["c1", "namespace-labels"][0].remedy)
-        await reported(federation, "c2", "open-namespaces", "no other cluster takes pods of c2")
+        await reported(federation, "c2", "open-namespaces", "no other cluster accepts pods from c2")
     finally:
         await remove(federation, "forgotten")
 
@@ -366,7 +368,7 @@ async def test_the_remedy_opens_a_namespace_to_a_source(federation):
     await label(federation.planes["c1"], "closed", OPEN_NAMESPACE)
     await label(federation.planes["c2"], "closed", ENABLED)
     try:
-        remedy = await reported(federation, "c1", "open-namespaces", "takes pods of c1")
+        remedy = await reported(federation, "c1", "open-namespaces", "accepts pods from c1")
         assert "from.multicluster-scheduler/c1=enabled" in remedy
         await run(federation, remedy)
         await well(federation)
@@ -478,7 +480,7 @@ async def test_the_remedy_creates_the_missing_argo_objects_in_a_target(federatio
 async def test_a_cluster_without_a_context_is_named(federation):
     only = federation.planes["c1"].kubeconfig
 
-    await reported(federation, "c2", "context", "no context leads to c2", kubeconfig=str(only))
+    await reported(federation, "c2", "context", "context points to c2", kubeconfig=str(only))
 
 
 async def test_an_api_server_that_does_not_answer_is_found(federation, closed_port):
@@ -500,7 +502,7 @@ async def test_agents_with_different_annotation_domains_are_found(federation):
         each["name"] = each["name"].partition(".")[0] + ".example.org"
     async with changed(plane, WEBHOOK, {"webhooks": hooks}):
         found = await problems(federation)
-        assert "annotations of example.org" in found["c2", "domain"][0].text
+        assert "annotation domain example.org" in found["c2", "domain"][0].text
 
 
 async def test_a_cluster_without_a_scheduler_is_found(federation):

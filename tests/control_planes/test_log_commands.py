@@ -41,4 +41,4 @@ async def test_the_log_predicts_explains_bills_and_replays_a_remote_pod(
     events = await federation.events("--pod", f"{namespace}/p")
     [placed] = [each["sequence"] for each in events if each["event"]["type"] == "pod.placed"]
     assert "c1 → c2" in " ".join((await federation.mcs("replay", f"--at=dec:{placed}")).split())
-    assert "every decision was derived again" in await federation.mcs("verify")
+    assert "every decision was recomputed" in await federation.mcs("verify")

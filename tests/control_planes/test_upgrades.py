@@ -144,7 +144,7 @@ async def test_each_process_works_with_those_of_the_previous_version(previous):
         audit = await check_log(federation)
         deleted = {each.uid for each in recorder.proxies(NAMESPACE) if each.name in LASTING}
         check_pods(recorder, audit, namespace=NAMESPACE, deleted=deleted)
-        assert "derived again" in await federation.mcs("verify")
+        assert "recomputed" in await federation.mcs("verify")
 
 
 async def works(federation, names):

@@ -133,7 +133,7 @@ def test_the_demos_log_passes_verification(played, capsys):
     text = capsys.readouterr().out
     assert not end.value.code, text
     assert "The log contains the expected checkpoint." in text
-    assert "every decision was derived again" in text
+    assert "every decision was recomputed" in text
 
 
 def test_simulating_the_demos_log_reproduces_the_actual_outcome(played, capsys):

@@ -237,14 +237,14 @@ async def test_reload_succeeds_only_when_all_three_servers_have_the_new_member(t
             lambda: _servers(nats, servers[0].url), accept=lambda found: len(found) == 3
         )
         nats.update(dt.datetime.now(dt.UTC), add=[NatsMember(NatsRole.OPERATOR, "ann")])
-        with pytest.raises(BadSettings, match="another list of members"):
+        with pytest.raises(BadSettings, match="a different list of members"):
             await reload_nats(nats)
         for number in range(3):
             conf = tmp_path / f"nats-{number}.conf"
             merged = values(nats)["config"]["merge"]
             conf.write_text(json.dumps(json.loads(conf.read_text()) | merged))
             if number < 2:
-                with pytest.raises(BadSettings, match="nats-2 has another list of members"):
+                with pytest.raises(BadSettings, match="nats-2 has a different list of members"):
                     await reload_nats(nats)
 
         await reload_nats(nats)

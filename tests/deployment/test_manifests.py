@@ -254,7 +254,7 @@ def test_every_environment_variable_is_an_option_of_the_command():
         ("--image", "", "is not an image"),
         ("--image", "r/MCS:1", "is not an image"),
         ("--image", "mcs:1 ", "is not an image"),
-        ("--nats-secret", "my_secret", "is not a Secret's name"),
+        ("--nats-secret", "my_secret", "is not a Secret name"),
         ("--api-server", "10.0.0.0/33", "is not a range of IP addresses"),
         ("--api-server", "prod.example.com", "is not a range of IP addresses"),
     ],

@@ -61,4 +61,4 @@ def test_status_prints_the_accuracy_of_forecasts(world, tmp_path, capsys):
             assert found["within"]["held"] == found["within"]["of"] > 3
             assert found["forecasts"][-1]["forecast"]["likely_s"] > 0
         else:
-            assert "held (100%)" in text
+            assert "90% bound: " in text and "(100%)" in text

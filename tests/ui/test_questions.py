@@ -139,7 +139,7 @@ async def test_what_ifs_run_one_at_a_time(log, monkeypatch):
     with pytest.raises(BadSettings, match="another what-if is running"):
         await anext(simulations.what_if({}, b""))
     outcomes = (await last(first))["answer"]["outcomes"]
-    assert [each["name"] for each in outcomes] == ["recorded", "decided again", "binpack, c1 +2"]
+    assert [each["name"] for each in outcomes] == ["recorded", "simulated", "binpack, c1 +2"]
 
 
 @pytest.mark.parametrize(

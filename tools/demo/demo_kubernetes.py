@@ -85,12 +85,12 @@ async def _run_scenario(
         fastest_s=fastest,
         capacities=capacities,
         outcomes=(Outcome(step=ran.name, phase=ran.phase, ended_s=ran.took_s),),
-        works=tuple(_to_step_run(ran, step, step.name) for step in ran.steps),
+        step_runs=tuple(_to_step_run(ran, step, step.name) for step in ran.steps),
     )
     labelled = tuple(_to_step_run(ran, step, step.label) for step in ran.steps)
     took = f"workflow {ran.name}: {ran.phase} after {ran.took_s:.1f} s, at best {fastest:.0f} s"
     console.print(Text(took, "green" if played.succeeded else "red"))
-    console.print(chart(msgspec.structs.replace(played, works=labelled)))
+    console.print(chart(msgspec.structs.replace(played, step_runs=labelled)))
     return played
 
 

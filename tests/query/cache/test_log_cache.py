@@ -129,9 +129,9 @@ async def test_the_timeline_has_running_pods_waiting_pods_and_cluster_changes():
 
 
 async def test_the_cache_stays_within_its_memory_limits(monkeypatch):
-    monkeypatch.setattr(module, "KEPT_BYTES", 10_000)
-    monkeypatch.setattr(module, "SAMPLED_BYTES", 300)
-    monkeypatch.setattr(module, "INDEXED", 20)
+    monkeypatch.setattr(module, "MAX_PACKED_STATE_BYTES", 10_000)
+    monkeypatch.setattr(module, "MAX_TIMELINE_BYTES", 300)
+    monkeypatch.setattr(module, "MAX_INDEX_ENTRIES", 20)
     log = WorldLog(history()).connection
     past = LogCache(log, None, InlineFork())
     await past.follow(live=False)
