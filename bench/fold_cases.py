@@ -22,7 +22,7 @@ from bench.observation_writer import (
     make_uid,
     split_into_chunks,
 )
-from bench.recorded import Recording, recorded
+from bench.recorded import Recording, load_recording
 from bench.shapes import build_node_observed, generate_shapes, make_node_name
 from mcs.events import subjects
 from mcs.events.decisions import PodPlaced
@@ -277,7 +277,7 @@ def build_delegate_gone(placed: PodPlaced) -> DelegateGone:
 
 def build_mixed_case(events: int) -> FoldCase:
     """Return the log of `bench.recorded`, which mixes all kinds of events."""
-    recording = recorded(events)
+    recording = load_recording(events)
     return FoldCase("mixed", list(merge_streams(recording)), 0, recording.events)
 
 

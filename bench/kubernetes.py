@@ -36,7 +36,7 @@ from bench.kubernetes_client import (
 )
 from bench.report import Report, parse_arguments, percentile
 from bench.stages import PlacementTrace, report_stages
-from mcs.demo.scenarios import fastest_s, scenarios
+from mcs.demo.scenarios import compute_shortest_duration_s, build_scenarios
 from mcs.names import Keys
 from tools.cluster.kubelet import NodeOptions, install
 from tools.demo.argo_example import ArgoExample
@@ -110,10 +110,10 @@ async def measure_argo(report: Report) -> None:
 
     The baseline is the shortest duration that the clusters' free capacity allows.
     """
-    scenario_by_run = {each.run: each for each in scenarios(Keys())}
+    scenario_by_run = {each.run: each for each in build_scenarios(Keys())}
     async with ArgoExample() as example:
         for run, file in WORKFLOW_FILES.items():
-            floor = fastest_s(scenario_by_run[run], await example.capacities())
+            floor = compute_shortest_duration_s(scenario_by_run[run], await example.read_capacities())
             ran = await example.run(file)
             assert ran.phase == "Succeeded", ran.workflow
             report.add(f"argo: {file}", ran.took_s, "s", floor)

@@ -33,7 +33,7 @@ from typing import Any, Final, TypeVar
 import aiohttp
 
 from bench.observation_writer import ObservationWriter, build_proxy_observed, make_cluster_names
-from bench.recorded import Recording, recorded
+from bench.recorded import Recording, load_recording
 from bench.report import Report, median, parse_arguments, percentile, print_progress
 from bench.shapes import build_node_observed, generate_shapes
 from mcs.adapters.nats.event_log import JetStream, connect
@@ -42,9 +42,9 @@ from mcs.adapters.nats.streams import apply_streams
 from mcs.decisions.cycle_frames import frame_cycle
 from mcs.events import subjects
 from mcs.events.decisions import SchedulerHeartbeat
-from mcs.log.reader import Ends, fold
-from mcs.log.snapshot_format import pack
-from mcs.log.snapshots import name_of
+from mcs.log.reader import StreamPositions, fold
+from mcs.log.snapshot_format import encode_snapshot
+from mcs.log.snapshots import format_snapshot_name
 from mcs.ports import Stored, Stream
 from mcs.projections.serialization import dump, restore
 from mcs.projections.state import State
@@ -79,10 +79,10 @@ async def store_snapshot(log: JetStream) -> State:
     Readers validate a snapshot against the next cycle, so this also appends a heartbeat cycle.
     """
     state = State()
-    await fold(log, state, await Ends.of(log))
+    await fold(log, state, await StreamPositions.from_log(log))
     infos = {stream: await log.info(stream) for stream in Stream}
-    name = name_of(state.decided.sequence, base=False)
-    await JetStreamSnapshots(log.connection).save(name, pack(state, infos, time.time()))
+    name = format_snapshot_name(state.decided.sequence, base=False)
+    await JetStreamSnapshots(log.connection).save(name, encode_snapshot(state, infos, time.time()))
     await log.append(frame_cycle(state, state.term, (SchedulerHeartbeat(),)).messages)
     return state
 
@@ -149,7 +149,7 @@ async def measure_history_queries(report: Report, recording: Recording, rounds: 
         print_progress(f"copying {recording.events:,} events to nats-server")
         await copy_recording(log, recording)
         state = await store_snapshot(log)
-        ends = await Ends.of(log)
+        ends = await StreamPositions.from_log(log)
         began = time.perf_counter()
         async with (
             start_web_ui(server.url) as (page, pid),
@@ -286,7 +286,7 @@ def main() -> None:
     if options.short:
         events, clusters, nodes, rounds = 100_000, 10, 500, 10
     report = Report("page")
-    asyncio.run(measure_history_queries(report, recorded(events), rounds))
+    asyncio.run(measure_history_queries(report, load_recording(events), rounds))
     asyncio.run(measure_live_updates(report, clusters, nodes, rounds))
     report.show()
 

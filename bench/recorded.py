@@ -92,7 +92,7 @@ class Recording:
         self.messages: dict[Stream, list[Stored]] = {stream: [] for stream in Stream}
         self.events = 0
 
-    def broker(self) -> MemoryBroker:
+    def to_broker(self) -> MemoryBroker:
         """Return a new in-memory broker that contains the recorded messages."""
         broker = MemoryBroker(SystemClock())
         for stream, messages in self.messages.items():
@@ -245,7 +245,7 @@ class _EventGenerator:
         self._writer.observe(placed.target, channel, ended)
 
 
-def recorded(events: int) -> Recording:
+def load_recording(events: int) -> Recording:
     """Return a log with at least this many events, and generate it if it is not cached."""
     folder = Path(tempfile.gettempdir()) / f"mcs-bench-log-{GENERATION}-{SCHEMA}.{RULES}-{events}"
     if not (folder / "whole").exists():
@@ -266,7 +266,7 @@ def _generate(events: int) -> Recording:
 
 def _write_cache(recording: Recording, folder: Path) -> None:
     with open_archive(folder, SystemClock()) as archive:
-        asyncio.run(export(recording.broker().connect(), archive))
+        asyncio.run(export(recording.to_broker().connect(), archive))
     # This marker file is written last, so an interrupted export is never used as a cache.
     (folder / "whole").write_text(f"{recording.events}\n")
 

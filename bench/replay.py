@@ -18,11 +18,11 @@ from collections.abc import Callable
 
 import msgspec
 
-from bench.recorded import Recording, recorded
+from bench.recorded import Recording, load_recording
 from bench.report import Report, median, parse_arguments, print_progress
 from mcs.events.frames import DecisionFrame, ObservationFrame
-from mcs.log.reader import Ends, fold
-from mcs.planning.what_if.recorder import Recorder
+from mcs.log.reader import StreamPositions, fold
+from mcs.planning.what_if.recorder import WhatIfRecorder
 from mcs.planning.what_if.recording_simulation import WhatIfChange, simulate_recording
 from mcs.ports import Stream
 from mcs.projections.state import State
@@ -46,8 +46,8 @@ def measure_replay(recording: Recording, into: State | None = None) -> float:
     """Return the CPU seconds that it takes to fold the log into `into`, or into a new state."""
 
     async def run() -> float:
-        log, state = recording.broker().connect(), into or State()
-        ends = await Ends.of(log)
+        log, state = recording.to_broker().connect(), into or State()
+        ends = await StreamPositions.from_log(log)
         gc.collect()
         began = time.process_time()
         await fold(log, state, ends)
@@ -60,12 +60,12 @@ def measure_verify(recording: Recording) -> tuple[float, int, int]:
     """Verify the log, and return the CPU seconds and the numbers of decisions and cycles."""
 
     async def run() -> tuple[float, int, int]:
-        log = recording.broker().connect()
+        log = recording.to_broker().connect()
         gc.collect()
         began = time.process_time()
         result = await verify(log, now_s=0)
         seconds = time.process_time() - began
-        assert result.whole, result.differences
+        assert result.is_fully_verified, result.differences
         return seconds, result.counts.derived_decisions, result.counts.derived
 
     return asyncio.run(run())
@@ -78,9 +78,9 @@ def measure_what_if(recording: Recording) -> tuple[float, float, int]:
         The CPU seconds for reading the log, the CPU seconds for one simulation, and the number of
         simulated pods.
     """
-    recorder = Recorder(begin_ms=0)
+    recorder = WhatIfRecorder(begin_ms=0)
     read_s = measure_replay(recording, State(recorder))
-    demand = recorder.recording(0)
+    demand = recorder.build_recording(0)
     gc.collect()
     began = time.process_time()
     outcome = simulate_recording(demand, WhatIfChange())
@@ -99,7 +99,7 @@ def main() -> None:
     """Run the benchmark."""
     options = parse_arguments(__doc__, events=1_000_000, profile="", rounds=3)
     events = 100_000 if options.short else options.events
-    recording = recorded(events)
+    recording = load_recording(events)
     if options.profile:
         write_profile(options.profile, lambda: measure_replay(recording))
         return

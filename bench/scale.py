@@ -196,7 +196,7 @@ async def fold(pipe: IO[bytes]) -> ScaleMeasurements:
     snapshotter = Snapshotter(
         store, ProcessFork(), SystemClock(), SchedulerSettings(snapshot_messages=1)
     )
-    snapshotter.begin(core.state, _STREAMS)
+    snapshotter.restart_interval(core.state, _STREAMS)
     while head := pipe.read(_HEADER.size):
         sequence, time_ns, subject_size, size = _HEADER.unpack(head)
         subject, data = pipe.read(subject_size).decode(), pipe.read(size)
@@ -209,7 +209,7 @@ async def fold(pipe: IO[bytes]) -> ScaleMeasurements:
             measured.add(f"{prefix}: cycle", began)
         elif subject == _SNAPSHOT:
             measured.rss_mib = _read_rss_mib()
-            snapshotter.consider(core.state)
+            snapshotter.save_if_due(core.state)
             measured.add(f"{prefix}: snapshot", began)
             await store.stored.wait()
             store.stored.clear()

@@ -17,7 +17,7 @@ import zlib
 from collections.abc import Callable
 from typing import TypeVar
 
-from bench.recorded import _CLUSTERS, Recording, _EventGenerator, _RecordingWriter, recorded
+from bench.recorded import _CLUSTERS, Recording, _EventGenerator, _RecordingWriter, load_recording
 from bench.replay import measure_decoding
 from bench.report import Report, median, parse_arguments, print_progress
 from mcs.adapters.nats.event_log import connect
@@ -26,9 +26,9 @@ from mcs.adapters.nats.streams import apply_streams
 from mcs.adapters.process.clock import SystemClock
 from mcs.events import codec
 from mcs.events.frames import DecisionFrame
-from mcs.log.reader import Ends, fold
-from mcs.log.snapshot_format import pack, unpack
-from mcs.log.snapshots import newest
+from mcs.log.reader import StreamPositions, fold
+from mcs.log.snapshot_format import encode_snapshot, decode_snapshot
+from mcs.log.snapshots import load_newest_snapshot
 from mcs.ports import EventLog, Stream, StreamInfo
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
@@ -60,20 +60,20 @@ async def fetch_stream_infos(log: EventLog) -> dict[Stream, StreamInfo]:
 
 async def take_snapshot_before_tail(recording: Recording, tail: int) -> tuple[bytes, Recording]:
     """Return a snapshot from about `tail` events before the end, and the messages after it."""
-    log = recording.broker().connect()
-    infos, ends = await fetch_stream_infos(log), await Ends.of(log)
+    log = recording.to_broker().connect()
+    infos, ends = await fetch_stream_infos(log), await StreamPositions.from_log(log)
     total = sum(len(messages) for messages in recording.messages.values())
     snapshot_position = total - int(total * tail / recording.events)
     taken: list[bytes] = []
 
     def before_cycle(state: State, _: DecisionFrame) -> None:
         if state.position >= snapshot_position:
-            taken.append(pack(state, infos, time.time()))
+            taken.append(encode_snapshot(state, infos, time.time()))
             raise _SnapshotTaken
 
     with contextlib.suppress(_SnapshotTaken):
         await fold(log, State(CycleListener(before_cycle)), ends)
-    head, _ = unpack(taken[0])
+    head, _ = decode_snapshot(taken[0])
     rest = Recording()
     rest.messages = {
         Stream.DECISIONS: recording.messages[Stream.DECISIONS][head.decided.sequence :],
@@ -94,12 +94,12 @@ def _count_events_per_frame(recording: Recording) -> list[int]:
 
 async def measure_start(recording: Recording, packed: bytes) -> tuple[float, float]:
     """Return the CPU seconds for restoring the snapshot, and for folding the messages after it."""
-    log = recording.broker().connect()
-    infos, ends = await fetch_stream_infos(log), await Ends.of(log)
+    log = recording.to_broker().connect()
+    infos, ends = await fetch_stream_infos(log), await StreamPositions.from_log(log)
     snapshots = MemorySnapshots({"a": packed})
     gc.collect()
     began = time.process_time()
-    begun = await newest(snapshots, log, SystemClock(), infos)
+    begun = await load_newest_snapshot(snapshots, log, SystemClock(), infos)
     taken = time.process_time()
     assert begun.state.position > 0, begun.origin
     await fold(log, begun.state, ends)
@@ -139,13 +139,13 @@ def measure_snapshot(report: Report, case: str, state: State) -> bytes:
     A scheduler writes snapshots in a forked process. `bench.scale` measures the pause of that fork.
     """
     infos = {stream: StreamInfo(1, 1, "bench") for stream in Stream}
-    writing = [measure_seconds(lambda: pack(state, infos, 0.0)) for _ in range(3)]
+    writing = [measure_seconds(lambda: encode_snapshot(state, infos, 0.0)) for _ in range(3)]
     packed = writing[-1][1]
     compressed = zlib.compress(packed, 1)
     report.add(f"{case}: size", len(packed) / _MIB, "MiB")
     report.add(f"{case}: size stored", len(compressed) / _MIB, "MiB")
     report.add(f"{case}: write", median([took for took, _ in writing]) * 1e3, "ms")
-    restored = median([measure_seconds(lambda: unpack(packed))[0] for _ in range(3)])
+    restored = median([measure_seconds(lambda: decode_snapshot(packed))[0] for _ in range(3)])
     report.add(f"{case}: restore and check", restored * 1e3, "ms")
     return packed
 
@@ -154,7 +154,7 @@ def main() -> None:
     """Run the benchmark."""
     options = parse_arguments(__doc__, tail=100_000, pods=15_000, rounds=3)
     tail = 20_000 if options.short else options.tail
-    recording = recorded(100_000 if options.short else 1_000_000)
+    recording = load_recording(100_000 if options.short else 1_000_000)
     report = Report("startup")
     packed, rest = asyncio.run(take_snapshot_before_tail(recording, tail))
     rounds = range(options.rounds)
@@ -165,7 +165,7 @@ def main() -> None:
     case = f"tail of {rest.events:,} events"
     report.add(f"{case}: snapshot and fold", taking + folding, "s", floor)
     report.add(f"{case}: fold", rest.events / folding, "events/s", rest.events / floor)
-    measure_snapshot(report, "state of this log", unpack(packed)[1])
+    measure_snapshot(report, "state of this log", decode_snapshot(packed)[1])
     asyncio.run(measure_storage(report, "state of this log", packed))
     pods = 2_000 if options.short else options.pods
     big = measure_snapshot(report, f"{pods:,} pods", build_large_state(pods))

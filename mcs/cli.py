@@ -213,7 +213,7 @@ def complete_for_kubectl() -> None:
     click.echo(":0" if "file" in kinds else ":16" if "dir" in kinds else ":4")
 
 
-def exit_code(error: McsError) -> int:
+def get_exit_code(error: McsError) -> int:
     """Return the process exit code for an error."""
     match error:
         case BadSettings() | BadName() | BadQuantity() | BadManifest() | NewerFormat():
@@ -231,7 +231,7 @@ def exit_code(error: McsError) -> int:
 def _exit_with(error: McsError) -> None:
     click.secho("mcs: ", err=True, fg="red", bold=True, nl=False)
     click.echo(replace_control_characters(str(error)), err=True)
-    sys.exit(exit_code(error))
+    sys.exit(get_exit_code(error))
 
 
 def _find_first_error(group: ExceptionGroup[McsError]) -> McsError:

@@ -16,7 +16,7 @@ from mcs.events.observations import ResyncStarted, Ticked, Verb
 from mcs.ports import Stream
 from mcs.testing.event_log import MemoryBroker
 from simulator import hostile_member
-from simulator.checkers.journal import STRAY
+from simulator.checkers.journal import INJECTED_STATE_DIGEST
 from simulator.fault_phase import FaultPhase
 from simulator.hostile_member import HostileMember
 from simulator.losses import MessageLoss
@@ -193,7 +193,7 @@ def build_stray_decision(item: StrayDecision, broker: MemoryBroker) -> list[tupl
         frame,
         previous="0" * 32,
         previous_on_subject=LogPosition(sequence=stored.sequence, digest="0" * 32),
-        state_digest=STRAY,
+        state_digest=INJECTED_STATE_DIGEST,
         events=events or (ClusterRemoved(cluster="c1"),),
     )
     return [(stored.subject, codec.encode(stray_frame))]

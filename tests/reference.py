@@ -8,7 +8,7 @@ import click
 
 from mcs.cli import mcs_group
 from mcs.commands.cli_support.options import (
-    VARIABLES,
+    ENVIRONMENT_NOTE,
     nats_options,
     process_options,
     reading_options,
@@ -75,7 +75,7 @@ def section(path, command, shared):
         first, *rest = paragraph.split("\n")
         if first == "Examples:":
             lines += ["```text", *(line[2:].rstrip() for line in rest), "```", ""]
-        elif paragraph not in ("", VARIABLES):
+        elif paragraph not in ("", ENVIRONMENT_NOTE):
             lines += [" ".join(paragraph.split()), ""]
     return "\n".join(lines)
 

@@ -64,7 +64,7 @@ COLLECTORS = ROOT / "mcs/install/checks/collectors"
 """The only part of the checks that does I/O: it collects the facts to check."""
 MAY_FOLD_THE_LOG = ("mcs.log", "mcs.query", "mcs.scheduler.rehearsal")
 """All other code reads the log through `History`."""
-FOLDING_FUNCTIONS = {"mcs.log.reader.fold", "mcs.log.starting_state.starting_state"}
+FOLDING_FUNCTIONS = {"mcs.log.reader.fold", "mcs.log.starting_state.load_starting_state"}
 COMMANDS = ROOT / "mcs/commands"
 LINES_MAX = 500
 FUNCTION_LINES_MAX = 60

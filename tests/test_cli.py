@@ -164,7 +164,7 @@ def test_mcs_runs_with_python_dash_m():
     [(BadSettings("x"), 2), (Unavailable("x"), 3), (LogLost("x"), 4), (NotFound("x"), 1)],
 )
 def test_each_kind_of_error_has_its_exit_code(error, code):
-    assert cli.exit_code(error) == code
+    assert cli.get_exit_code(error) == code
 
 
 @pytest.mark.parametrize(

@@ -38,7 +38,7 @@ from mcs.events.observations import (
     Phase,
     Unknown,
 )
-from mcs.install.checks.catalogue import CATALOGUE
+from mcs.install.checks.catalogue import ALL_CHECKS
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS, Keys
 from mcs.projections.ledger import Ledger
 from mcs.projections.placement import Intent, PlacementStage
@@ -477,4 +477,4 @@ def test_the_documented_debug_command_matches_the_agents_manifests():
 def test_every_check_is_documented():
     rows = table(sections("operating.md", level=2)["Check an installation"])
 
-    assert [[code(name), title] for name, title in rows] == [[c.name, c.title] for c in CATALOGUE]
+    assert [[code(name), title] for name, title in rows] == [[c.name, c.title] for c in ALL_CHECKS]

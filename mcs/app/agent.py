@@ -28,7 +28,7 @@ from mcs.agent.controllers import CONTROLLERS, grant_namespace_access
 from mcs.agent.leader_election import LeaderElector
 from mcs.agent.wait_reasons import describe_wait_reasons
 from mcs.app.availability import SchedulerAvailability
-from mcs.app.log_source import LogSource, meter_certificate, wait_for_log
+from mcs.app.log_source import LogSource, register_certificate_metric, wait_for_log
 from mcs.app.process import (
     ProcessSettings,
     describe_connection_problem,
@@ -98,7 +98,7 @@ async def run_agent(
         return describe_wait_reasons(context, get_unready_reason() or nats_problem)
 
     async with contextlib.AsyncExitStack() as stack:
-        meter_certificate(source, registry)
+        register_certificate_metric(source, registry)
         await serve_metrics(
             *(stack, process, registry, get_unready_reason),
             connections=connections,

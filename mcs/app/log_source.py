@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 Log = JetStream | FolderLog
 """A live log in NATS, or an exported log in a folder."""
 DEFAULT_URL: Final = "nats://127.0.0.1:4222"
-OPERATOR: Final = NatsMember(NatsRole.OPERATOR, DEFAULT_MEMBER_NAME)
+DEFAULT_OPERATOR: Final = NatsMember(NatsRole.OPERATOR, DEFAULT_MEMBER_NAME)
 
 
 class LogSource(msgspec.Struct, frozen=True, kw_only=True):
@@ -50,7 +50,7 @@ class LogSource(msgspec.Struct, frozen=True, kw_only=True):
 
     url: str = ""
     nats_dir: str = ""
-    member: NatsMember = OPERATOR
+    member: NatsMember = DEFAULT_OPERATOR
     needs: NatsRole = NatsRole.AUDITOR
     folder: str = ""
     demo_dir: str = ""
@@ -89,14 +89,14 @@ async def open_nats(source: LogSource, *, name: str) -> AsyncGenerator[JetStream
     async with contextlib.AsyncExitStack() as stack:
         if source.demo_dir:
             # This import is deferred because the demo depends on an optional extra.
-            from mcs.demo.folder import credentials_of, newest_run, serve_run
+            from mcs.demo.folder import get_run_credentials, find_newest_run, serve_run
 
-            run = newest_run(Path(source.demo_dir))
+            run = find_newest_run(Path(source.demo_dir))
             url = await stack.enter_async_context(serve_run(run))
-            credentials = credentials_of(run).get_login(source.member).credentials
+            credentials = get_run_credentials(run).get_login(source.member).credentials
         else:
             url, credentials = find_login(source)
-        url = await stack.enter_async_context(reached(url))
+        url = await stack.enter_async_context(forward_port_if_needed(url))
         log = await connect(url, credentials=credentials, name=name)
         try:
             await check_permissions(log, credentials, NatsMember(source.needs, source.member.name))
@@ -106,7 +106,7 @@ async def open_nats(source: LogSource, *, name: str) -> AsyncGenerator[JetStream
 
 
 @contextlib.asynccontextmanager
-async def reached(url: str) -> AsyncGenerator[str, None]:
+async def forward_port_if_needed(url: str) -> AsyncGenerator[str, None]:
     """Yield a local port forward for a `kubernetes://` URL, and any other URL unchanged."""
     if not url.startswith("kubernetes://"):
         yield url
@@ -148,7 +148,7 @@ def describe_reader(source: LogSource) -> str:
     return login.user or login.creds_file or login.nkey_file or login.tls_cert
 
 
-def meter_certificate(source: LogSource, registry: CollectorRegistry) -> None:
+def register_certificate_metric(source: LogSource, registry: CollectorRegistry) -> None:
     """Register a metric for the expiry time of the NATS client certificate, if there is one.
 
     Raises:

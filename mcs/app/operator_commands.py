@@ -22,7 +22,7 @@ from mcs.names import OPERATOR
 from mcs.ports import EventLog, Stream
 from mcs.projections.state import State
 from mcs.query.errors import NotInLog
-from mcs.query.status.model import SILENT_S
+from mcs.query.status.model import SCHEDULER_INACTIVE_AFTER_S
 from mcs.runtime.timestamps import format_micro_time
 
 _ATTEMPTS: Final = 3
@@ -80,7 +80,7 @@ async def send_command(
     effect = _EFFECTS[command.verb].format(
         cluster=command.cluster, namespace=command.namespace, name=command.name
     )
-    is_active = now_s - present.decided_ns / 1e9 < SILENT_S
+    is_active = now_s - present.decided_ns / 1e9 < SCHEDULER_INACTIVE_AFTER_S
     inactive = "" if is_active else "\nNo scheduler is active: start one."
     return f"Observation {sequence}: {effect}.{inactive}{_format_deletion_hint(state, command)}"
 

@@ -16,7 +16,7 @@ from mcs.adapters.process.metrics import (
     register_log_size_metrics,
     register_state_metrics,
 )
-from mcs.app.log_source import LogSource, meter_certificate, wait_for_log
+from mcs.app.log_source import LogSource, register_certificate_metric, wait_for_log
 from mcs.app.process import ProcessSettings, generate_id, serve_metrics
 from mcs.decisions.capacity import kernel
 from mcs.planning.forecast import forecast_if_quick
@@ -61,7 +61,7 @@ async def run_scheduler(
         register_log_size_metrics(
             lambda: scheduler.log_bytes if scheduler else {}, settings.log_limit_bytes, registry
         )
-        meter_certificate(source, registry)
+        register_certificate_metric(source, registry)
         await serve_metrics(stack, process, registry, get_unready_reason, connections=connections)
         log = await wait_for_log(stack, source, "mcs scheduler")
         connections.append(log)

@@ -10,7 +10,7 @@ import click
 
 from mcs.commands.cli_support.name_completion import source_option
 from mcs.commands.cli_support.options import (
-    epilog,
+    format_epilog,
     json_option,
     option,
     pop_log_source,
@@ -25,7 +25,7 @@ MAX_BYTES: Final = 3 * 1024 * 1024
 
 
 @click.command(
-    epilog=epilog(
+    epilog=format_epilog(
         ("mcs ask -f job.yaml", ""),
         ("kubectl create job … --dry-run=client -o yaml | mcs ask -f -", ""),
         (

@@ -8,7 +8,7 @@ from typing import Any, Final
 import click
 
 from mcs.commands.cli_support.options import (
-    epilog,
+    format_epilog,
     json_option,
     nats_options,
     option,
@@ -19,7 +19,7 @@ EXIT_CHECK_FAILED: Final = 9
 
 
 @click.command(
-    epilog=epilog(
+    epilog=format_epilog(
         ("mcs check", "check NATS, the log and all clusters in your kubeconfig"),
         ("mcs check --context kind-c1", "check NATS, the log and only this cluster"),
         ("mcs check --json | jq '.[] | select(.level != \"ok\")'", ""),
@@ -42,20 +42,20 @@ def check(*, as_json: bool, **options: Any) -> None:
     This command changes nothing. It creates test pods only as dry runs.
     """
     from mcs.commands.cli_support.output import SafeConsole, echo_json
-    from mcs.install.checks.check import Level
-    from mcs.install.checks.report import check_json, check_report
-    from mcs.install.diagnosis import check as run_checks
+    from mcs.install.checks.check import CheckSeverity
+    from mcs.install.checks.report import check_results_to_json, format_check_report
+    from mcs.install.diagnosis import run_all_checks as run_checks
     from mcs.text.rich_text import to_rich_text
 
     # This removes the NATS options, so that only the arguments of the checks remain.
     source = pop_log_source(options)
     results = asyncio.run(run_checks(source, **options))
     if as_json:
-        echo_json(check_json(results))
+        echo_json(check_results_to_json(results))
     else:
         console = SafeConsole(highlight=False)
-        for line in check_report(results):
+        for line in format_check_report(results):
             # Do not break long lines, because users copy the suggested commands.
             console.print(to_rich_text(line), soft_wrap=True)
-    if any(each.level is Level.ERROR for each in results):
+    if any(each.level is CheckSeverity.ERROR for each in results):
         raise click.exceptions.Exit(EXIT_CHECK_FAILED)

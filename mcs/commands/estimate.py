@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import click
 
-from mcs.commands.cli_support.options import epilog, is_on_command_line, option
+from mcs.commands.cli_support.options import format_epilog, is_on_command_line, option
 from mcs.commands.cli_support.workloads import load_option, load_workload
 
 
 @click.command(
-    epilog=epilog(
+    epilog=format_epilog(
         ("mcs estimate bursts", "waits and node savings for batch jobs"),
         ("mcs estimate steady --load 1.3", "the same clusters under more load"),
         ("mcs estimate diurnal --clusters 3 --nodes 20", "choose the size of the clusters"),

@@ -10,7 +10,7 @@ from mcs.commands.cli_support import name_completion
 from mcs.commands.cli_support.name_completion import source_option
 from mcs.commands.cli_support.options import (
     at_option,
-    epilog,
+    format_epilog,
     json_option,
     pop_log_source,
     reading_options,
@@ -18,7 +18,7 @@ from mcs.commands.cli_support.options import (
 
 
 @click.command(
-    epilog=epilog(
+    epilog=format_epilog(
         ("mcs history default/step-3", ""),
         ("mcs history default/step-3 --json | jq '.[].stages_s'", "seconds by stage"),
     )
@@ -36,13 +36,13 @@ def history(*, pod: str, cluster: str, at: str, as_json: bool, **options: Any) -
     from mcs.commands.cli_support.output import create_wide_console, echo_json
     from mcs.commands.cli_support.queries import check_points_in_time, run_query
     from mcs.query.events import parse_pod
-    from mcs.query.pods.history_table import history_data, history_view
+    from mcs.query.pods.history_table import history_to_json, format_pod_histories
 
     source = pop_log_source(options)
     parse_pod(pod)
     check_points_in_time(at)
     pods = run_query(source, lambda log: log.pod_history(pod, cluster=cluster, at=at))
     if as_json:
-        echo_json([history_data(each) for each in pods])
+        echo_json([history_to_json(each) for each in pods])
     else:
-        create_wide_console().print(history_view(pods))
+        create_wide_console().print(format_pod_histories(pods))

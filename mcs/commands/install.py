@@ -15,11 +15,11 @@ from mcs.commands.cli_support.install_options import (
 )
 from mcs.commands.cli_support.nats_members import resolve_folder
 from mcs.commands.cli_support.option_types import NAMESPACE
-from mcs.commands.cli_support.options import epilog, option
+from mcs.commands.cli_support.options import format_epilog, option
 
 
 @click.command(
-    epilog=epilog(
+    epilog=format_epilog(
         ("mcs install kind-c1 kind-c2", ""),
         (
             "mcs install kind-c1 kind-c2 --open-namespace default",

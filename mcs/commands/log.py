@@ -13,7 +13,7 @@ import click
 from mcs.commands.cli_support import name_completion
 from mcs.commands.cli_support.options import (
     SINCE_HELP,
-    epilog,
+    format_epilog,
     option,
     pop_log_source,
     reading_options,
@@ -26,7 +26,7 @@ _DAY_NS: Final = 86_400_000_000_000
 
 
 @click.command(
-    epilog=epilog(
+    epilog=format_epilog(
         ("mcs log --follow", ""),
         ("mcs log --pod default/step-3", "the events of one pod"),
         ("mcs log --cluster c2 --since 10m", "the last ten minutes of one cluster"),

@@ -15,7 +15,7 @@ from mcs.commands.cli_support.nats_members import (
     update_folder,
     utc_now,
 )
-from mcs.commands.cli_support.options import combine_options, epilog, option
+from mcs.commands.cli_support.options import combine_options, format_epilog, option
 from mcs.deployment.nats_server import list_initial_members
 
 _member_options = combine_options(
@@ -36,7 +36,7 @@ def nats() -> None:
 
 
 @nats.command(
-    epilog=epilog(
+    epilog=format_epilog(
         ("mcs nats init c1 c2", "for a server on this machine"),
         ("mcs nats init c1 c2 --host nats.example.com", ""),
         notes="It is safe to run this command again. It keeps existing credentials and adds "
@@ -66,7 +66,7 @@ def init(*, nats_dir: str, hosts: tuple[str, ...], clusters: tuple[str, ...]) ->
 
 
 @nats.command(
-    epilog=epilog(
+    epilog=format_epilog(
         ("mcs nats add c3", ""),
         ("mcs nats add ann --role operator", "for a person"),
     )
@@ -78,7 +78,7 @@ def add(*, nats_dir: str, role: str, names: tuple[str, ...]) -> None:
 
 
 @nats.command(
-    epilog=epilog(
+    epilog=format_epilog(
         ("mcs nats remove c3", ""),
         notes="The server closes the members' connections, and this command reports when the "
         "server has loaded the change. The old credentials stay invalid even if you add the "
@@ -92,7 +92,7 @@ def remove(*, nats_dir: str, role: str, names: tuple[str, ...]) -> None:
 
 
 @nats.command(
-    epilog=epilog(("mcs nats renew", "run at least every four months (see `mcs nats list`)"))
+    epilog=format_epilog(("mcs nats renew", "run at least every four months (see `mcs nats list`)"))
 )
 @nats_dir_option
 def renew(*, nats_dir: str) -> None:

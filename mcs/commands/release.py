@@ -10,14 +10,14 @@ import click
 from mcs.commands.cli_support import name_completion
 from mcs.commands.cli_support.options import (
     by_option,
-    epilog,
+    format_epilog,
     nats_options,
     pop_log_source,
 )
 
 
 @click.command(
-    epilog=epilog(
+    epilog=format_epilog(
         ("mcs release c1/default/step-3", ""),
         notes="`mcs status` lists the pods that need to be released.",
     )

@@ -11,7 +11,7 @@ import click
 
 from mcs.commands.cli_support.options import (
     at_option,
-    epilog,
+    format_epilog,
     is_on_command_line,
     json_option,
     option,
@@ -22,11 +22,11 @@ from mcs.commands.cli_support.options import (
 if TYPE_CHECKING:
     from mcs.app.log_source import LogSource
     from mcs.query.history import History
-    from mcs.query.playback import Player
+    from mcs.query.playback import LogPlayer
 
 
 @click.command(
-    epilog=epilog(
+    epilog=format_epilog(
         ("mcs replay --at 10m", "the state ten minutes ago"),
         ("mcs replay --at dec:45", "just after decision 45"),
         ("mcs replay --at 2026-09-01T12:00:00Z --json", ""),
@@ -80,7 +80,7 @@ def _play(source: LogSource, *, since: str, at: str, speed: float, plain: bool) 
     console, progress = SafeConsole(highlight=False), QueryProgressDisplay()
     is_live = console.is_terminal and not plain
 
-    async def play(history: History) -> tuple[Player, int, float]:
+    async def play(history: History) -> tuple[LogPlayer, int, float]:
         end = await history.locate(at)
         player = await history.replay(since, end, speed=speed)
         progress.close()

@@ -8,7 +8,7 @@ import click
 import msgspec
 
 from mcs.commands.cli_support.options import (
-    epilog,
+    format_epilog,
     is_on_command_line,
     nats_options,
     option,
@@ -23,7 +23,7 @@ from mcs.commands.cli_support.processes import (
 
 
 @click.command(
-    epilog=epilog(
+    epilog=format_epilog(
         ("mcs scheduler", ""),
         ("mcs scheduler --lost-after 120", "for clusters with unreliable networks"),
         ("mcs scheduler --score prefer:onprem", "use other clusters when onprem is full"),

@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 from mcs.commands.cli_support.options import (
-    epilog,
+    format_epilog,
     json_option,
     option,
     pop_log_source,
@@ -16,7 +16,7 @@ from mcs.commands.cli_support.options import (
 
 
 @click.command(
-    epilog=epilog(
+    epilog=format_epilog(
         ("mcs status", ""),
         ("mcs status --since 1d", "what has changed since yesterday"),
         ("mcs status --forecasts", "check how accurate the forecast start times were"),
@@ -46,7 +46,7 @@ def status(*, since: str, forecasts: bool, as_json: bool, **options: Any) -> Non
     from mcs.commands.cli_support.queries import check_points_in_time, run_query
     from mcs.commands.cli_support.status_output import print_status
     from mcs.query.forecasts import accuracy_to_json, format_accuracy
-    from mcs.query.status.changes_since import changes_view
+    from mcs.query.status.changes_since import format_changes
 
     source = pop_log_source(options)
     if since and forecasts:
@@ -63,6 +63,6 @@ def status(*, since: str, forecasts: bool, as_json: bool, **options: Any) -> Non
         if as_json:
             echo_json(changes)
         else:
-            SafeConsole(highlight=False).print(changes_view(changes))
+            SafeConsole(highlight=False).print(format_changes(changes))
     else:
         print_status(source, as_json=as_json)

@@ -9,7 +9,7 @@ import click
 
 from mcs.adapters.nats.streams import AppliedStream, AppliedStreams, apply_streams
 from mcs.app.log_source import open_nats
-from mcs.commands.cli_support.options import epilog, nats_options, option, pop_log_source
+from mcs.commands.cli_support.options import format_epilog, nats_options, option, pop_log_source
 
 EXIT_STREAM_DIFFERS = 6
 
@@ -21,7 +21,7 @@ def streams() -> None:
 
 @streams.command(
     short_help="Create missing streams, and print differences.",
-    epilog=epilog(
+    epilog=format_epilog(
         ("mcs streams apply", ""),
         ("mcs streams apply --replicas 3", "for a cluster of three NATS servers"),
         ("mcs streams apply --change", "also correct settings of existing streams"),

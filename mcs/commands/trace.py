@@ -8,7 +8,7 @@ import click
 
 from mcs.commands.cli_support.options import (
     SINCE_HELP,
-    epilog,
+    format_epilog,
     option,
     pop_log_source,
     reading_options,
@@ -16,7 +16,7 @@ from mcs.commands.cli_support.options import (
 
 
 @click.command(
-    epilog=epilog(
+    epilog=format_epilog(
         ("mcs trace", "all pods in the log"),
         ("mcs trace --pod default/step-3", "one pod"),
         ("mcs trace --since 1h --follow", "keep sending spans (safe to restart)"),

@@ -9,10 +9,10 @@ import click
 import msgspec
 from prometheus_client import CollectorRegistry
 
-from mcs.app.log_source import LogSource, meter_certificate, wait_for_log
+from mcs.app.log_source import LogSource, register_certificate_metric, wait_for_log
 from mcs.app.process import ProcessSettings, run_process, serve_metrics
 from mcs.commands.cli_support.options import (
-    epilog,
+    format_epilog,
     option,
     pop_log_source,
     process_options,
@@ -22,7 +22,7 @@ from mcs.ui import backend
 
 
 @click.command(
-    epilog=epilog(
+    epilog=format_epilog(
         ("mcs ui", "then open http://127.0.0.1:8440"),
         ("mcs ui --demo-dir ./mcs-demo", "after `mcs demo`"),
         ("mcs ui --log /backup/mcs", "an exported log"),
@@ -53,7 +53,7 @@ async def _serve(source: LogSource, listen: str, process: ProcessSettings) -> No
         # NATS in that case, instead of failing at once.
         if process.metrics_port:
             registry, unready_reason = CollectorRegistry(), "not connected to NATS yet"
-            meter_certificate(source, registry)
+            register_certificate_metric(source, registry)
             await serve_metrics(stack, process, registry, lambda: unready_reason)
             async with contextlib.AsyncExitStack() as connection:
                 await wait_for_log(connection, source, "mcs ui")

@@ -14,12 +14,12 @@ from mcs.commands.cli_support.install_options import (
 )
 from mcs.commands.cli_support.nats_members import remove_members, resolve_folder
 from mcs.commands.cli_support.options import (
-    epilog,
+    format_epilog,
 )
 
 
 @click.command(
-    epilog=epilog(
+    epilog=format_epilog(
         ("mcs uninstall kind-c1 kind-c2", ""),
         notes="To remove a cluster that no longer exists, use `mcs cluster remove`.",
     )

@@ -8,7 +8,7 @@ import click
 
 from mcs.commands.cli_support.options import (
     SINCE_HELP,
-    epilog,
+    format_epilog,
     json_option,
     option,
     pop_log_source,
@@ -19,7 +19,7 @@ GROUP_FIELDS = ("source", "namespace", "user", "target")
 
 
 @click.command(
-    epilog=epilog(
+    epilog=format_epilog(
         ("mcs usage --since 1d", "usage by source and target cluster"),
         ("mcs usage --by namespace,user", ""),
         ("mcs usage --log /backup/mcs --since 30d --json", "from an exported log"),
@@ -42,7 +42,7 @@ def usage(*, since: str, by: str, as_json: bool, **options: Any) -> None:
     """
     from mcs.commands.cli_support.output import SafeConsole, echo_json
     from mcs.commands.cli_support.queries import check_points_in_time, run_query
-    from mcs.query.status.status_table import checkpoint_line
+    from mcs.query.status.status_table import format_checkpoint_line
     from mcs.query.usage import format_usage, usage_to_json
 
     fields = tuple(each.strip() for each in by.split(","))
@@ -56,4 +56,4 @@ def usage(*, since: str, by: str, as_json: bool, **options: Any) -> None:
         return
     console = SafeConsole()
     console.print(format_usage(report, fields))
-    console.print(checkpoint_line(report.checkpoint), soft_wrap=True)
+    console.print(format_checkpoint_line(report.checkpoint), soft_wrap=True)

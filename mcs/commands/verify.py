@@ -8,7 +8,7 @@ from typing import Any, Final
 import click
 
 from mcs.commands.cli_support.options import (
-    epilog,
+    format_epilog,
     json_option,
     option,
     pop_log_source,
@@ -20,7 +20,7 @@ EXIT_INCOMPLETE: Final = 4
 
 
 @click.command(
-    epilog=epilog(
+    epilog=format_epilog(
         ("mcs verify", ""),
         ("mcs verify --log /backup/mcs", "an exported log"),
         ("mcs verify --expect 412:3f0c…:10233:9be1…", "compare with a saved checkpoint"),
@@ -45,7 +45,7 @@ def verify(*, expect: str, as_json: bool, **options: Any) -> None:
     from mcs.commands.cli_support.progress import QueryProgressDisplay
     from mcs.commands.cli_support.queries import run_query
     from mcs.events.checkpoints import Checkpoint
-    from mcs.query.audit.report import EXIT_CODES, report, verdict_of, verdict_view
+    from mcs.query.audit.report import EXIT_CODES, build_verification_report, get_verification_verdict, format_verification
 
     source = pop_log_source(options)
     if expect:
@@ -58,8 +58,8 @@ def verify(*, expect: str, as_json: bool, **options: Any) -> None:
     if not result.is_complete and not findings.differences:
         sys.exit(EXIT_INCOMPLETE)
     if as_json:
-        echo_json(report(findings, events, seconds=result.seconds, exported=result.is_export))
+        echo_json(build_verification_report(findings, events, seconds=result.seconds, exported=result.is_export))
     else:
-        view = verdict_view(findings, events, seconds=result.seconds, exported=result.is_export)
+        view = format_verification(findings, events, seconds=result.seconds, exported=result.is_export)
         SafeConsole(highlight=False).print(view)
-    sys.exit(EXIT_CODES[verdict_of(findings)])
+    sys.exit(EXIT_CODES[get_verification_verdict(findings)])

@@ -9,7 +9,7 @@ import click
 from mcs.commands.cli_support import name_completion
 from mcs.commands.cli_support.options import (
     SINCE_HELP,
-    epilog,
+    format_epilog,
     is_on_command_line,
     json_option,
     option,
@@ -21,7 +21,7 @@ from mcs.commands.cli_support.workloads import load_option, load_workload
 
 @click.command(
     "what-if",
-    epilog=epilog(
+    epilog=format_epilog(
         ("mcs what-if --since 2d", "compare the simulation with reality"),
         ("mcs what-if --since 2d --policy binpack --policy spread", ""),
         ("mcs what-if --without gpu-east --add gpu-west=20", "change the clusters' nodes"),

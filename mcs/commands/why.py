@@ -10,7 +10,7 @@ from mcs.commands.cli_support import name_completion
 from mcs.commands.cli_support.name_completion import source_option
 from mcs.commands.cli_support.options import (
     at_option,
-    epilog,
+    format_epilog,
     json_option,
     option,
     pop_log_source,
@@ -19,7 +19,7 @@ from mcs.commands.cli_support.options import (
 
 
 @click.command(
-    epilog=epilog(
+    epilog=format_epilog(
         ("mcs why default/step-3", ""),
         ("mcs why default/step-3 --at 10m", "ten minutes ago"),
         ("mcs why default/step-3 --at dec:45", "just after decision 45"),
@@ -46,8 +46,8 @@ def why(*, pod: str, cluster: str, at: str, compare: str, as_json: bool, **optio
     from mcs.commands.cli_support.output import create_wide_console, echo_json
     from mcs.commands.cli_support.queries import check_points_in_time, run_query
     from mcs.query.events import parse_pod
-    from mcs.query.why.comparison import changes_view
-    from mcs.query.why.why_table import why_view
+    from mcs.query.why.comparison import format_comparison
+    from mcs.query.why.why_table import format_explanation
 
     source = pop_log_source(options)
     parse_pod(pod)
@@ -60,6 +60,6 @@ def why(*, pod: str, cluster: str, at: str, compare: str, as_json: bool, **optio
         return
     console = create_wide_console()
     for each in pods:
-        console.print(why_view(each.explanation, each.evidence))
+        console.print(format_explanation(each.explanation, each.evidence))
         if each.comparison is not None:
-            console.print(changes_view(each.comparison.clusters, each.comparison.since_ns))
+            console.print(format_comparison(each.comparison.clusters, each.comparison.since_ns))

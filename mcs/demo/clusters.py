@@ -23,7 +23,7 @@ from mcs.testing.kubelet import Kubelet
 from mcs.testing.nodes import add_node
 from mcs.testing.webhook import admission
 
-NODE: Final = {"cpu": "940m", "memory": "2700Mi", "pods": "110"}
+NODE_ALLOCATABLE: Final = {"cpu": "940m", "memory": "2700Mi", "pods": "110"}
 NAMESPACE: Final = "default"
 MCS_NAMESPACE: Final = "mcs-system"
 
@@ -55,7 +55,7 @@ class DemoCluster:
     async def set_up(self) -> None:
         """Create nodes, namespaces and system pods."""
         for name in self.nodes:
-            await add_node(self.api, name, NODE, clock=self._clock)
+            await add_node(self.api, name, NODE_ALLOCATABLE, clock=self._clock)
         await self.api.create(NAMESPACES, {"metadata": {"name": MCS_NAMESPACE}})
         opt_in = {"metadata": {"labels": OPEN_NAMESPACE}}
         await self.api.patch(NAMESPACES, NAMESPACE, opt_in)

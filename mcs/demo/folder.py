@@ -64,7 +64,7 @@ class _RunMarker(msgspec.Struct):
     mcs: str = mcs.__version__
 
 
-def new_run(folder: Path, *, fresh: bool) -> Path:
+def create_run_folder(folder: Path, *, fresh: bool) -> Path:
     """Create the folder for the next run. If `fresh` is true, delete all earlier runs first.
 
     Raises:
@@ -134,13 +134,13 @@ def translate_file_errors(folder: Path) -> Iterator[None]:
 
 def read_server_log_tail(run: Path) -> str:
     """Return the last lines that the nats-server of a run has logged."""
-    log = credentials_of(run).server / SERVER_LOG
+    log = get_run_credentials(run).server / SERVER_LOG
     with contextlib.suppress(OSError):
         return "\n".join(log.read_text(errors="replace").splitlines()[-_TAIL_LINES:])
     return ""
 
 
-def credentials_of(run: Path) -> CredentialsFolder:
+def get_run_credentials(run: Path) -> CredentialsFolder:
     """Return the folder with the NATS credentials of a run."""
     return CredentialsFolder(run / _STORE)
 
@@ -165,10 +165,10 @@ def _is_unmarked(run: Path) -> bool:
     is_log = (
         any(store.glob("data/jetstream/*/streams/DECISIONS")) and not (store / "ca.crt").exists()
     )
-    return is_log or credentials_of(run).get_member_path(MEMBERS[-1]).exists()
+    return is_log or get_run_credentials(run).get_member_path(MEMBERS[-1]).exists()
 
 
-def newest_run(folder: Path) -> Path:
+def find_newest_run(folder: Path) -> Path:
     """Return `folder` if it is a run folder, and otherwise the newest run in it.
 
     Raises:
@@ -198,7 +198,7 @@ async def serve_run(run: Path) -> AsyncGenerator[str, None]:
             return
         url_file = run / "url"
         try:
-            nats = credentials_of(run)
+            nats = get_run_credentials(run)
             nats.update(dt.datetime.now(dt.UTC), add=MEMBERS)
             config = nats.server / CONFIGURATION_FILE
             async with embedded_server(nats.server, config=config) as server:

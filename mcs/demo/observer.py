@@ -14,7 +14,7 @@ from mcs.demo.clusters import NAMESPACE, DemoCluster
 from mcs.kubernetes.kinds import PODS, Pod
 from mcs.kubernetes.ownership import is_proxy
 from mcs.kubernetes.pods.pod_decoding import decode_pod
-from mcs.log.reader import Ends, chronicle
+from mcs.log.reader import StreamPositions, read_chronologically
 from mcs.names import Keys
 from mcs.ports import Change, Clock, EventLog
 from mcs.testing.api_server import Json
@@ -42,8 +42,8 @@ class StepRun(msgspec.Struct, kw_only=True):
     name: str
     created_s: float
     phase: str = "Pending"
-    ran: str = ""
-    place: tuple[str, str] = ("", "")
+    execution_phase: str = ""
+    location: tuple[str, str] = ("", "")
     started_s: float | None = None
     ended_s: float | None = None
     elected: bool = False
@@ -72,7 +72,7 @@ class DemoObserver:
     async def run(self, log: EventLog) -> None:
         """Follow the log until cancelled."""
         formatter = LogFormatter()
-        async with aclosing(chronicle(log, Ends(0, 0), follow=True)) as messages:
+        async with aclosing(read_chronologically(log, StreamPositions(0, 0), follow=True)) as messages:
             async for stored in messages:
                 for line in formatter.format_message(stored):
                     self.appended += 1
@@ -112,9 +112,9 @@ class DemoObserver:
 
 def _update_step(step: StepRun, cluster: str, pod: Pod, now_s: float) -> None:
     """Update a step's phase, location and times from the pod that runs its containers."""
-    step.ran = pod.status.phase or "Pending"
-    step.place = cluster, pod.spec.node_name or ""
-    if step.ran == "Running" and step.started_s is None:
+    step.execution_phase = pod.status.phase or "Pending"
+    step.location = cluster, pod.spec.node_name or ""
+    if step.execution_phase == "Running" and step.started_s is None:
         step.started_s = now_s
-    if step.ran in {"Succeeded", "Failed"} and step.ended_s is None:
+    if step.execution_phase in {"Succeeded", "Failed"} and step.ended_s is None:
         step.ended_s = now_s

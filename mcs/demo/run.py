@@ -11,15 +11,15 @@ from rich.console import Console
 
 from mcs.demo.federation import DemoFederation, running_federation
 from mcs.demo.folder import (
-    credentials_of,
-    new_run,
+    get_run_credentials,
+    create_run_folder,
     read_server_log_tail,
     serve_run,
     translate_file_errors,
 )
-from mcs.demo.scenarios import Scenario, fastest_s, scenarios
+from mcs.demo.scenarios import DemoScenario, compute_shortest_duration_s, build_scenarios
 from mcs.demo.screen import LiveScreen, PlainScreen
-from mcs.demo.summary import ScenarioResult, render_interrupted, summary, what_next
+from mcs.demo.summary import ScenarioResult, render_interrupted, render_demo_summary, render_next_steps
 from mcs.errors import Unavailable
 from mcs.text.rich_text import to_rich_text
 from mcs.text.styled_text import build_text, command
@@ -52,7 +52,7 @@ async def play_demo(settings: DemoSettings, console: Console) -> list[ScenarioRe
         BadSettings: nats-server is not installed, or the directory cannot be used.
         Unavailable: A component did not start, or the log has stalled.
     """
-    run = new_run(settings.folder, fresh=settings.fresh)
+    run = create_run_folder(settings.folder, fresh=settings.fresh)
     plain = settings.plain or not console.is_terminal
     try:
         with translate_file_errors(run):
@@ -68,8 +68,8 @@ async def play_demo(settings: DemoSettings, console: Console) -> list[ScenarioRe
     except asyncio.CancelledError:
         console.print(render_interrupted(settings.folder, settings.program), soft_wrap=True)
         raise
-    console.print(summary(results, speed=settings.speed, charts=plain))
-    console.print(what_next(results, settings.folder, settings.program), soft_wrap=True)
+    console.print(render_demo_summary(results, speed=settings.speed, charts=plain))
+    console.print(render_next_steps(results, settings.folder, settings.program), soft_wrap=True)
     return results
 
 
@@ -77,12 +77,12 @@ async def _play_scenarios(
     run: Path, url: str, settings: DemoSettings, console: Console, *, plain: bool
 ) -> list[ScenarioResult]:
     try:
-        async with running_federation(url, credentials_of(run), settings.speed) as federation:
+        async with running_federation(url, get_run_credentials(run), settings.speed) as federation:
             screen = PlainScreen(console, federation) if plain else LiveScreen(console, federation)
             async with screen:
                 return [
                     await _play(federation, scenario, screen)
-                    for scenario in scenarios(federation.keys)
+                    for scenario in build_scenarios(federation.keys)
                 ]
     except Unavailable as error:
         # Errors of the server, such as a full disk, are in its own log.
@@ -104,11 +104,11 @@ def _log_to_file(file: Path) -> None:
 
 
 async def _play(
-    federation: DemoFederation, scenario: Scenario, screen: LiveScreen | PlainScreen
+    federation: DemoFederation, scenario: DemoScenario, screen: LiveScreen | PlainScreen
 ) -> ScenarioResult:
     await federation.join(scenario.clusters)
     capacities = federation.get_capacities()
-    fastest = fastest_s(scenario, capacities)
+    fastest = compute_shortest_duration_s(scenario, capacities)
     screen.begin(scenario, fastest, capacities)
     outcomes = await federation.play(scenario)
     await federation.wait_until(federation.is_settled, "all steps to finish")

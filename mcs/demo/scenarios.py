@@ -25,7 +25,7 @@ STEP_CPU: Final = "200m"
 PINNED_CLUSTER: Final = "cluster2"
 
 
-class Scenario(msgspec.Struct, frozen=True, kw_only=True):
+class DemoScenario(msgspec.Struct, frozen=True, kw_only=True):
     """A workflow whose steps are created in cluster1.
 
     Attributes:
@@ -39,32 +39,32 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True):
     steps: tuple[Step, ...]
 
 
-class Capacity(msgspec.Struct, frozen=True, kw_only=True):
+class StepCapacity(msgspec.Struct, frozen=True, kw_only=True):
     """A cluster's free CPU in millicores, and the number of steps that fit into it at once."""
 
     free_milli: int
     slots: int
 
 
-def scenarios(keys: Keys) -> tuple[Scenario, ...]:
+def build_scenarios(keys: Keys) -> tuple[DemoScenario, ...]:
     """Return all scenarios, in the order in which the demo plays them."""
     both = ("cluster1", "cluster2")
     elected = {keys.elect: ""}
     pinned = elected | {keys.clustername: PINNED_CLUSTER}
     return (
-        Scenario(
+        DemoScenario(
             run="alone",
             title="A: ten steps, before cluster2 joins",
             clusters=("cluster1",),
             steps=tuple(_build_step(number, elected) for number in range(1, STEPS + 1)),
         ),
-        Scenario(
+        DemoScenario(
             run="elected",
             title="A: ten steps, elected, over both clusters",
             clusters=both,
             steps=tuple(_build_step(number, elected) for number in range(1, STEPS + 1)),
         ),
-        Scenario(
+        DemoScenario(
             run="dag",
             title=f"B: a and b, then c; b is pinned to {PINNED_CLUSTER}",
             clusters=both,
@@ -83,7 +83,7 @@ def scenarios(keys: Keys) -> tuple[Scenario, ...]:
     )
 
 
-def capacity(inventory: Inventory, cluster: str) -> Capacity:
+def compute_step_capacity(inventory: Inventory, cluster: str) -> StepCapacity:
     """Compute a cluster's current free capacity for the demo's steps."""
     nodes = inventory.nodes.get(cluster, {})
     free = sum(
@@ -92,10 +92,10 @@ def capacity(inventory: Inventory, cluster: str) -> Capacity:
     )
     requests = {CPU: parse(CPU, STEP_CPU)}
     slots = ClusterScores(inventory).fit(requests, Constraints(), cluster).total
-    return Capacity(free_milli=free, slots=slots)
+    return StepCapacity(free_milli=free, slots=slots)
 
 
-def fastest_s(scenario: Scenario, capacities: Mapping[str, Capacity]) -> float:
+def compute_shortest_duration_s(scenario: DemoScenario, capacities: Mapping[str, StepCapacity]) -> float:
     """Compute a scenario's shortest possible duration in seconds.
 
     The steps of each dependency level run in waves, each with as many steps as fit at once.

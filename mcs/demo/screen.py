@@ -9,14 +9,14 @@ import numpy as np
 from rich.console import Console, Group
 from rich.text import Text
 
-from mcs.demo.clusters import NAMESPACE, NODE, DemoCluster
+from mcs.demo.clusters import NAMESPACE, NODE_ALLOCATABLE, DemoCluster
 from mcs.demo.federation import DemoFederation
 from mcs.demo.observer import StepRun
-from mcs.demo.scenarios import Capacity, Scenario
-from mcs.demo.summary import ScenarioResult, chart
+from mcs.demo.scenarios import StepCapacity, DemoScenario
+from mcs.demo.summary import ScenarioResult, render_step_chart
 from mcs.kubernetes.pods.resource_requests import compute_pod_requests
 from mcs.quantities import CPU, parse
-from mcs.query.status.live_scene import ClusterPanel, Pair, Scene
+from mcs.query.status.live_scene import ClusterPanel, PodRow, LiveScene
 from mcs.query.status.live_view import LiveView
 from mcs.query.status.nodes import ClusterNodes, ElectedPodUsage
 from mcs.text.log_lines import LogLine, format_log_line
@@ -41,10 +41,10 @@ class PlainScreen:
         self._federation.watcher.on_event = None
 
     def begin(
-        self, scenario: Scenario, fastest_s: float, capacities: Mapping[str, Capacity]
+        self, scenario: DemoScenario, fastest_s: float, capacities: Mapping[str, StepCapacity]
     ) -> None:
         """Print the title of a scenario."""
-        fits = heading(scenario, fastest_s, capacities)
+        fits = format_capacity_heading(scenario, fastest_s, capacities)
         self._console.print(f"\n{scenario.title}\n{fits}\n", highlight=False)
 
     def end(self, played: ScenarioResult) -> None:
@@ -64,16 +64,16 @@ class LiveScreen(LiveView):
     def __init__(self, console: Console, federation: DemoFederation) -> None:
         super().__init__(console, self._build_scene)
         self._federation = federation
-        self._scenario: Scenario | None = None
+        self._scenario: DemoScenario | None = None
         self._heading = ""
         self._begun_s = 0.0
 
     def begin(
-        self, scenario: Scenario, fastest_s: float, capacities: Mapping[str, Capacity]
+        self, scenario: DemoScenario, fastest_s: float, capacities: Mapping[str, StepCapacity]
     ) -> None:
         """Switch the live view to a new scenario."""
         self._scenario = scenario
-        self._heading = heading(scenario, fastest_s, capacities)
+        self._heading = format_capacity_heading(scenario, fastest_s, capacities)
         self._begun_s = self._federation.clock.monotonic()
 
     def end(self, played: ScenarioResult) -> None:
@@ -83,9 +83,9 @@ class LiveScreen(LiveView):
             (played.scenario.title, "bold"),
             f"  took {played.took_s:.1f} s, at best {played.fastest_s:.0f} s",
         )
-        self.print(Group(Text(), took, chart(played)))
+        self.print(Group(Text(), took, render_step_chart(played)))
 
-    def _build_scene(self) -> Scene | None:
+    def _build_scene(self) -> LiveScene | None:
         if self._scenario is None:
             return None
         run, steps, watcher = (
@@ -99,7 +99,7 @@ class LiveScreen(LiveView):
         done = sum(step.phase == "Succeeded" for step in step_runs)
         elected = any(step.elected for step in step_runs)
         heads = ("proxy in cluster1", "delegate in") if elected else ("pod in cluster1", "runs in")
-        return Scene(
+        return LiveScene(
             title=build_text(
                 verb(self._scenario.title), good(f"   {elapsed_s:.0f} s, {done} of {steps} done")
             ),
@@ -114,7 +114,7 @@ class LiveScreen(LiveView):
         )
 
 
-def heading(scenario: Scenario, fastest_s: float, capacities: Mapping[str, Capacity]) -> str:
+def format_capacity_heading(scenario: DemoScenario, fastest_s: float, capacities: Mapping[str, StepCapacity]) -> str:
     """Format a line with each cluster's free capacity and the shortest possible duration."""
     clusters = ", ".join(
         f"{name} has {capacities[name].free_milli}m free (fits {capacities[name].slots} steps)"
@@ -135,7 +135,7 @@ def _build_panel(cluster: DemoCluster) -> ClusterPanel:
             steps.append(ElectedPodUsage(node, cluster.name, millicores))
     nodes = ClusterNodes(
         names,
-        allocatable={CPU: np.full(len(names), parse(CPU, NODE[CPU]), np.int64)},
+        allocatable={CPU: np.full(len(names), parse(CPU, NODE_ALLOCATABLE[CPU]), np.int64)},
         used={CPU: used},
         ready=np.ones(len(names), np.bool_),
         cordoned=np.zeros(len(names), np.bool_),
@@ -143,6 +143,6 @@ def _build_panel(cluster: DemoCluster) -> ClusterPanel:
     return ClusterPanel(cluster=cluster.name, gauges=nodes.group(steps))
 
 
-def _build_pair(step: StepRun) -> Pair:
-    name, node = step.place
-    return Pair(proxy=step.name, shows=step.phase, target=name, node=node, delegate=step.ran)
+def _build_pair(step: StepRun) -> PodRow:
+    name, node = step.location
+    return PodRow(proxy=step.name, shows=step.phase, target=name, node=node, delegate=step.execution_phase)

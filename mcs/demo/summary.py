@@ -12,7 +12,7 @@ from rich.table import Table
 from rich.text import Text
 
 from mcs.demo.observer import StepRun
-from mcs.demo.scenarios import Capacity, Scenario
+from mcs.demo.scenarios import StepCapacity, DemoScenario
 from mcs.testing.workflows import Outcome
 from mcs.text.rich_text import to_rich_text
 from mcs.text.styled_text import build_text, cluster, command, good, node, quiet
@@ -32,9 +32,9 @@ class ScenarioResult(msgspec.Struct, frozen=True, kw_only=True):
         step_runs: The location and the timing of each step.
     """
 
-    scenario: Scenario
+    scenario: DemoScenario
     fastest_s: float
-    capacities: Mapping[str, Capacity]
+    capacities: Mapping[str, StepCapacity]
     outcomes: tuple[Outcome, ...]
     step_runs: tuple[StepRun, ...]
 
@@ -49,13 +49,13 @@ class ScenarioResult(msgspec.Struct, frozen=True, kw_only=True):
         return all(outcome.phase == "Succeeded" for outcome in self.outcomes)
 
 
-def summary(
+def render_demo_summary(
     played: Sequence[ScenarioResult], *, speed: float = 1.0, charts: bool = True
 ) -> RenderableType:
     """Render a table of durations and, if `charts` is true, a chart for each scenario."""
     parts: list[RenderableType] = [Text(), _render_durations(played, speed)]
     for result in played if charts else ():
-        parts += [Text(result.scenario.title, "bold"), chart(result), Text()]
+        parts += [Text(result.scenario.title, "bold"), render_step_chart(result), Text()]
     return Group(*parts)
 
 
@@ -65,14 +65,14 @@ def render_interrupted(folder: Path, program: str = "mcs") -> RenderableType:
     return to_rich_text(build_text("Interrupted. The log was kept: ", log_command))
 
 
-def chart(played: ScenarioResult) -> Table:
+def render_step_chart(played: ScenarioResult) -> Table:
     """Render a Gantt chart that shows when each step waited (dots), and when and where it ran."""
     table = Table.grid(padding=(0, 2, 0, 0))
     begin = min((step_run.created_s for step_run in played.step_runs), default=0.0)
     end = max((step_run.ended_s or begin for step_run in played.step_runs), default=begin)
     scale = _CHART_COLUMNS / max(end - begin, 1e-9)
     for step_run in played.step_runs:
-        name, node_name = step_run.place
+        name, node_name = step_run.location
         started = step_run.started_s if step_run.started_s is not None else end
         ended = step_run.ended_s if step_run.ended_s is not None else end
         before = round((step_run.created_s - begin) * scale)
@@ -113,7 +113,7 @@ def _render_durations(played: Sequence[ScenarioResult], speed: float) -> Table:
     return table
 
 
-def what_next(
+def render_next_steps(
     played: Sequence[ScenarioResult], folder: Path, program: str = "mcs"
 ) -> RenderableType:
     """Render a list of commands for exploring the demo's log.

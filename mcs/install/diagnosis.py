@@ -54,7 +54,7 @@ class _NatsData(msgspec.Struct, frozen=True, kw_only=True):
     ahead_s: float | None = None
 
 
-async def check(
+async def run_all_checks(
     source: LogSource,
     *,
     kubeconfig: str = "",

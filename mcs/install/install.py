@@ -14,8 +14,8 @@ from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.deployment.nats_objects import build_nats_objects
 from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME
 from mcs.errors import NotReady
-from mcs.install.checks.check import Level
-from mcs.install.checks.collectors.preflight import preflight
+from mcs.install.checks.check import CheckSeverity
+from mcs.install.checks.collectors.preflight import run_preflight_checks
 from mcs.install.kind_images import load_image
 from mcs.install.members import wait_for_members
 from mcs.install.nats import create_streams, find_server, install_server, use_server
@@ -160,10 +160,10 @@ async def _check_site(site: Site, objects: Sequence[Json], steps: InstallProgres
     Raises:
         NotReady: A check failed.
     """
-    results = await preflight(site.api, SystemClock(), objects, context=site.context)
+    results = await run_preflight_checks(site.api, SystemClock(), objects, context=site.context)
     problems = [problem for result in results for problem in result.problems]
     text = "\n".join(f"{site.name}: {each.text}\n  {each.remedy}" for each in problems)
-    if any(result.level is Level.ERROR for result in results):
+    if any(result.level is CheckSeverity.ERROR for result in results):
         raise NotReady(text)
     await check_owners(site, objects)
     if text:

@@ -14,7 +14,7 @@ from mcs.install.sites import NAMESPACE, Site
 from mcs.install.waiting import InstallProgress, poll_until_ready
 from mcs.kubernetes.kinds import PODS
 from mcs.projections.state import State
-from mcs.query.status.model import states_of
+from mcs.query.status.model import describe_cluster_states
 
 _TIMEOUT_S = 120.0
 
@@ -47,7 +47,7 @@ def _describe_membership_problem(state: State, name: str) -> str:
     member = state.membership.members.get(name)
     if member is None:
         return "has not joined"
-    conditions = [each for each in states_of(state, member) if each not in {"ok", "cordoned"}]
+    conditions = [each for each in describe_cluster_states(state, member) if each not in {"ok", "cordoned"}]
     return f"is not ready ({', '.join(conditions)})" if conditions else ""
 
 

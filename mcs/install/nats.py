@@ -20,7 +20,7 @@ from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.deployment.nats_objects import NATS_SERVICE, SERVER_POD, build_nats_objects
 from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME, SERVER_NAMESPACE, list_initial_members
 from mcs.errors import BadSettings, LogError, McsError, NotFound, NotReady
-from mcs.install.nats_reload import how_to_update, reload_nats
+from mcs.install.nats_reload import format_update_instructions, reload_nats
 from mcs.install.ownership import get_owner
 from mcs.install.rollouts import wait_for_workloads
 from mcs.install.sites import Site, open_sites
@@ -148,7 +148,7 @@ async def use_server(
         try:
             await reload_nats(folder)
         except McsError as error:
-            raise NotReady(f"{error}\n{how_to_update(folder)}") from error
+            raise NotReady(f"{error}\n{format_update_instructions(folder)}") from error
     steps.done(f"NATS is reachable at {folder.url}")
 
 

@@ -9,7 +9,7 @@ from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.nats.event_log import CredentialsRejected, JetStream, connect
 from mcs.adapters.nats.server_reload import reload_server
 from mcs.adapters.nats.server_stats import ServerStats, fetch_server_stats
-from mcs.app.log_source import reached
+from mcs.app.log_source import forward_port_if_needed
 from mcs.deployment.nats_accounts import NatsRole
 from mcs.errors import BadSettings, McsError, Uncertain
 
@@ -22,7 +22,7 @@ async def reload_nats(folder: CredentialsFolder) -> None:
         Unavailable, Uncertain: No server responds.
         ClusterError: Port forwarding through the API server failed.
     """
-    async with reached(folder.local_url) as url:
+    async with forward_port_if_needed(folder.local_url) as url:
         reload_error: McsError | None = None
         try:
             await _reload(folder, url)
@@ -30,14 +30,14 @@ async def reload_nats(folder: CredentialsFolder) -> None:
             # The server may have been restarted with the new configuration, so check its tag
             # before reporting the error.
             reload_error = error
-        servers = await _servers(folder, url)
+        servers = await _fetch_servers(folder, url)
         outdated = [server.name for server in servers if folder.tag not in server.tags]
         if outdated or not servers:
             names = f"nats-server {', '.join(outdated)}" if len(servers) > 1 else folder.url
             raise reload_error or BadSettings(f"{names} has a different list of members")
 
 
-def how_to_update(folder: CredentialsFolder) -> str:
+def format_update_instructions(folder: CredentialsFolder) -> str:
     """Return instructions for manually updating a server that `reload_nats` cannot update."""
     apply = f"kubectl apply -f {folder.server}/secret.json --server-side"
     try:
@@ -56,12 +56,12 @@ def how_to_update(folder: CredentialsFolder) -> str:
 async def _reload(folder: CredentialsFolder, url: str) -> None:
     async with _connect_as(folder, url, NatsRole.ADMIN) as admin:
         await reload_server(admin.connection)
-        for server in await _servers(folder, url):
+        for server in await _fetch_servers(folder, url):
             if folder.tag not in server.tags:
                 await reload_server(admin.connection, server.id)
 
 
-async def _servers(folder: CredentialsFolder, url: str) -> tuple[ServerStats, ...]:
+async def _fetch_servers(folder: CredentialsFolder, url: str) -> tuple[ServerStats, ...]:
     """Return the statistics of all servers, or nothing if operators may not query them."""
     async with _connect_as(folder, url, NatsRole.OPERATOR) as operator:
         return await fetch_server_stats(operator.connection)

@@ -20,14 +20,14 @@ import msgspec
 from mcs.errors import BadFrame, BadSettings, BeforeLog, LogLost, NoSuchMoment
 from mcs.events import codec
 from mcs.events.frames import DecisionFrame
-from mcs.log.reader import Ends, last_where, newest_ns, stored_at
+from mcs.log.reader import StreamPositions, find_last_matching, read_newest_timestamp_ns, read_timestamp_ns
 from mcs.ports import EventLog, Stored, Stream
 from mcs.text.amounts import format_clock_time, parse_since_ns
 
 _POSITION_PATTERN: Final = re.compile(r"(dec|cycle|obs)[: ]\s*(\d{1,19})\Z")
 
 
-class MomentKind(StrEnum):
+class PointInTimeKind(StrEnum):
     """The ways to specify a point in time: by timestamp, decision, cycle or observation."""
 
     TIME = "time"
@@ -36,7 +36,7 @@ class MomentKind(StrEnum):
     OBSERVATION = "obs"
 
 
-class MomentQuery(msgspec.Struct, frozen=True):
+class PointInTimeQuery(msgspec.Struct, frozen=True):
     """A parsed `--at` value that has not been looked up in the log yet.
 
     Attributes:
@@ -44,11 +44,11 @@ class MomentQuery(msgspec.Struct, frozen=True):
         number: A Unix time in nanoseconds, a stream sequence or a cycle number.
     """
 
-    by: MomentKind
+    by: PointInTimeKind
     number: int
 
 
-class Moment(msgspec.Struct, frozen=True, kw_only=True):
+class ResolvedPointInTime(msgspec.Struct, frozen=True, kw_only=True):
     """A point in time, resolved to a position in the log.
 
     Attributes:
@@ -57,12 +57,12 @@ class Moment(msgspec.Struct, frozen=True, kw_only=True):
         decided_ns: The time of the last decision up to this position, or 0 if there is none.
     """
 
-    ends: Ends
+    ends: StreamPositions
     time_ns: int
     decided_ns: int
 
 
-def parse_moment(text: str, now_s: float) -> MomentQuery | None:
+def parse_point_in_time(text: str, now_s: float) -> PointInTimeQuery | None:
     """Parse the value of `--at`. An empty value means the present and returns None.
 
     Raises:
@@ -71,14 +71,14 @@ def parse_moment(text: str, now_s: float) -> MomentQuery | None:
     if not text.strip():
         return None
     if match := _POSITION_PATTERN.match(text.strip()):
-        return MomentQuery(MomentKind(match[1]), int(match[2]))
+        return PointInTimeQuery(PointInTimeKind(match[1]), int(match[2]))
     try:
-        return MomentQuery(MomentKind.TIME, parse_since_ns(text, now_s))
+        return PointInTimeQuery(PointInTimeKind.TIME, parse_since_ns(text, now_s))
     except BadSettings as error:
         raise BadSettings(f"{error}, or a position: dec:45, cycle:45 or obs:678") from None
 
 
-async def find(log: EventLog, asked: MomentQuery | None, ends: Ends, now_s: float) -> Moment:
+async def resolve_point_in_time(log: EventLog, asked: PointInTimeQuery | None, ends: StreamPositions, now_s: float) -> ResolvedPointInTime:
     """Resolve a point in time to a position in the log.
 
     Args:
@@ -96,86 +96,86 @@ async def find(log: EventLog, asked: MomentQuery | None, ends: Ends, now_s: floa
     if asked is None:
         return await _add_timestamps(log, ends, int(now_s * 1e9))
     match asked.by:
-        case MomentKind.TIME:
+        case PointInTimeKind.TIME:
             return await _resolve_time(log, asked.number, ends, now_s)
-        case MomentKind.DECISION:
+        case PointInTimeKind.DECISION:
             return await _resolve_decision(log, asked.number, ends)
-        case MomentKind.CYCLE:
+        case PointInTimeKind.CYCLE:
             return await _resolve_cycle(log, asked.number, ends)
-        case MomentKind.OBSERVATION:
+        case PointInTimeKind.OBSERVATION:
             return await _resolve_observation(log, asked.number, ends)
 
 
-async def _resolve_time(log: EventLog, time_ns: int, ends: Ends, now_s: float) -> Moment:
-    newest = await newest_ns(log, ends)
+async def _resolve_time(log: EventLog, time_ns: int, ends: StreamPositions, now_s: float) -> ResolvedPointInTime:
+    newest = await read_newest_timestamp_ns(log, ends)
     if time_ns > max(newest, int(now_s * 1e9)):
         when = format_clock_time(time_ns, date=True)
         raise NoSuchMoment(
             f"{when} UTC is in the future: the log ends at {_format_log_time(newest)}"
         )
-    decision = await last_where(log, Stream.DECISIONS, ends, lambda s: s.time_ns <= time_ns)
-    observed = await last_where(log, Stream.OBSERVATIONS, ends, lambda s: s.time_ns <= time_ns)
-    if decision and (frame := await frame_at(log, decision)).index + 1 < frame.count:
+    decision = await find_last_matching(log, Stream.DECISIONS, ends, lambda s: s.time_ns <= time_ns)
+    observed = await find_last_matching(log, Stream.OBSERVATIONS, ends, lambda s: s.time_ns <= time_ns)
+    if decision and (frame := await read_decision_frame(log, decision)).index + 1 < frame.count:
         # The rest of this cycle was stored later, so go back to the end of the previous cycle.
         decision -= frame.index + 1
     if decision:
         # The two streams may be on servers whose clocks differ by a few milliseconds. Always
         # include the observations that the decision is based on.
-        observed = max(observed, (await frame_at(log, decision)).based_on)
+        observed = max(observed, (await read_decision_frame(log, decision)).based_on)
     if not decision and not observed:
-        oldest = [await stored_at(log, stream, (await log.info(stream)).first) for stream in Stream]
+        oldest = [await read_timestamp_ns(log, stream, (await log.info(stream)).first) for stream in Stream]
         begins = _format_log_time(min((each for each in oldest if each), default=0))
         raise BeforeLog(
             f"{format_clock_time(time_ns, date=True)} UTC is before the log begins, at {begins}"
         )
-    return await _add_timestamps(log, Ends(decision, observed), time_ns)
+    return await _add_timestamps(log, StreamPositions(decision, observed), time_ns)
 
 
-async def _resolve_decision(log: EventLog, number: int, ends: Ends) -> Moment:
+async def _resolve_decision(log: EventLog, number: int, ends: StreamPositions) -> ResolvedPointInTime:
     await _check_sequence(log, Stream.DECISIONS, number, ends, "decision")
-    frame = await frame_at(log, number)
+    frame = await read_decision_frame(log, number)
     last = min(number + frame.count - 1 - frame.index, ends.decisions)
-    return await _add_timestamps(log, Ends(last, frame.based_on))
+    return await _add_timestamps(log, StreamPositions(last, frame.based_on))
 
 
-async def _resolve_cycle(log: EventLog, number: int, ends: Ends) -> Moment:
-    last = await last_where(log, Stream.DECISIONS, ends, lambda s: _decode_frame(s).cycle <= number)
+async def _resolve_cycle(log: EventLog, number: int, ends: StreamPositions) -> ResolvedPointInTime:
+    last = await find_last_matching(log, Stream.DECISIONS, ends, lambda s: _decode_frame(s).cycle <= number)
     if last:
-        frame = await frame_at(log, last)
+        frame = await read_decision_frame(log, last)
         if frame.cycle == number:
-            return await _add_timestamps(log, Ends(last, frame.based_on))
-    newest = (await frame_at(log, ends.decisions)).cycle if ends.decisions else 0
+            return await _add_timestamps(log, StreamPositions(last, frame.based_on))
+    newest = (await read_decision_frame(log, ends.decisions)).cycle if ends.decisions else 0
     error = NoSuchMoment if last or not ends.decisions else BeforeLog
     raise error(f"there is no cycle {number}: the latest is {newest}")
 
 
-async def _resolve_observation(log: EventLog, number: int, ends: Ends) -> Moment:
+async def _resolve_observation(log: EventLog, number: int, ends: StreamPositions) -> ResolvedPointInTime:
     await _check_sequence(log, Stream.OBSERVATIONS, number, ends, "observation")
-    last = await last_where(
+    last = await find_last_matching(
         log, Stream.DECISIONS, ends, lambda s: _decode_frame(s).based_on < number
     )
-    return await _add_timestamps(log, Ends(last, number))
+    return await _add_timestamps(log, StreamPositions(last, number))
 
 
 async def _check_sequence(
-    log: EventLog, stream: Stream, number: int, ends: Ends, noun: str
+    log: EventLog, stream: Stream, number: int, ends: StreamPositions, noun: str
 ) -> None:
     """Raise `BeforeLog` or `NoSuchMoment` unless the stream contains this sequence."""
-    first, last = (await log.info(stream)).first, ends.last(stream)
+    first, last = (await log.info(stream)).first, ends.get_sequence(stream)
     if not first <= number <= last:
         available = f"it has {first} to {last}" if last >= first else "it has none"
         error = BeforeLog if number < first else NoSuchMoment
         raise error(f"the log has no {noun} {number}: {available}")
 
 
-async def _add_timestamps(log: EventLog, ends: Ends, time_ns: int = 0) -> Moment:
+async def _add_timestamps(log: EventLog, ends: StreamPositions, time_ns: int = 0) -> ResolvedPointInTime:
     """Add timestamps to a position. `time_ns` defaults to the time of its newest message."""
-    decided_ns = await stored_at(log, Stream.DECISIONS, ends.decisions)
-    time_ns = time_ns or await newest_ns(log, ends)
-    return Moment(ends=ends, time_ns=time_ns, decided_ns=decided_ns)
+    decided_ns = await read_timestamp_ns(log, Stream.DECISIONS, ends.decisions)
+    time_ns = time_ns or await read_newest_timestamp_ns(log, ends)
+    return ResolvedPointInTime(ends=ends, time_ns=time_ns, decided_ns=decided_ns)
 
 
-async def frame_at(log: EventLog, sequence: int) -> DecisionFrame:
+async def read_decision_frame(log: EventLog, sequence: int) -> DecisionFrame:
     """Read and decode the decision frame with this sequence.
 
     Raises:

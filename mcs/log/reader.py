@@ -25,14 +25,14 @@ _POLL_S: Final = 1.0
 _LOOKBACK_MESSAGES: Final = 20_000
 
 
-class Ends(NamedTuple):
+class StreamPositions(NamedTuple):
     """A position in the log, given as the sequence of the last included message of each stream."""
 
     decisions: int
     observations: int
 
     @classmethod
-    async def of(cls, log: EventLog) -> Ends:
+    async def from_log(cls, log: EventLog) -> StreamPositions:
         """Read the current end of both streams.
 
         Raises:
@@ -46,15 +46,15 @@ class Ends(NamedTuple):
         return cls(decisions.last, observations.last)
 
     @classmethod
-    def in_state(cls, state: State) -> Ends:
+    def from_state(cls, state: State) -> StreamPositions:
         """Return the position up to which a state has been folded."""
         return cls(state.decided.sequence, state.observed.sequence)
 
-    def precede(self, other: Ends) -> bool:
+    def is_at_or_before(self, other: StreamPositions) -> bool:
         """Return whether this position is at or before `other` in both streams."""
         return self.decisions <= other.decisions and self.observations <= other.observations
 
-    def last(self, stream: Stream) -> int:
+    def get_sequence(self, stream: Stream) -> int:
         """Return the sequence of the last included message of a stream."""
         return self.decisions if stream is Stream.DECISIONS else self.observations
 
@@ -64,12 +64,12 @@ class Ends(NamedTuple):
         return self.decisions + self.observations
 
 
-Progress = Callable[[int, int], None]
+FoldProgressCallback = Callable[[int, int], None]
 """A callback that receives the number of messages folded so far, and the total."""
 
 
 async def fold(
-    log: EventLog, state: State, ends: Ends, *, progress: Progress | None = None
+    log: EventLog, state: State, ends: StreamPositions, *, progress: FoldProgressCallback | None = None
 ) -> None:
     """Fold both streams into `state` up to `ends`, and call `progress` after each batch.
 
@@ -90,13 +90,13 @@ async def fold(
         await streams.close()
 
 
-def _report_progress(progress: Progress | None, state: State, ends: Ends) -> None:
+def _report_progress(progress: FoldProgressCallback | None, state: State, ends: StreamPositions) -> None:
     if progress is not None:
         progress(state.decided.sequence + state.observed.sequence, ends.total)
 
 
-async def chronicle(
-    log: EventLog, ends: Ends, *, since_ns: int = 0, follow: bool = False
+async def read_chronologically(
+    log: EventLog, ends: StreamPositions, *, since_ns: int = 0, follow: bool = False
 ) -> AsyncGenerator[Stored, None]:
     """Yield the messages of both streams in the order of their server timestamps.
 
@@ -111,12 +111,12 @@ async def chronicle(
     """
     after = {stream: await _find_start(log, stream, ends, since_ns) for stream in Stream}
     sources = {
-        stream: read_range(log, stream, after=after[stream], upto=ends.last(stream))
+        stream: read_range(log, stream, after=after[stream], upto=ends.get_sequence(stream))
         for stream in Stream
     }
     async with aclosing(sources[Stream.OBSERVATIONS]), aclosing(sources[Stream.DECISIONS]):
         heads = {stream: await anext(source, None) for stream, source in sources.items()}
-        while head := min(filter(None, heads.values()), key=chronicled, default=None):
+        while head := min(filter(None, heads.values()), key=get_chronological_key, default=None):
             yield head
             stream = Stream.of(head.subject)
             heads[stream] = await anext(sources[stream], None)
@@ -126,38 +126,38 @@ async def chronicle(
                 yield stored
 
 
-async def stored_at(log: EventLog, stream: Stream, sequence: int) -> int:
+async def read_timestamp_ns(log: EventLog, stream: Stream, sequence: int) -> int:
     """Return a message's server timestamp in Unix nanoseconds, or 0 if it does not exist."""
     stored = await log.get(stream, sequence) if sequence else None
     return stored.time_ns if stored is not None else 0
 
 
-async def newest_ns(log: EventLog, ends: Ends) -> int:
+async def read_newest_timestamp_ns(log: EventLog, ends: StreamPositions) -> int:
     """Return the server timestamp of the newest message up to `ends`, in Unix nanoseconds.
 
     This serves as the current time for a log that is not being written to.
     """
-    return max([await stored_at(log, stream, ends.last(stream)) for stream in Stream])
+    return max([await read_timestamp_ns(log, stream, ends.get_sequence(stream)) for stream in Stream])
 
 
-async def _find_start(log: EventLog, stream: Stream, ends: Ends, since_ns: int) -> int:
+async def _find_start(log: EventLog, stream: Stream, ends: StreamPositions, since_ns: int) -> int:
     """Find the sequence after which to read a stream, including the lookback for pod names."""
     first = (await log.info(stream)).first
     if not since_ns:
         return first - 1
-    before = await last_where(log, stream, ends, lambda stored: stored.time_ns < since_ns)
+    before = await find_last_matching(log, stream, ends, lambda stored: stored.time_ns < since_ns)
     return max(first - 1, before - _LOOKBACK_MESSAGES)
 
 
-async def last_where(
-    log: EventLog, stream: Stream, ends: Ends, predicate: Callable[[Stored], bool]
+async def find_last_matching(
+    log: EventLog, stream: Stream, ends: StreamPositions, predicate: Callable[[Stored], bool]
 ) -> int:
     """Find the sequence of the last message that satisfies a predicate, or 0 if none does.
 
     This is a binary search, so the predicate must be true up to some message and false after it.
     Messages that are trimmed during the search count as true.
     """
-    low, high = (await log.info(stream)).first, ends.last(stream)
+    low, high = (await log.info(stream)).first, ends.get_sequence(stream)
     head = low
     while low <= high:
         middle = (low + high) // 2
@@ -169,21 +169,21 @@ async def last_where(
     return high if high >= head else 0
 
 
-def chronicled(stored: Stored) -> tuple[int, bool]:
+def get_chronological_key(stored: Stored) -> tuple[int, bool]:
     """Return the key that sorts messages by server timestamp, with observations first on a tie."""
     return stored.time_ns, Stream.of(stored.subject) is Stream.DECISIONS
 
 
-async def _follow(log: EventLog, ends: Ends) -> AsyncGenerator[Stored, None]:
+async def _follow(log: EventLog, ends: StreamPositions) -> AsyncGenerator[Stored, None]:
     """Yield new messages indefinitely, in sorted batches that are a tenth of a second apart."""
     # Read decisions first, so that the observations they are based on are already available.
     streams = Stream.DECISIONS, Stream.OBSERVATIONS
-    readers = [await log.read(stream, after=ends.last(stream)) for stream in streams]
+    readers = [await log.read(stream, after=ends.get_sequence(stream)) for stream in streams]
     try:
         while True:
             await asyncio.sleep(_BATCH_S)
             pages = [await reader.next(limit=_PAGE_SIZE, timeout_s=0.0) for reader in readers]
-            for stored in sorted(chain(*pages), key=chronicled):
+            for stored in sorted(chain(*pages), key=get_chronological_key):
                 yield stored
     finally:
         for reader in readers:

@@ -40,7 +40,7 @@ class _Versions(msgspec.Struct, kw_only=True):
     version: str = ""
 
 
-class Head(_Versions, kw_only=True):
+class SnapshotHeader(_Versions, kw_only=True):
     """The metadata at the start of a snapshot. The field names are part of the stored format.
 
     Attributes:
@@ -58,9 +58,9 @@ class Head(_Versions, kw_only=True):
     streams: dict[str, str]
 
 
-def pack(state: State, streams: Mapping[Stream, StreamInfo], taken_s: float) -> bytes:
+def encode_snapshot(state: State, streams: Mapping[Stream, StreamInfo], taken_s: float) -> bytes:
     """Encode a state as a snapshot. The state must be between two cycles."""
-    head = Head(
+    head = SnapshotHeader(
         format=FORMAT,
         schema=SCHEMA,
         rules=RULES,
@@ -75,7 +75,7 @@ def pack(state: State, streams: Mapping[Stream, StreamInfo], taken_s: float) -> 
     return _compute_checksum(rest) + b" " + rest
 
 
-def unpack(data: bytes) -> tuple[Head, State]:
+def decode_snapshot(data: bytes) -> tuple[SnapshotHeader, State]:
     """Decode the header and the state of a snapshot, without validating them against the log.
 
     Raises:
@@ -88,7 +88,7 @@ def unpack(data: bytes) -> tuple[Head, State]:
     _check_version(line)
     if _compute_checksum(rest) != checksum:
         raise BadSnapshot("the snapshot is damaged: its checksum does not match")
-    head = _decode_header(line, Head)
+    head = _decode_header(line, SnapshotHeader)
     state = restore(body)
     if (state.decided, state.observed) != (head.decided, head.observed):
         raise BadSnapshot("the log position of the snapshot's state differs from its header")
@@ -98,7 +98,7 @@ def unpack(data: bytes) -> tuple[Head, State]:
     return head, state
 
 
-def head_in(data: bytes) -> Head:
+def decode_snapshot_header(data: bytes) -> SnapshotHeader:
     """Decode only the header of a snapshot, without verifying the checksum.
 
     Raises:
@@ -107,7 +107,7 @@ def head_in(data: bytes) -> Head:
     """
     line = data.partition(b" ")[2].partition(b"\n")[0]
     _check_version(line)
-    return _decode_header(line, Head)
+    return _decode_header(line, SnapshotHeader)
 
 
 def _decode_header(line: bytes, type: type[N]) -> N:

@@ -23,7 +23,7 @@ from typing import Final, NamedTuple
 
 from mcs.errors import BadFrame, BadSnapshot, LogLost, McsError, NewerFormat, Unavailable
 from mcs.events import codec
-from mcs.log.snapshot_format import Head, pack, unpack
+from mcs.log.snapshot_format import SnapshotHeader, encode_snapshot, decode_snapshot
 from mcs.ports import Clock, EventLog, Fork, Snapshots, Stream, StreamInfo
 from mcs.projections.state import RULES, State
 from mcs.settings import SchedulerSettings
@@ -32,17 +32,17 @@ _BASE_PREFIX: Final = "base-"
 _logger = logging.getLogger(__name__)
 
 
-def name_of(decision: int, *, base: bool) -> str:
+def format_snapshot_name(decision: int, *, base: bool) -> str:
     """Return the name of the snapshot that ends with the given decision sequence."""
     return f"{_BASE_PREFIX if base else 'decision-'}{decision:012d}"
 
 
-def base_sequence(name: str) -> int | None:
+def parse_base_sequence(name: str) -> int | None:
     """Return the last decision sequence of a base snapshot, or None for any other name."""
     return int(name.removeprefix(_BASE_PREFIX)) if name.startswith(_BASE_PREFIX) else None
 
 
-def sequence_of(name: str) -> int:
+def parse_snapshot_sequence(name: str) -> int:
     """Parse the last decision sequence from a snapshot's name, or return -1 for other names."""
     match = re.fullmatch(r"(?:base|decision)-(\d+)", name)
     return int(match[1]) if match else -1
@@ -55,7 +55,7 @@ class SchedulerStart(NamedTuple):
     origin: str
 
 
-async def newest(
+async def load_newest_snapshot(
     snapshots: Snapshots | None, log: EventLog, clock: Clock, infos: Mapping[Stream, StreamInfo]
 ) -> SchedulerStart:
     """Load the newest snapshot that matches the log, or else return an empty state.
@@ -63,7 +63,7 @@ async def newest(
     Raises:
         LogLost, NewerFormat, Unavailable: See `find_matching_snapshot`.
     """
-    snapshot = await fitting(snapshots, log, infos, level=logging.WARNING)
+    snapshot = await find_matching_snapshot(snapshots, log, infos, level=logging.WARNING)
     if snapshot is None:
         messages = sum(info.last - info.first + 1 for info in infos.values())
         return SchedulerStart(State(), f"no snapshot: folding the whole log, {messages:,} messages")
@@ -74,14 +74,14 @@ async def newest(
     return SchedulerStart(state, f"{origin} ({age} old, {_format_size(size)}) + {tail:,} messages")
 
 
-async def fitting(
+async def find_matching_snapshot(
     snapshots: Snapshots | None,
     log: EventLog,
     infos: Mapping[Stream, StreamInfo],
     *,
     wanted: Callable[[int], bool] = lambda _decided: True,
     level: int = logging.DEBUG,
-) -> tuple[Head, State, int] | None:
+) -> tuple[SnapshotHeader, State, int] | None:
     """Find the newest usable snapshot that matches this log.
 
     Args:
@@ -106,16 +106,16 @@ async def fitting(
         except Unavailable as error:
             _logger.log(level, "cannot list snapshots: %s", error)
             problems["store"] = error
-    for name in filter(lambda name: wanted(sequence_of(name)), names):
+    for name in filter(lambda name: wanted(parse_snapshot_sequence(name)), names):
         assert snapshots is not None, "names can only come from a snapshot store"
         try:
             data = await snapshots.load(name)
-            head, state = unpack(data)
+            head, state = decode_snapshot(data)
         except (BadSnapshot, Unavailable) as error:
             problems[name] = error
         else:
             try:
-                await check_log(head, log, infos)
+                await check_snapshot_matches_log(head, log, infos)
                 return head, state, len(data)
             except BadSnapshot as error:
                 problems[name] = error
@@ -144,13 +144,13 @@ class Snapshotter:
         self._interval_start_s = 0.0
         self._saving: set[asyncio.Task[None]] = set()
 
-    def begin(self, state: State, streams: Mapping[Stream, StreamInfo]) -> None:
+    def restart_interval(self, state: State, streams: Mapping[Stream, StreamInfo]) -> None:
         """Restart the interval until the next snapshot from this state and the current time."""
         self._streams = streams
         self._position = state.position
         self._interval_start_s = self._clock.monotonic()
 
-    def consider(self, state: State, *, base: bool = False) -> None:
+    def save_if_due(self, state: State, *, base: bool = False) -> None:
         """Start saving a snapshot in the background if one is due.
 
         Args:
@@ -162,11 +162,11 @@ class Snapshotter:
             return
         if not base and (self._saving or not self._is_due(state)):
             return
-        self.begin(state, self._streams)
+        self.restart_interval(state, self._streams)
         streams, now_s = self._streams, self._clock.now()
         # The state is encoded in a fork, so the scheduler can keep modifying its own copy.
-        data = self._fork.start(lambda: pack(state, streams, now_s))
-        name = name_of(state.decided.sequence, base=base)
+        data = self._fork.start(lambda: encode_snapshot(state, streams, now_s))
+        name = format_snapshot_name(state.decided.sequence, base=base)
         saving = asyncio.create_task(self._save(self._snapshots, name, data))
         self._saving.add(saving)
         saving.add_done_callback(self._saving.discard)
@@ -193,7 +193,7 @@ class Snapshotter:
                 raise BadSnapshot("the data that was read back differs from the data written")
             took_s = self._clock.monotonic() - began_s
             _logger.info("snapshot %s stored: %s in %.1f s", name, _format_size(len(data)), took_s)
-            kept = [each for each in await snapshots.names() if base_sequence(each) is None]
+            kept = [each for each in await snapshots.names() if parse_base_sequence(each) is None]
             for old in kept[self._settings.snapshots_kept :]:
                 await snapshots.delete(old)
         except McsError as error:
@@ -202,7 +202,7 @@ class Snapshotter:
             _logger.exception("cannot save snapshot %s; the next one is tried later", name)
 
 
-async def check_log(head: Head, log: EventLog, infos: Mapping[Stream, StreamInfo]) -> None:
+async def check_snapshot_matches_log(head: SnapshotHeader, log: EventLog, infos: Mapping[Stream, StreamInfo]) -> None:
     """Check that a snapshot belongs to this log and that the next decision confirms its state.
 
     Raises:

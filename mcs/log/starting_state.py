@@ -6,14 +6,14 @@ that needs only the current state starts from the newest snapshot, which is much
 
 from __future__ import annotations
 
-from mcs.log.reader import Ends
-from mcs.log.snapshots import fitting
+from mcs.log.reader import StreamPositions
+from mcs.log.snapshots import find_matching_snapshot
 from mcs.ports import EventLog, Snapshots, Stream
 from mcs.projections.state import State
 
 
-async def starting_state(
-    log: EventLog, snapshots: Snapshots | None, ends: Ends, *, whole: bool
+async def load_starting_state(
+    log: EventLog, snapshots: Snapshots | None, ends: StreamPositions, *, whole: bool
 ) -> State:
     """Load a state from which the log can be folded up to `ends`.
 
@@ -36,5 +36,5 @@ async def starting_state(
     def wanted(decided: int) -> bool:
         return decided == last_trimmed if whole else last_trimmed <= decided < ends.decisions
 
-    snapshot = await fitting(snapshots, log, infos, wanted=wanted)
+    snapshot = await find_matching_snapshot(snapshots, log, infos, wanted=wanted)
     return snapshot[1] if snapshot is not None else State()

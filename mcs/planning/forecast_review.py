@@ -14,7 +14,7 @@ from mcs.planning.forecast import forecast
 from mcs.projections.state import DecodedDecision, Listener, State
 
 
-class Review(msgspec.Struct, kw_only=True):
+class ForecastReview(msgspec.Struct, kw_only=True):
     """A wait forecast for one pod, together with the pod's actual wait.
 
     Attributes:
@@ -31,7 +31,7 @@ class Review(msgspec.Struct, kw_only=True):
     waited_s: float = 0.0
     placed: bool = False
 
-    def held(self, limit_s: int | None) -> bool | None:
+    def was_placed_within(self, limit_s: int | None) -> bool | None:
         """Return whether the pod was placed within `limit_s` seconds of the forecast.
 
         The result is None if there is no limit, or if the pod still waits and the limit has not
@@ -42,29 +42,29 @@ class Review(msgspec.Struct, kw_only=True):
         return self.waited_s <= limit_s
 
 
-class Score(msgspec.Struct, frozen=True, kw_only=True):
+class ForecastScore(msgspec.Struct, frozen=True, kw_only=True):
     """The number of correct forecasts (`held`), out of all with a known outcome (`of`)."""
 
     held: int
     of: int
 
 
-def score(reviews: list[Review], field: str) -> Score:
+def score_forecasts(reviews: list[ForecastReview], field: str) -> ForecastScore:
     """Count the correct forecasts for one `Forecast` field, either `likely_s` or `within_s`."""
-    outcomes = [review.held(getattr(review.forecast, field)) for review in reviews]
-    return Score(held=outcomes.count(True), of=outcomes.count(True) + outcomes.count(False))
+    outcomes = [review.was_placed_within(getattr(review.forecast, field)) for review in reviews]
+    return ForecastScore(held=outcomes.count(True), of=outcomes.count(True) + outcomes.count(False))
 
 
 class ForecastReviewer(Listener):
     """A listener that makes a forecast when a pod is deferred, at most one in `every_s`."""
 
     def __init__(self, every_s: float) -> None:
-        self._reviews: dict[str, Review] = {}
+        self._reviews: dict[str, ForecastReview] = {}
         self._every_ns = int(every_s * 1e9)
         self._deferred: list[str] = []
         self._due_ns = 0
 
-    def collect_reviews(self, state: State) -> list[Review]:
+    def collect_reviews(self, state: State) -> list[ForecastReview]:
         """Return all reviews, oldest first, with the waits up to the time of `state`."""
         for uid, review in self._reviews.items():
             if not review.placed and uid in state.backlog.proxies:
@@ -92,7 +92,7 @@ class ForecastReviewer(Listener):
             return
         self._due_ns = state.now_ns + self._every_ns
         proxy = state.backlog.proxies[new[0]]
-        self._reviews[proxy.uid] = Review(
+        self._reviews[proxy.uid] = ForecastReview(
             source=proxy.source,
             namespace=proxy.namespace,
             name=proxy.name,

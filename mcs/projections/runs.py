@@ -19,7 +19,7 @@ from mcs.projections.state import State
 from mcs.quantities import Resources
 
 
-class Run(msgspec.Struct, kw_only=True):
+class PlacementRun(msgspec.Struct, kw_only=True):
     """The period in which one placement of a pod held capacity on a node.
 
     Times are Unix milliseconds by the clock of the NATS server.
@@ -61,8 +61,8 @@ class RunTracker(PlacementListener):
     """
 
     def __init__(self) -> None:
-        self.ended: list[Run] = []
-        self.running: dict[str, Run] = {}
+        self.ended: list[PlacementRun] = []
+        self.running: dict[str, PlacementRun] = {}
 
     def on_attach(self, state: State) -> None:
         """Start tracking the runs that are in progress, whose start time is unknown."""
@@ -87,7 +87,7 @@ class RunTracker(PlacementListener):
                 del self.running[id]
                 self._end(run, placement, now_ms)
 
-    def _end(self, run: Run, placement: Placement | None, now_ms: int) -> None:
+    def _end(self, run: PlacementRun, placement: Placement | None, now_ms: int) -> None:
         """Finish a run, and keep it if it had started. `placement` is None if the pod is gone."""
         run.deleted = placement is None or placement.deleting or not placement.phase.ended
         run.started = run.started or (placement is not None and placement.started)
@@ -102,8 +102,8 @@ def _has_node(placement: Placement) -> bool:
     return bool(seen) or not get_prospective_pool(placement.node)
 
 
-def _create_run(placement: Placement, now_ms: int) -> Run:
-    return Run(
+def _create_run(placement: Placement, now_ms: int) -> PlacementRun:
+    return PlacementRun(
         uid=placement.uid,
         source=placement.source,
         namespace=placement.namespace,

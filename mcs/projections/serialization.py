@@ -23,7 +23,7 @@ from mcs.projections.ledger import LedgerDump
 from mcs.projections.membership import ClusterMember
 from mcs.projections.objects import ObjectsDump
 from mcs.projections.run_history import PastRuns
-from mcs.projections.state import Skipped, State
+from mcs.projections.state import SkipStatistics, State
 
 _PLAIN_FIELDS: Final = (
     *(
@@ -62,7 +62,7 @@ class _StateDump(msgspec.Struct, kw_only=True):
     elapsed_ms: int
     longest_gap_ms: int
     compaction: CompactionProgress
-    skipped: dict[str, Skipped]
+    skipped: dict[str, SkipStatistics]
     observed: LogPosition
     decided: LogPosition
     tip: str

@@ -50,7 +50,7 @@ _NOT_ADMITTED: Final = {
 
 
 @always_hashed("count sequence subject writers")
-class Skipped(msgspec.Struct):
+class SkipStatistics(msgspec.Struct):
     """Statistics about the events or frames that were skipped for one reason.
 
     Attributes:
@@ -150,7 +150,7 @@ class State(ProjectionTables):
         self.cycle = 0
         self.longest_gap_ms = 0
         self.commands: dict[str, None] = {}
-        self.skipped: dict[str, Skipped] = {}
+        self.skipped: dict[str, SkipStatistics] = {}
         self.tip = ""
         self.foreign = ""
         self.lasts: dict[str, LogPosition] = {}
@@ -294,7 +294,7 @@ class State(ProjectionTables):
     def _skip(self, kind: str, sequence: int, subject: str) -> None:
         if kind not in self.skipped and len(self.skipped) >= MAX_SKIPPED:
             kind = _OTHERS
-        entry = self.skipped.setdefault(kind, Skipped())
+        entry = self.skipped.setdefault(kind, SkipStatistics())
         entry.count, entry.sequence, entry.subject = entry.count + 1, sequence, subject
         writer = subject.split(".")[2] if subject.startswith("mcs.obs.") else "decisions"
         if writer not in entry.writers and len(entry.writers) >= MAX_SKIPPED:

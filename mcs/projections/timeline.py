@@ -13,11 +13,11 @@ from typing import Final
 import msgspec
 
 # These are the limits for one response to the web UI.
-SAMPLES: Final = 1000
-MARKS: Final = 2000
+MAX_SAMPLES: Final = 1000
+MAX_MARKS: Final = 2000
 
 
-class Sample(msgspec.Struct, frozen=True, array_like=True):
+class TimelineSample(msgspec.Struct, frozen=True, array_like=True):
     """The number of pending pods, and of running pods in each cluster, at one point in time."""
 
     time_ms: int
@@ -33,7 +33,7 @@ class ClusterMark(msgspec.Struct, frozen=True, array_like=True):
     what: str
 
 
-class TimeLine(msgspec.Struct, frozen=True, kw_only=True):
+class Timeline(msgspec.Struct, frozen=True, kw_only=True):
     """The samples and cluster events of a period, as they are sent to the web UI.
 
     Attributes:
@@ -50,7 +50,7 @@ class TimeLine(msgspec.Struct, frozen=True, kw_only=True):
     begins_ms: int
 
 
-class Samples:
+class SampleSeries:
     """The encoded timeline samples of one segment of the log, in chronological order.
 
     Attributes:
@@ -63,7 +63,7 @@ class Samples:
         self.size = 0
         self._texts: list[bytes] = []
 
-    def add(self, sample: Sample) -> None:
+    def add(self, sample: TimelineSample) -> None:
         """Append a sample, which must not be older than any existing sample."""
         self.times.append(sample.time_ms)
         self._texts.append(msgspec.json.encode(sample))
@@ -74,20 +74,20 @@ class Samples:
         self.times, self._texts = self.times[::2], self._texts[::2]
         self.size = sum(map(len, self._texts))
 
-    def forget(self, before_ms: int) -> None:
+    def drop_before(self, before_ms: int) -> None:
         """Drop the samples that are older than `before_ms`."""
         count = bisect_left(self.times, before_ms)
         self.size -= sum(map(len, self._texts[:count]))
         del self.times[:count], self._texts[:count]
 
-    def between(self, from_ms: int, to_ms: int) -> list[bytes]:
+    def get_between(self, from_ms: int, to_ms: int) -> list[bytes]:
         """Return the samples of a period, starting with the one in effect at `from_ms`."""
         first = max(0, bisect_right(self.times, from_ms) - 1)
         return self._texts[first : bisect_right(self.times, to_ms)]
 
 
-def chosen(texts: Sequence[bytes]) -> list[msgspec.Raw]:
+def downsample(texts: Sequence[bytes]) -> list[msgspec.Raw]:
     """Select at most `MAX_SAMPLES` evenly spaced samples, always including the newest."""
     # The double negation rounds the quotient up.
-    step = -(-len(texts) // SAMPLES) or 1
+    step = -(-len(texts) // MAX_SAMPLES) or 1
     return [msgspec.Raw(text) for text in texts[(len(texts) - 1) % step :: step]]

@@ -17,7 +17,7 @@ from mcs.quantities import CPU, MEMORY, PODS, Resources, gpus
 _MS_PER_HOUR = 3_600_000
 
 
-class Holder(msgspec.Struct, frozen=True):
+class UsageKey(msgspec.Struct, frozen=True):
     """The source, namespace, user and target under which usage is accumulated.
 
     `user` is the creator of the pods, or an empty string if the creator is unknown.
@@ -29,14 +29,14 @@ class Holder(msgspec.Struct, frozen=True):
     target: str
 
 
-Sums = dict[Holder, Resources]
+UsageTotals = dict[UsageKey, Resources]
 """The accumulated usage for each key, as resource amounts multiplied by milliseconds.
 
 The resource `pods` counts the pods themselves.
 """
 
 
-class Hours(msgspec.Struct, frozen=True, kw_only=True):
+class UsageHours(msgspec.Struct, frozen=True, kw_only=True):
     """The usage of one source, namespace, user and target in a period, in resource-hours.
 
     `gpu_hours` covers all resources with `gpu` in their name.
@@ -59,12 +59,12 @@ class UsageMeter(PlacementListener):
         running: The number of pods with allocated resources, by target cluster.
     """
 
-    def __init__(self, sums: Sums | None = None) -> None:
+    def __init__(self, sums: UsageTotals | None = None) -> None:
         """Create a meter that continues from `sums`, the usage before it was attached."""
         self.running: dict[str, int] = {}
-        self._sums: Sums = {holder: dict(held) for holder, held in (sums or {}).items()}
+        self._sums: UsageTotals = {holder: dict(held) for holder, held in (sums or {}).items()}
         # The start time, the key and the requests of each metered placement, by placement id.
-        self._holding: dict[str, tuple[int, Holder, Resources]] = {}
+        self._holding: dict[str, tuple[int, UsageKey, Resources]] = {}
 
     def on_attach(self, state: State) -> None:
         """Start metering the placements that already hold resources."""
@@ -77,14 +77,14 @@ class UsageMeter(PlacementListener):
             if placement is not None and placement.holds_capacity:
                 if id not in self._holding:
                     user = state.backlog.users.get(placement.uid, "")
-                    holder = Holder(placement.source, placement.namespace, user, placement.target)
+                    holder = UsageKey(placement.source, placement.namespace, user, placement.target)
                     self._holding[id] = _get_now_ms(state), holder, placement.requests
                     self._count(holder.target, 1)
             elif ended := self._holding.pop(id, None):
                 _add_usage(self._sums, ended, _get_now_ms(state))
                 self._count(ended[1].target, -1)
 
-    def upto(self, now_ms: int) -> Sums:
+    def get_totals(self, now_ms: int) -> UsageTotals:
         """Return the usage up to the Unix time `now_ms`, which must not precede the last event."""
         sums = {holder: dict(held) for holder, held in self._sums.items()}
         for allocation in self._holding.values():
@@ -99,7 +99,7 @@ class UsageMeter(PlacementListener):
             del self.running[target]
 
 
-def plus(one: Sums, other: Sums, sign: int = 1) -> Sums:
+def add_usage_totals(one: UsageTotals, other: UsageTotals, sign: int = 1) -> UsageTotals:
     """Add two usage totals, or subtract `other` if `sign` is -1."""
     sums = {holder: dict(held) for holder, held in one.items()}
     for holder, held in other.items():
@@ -109,22 +109,22 @@ def plus(one: Sums, other: Sums, sign: int = 1) -> Sums:
     return sums
 
 
-def held_by(sums: Sums, fields: Collection[str]) -> Sums:
+def group_usage(sums: UsageTotals, fields: Collection[str]) -> UsageTotals:
     """Group usage totals by the given fields of `UsageKey`, and leave its other fields empty."""
-    blanks = {name: "" for name in Holder.__struct_fields__ if name not in fields}
-    grouped: Sums = {}
+    blanks = {name: "" for name in UsageKey.__struct_fields__ if name not in fields}
+    grouped: UsageTotals = {}
     for holder, held in sums.items():
-        grouped = plus(grouped, {msgspec.structs.replace(holder, **blanks): held})
+        grouped = add_usage_totals(grouped, {msgspec.structs.replace(holder, **blanks): held})
     return grouped
 
 
-def hours(sums: Sums) -> list[Hours]:
+def to_usage_hours(sums: UsageTotals) -> list[UsageHours]:
     """Convert usage totals to resource-hours, sorted by descending CPU usage.
 
     Keys without any usage are omitted.
     """
     rows = [
-        Hours(
+        UsageHours(
             source=holder.source,
             namespace=holder.namespace,
             user=holder.user,
@@ -142,7 +142,7 @@ def hours(sums: Sums) -> list[Hours]:
     )
 
 
-def _add_usage(sums: Sums, held: tuple[int, Holder, Resources], now_ms: int) -> None:
+def _add_usage(sums: UsageTotals, held: tuple[int, UsageKey, Resources], now_ms: int) -> None:
     since_ms, holder, requests = held
     totals = sums.setdefault(holder, {})
     for name, amount in {**requests, PODS: 1}.items():

@@ -8,11 +8,11 @@ from typing import Final
 import msgspec
 
 from mcs.errors import BadSettings
-from mcs.log.moments import Moment
+from mcs.log.moments import ResolvedPointInTime
 from mcs.ports import Stream
 from mcs.projections.state import State
-from mcs.projections.timeline import TimeLine
-from mcs.projections.usage import Hours, hours, plus
+from mcs.projections.timeline import Timeline
+from mcs.projections.usage import UsageHours, to_usage_hours, add_usage_totals
 from mcs.query.cache.log_cache import LogCache
 from mcs.query.cache.message_index import build_scope_key, get_scopes
 from mcs.query.errors import NotInLog
@@ -34,7 +34,7 @@ class PeriodUsage(msgspec.Struct, frozen=True, kw_only=True):
 
     from_ms: int
     to_ms: int
-    rows: list[Hours]
+    rows: list[UsageHours]
 
 
 class DecisionSummary(msgspec.Struct, frozen=True, kw_only=True):
@@ -67,7 +67,7 @@ class CachedHistory:
         try:
             while not reading.done():
                 await asyncio.wait([reading], timeout=_PROGRESS_S)
-                percent = int(self.cache.read * 100)
+                percent = int(self.cache.fraction_read * 100)
                 self._reader.on_progress(QueryProgress("reading", percent, 100, "% of the log"))
             await reading
         finally:
@@ -75,7 +75,7 @@ class CachedHistory:
 
     async def current_state(self) -> State:
         """Return the state at the end of the log, which the caller must not change."""
-        while not self.cache.current:
+        while not self.cache.is_current:
             await self.cache.changed.wait()
         return self.cache.state
 
@@ -84,7 +84,7 @@ class CachedHistory:
         moment = await self._reader.locate(at)
         return build_web_view(await self.cache.at(moment.ends), moment.time_ns)
 
-    async def timeline(self, period: tuple[str, str] | None = None) -> TimeLine:
+    async def timeline(self, period: tuple[str, str] | None = None) -> Timeline:
         """Return the timeline of the whole log, or a more detailed one of a period."""
         if period is None:
             return self.cache.get_timeline()
@@ -97,7 +97,7 @@ class CachedHistory:
         return PeriodUsage(
             from_ms=begin.time_ns // _NS_PER_MS,
             to_ms=end.time_ns // _NS_PER_MS,
-            rows=hours(plus(await self.cache.read_usage(end), before, -1)),
+            rows=to_usage_hours(add_usage_totals(await self.cache.read_usage(end), before, -1)),
         )
 
     async def next_decision(self, scope: str, at: str, *, backward: bool) -> DecisionSummary | None:
@@ -131,7 +131,7 @@ class CachedHistory:
         *,
         cluster: str = "",
         at: str = "",
-        compare: Moment | None = None,
+        compare: ResolvedPointInTime | None = None,
         with_forecast: bool = False,
         with_evidence: bool = False,
     ) -> list[PodExplanation]:
@@ -151,12 +151,12 @@ class CachedHistory:
                     compare=compare,
                 )
             except NotInLog:
-                if self.cache.read == 1:
+                if self.cache.fraction_read == 1:
                     raise
             # The pod's events may be in a part of the log that is not read yet.
             await asyncio.sleep(_RETRY_S)
 
-    async def _locate_period(self, since: str, until: str) -> tuple[Moment, Moment]:
+    async def _locate_period(self, since: str, until: str) -> tuple[ResolvedPointInTime, ResolvedPointInTime]:
         begin, end = await self._reader.locate(since), await self._reader.locate(until)
         if end.time_ns < begin.time_ns:
             raise BadSettings("the period ends before it begins: swap `from` and `to`")

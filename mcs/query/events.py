@@ -9,7 +9,7 @@ import msgspec
 
 from mcs.errors import BadName, BadSettings
 from mcs.events import Decision, Observation
-from mcs.log.reader import Ends, chronicle
+from mcs.log.reader import StreamPositions, read_chronologically
 from mcs.names import PodKey
 from mcs.ports import Stream
 from mcs.query.reader import StateReader
@@ -87,7 +87,7 @@ def parse_pod(text: str) -> PodKey:
 
 
 async def build_filter(
-    reader: StateReader, ends: Ends, *, cluster: str = "", pod: str, since: str, follow: bool
+    reader: StateReader, ends: StreamPositions, *, cluster: str = "", pod: str, since: str, follow: bool
 ) -> EventFilter:
     """Build a filter. In an exported log, a relative `since` refers to the end of the log.
 
@@ -112,10 +112,10 @@ async def read_events(
 ) -> AsyncGenerator[LogEntry, None]:
     """Yield the matching events of both streams, oldest first."""
     log, formatter = reader.log, LogFormatter()
-    ends = await Ends.of(log)
+    ends = await StreamPositions.from_log(log)
     identities = {stream: (await log.info(stream)).identity for stream in Stream}
     wanted = await build_filter(reader, ends, cluster=cluster, pod=pod, since=since, follow=follow)
-    async with aclosing(chronicle(log, ends, since_ns=wanted.since_ns, follow=follow)) as messages:
+    async with aclosing(read_chronologically(log, ends, since_ns=wanted.since_ns, follow=follow)) as messages:
         async for stored in messages:
             for index, line in enumerate(formatter.format_message(stored)):
                 if wanted.matches(line):

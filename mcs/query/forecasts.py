@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 from rich.console import Group, RenderableType
 
-from mcs.planning.forecast_review import ForecastReviewer, Review, Score, score
+from mcs.planning.forecast_review import ForecastReviewer, ForecastReview, ForecastScore, score_forecasts
 from mcs.ports import Stream
 from mcs.query.reader import StateReader
 from mcs.text.amounts import format_clock_time
@@ -29,9 +29,9 @@ class ForecastAccuracy(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     begin_ns: int
-    within: Score
-    likely: Score
-    forecasts: list[Review]
+    within: ForecastScore
+    likely: ForecastScore
+    forecasts: list[ForecastReview]
 
 
 async def review_forecasts(reader: StateReader) -> ForecastAccuracy:
@@ -45,8 +45,8 @@ async def review_forecasts(reader: StateReader) -> ForecastAccuracy:
     reviews = reviewer.collect_reviews(state)
     return ForecastAccuracy(
         begin_ns=begin_ns,
-        within=score(reviews, "within_s"),
-        likely=score(reviews, "likely_s"),
+        within=score_forecasts(reviews, "within_s"),
+        likely=score_forecasts(reviews, "likely_s"),
         forecasts=reviews,
     )
 
@@ -77,7 +77,7 @@ def format_accuracy(accuracy: ForecastAccuracy) -> RenderableType:
     return Group(*map(to_rich_text, lines))
 
 
-def _format_score(result: Score) -> str:
+def _format_score(result: ForecastScore) -> str:
     if not result.of:
         return "none to compare yet"
     return f"{result.held} of {result.of} ({result.held / result.of:.0%})"

@@ -12,8 +12,8 @@ from collections.abc import AsyncGenerator, Sequence
 from mcs.errors import BadFrame, BadSettings
 from mcs.events import SCHEMA, codec, subjects
 from mcs.events.checkpoints import Checkpoint
-from mcs.log.moments import Moment
-from mcs.log.reader import Ends, chronicle
+from mcs.log.moments import ResolvedPointInTime
+from mcs.log.reader import StreamPositions, read_chronologically
 from mcs.planning.forecast import forecast_if_quick
 from mcs.ports import Archive, Fork, Storage, Stored, Stream, StreamInfo
 from mcs.projections.state import Listener, State
@@ -24,7 +24,7 @@ from mcs.query.cache.log_cache import LogCache
 from mcs.query.cached_history import CachedHistory
 from mcs.query.events import LogEntry, parse_pod, read_events
 from mcs.query.forecasts import ForecastAccuracy, review_forecasts
-from mcs.query.playback import Player, prepare_player
+from mcs.query.playback import LogPlayer, prepare_player
 from mcs.query.pods.pod_history import PodHistory, read_pod_histories
 from mcs.query.pods.pod_trace import read_spans
 from mcs.query.progress import QueryProgress
@@ -63,7 +63,7 @@ class History:
 
     # States
 
-    async def locate(self, at: PointInTime = "") -> Moment:
+    async def locate(self, at: PointInTime = "") -> ResolvedPointInTime:
         """Resolve a point in time to a fixed position, so that several queries can share it."""
         return await self._reader.locate(at)
 
@@ -73,7 +73,7 @@ class History:
 
     async def catch_up(self, state: State) -> None:
         """Update a state that `at` returned with the messages that were appended since then."""
-        await self._reader.fold(state, await Ends.of(self._reader.log))
+        await self._reader.fold(state, await StreamPositions.from_log(self._reader.log))
 
     async def fold(
         self, *listeners: Listener, since: PointInTime = "", until: PointInTime = ""
@@ -128,7 +128,7 @@ class History:
 
     async def replay(
         self, since: PointInTime = "", until: PointInTime = "", *, speed: float = 10.0
-    ) -> Player:
+    ) -> LogPlayer:
         """Return a player that folds a period at a multiple of its real speed (`mcs replay`)."""
         end = await self.locate(until)
         start = await self.locate(since) if since else None
@@ -218,8 +218,8 @@ class History:
 
     def messages(self, streams: dict[Stream, StreamInfo]) -> AsyncGenerator[Stored, None]:
         """Iterate over the undecoded messages, oldest first, up to the result of `streams`."""
-        ends = Ends(streams[Stream.DECISIONS].last, streams[Stream.OBSERVATIONS].last)
-        return chronicle(self._reader.log, ends)
+        ends = StreamPositions(streams[Stream.DECISIONS].last, streams[Stream.OBSERVATIONS].last)
+        return read_chronologically(self._reader.log, ends)
 
     async def size(self) -> LogSize | None:
         """Return the disk space that the log takes in NATS, or None for an exported log."""
@@ -245,7 +245,7 @@ class History:
         previous.cache.reopen(reader.log, reader.snapshots)
         return CachedHistory(reader, previous.cache)
 
-    async def _locate_period(self, since: PointInTime, until: PointInTime) -> tuple[Moment, Moment]:
+    async def _locate_period(self, since: PointInTime, until: PointInTime) -> tuple[ResolvedPointInTime, ResolvedPointInTime]:
         begin, end = await self._reader.locate_period(since, until)
         # Without `until`, the order can only be wrong because the clocks of hosts differ.
         if until and end.time_ns < begin.time_ns:

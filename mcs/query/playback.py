@@ -20,9 +20,9 @@ from mcs.errors import BadFrame
 from mcs.events import DecisionFrame, codec
 from mcs.events.frames import digest
 from mcs.log.merged_streams import MergedStreams
-from mcs.log.moments import Moment
+from mcs.log.moments import ResolvedPointInTime
 from mcs.log.ranges import read_range
-from mcs.log.reader import Ends, Progress, chronicle
+from mcs.log.reader import StreamPositions, FoldProgressCallback, read_chronologically
 from mcs.ports import Clock, EventLog, Stored, Stream
 from mcs.projections.state import State
 from mcs.query.progress import QueryProgress
@@ -66,7 +66,7 @@ class PlaybackStep(msgspec.Struct, frozen=True, kw_only=True):
     shortened_s: float = 0.0
 
 
-class Player:
+class LogPlayer:
     """A player that folds a period of the log in real time, or faster or slower.
 
     Attributes:
@@ -80,8 +80,8 @@ class Player:
         clock: Clock,
         pace: PlaybackSpeed,
         *,
-        start: Ends,
-        ends: Ends,
+        start: StreamPositions,
+        ends: StreamPositions,
         state: State | None = None,
     ) -> None:
         """Prepare to play a period of a log.
@@ -108,7 +108,7 @@ class Player:
         self._next = 0, 0
         self._tip = ""
 
-    async def fast_forward(self, progress: Progress) -> None:
+    async def fast_forward(self, progress: FoldProgressCallback) -> None:
         """Fold everything before the start at full speed.
 
         Raises:
@@ -136,7 +136,7 @@ class Player:
             self._log, Stream.DECISIONS, after=decided, upto=self._ends.decisions
         )
         try:
-            messages = chronicle(self._log, self._ends, since_ns=self._pace.since_ns)
+            messages = read_chronologically(self._log, self._ends, since_ns=self._pace.since_ns)
             async with aclosing(messages):
                 async for stored in messages:
                     lines = tuple(formatter.format_message(stored))
@@ -215,13 +215,13 @@ class Player:
 
 
 async def prepare_player(
-    reader: StateReader, start: Moment | None, end: Moment, speed: float
-) -> Player:
+    reader: StateReader, start: ResolvedPointInTime | None, end: ResolvedPointInTime, speed: float
+) -> LogPlayer:
     """Create a player, and fold the log up to `start`. Without `start`, it plays the whole log."""
-    begin = start.ends if start is not None else Ends(0, 0)
+    begin = start.ends if start is not None else StreamPositions(0, 0)
     state = await reader.snapshot_before(begin)
     pace = PlaybackSpeed(speed=speed, since_ns=start.time_ns if start else 0)
-    player = Player(reader.log, reader.clock, pace, start=begin, ends=end.ends, state=state)
+    player = LogPlayer(reader.log, reader.clock, pace, start=begin, ends=end.ends, state=state)
     await player.fast_forward(
         lambda done, total: reader.on_progress(QueryProgress("reading", done, total))
     )

@@ -8,15 +8,15 @@ import msgspec
 
 from mcs.errors import BeforeLog
 from mcs.events.checkpoints import Checkpoint
-from mcs.log.moments import Moment, find, parse_moment
-from mcs.log.reader import Ends, fold, newest_ns, stored_at
-from mcs.log.starting_state import starting_state
+from mcs.log.moments import ResolvedPointInTime, resolve_point_in_time, parse_point_in_time
+from mcs.log.reader import StreamPositions, fold, read_newest_timestamp_ns, read_timestamp_ns
+from mcs.log.starting_state import load_starting_state
 from mcs.ports import Clock, EventLog, Snapshots, Stream
 from mcs.projections.state import State
 from mcs.query.progress import NoticeCallback, ProgressCallback, QueryProgress, ignore_report
 from mcs.text.amounts import format_clock_time
 
-PointInTime = str | Moment
+PointInTime = str | ResolvedPointInTime
 """A text that `--at` accepts, an empty string for the present, or a result of `locate`."""
 
 
@@ -47,28 +47,28 @@ class StateReader(msgspec.Struct, frozen=True, kw_only=True):
     on_progress: ProgressCallback = ignore_report
     on_notice: NoticeCallback = ignore_report
 
-    async def now_s(self, ends: Ends) -> float:
+    async def now_s(self, ends: StreamPositions) -> float:
         """Return the current Unix time, or for an exported log the time of its last message."""
-        return await newest_ns(self.log, ends) / 1e9 if self.export else self.clock.now()
+        return await read_newest_timestamp_ns(self.log, ends) / 1e9 if self.export else self.clock.now()
 
     async def first_time_ns(self, stream: Stream) -> int:
         """Return the Unix time of the oldest message of a stream, or 0 if it is empty."""
-        return await stored_at(self.log, stream, (await self.log.info(stream)).first)
+        return await read_timestamp_ns(self.log, stream, (await self.log.info(stream)).first)
 
-    async def locate(self, at: PointInTime = "") -> Moment:
+    async def locate(self, at: PointInTime = "") -> ResolvedPointInTime:
         """Find the position of a point in time.
 
         Raises:
             BadSettings: The text is neither a time nor a position.
             NoSuchMoment: The log does not contain that point in time.
         """
-        if isinstance(at, Moment):
+        if isinstance(at, ResolvedPointInTime):
             return at
-        ends = await Ends.of(self.log)
+        ends = await StreamPositions.from_log(self.log)
         now_s = await self.now_s(ends)
-        return await find(self.log, parse_moment(at, now_s), ends, now_s)
+        return await resolve_point_in_time(self.log, parse_point_in_time(at, now_s), ends, now_s)
 
-    async def locate_period(self, since: PointInTime, until: PointInTime) -> tuple[Moment, Moment]:
+    async def locate_period(self, since: PointInTime, until: PointInTime) -> tuple[ResolvedPointInTime, ResolvedPointInTime]:
         """Find the beginning and the end of a period.
 
         The period begins with the log if `since` is empty. It also does so, with a notice, if the
@@ -89,24 +89,24 @@ class StateReader(msgspec.Struct, frozen=True, kw_only=True):
             self.on_notice(
                 f"{begins}, so the result does not cover the whole period since {since}{hint}"
             )
-        return Moment(ends=Ends(0, 0), time_ns=begins_ns, decided_ns=0), end
+        return ResolvedPointInTime(ends=StreamPositions(0, 0), time_ns=begins_ns, decided_ns=0), end
 
     async def first_state(self) -> State:
         """Return the state with which the log begins. It is empty unless the log was trimmed."""
-        return await starting_state(self.log, self.snapshots, Ends(0, 0), whole=True)
+        return await load_starting_state(self.log, self.snapshots, StreamPositions(0, 0), whole=True)
 
-    async def snapshot_before(self, ends: Ends) -> State:
+    async def snapshot_before(self, ends: StreamPositions) -> State:
         """Return the state of the newest snapshot before a position, or the first state."""
-        return await starting_state(self.log, self.snapshots, ends, whole=not ends.total)
+        return await load_starting_state(self.log, self.snapshots, ends, whole=not ends.total)
 
-    async def state_at(self, ends: Ends) -> State:
+    async def state_at(self, ends: StreamPositions) -> State:
         """Return a new state at a position, from which the rest of the log can be folded."""
         state = await self.snapshot_before(ends)
         if ends.total:
             await self.fold(state, ends)
         return state
 
-    async def fold(self, state: State, ends: Ends) -> None:
+    async def fold(self, state: State, ends: StreamPositions) -> None:
         """Fold the log into a state up to a position, and report the progress."""
 
         def report(done: int, total: int) -> None:

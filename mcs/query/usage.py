@@ -10,8 +10,8 @@ from rich.console import Group, RenderableType
 
 from mcs.errors import BadSettings
 from mcs.events.checkpoints import Checkpoint
-from mcs.log.moments import Moment
-from mcs.projections.usage import Holder, Hours, UsageMeter, held_by, hours, plus
+from mcs.log.moments import ResolvedPointInTime
+from mcs.projections.usage import UsageKey, UsageHours, UsageMeter, group_usage, to_usage_hours, add_usage_totals
 from mcs.query.reader import StateReader
 from mcs.text.amounts import format_clock_time, format_iso_time
 from mcs.text.rich_text import to_rich_text
@@ -38,30 +38,30 @@ class UsageReport(msgspec.Struct, frozen=True, kw_only=True):
     begin_ns: int
     end_ns: int
     checkpoint: str
-    rows: list[Hours]
+    rows: list[UsageHours]
 
 
 async def read_usage(
-    reader: StateReader, begin: Moment, end: Moment, by: Sequence[str]
+    reader: StateReader, begin: ResolvedPointInTime, end: ResolvedPointInTime, by: Sequence[str]
 ) -> UsageReport:
-    """Read the usage between two points in time, grouped by the given fields of `Holder`.
+    """Read the usage between two points in time, grouped by the given fields of `UsageKey`.
 
     Raises:
         BadSettings: `by` contains another name.
     """
-    fields = Holder.__struct_fields__
+    fields = UsageKey.__struct_fields__
     if unknown := [name for name in by if name not in fields]:
         raise BadSettings(f"cannot group usage by {unknown[0]!r}: choose from {', '.join(fields)}")
     state, meter = await reader.state_at(begin.ends), UsageMeter()
     state.add_listener(meter)
-    before = meter.upto(max(begin.time_ns, state.now_ns) // _NS_PER_MS)
+    before = meter.get_totals(max(begin.time_ns, state.now_ns) // _NS_PER_MS)
     await reader.fold(state, end.ends)
-    held = plus(meter.upto(max(end.time_ns, state.now_ns) // _NS_PER_MS), before, -1)
+    held = add_usage_totals(meter.get_totals(max(end.time_ns, state.now_ns) // _NS_PER_MS), before, -1)
     return UsageReport(
         begin_ns=begin.time_ns,
         end_ns=end.time_ns,
         checkpoint=str(Checkpoint(decided=state.decided, observed=state.observed)),
-        rows=hours(held_by(held, by)),
+        rows=to_usage_hours(group_usage(held, by)),
     )
 
 

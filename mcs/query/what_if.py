@@ -10,14 +10,14 @@ import msgspec
 
 from mcs.decisions.policies.registry import scoring
 from mcs.errors import BadSettings
-from mcs.log.moments import Moment
+from mcs.log.moments import ResolvedPointInTime
 from mcs.planning.what_if.outcome import (
     SchedulingOutcome,
     build_timeline,
     compare_outcomes,
     compute_statistics,
 )
-from mcs.planning.what_if.recorder import Recorder
+from mcs.planning.what_if.recorder import WhatIfRecorder
 from mcs.planning.what_if.recording import Recording, create_recording, speed_up_recording
 from mcs.planning.what_if.recording_simulation import WhatIfChange, simulate_recording
 from mcs.planning.what_if.report import OutcomeColumn, WhatIfReport
@@ -123,12 +123,12 @@ class RecordedPeriod(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-async def record_period(reader: StateReader, begin: Moment, end: Moment) -> RecordedPeriod:
+async def record_period(reader: StateReader, begin: ResolvedPointInTime, end: ResolvedPointInTime) -> RecordedPeriod:
     """Record the pods and nodes between two points in time."""
-    state, recorder = await reader.state_at(begin.ends), Recorder(begin.time_ns // _NS_PER_MS)
+    state, recorder = await reader.state_at(begin.ends), WhatIfRecorder(begin.time_ns // _NS_PER_MS)
     state.add_listener(recorder)
     await reader.fold(state, end.ends)
-    recording = recorder.recording(end.time_ns // _NS_PER_MS)
+    recording = recorder.build_recording(end.time_ns // _NS_PER_MS)
     return RecordedPeriod(recording=recording, begin_ns=begin.time_ns, end_ns=end.time_ns)
 
 

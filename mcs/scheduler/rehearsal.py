@@ -17,8 +17,8 @@ from mcs.decisions.cycle import schedule
 from mcs.errors import Unavailable
 from mcs.events.decisions import PodPlaced
 from mcs.log.merged_streams import MergedStreams
-from mcs.log.reader import Ends
-from mcs.log.starting_state import starting_state
+from mcs.log.reader import StreamPositions
+from mcs.log.starting_state import load_starting_state
 from mcs.ports import Clock, EventLog, Snapshots
 from mcs.projections.state import DecodedDecision, Listener, State
 
@@ -85,8 +85,8 @@ async def rehearse(log: EventLog, snapshots: Snapshots | None, clock: Clock, sco
     Raises:
         LogLost: The log has lost messages or was replaced.
     """
-    ends = await Ends.of(log)
-    state = await starting_state(log, snapshots, ends, whole=False)
+    ends = await StreamPositions.from_log(log)
+    state = await load_starting_state(log, snapshots, ends, whole=False)
     rehearsal = Rehearsal(score)
     state.add_listener(rehearsal)
     reported_s = clock.monotonic()

@@ -16,8 +16,8 @@ import math
 from typing import Final
 
 from mcs.errors import BadSnapshot, McsError, NewerFormat
-from mcs.log.snapshot_format import Head, head_in, unpack
-from mcs.log.snapshots import base_sequence, check_log, name_of, sequence_of
+from mcs.log.snapshot_format import SnapshotHeader, decode_snapshot_header, decode_snapshot
+from mcs.log.snapshots import parse_base_sequence, check_snapshot_matches_log, format_snapshot_name, parse_snapshot_sequence
 from mcs.ports import Clock, EventLog, Fork, Snapshots, Storage, Stream
 from mcs.projections.compaction import CompactionProgress
 from mcs.runtime.timestamps import format_micro_time
@@ -99,12 +99,12 @@ class LogTrimmer:
         try:
             self.used = {stream: await storage.used(stream) for stream in Stream}
             names = await snapshots.names()
-            bases = [base_sequence(name) for name in names]
+            bases = [parse_base_sequence(name) for name in names]
             decided = sorted(base for base in bases if base is not None and base < compacted)
             base = await self._choose_base(decided)
             if base is None or base == self._base:
                 return
-            head = await self._validate_base(snapshots, fork, name_of(base, base=True))
+            head = await self._validate_base(snapshots, fork, format_snapshot_name(base, base=True))
             await storage.trim(Stream.DECISIONS, base + 1)
             await storage.trim(Stream.OBSERVATIONS, head.observed.sequence + 1)
             self._base = base
@@ -116,7 +116,7 @@ class LogTrimmer:
             )
             for name in names:
                 # An older snapshot is useless, because the messages that follow it are gone.
-                if sequence_of(name) < base:
+                if parse_snapshot_sequence(name) < base:
                     await snapshots.delete(name)
         except McsError as error:
             _logger.warning("cannot trim the log: %s", error)
@@ -144,7 +144,7 @@ class LogTrimmer:
                 return base
         return None
 
-    async def _validate_base(self, snapshots: Snapshots, fork: Fork, name: str) -> Head:
+    async def _validate_base(self, snapshots: Snapshots, fork: Fork, name: str) -> SnapshotHeader:
         """Check that a base is intact and belongs to this log, and return its header.
 
         An invalid base is deleted, because it cannot replace any events. A base that a newer
@@ -158,11 +158,11 @@ class LogTrimmer:
         infos = {stream: await self._log.info(stream) for stream in Stream}
         try:
             data = await snapshots.load(name)
-            head = head_in(data)
+            head = decode_snapshot_header(data)
             # Decoding a large state takes seconds, so do it in a fork.
             if problem := await fork.start(lambda: _find_snapshot_error(data)):
                 raise BadSnapshot(problem.decode())
-            await check_log(head, self._log, infos)
+            await check_snapshot_matches_log(head, self._log, infos)
         except NewerFormat:
             raise
         except BadSnapshot:
@@ -174,7 +174,7 @@ class LogTrimmer:
 def _find_snapshot_error(data: bytes) -> bytes:
     """Return the reason why `data` is not a valid snapshot, or empty bytes if it is valid."""
     try:
-        unpack(data)
+        decode_snapshot(data)
     except BadSnapshot as error:
         return str(error).encode()
     return b""

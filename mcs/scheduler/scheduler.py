@@ -47,7 +47,7 @@ from mcs.events.observations import Ticked
 from mcs.log.checked_log import CheckedLog
 from mcs.log.cross_checks import check_ticks
 from mcs.log.merged_streams import MergedStreams
-from mcs.log.snapshots import Snapshotter, newest
+from mcs.log.snapshots import Snapshotter, load_newest_snapshot
 from mcs.names import CLOCK
 from mcs.ports import Clock, EventLog, Fork, Requests, Snapshots, Storage, Stream
 from mcs.projections.state import RULES, State
@@ -206,11 +206,11 @@ class Scheduler:
     async def _restore(self) -> None:
         """Restore the newest snapshot, and fold the rest of the log."""
         streams = await self._log.check()
-        start = await newest(self._snapshots, self._log, self._clock, streams)
+        start = await load_newest_snapshot(self._snapshots, self._log, self._clock, streams)
         _logger.info(start.origin)
         self.state = start.state
         self._streams = MergedStreams(self._log, self.state, strict=True)
-        self._snapshotter.begin(self.state, streams)
+        self._snapshotter.restart_interval(self.state, streams)
         await self._streams.open()
         began_s, before = self._clock.monotonic(), self.state.position
         while self.state.decided.sequence < streams[Stream.DECISIONS].last:
@@ -278,7 +278,7 @@ class Scheduler:
         await self._append_until_resolved(cycle)
         if self.active:
             compacts = any(isinstance(event, CompactionStarted) for event in events)
-            self._snapshotter.consider(self.state, base=compacts)
+            self._snapshotter.save_if_due(self.state, base=compacts)
         for index, (frame, (subject, data)) in enumerate(
             zip(cycle.frames, cycle.messages, strict=True)
         ):

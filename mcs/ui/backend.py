@@ -161,11 +161,11 @@ class _Backend:
             # On the first read, the newest message may be old, so use its timestamp.
             age_s = 0.0 if self._position else max(0.0, time.time() - cache.state.now_ns / 1e9)
             self._last_message_s = time.monotonic() - age_s
-            if cache.current:
+            if cache.is_current:
                 self._position = cache.state.position
         is_recent = time.monotonic() - self._last_message_s < _LIVE_TIMEOUT_S
         live = is_recent and not missing and not self._source.folder
-        return LogReadStatus(live=live, read=cache.read, missing=missing, reader=self._reader)
+        return LogReadStatus(live=live, read=cache.fraction_read, missing=missing, reader=self._reader)
 
     async def status_at(self, query: Mapping[str, str]) -> bytes:
         """Return the status at the point in time `at`."""

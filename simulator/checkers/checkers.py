@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 
 from mcs.errors import BadSnapshot, LogLost
-from mcs.log.snapshot_format import unpack
+from mcs.log.snapshot_format import decode_snapshot
 from mcs.names import Keys
 from mcs.ports import Stream
 from mcs.projections.serialization import restore
@@ -16,10 +16,10 @@ from mcs.testing.api_server.registry import Request
 from mcs.testing.event_log import MemoryBroker
 from simulator.checkers.copies import SecretCopyChecker
 from simulator.checkers.final_state import (
-    FinalState,
-    check_answers,
+    FinalStateChecker,
+    check_decision_latency,
     check_inventory,
-    check_known,
+    check_resyncs_complete,
 )
 from simulator.checkers.free_capacity import FreeCapacity
 from simulator.checkers.journal import Journal
@@ -119,7 +119,7 @@ class Checkers:
         `sequence` is the sequence number of the last message of the append.
         """
         self._permissions.check_append(process, messages)
-        self.journal.acknowledged(process, stream, sequence, messages)
+        self.journal.check_acknowledged(process, stream, sequence, messages)
 
     def on_append_after_loss(self, process: str, stream: Stream, sequence: int) -> None:
         """Record a violation for an append by a process that knows of lost messages (I6)."""
@@ -142,7 +142,7 @@ class Checkers:
         least the same observations.
         """
         journal, replayed = self.journal, self.journal.replayed
-        journal.follow()
+        journal.replay_cycles()
         ahead = state.observed.sequence - replayed.observed.sequence
         if journal.stopped or state.decided != replayed.decided or ahead < 0:
             return
@@ -150,7 +150,7 @@ class Checkers:
         if ahead:
             # Advance a copy, because the next cycle may be based on an earlier observation.
             expected = copy_state(replayed)
-            journal.observe_to(expected, state.observed.sequence)
+            journal.fold_observations_to(expected, state.observed.sequence)
         for text in find_differences(expected, state):
             position = (
                 f"after decision {state.decided.sequence}, observation {state.observed.sequence}"
@@ -165,7 +165,7 @@ class Checkers:
         Raises:
             Violation: An invariant does not hold.
         """
-        self.journal.follow()
+        self.journal.replay_cycles()
         self._checks += 1
         for text in (
             find_stale_digests(self.journal.replayed)
@@ -186,7 +186,7 @@ class Checkers:
         Raises:
             Violation: A proxy waited too long, or an earlier violation was recorded.
         """
-        check_answers(
+        check_decision_latency(
             self.violations, self.history, self.logged, uids, bound_s=bound_s, since_s=since_s
         )
         self.violations.check()
@@ -204,22 +204,22 @@ class Checkers:
         # After a loss of messages, the recovery phase checks that the loss is reported instead.
         if journal.damaged:
             return
-        journal.check_kept()
-        journal.observe_to(state, journal.last(Stream.OBSERVATIONS))
+        journal.check_messages_unchanged()
+        journal.fold_observations_to(state, journal.get_last_sequence(Stream.OBSERVATIONS))
         self._check_snapshots()
         for text in find_digest_defects(state):
             violations.add("I3", text)
         waiting = WaitingReasonChecker(self.history, self._capacity, self.logged, self._keys, state)
-        FinalState(self.history, self.logged, self._capacity, waiting).check(violations)
-        clusters, forged = self.history.nodes, journal.forged()
-        plain = journal.checker.plain
+        FinalStateChecker(self.history, self.logged, self._capacity, waiting).check(violations)
+        clusters, forged = self.history.nodes, journal.find_forged_resyncs()
+        plain = journal.checker.reference_state
         check_inventory(violations, self._capacity, state, clusters, forged, plain_state=plain)
-        check_known(violations, state, clusters, forged)
+        check_resyncs_complete(violations, state, clusters, forged)
         violations.check()
 
     def list_clusters_with_forged_resync(self) -> list[str]:
         """List the clusters with a forged resync that never completed, which can block pods."""
-        forged, members = self.journal.forged(), self.journal.replayed.membership.members
+        forged, members = self.journal.find_forged_resyncs(), self.journal.replayed.membership.members
         return [
             name
             for name, member in members.items()
@@ -239,7 +239,7 @@ class Checkers:
         for label, load in snapshots.items():
             try:
                 state = load()
-                self.journal.end_of(state)
+                self.journal.fold_to_end(state)
             except (BadSnapshot, LogLost) as error:
                 self.violations.add("I3", f"cannot resume the fold from {label}: {error}")
                 continue
@@ -248,4 +248,4 @@ class Checkers:
 
 
 def _unpack_state(data: bytes) -> State:
-    return unpack(data)[1]
+    return decode_snapshot(data)[1]

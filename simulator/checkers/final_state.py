@@ -23,7 +23,7 @@ from simulator.checkers.waiting_reasons import WaitingReasonChecker
 BOUND_ELSEWHERE = "BoundElsewhere"
 
 
-class FinalState:
+class FinalStateChecker:
     """A checker for the state of all proxies and delegates at the end of a run."""
 
     def __init__(
@@ -150,7 +150,7 @@ def check_inventory(
                     violations.add("I5", f"{text}; its pods use {taken}")
 
 
-def check_known(
+def check_resyncs_complete(
     violations: Violations, state: State, clusters: Collection[str], forged: Collection[int] = ()
 ) -> None:
     """Check that the last resync of each channel is complete, or pods would wait forever (I2).
@@ -170,7 +170,7 @@ def check_known(
                 violations.add("I2", f"the resync of {name}/{channel} {what}, and is not repaired")
 
 
-def check_answers(
+def check_decision_latency(
     violations: Violations,
     history: ObjectHistory,
     logged: LoggedDecisions,

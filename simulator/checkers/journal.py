@@ -24,7 +24,7 @@ from simulator.checkers.violations import Violations
 
 Frame = ObservationFrame | DecisionFrame
 
-STRAY: Final = "stray"
+INJECTED_STATE_DIGEST: Final = "stray"
 """The state digest that marks decisions which a fault injected, and which must have no effect."""
 
 
@@ -85,7 +85,7 @@ class Journal:
 
     # -- called by the world -------------------------------------------------------------------
 
-    def acknowledged(
+    def check_acknowledged(
         self, process: str, stream: Stream, sequence: int, messages: Sequence[tuple[str, bytes]]
     ) -> None:
         """Check that the messages of an acknowledged append, ending at `sequence`, are stored."""
@@ -106,11 +106,11 @@ class Journal:
         at = sequence - self._first[stream]
         return self._kept[stream][at] if 0 <= at < len(self._kept[stream]) else None
 
-    def last(self, stream: Stream) -> int:
+    def get_last_sequence(self, stream: Stream) -> int:
         """Return the sequence of the last message in a stream."""
         return self._first[stream] + len(self._kept[stream]) - 1
 
-    def forged(self) -> set[int]:
+    def find_forged_resyncs(self) -> set[int]:
         """Return the sequences of the resyncs that one cluster forged in the name of another."""
         sequences = set()
         for stored in self._kept[Stream.OBSERVATIONS]:
@@ -120,7 +120,7 @@ class Journal:
 
     # -- replay --------------------------------------------------------------------------------
 
-    def follow(self) -> None:
+    def replay_cycles(self) -> None:
         """Replay all stored cycles, each with the observations on which it is based."""
         while not self.stopped:
             try:
@@ -129,7 +129,7 @@ class Journal:
             except LogLost as error:
                 self._stop("I3", str(error))
 
-    def end_of(self, state: State) -> None:
+    def fold_to_end(self, state: State) -> None:
         """Fold the rest of the log into a state.
 
         Raises:
@@ -137,9 +137,9 @@ class Journal:
         """
         while not self.stopped and self._step(state):
             pass
-        self.observe_to(state, self.last(Stream.OBSERVATIONS))
+        self.fold_observations_to(state, self.get_last_sequence(Stream.OBSERVATIONS))
 
-    def observe_to(self, state: State, sequence: int) -> None:
+    def fold_observations_to(self, state: State, sequence: int) -> None:
         """Fold observations up to ``sequence``."""
         while state.observed.sequence < sequence and not self.stopped:
             stored = self.get(Stream.OBSERVATIONS, state.observed.sequence + 1)
@@ -157,7 +157,7 @@ class Journal:
         if stored is None:
             return False
         opened = state.open(stored.sequence, stored.subject, stored.data)
-        if opened is None and f'"state_digest":"{STRAY}"'.encode() in stored.data:
+        if opened is None and f'"state_digest":"{INJECTED_STATE_DIGEST}"'.encode() in stored.data:
             return True
         # Apart from injected frames, only schedulers write decisions, so all must be readable.
         if opened is None:
@@ -165,7 +165,7 @@ class Journal:
             self._stop("I4", text)
             return False
         frame, _ = opened
-        self.observe_to(state, frame.based_on)
+        self.fold_observations_to(state, frame.based_on)
         if self.stopped:
             return False
         # Dump at each cycle that is a power of two, so the last dump is from the log's second half.
@@ -174,7 +174,7 @@ class Journal:
         state.decide(stored.sequence, stored.subject, stored.data, frame)
         return True
 
-    def check_kept(self) -> None:
+    def check_messages_unchanged(self) -> None:
         """Check that the broker still has every untrimmed message, byte for byte (I6)."""
         for name, kept in self._kept.items():
             stream = self._broker.streams.get(name)
@@ -195,7 +195,7 @@ def _decode_frame(stream: Stream, message: Stored) -> Frame | None:
     try:
         if stream is Stream.DECISIONS:
             frame = codec.decode_decision(message.subject, message.data)[0]
-            return None if frame.state_digest == STRAY else frame
+            return None if frame.state_digest == INJECTED_STATE_DIGEST else frame
         return codec.decode_observation(message.subject, message.data)[0]
     except (BadFrame, msgspec.DecodeError):
         return None

@@ -44,9 +44,9 @@ class ReplayChecker(Listener):
     """
 
     def __init__(self, violations: Violations) -> None:
-        self.plain = ReferenceState(violations)
+        self.reference_state = ReferenceState(violations)
         self.causes = CauseChecker(violations)
-        self.groups = GangPlacementChecker(self.plain, self.causes, violations)
+        self.groups = GangPlacementChecker(self.reference_state, self.causes, violations)
         self.cycles = 0
         self._violations = violations
         self._expected: Sequence[tuple[str, bytes]] = ()
@@ -82,8 +82,8 @@ class ReplayChecker(Listener):
         self._next_index = (frame.index + 1) % frame.count
         if not self._next_index:
             self.groups.decide(frame.cycle, self._events)
-            self.causes.decide(frame.cycle, self._events, self.plain.live, state.now_ns)
-            self.plain.decide(frame.cycle, self._events)
+            self.causes.decide(frame.cycle, self._events, self.reference_state.live, state.now_ns)
+            self.reference_state.decide(frame.cycle, self._events)
             self._events, self._expected = [], ()
 
     def _begin_cycle(self, state: State, frame: DecisionFrame) -> None:
@@ -135,7 +135,7 @@ class ReplayChecker(Listener):
     ) -> None:
         """Compare a frame's admission with the reference state's, and pass on accepted frames."""
         sequence, subject, digest, frame = message
-        expected = self.plain.admit(frame, sequence, digest)
+        expected = self.reference_state.admit(frame, sequence, digest)
         if (verdict is FrameAdmission.ACCEPTED) != expected:
             what = f"frame {frame.number} of {frame.cluster}/{frame.channel}, epoch {frame.epoch}"
             wanted = "counts" if expected else "does not count"
@@ -145,7 +145,7 @@ class ReplayChecker(Listener):
             text = f"observation {sequence} on {subject} counted as {frame.cluster}'s"
             self._violations.add("I9", text)
         if expected:
-            self.plain.observe(frame, sequence)
+            self.reference_state.observe(frame, sequence)
             self.causes.observe(frame, sequence, state.now_ns)
             self.groups.observe(frame)
 

@@ -9,11 +9,11 @@ from mcs.adapters.nats.credentials import Credentials
 from mcs.adapters.nats.credentials_folder import CERTIFICATE_LIFETIME, CredentialsFolder
 from mcs.app.log_source import (
     DEFAULT_URL,
-    OPERATOR,
+    DEFAULT_OPERATOR,
     LogSource,
     describe_reader,
     find_login,
-    meter_certificate,
+    register_certificate_metric,
 )
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 
@@ -28,7 +28,7 @@ def folder(tmp_path, monkeypatch):
 
 
 def initialize(folder, host="nats.example.com"):
-    folder.update(NOW, add=[OPERATOR], server_hosts=[host])
+    folder.update(NOW, add=[DEFAULT_OPERATOR], server_hosts=[host])
     return folder
 
 
@@ -37,7 +37,7 @@ def test_the_default_is_a_local_server_without_credentials(folder):
 
 
 def test_the_default_folder_has_address_and_credentials(folder):
-    own = initialize(folder).get_login(OPERATOR)
+    own = initialize(folder).get_login(DEFAULT_OPERATOR)
 
     assert find_login(LogSource()) == ("tls://nats.example.com:4222", own.credentials)
 
@@ -52,7 +52,7 @@ def test_a_named_folder_may_be_used_with_another_address(folder, tmp_path):
     other = initialize(CredentialsFolder(tmp_path / "other"))
     source = LogSource(url="tls://127.0.0.1:5222", nats_dir=str(other.path))
 
-    assert find_login(source) == ("tls://127.0.0.1:5222", other.get_login(OPERATOR).credentials)
+    assert find_login(source) == ("tls://127.0.0.1:5222", other.get_login(DEFAULT_OPERATOR).credentials)
 
 
 def test_explicit_credentials_take_precedence_over_the_folder(folder):
@@ -64,7 +64,7 @@ def test_explicit_credentials_take_precedence_over_the_folder(folder):
 def test_the_certificate_expiry_metric_follows_a_renewal(folder):
     initialize(folder)
     registry = CollectorRegistry()
-    meter_certificate(LogSource(), registry)
+    register_certificate_metric(LogSource(), registry)
 
     def expiration():
         return float(generate_latest(registry).split()[-1])
@@ -76,7 +76,7 @@ def test_the_certificate_expiry_metric_follows_a_renewal(folder):
 
 def test_without_a_certificate_there_is_no_expiry_metric(folder):
     registry = CollectorRegistry()
-    meter_certificate(LogSource(), registry)
+    register_certificate_metric(LogSource(), registry)
 
     assert generate_latest(registry) == b""
 

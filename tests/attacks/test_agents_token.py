@@ -39,7 +39,7 @@ def binding(name, node, **labels):
     return {"apiVersion": "v1", "kind": "Binding", "metadata": metadata, "target": target}
 
 
-async def test_it_creates_pods_only_as_delegates_where_the_namespace_opted_in(
+async def test_the_token_creates_only_delegates_and_only_in_opted_in_namespaces(
     thief, closed, namespace
 ):
     await refused(thief.create(path("mcs-system"), labelled("x", "mcs-system")))
@@ -123,7 +123,7 @@ async def test_the_token_cannot_read_foreign_secrets(thief, closed):
     await refused(thief.get("/api/v1/secrets"))
 
 
-async def test_it_changes_no_admission_and_no_rights(thief, closed, namespace):
+async def test_the_token_cannot_change_admission_or_rbac(thief, closed, namespace):
     for place in (
         f"{ADMISSION}/mutatingwebhookconfigurations/mcs-elected-pods",
         f"{ADMISSION}/validatingadmissionpolicies/mcs-agent-pods",

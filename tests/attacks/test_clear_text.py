@@ -42,7 +42,7 @@ class PlainServer:
 
 
 @pytest.mark.parametrize("scheme", ["tls", "nats"])
-async def test_a_first_connection_without_tls_gets_no_password(tmp_path, scheme):
+async def test_a_server_without_tls_gets_no_password_on_the_first_connection(tmp_path, scheme):
     folder = CredentialsFolder(tmp_path)
     folder.update(dt.datetime.now(dt.UTC), add=CLUSTERS)
     ca = folder.get_login(CLUSTERS[0]).credentials.tls_ca if scheme == "nats" else ""
@@ -59,7 +59,7 @@ async def test_a_first_connection_without_tls_gets_no_password(tmp_path, scheme)
 
 
 @pytest.mark.live
-async def test_a_plain_server_in_the_place_of_the_old_one_gets_nothing(tmp_path):
+async def test_a_server_without_tls_gets_nothing_on_a_reconnect(tmp_path):
     plain = PlainServer()
     async with running_server(tmp_path) as federation:
         log = await federation.connect(CLUSTERS[0])

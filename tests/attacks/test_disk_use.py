@@ -19,7 +19,7 @@ LARGE = {
 }
 
 
-def test_another_attempt_costs_little_however_large_the_pod_is():
+def test_retrying_a_large_pod_adds_few_bytes_to_the_log():
     world = World(Policy(max_gap_s=HOUR_S))
     pod = admitted(LARGE)
     pod["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"

@@ -46,7 +46,7 @@ async def fill(federation):
 
 
 @pytest.mark.live
-async def test_what_an_operator_has_erased_is_gone_from_nats(tmp_path):
+async def test_erased_data_is_gone_from_nats(tmp_path):
     async with running_server(tmp_path) as federation:
         world, agent = await fill(federation)
         log = await federation.connect(SCHEDULER)

@@ -14,7 +14,7 @@ from mcs.events.frames import DecisionFrame, digest
 from mcs.log.cluster_status import ClusterStatus
 from mcs.log.placement_ledger import PlacementLedger
 from mcs.ports import Stream
-from mcs.query.audit.findings import Flaw
+from mcs.query.audit.findings import DifferenceKind
 from mcs.query.audit.verify import verify
 from mcs.testing.event_log import MemoryBroker
 from tests.decisions.placements import ID, placed
@@ -46,7 +46,7 @@ FOREIGN = {
 
 
 @pytest.mark.parametrize("data", FOREIGN.values(), ids=FOREIGN)
-async def test_schedulers_and_agents_go_on_after_a_foreign_decision_i8(data):
+async def test_schedulers_and_agents_continue_after_a_foreign_decision_i8(data):
     broker = MemoryBroker(SystemClock())
     agents = Agents(broker)
     first, _ = scheduler(broker)
@@ -68,7 +68,7 @@ async def test_schedulers_and_agents_go_on_after_a_foreign_decision_i8(data):
         assert sorted(second.state.ledger.placements) == ["u1.1", "u2.1"]
 
     found = await verify(broker.connect(), now_s=0)
-    assert [(each.flaw, each.sequence) for each in found.differences] == [(Flaw.FOREIGN, sequence)]
+    assert [(each.flaw, each.sequence) for each in found.differences] == [(DifferenceKind.FOREIGN, sequence)]
 
 
 async def test_a_scheduler_takes_over_a_log_that_ends_in_a_foreign_decision():
@@ -82,7 +82,7 @@ async def test_a_scheduler_takes_over_a_log_that_ends_in_a_foreign_decision():
         assert not task.done()
 
 
-async def test_a_chain_that_continues_from_a_foreign_decision_is_a_loss_i6():
+async def test_a_chain_that_continues_from_a_foreign_decision_is_reported_as_data_loss_i6():
     """If the chain continues from the frame, an earlier message was lost or changed."""
     broker = MemoryBroker(SystemClock())
     agents = Agents(broker)

@@ -41,7 +41,7 @@ def elected(**metadata):
     return admitted({**POD, "metadata": {"name": "a", "annotations": annotations, **metadata}})
 
 
-def test_a_forged_annotation_brings_nothing_into_a_delegate():
+def test_a_forged_annotation_adds_nothing_to_a_delegate():
     honest = delegate(elected())
     saved = {KEYS.set_aside: json.dumps(FORGED), KEYS.key("sourcepod-manifest"): json.dumps(FORGED)}
     forged = elected(annotations=saved)

@@ -53,7 +53,7 @@ def federation():
 
 
 @pytest.mark.parametrize("lie", LIES.values(), ids=LIES)
-def test_a_cluster_reports_only_on_what_was_placed_there_i8(lie):
+def test_a_cluster_can_report_only_on_its_own_placements_i8(lie):
     world = federation()
     placement = world.cycle()[0]
     assert isinstance(placement, PodPlaced)
@@ -69,7 +69,7 @@ def test_a_cluster_reports_only_on_what_was_placed_there_i8(lie):
 
 
 @pytest.mark.parametrize("lie", LIES.values(), ids=LIES)
-def test_nobody_reports_on_a_placement_that_was_not_decided_i8(lie):
+def test_reports_about_an_undecided_placement_are_ignored_i8(lie):
     world = federation()
     world.delegates("c3", "c1", lie)
 
@@ -95,7 +95,7 @@ def test_delegates_without_a_placement_use_their_own_clusters_capacity():
     assert world.state.inventory.get_used("c2", "n1") == {}
 
 
-async def test_a_heartbeat_that_names_a_decision_of_the_future_stops_no_scheduler_i8():
+async def test_a_heartbeat_that_names_a_future_decision_stops_no_scheduler_i8():
     broker = MemoryBroker(SystemClock())
     agents = Agents(broker)
     first, _ = scheduler(broker)
@@ -120,7 +120,7 @@ async def test_a_heartbeat_that_names_a_decision_of_the_future_stops_no_schedule
         assert not task.done()
 
 
-async def test_a_source_believes_only_the_target_of_a_placement_i8():
+async def test_a_source_trusts_only_the_target_of_a_placement_i8():
     log = Log()
     log.decide(placed(), target="c2", source="c1")
     channel = subjects.delegate_channel("c1")
@@ -139,7 +139,7 @@ async def test_a_source_believes_only_the_target_of_a_placement_i8():
     assert [subject for subject, _ in heard] == ["mcs.dec.c2.c1", "mcs.obs.c2.delegate.c1"]
 
 
-async def test_of_what_was_observed_before_its_decision_was_read_only_the_targets_counts_i8():
+async def test_a_source_trusts_only_the_target_even_if_reports_precede_the_decision_i8():
     log = Log()
     channel = subjects.delegate_channel("c1")
     followed = PlacementLedger.for_source(log.broker.connect(), "c1")
@@ -156,7 +156,7 @@ async def test_of_what_was_observed_before_its_decision_was_read_only_the_target
         assert followed.ledger.placements[ID].phase is Phase.RUNNING
 
 
-def test_a_cluster_is_only_itself_however_often_it_joins_i9():
+def test_a_cluster_cannot_impersonate_another_by_joining_again_i9():
     """A cluster may write only on its own subjects, and each frame must carry its name."""
     world = federation()
     for number in range(300):

@@ -20,7 +20,7 @@ async def answer(_subject, _data):
 
 @pytest.mark.live
 @pytest.mark.parametrize("name", COLUMNS)
-async def test_the_server_grants_each_member_its_rights_and_no_other(tmp_path, name):
+async def test_the_server_grants_each_member_exactly_its_permissions(tmp_path, name):
     async with running_server(tmp_path) as federation:
         await (await federation.connect(CLUSTERS[2])).answer("mcs.ctl.cluster3.*.resync", answer)
         attacker = await federation.attack(MEMBERS[name])

@@ -8,7 +8,7 @@ from mcs.errors import BadSettings
 from tests.adapters.archive.exports import create_broker, export_to_folder
 
 
-async def test_only_its_owner_reads_an_export(tmp_path):
+async def test_an_export_is_readable_only_by_its_owner(tmp_path):
     folder = tmp_path / "export"
     await export_to_folder(create_broker(2, 1), folder)
 
@@ -35,7 +35,7 @@ def test_printed_manifests_log_in_with_a_certificate_from_a_secret():
         assert "nats" in {each["name"] for each in pod["volumes"] if "secret" in each}
 
 
-def test_no_password_gets_into_a_deployment():
+def test_a_generated_deployment_contains_no_password():
     url = "tls://ann:password@nats:4222"
     result = CliRunner().invoke(manifests, ["scheduler", "--nats", url])
 

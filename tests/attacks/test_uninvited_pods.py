@@ -35,7 +35,7 @@ async def rejection(target, attempt=1):
     return found[-1]
 
 
-async def test_a_scheduler_that_ignores_a_namespaces_labels_places_nothing_there():
+async def test_a_target_refuses_a_placement_that_ignores_its_namespace_labels():
     target = Target()
     await target.cluster.patch(NAMESPACES, "default", {"metadata": {"labels": ENABLED}})
     async with target.acting(opted_in=False):
@@ -77,7 +77,7 @@ async def test_a_pod_cannot_use_the_targets_resource_claims():
 
 
 @pytest.mark.kubernetes
-async def test_no_user_of_another_cluster_gets_a_pod_into_a_namespace_that_does_not_name_it(
+async def test_a_namespace_refuses_pods_from_a_source_that_it_does_not_allow(
     federation,
 ):
     name = "invited-only"
@@ -110,7 +110,7 @@ async def test_no_user_of_another_cluster_gets_a_pod_into_a_namespace_that_does_
 
 
 @pytest.mark.kubernetes
-async def test_no_user_chooses_the_creator_of_a_pod(federation, namespace):
+async def test_a_user_cannot_forge_the_creator_of_a_pod(federation, namespace):
     source, target = federation.planes["c1"], federation.planes["c2"]
     user, proxy = await user_of(source, namespace), path(namespace, "p")
     made = pod("p", namespace=namespace, cluster="c2", annotations=FORGED)

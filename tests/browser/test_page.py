@@ -41,7 +41,7 @@ async def find_busy_time(address):
     return datetime.fromtimestamp(found[0] / 1000, UTC).isoformat().replace("+00:00", "Z")
 
 
-async def test_a_link_shows_who_waited_then_and_why(demo):
+async def test_a_link_to_a_past_time_shows_the_waiting_pods_and_their_reasons(demo):
     at = await find_busy_time(demo)
     async with shown(f"{demo}/#at={at}") as page:
         waiting = page.get_by_role("region", name="Waiting")

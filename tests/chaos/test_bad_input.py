@@ -23,12 +23,12 @@ from mcs.events.frames import DecisionFrame
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined, ResyncCompleted, ResyncStarted
 from mcs.log.cluster_status import ClusterStatus
 from mcs.log.placement_ledger import PlacementLedger
-from mcs.log.reader import Ends, chronicle, fold
+from mcs.log.reader import StreamPositions, read_chronologically, fold
 from mcs.ports import Stream
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
 from mcs.query.status.model import build_status
-from mcs.query.status.status_table import status_view
+from mcs.query.status.status_table import format_status
 from mcs.runtime.control.resyncs import serve_resync_requests
 from mcs.scheduler.scheduler import Scheduler
 from mcs.settings import SchedulerSettings
@@ -234,13 +234,13 @@ async def _people_read_it(log, live):
         cycles.append(frame.cycle)
 
     state = State(CycleListener(same))
-    ends = await Ends.of(log)
+    ends = await StreamPositions.from_log(log)
     await fold(log, state, ends)
     assert len(cycles) > 5
     assert {**live.skipped} == {kind: state.skipped[kind] for kind in live.skipped}
-    assert status_view(build_status(state, now_s=0))
+    assert format_status(build_status(state, now_s=0))
     formatter, count = LogFormatter(), 0
-    async for stored in chronicle(log, ends):
+    async for stored in read_chronologically(log, ends):
         count += len([encode_log_line(line) for line in formatter.format_message(stored)])
     assert count > PODS
 

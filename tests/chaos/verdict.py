@@ -12,7 +12,7 @@ from mcs.decisions.cycle import schedule
 from mcs.events.decisions import PodDeferred, PodPlaced
 from mcs.kubernetes.pods.proxy import is_proxy_spec
 from mcs.kubernetes.status.scheduled_condition import WAITING_FOR_CLUSTER
-from mcs.log.reader import Ends
+from mcs.log.reader import StreamPositions
 from mcs.names import CLOCK, OPERATOR
 from mcs.ports import Stream
 from tests.chaos.ack_recorder import digest_of
@@ -27,11 +27,11 @@ async def stored(federation):
     log = await federation.connect("a verdict")
     found = {}
     try:
-        ends = await Ends.of(log)
+        ends = await StreamPositions.from_log(log)
         for stream in Stream:
             reader = await log.read(stream)
             position = 0
-            while position < ends.last(stream):
+            while position < ends.get_sequence(stream):
                 for message in await reader.next():
                     position = message.sequence
                     found[str(stream), position] = message

@@ -136,7 +136,7 @@ def restarted(pod):
     return statuses and statuses[0]["restartCount"] == 1 and "running" in statuses[0]["state"]
 
 
-async def test_a_service_opens_the_page_of_a_pod_in_another_cluster(federation, clusters):
+async def test_a_service_reaches_the_web_server_of_a_remote_pod(federation, clusters):
     """The plain pod is reached through the real kube-proxy.
 
     This test must come early, because a later test stops a container and makes the pod unready.
@@ -163,7 +163,7 @@ async def test_a_service_opens_the_page_of_a_pod_in_another_cluster(federation, 
 
 
 @pytest.mark.parametrize("name", COMMANDS)
-def test_a_command_does_the_same(clusters, tmp_path, name):
+def test_a_kubectl_command_has_the_same_result_for_a_remote_pod(clusters, tmp_path, name):
     file = tmp_path / "file"
     file.write_bytes(os.urandom(1_000_000))
     data = b"one\ntwo\n"

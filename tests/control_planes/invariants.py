@@ -15,7 +15,7 @@ from mcs.events.decisions import (
     SchedulerClaimed,
 )
 from mcs.log.merged_streams import MergedStreams
-from mcs.log.reader import Ends
+from mcs.log.reader import StreamPositions
 from mcs.projections.state import State
 from tests.control_planes.replayed_log import StrictChecker
 
@@ -39,7 +39,7 @@ class LogAudit(StrictChecker):
     @property
     def placements(self):
         """The proxy uid of each placement ever decided."""
-        return {id: placed.uid for id, placed in self.plain.placed.items()}
+        return {id: placed.uid for id, placed in self.reference_state.placed.items()}
 
     def on_attach(self, state):
         self.state = state
@@ -67,7 +67,7 @@ async def check_log(federation, *, skipped=0):
     """
     audit = LogAudit()
     async with _history(federation, audit) as (log, history):
-        ends = await Ends.of(log)
+        ends = await StreamPositions.from_log(log)
         while history.state.decided.sequence < ends.decisions:
             await history.fold_next_decisions(timeout_s=1.0)
         await history.fold_observations_up_to(ends.observations)

@@ -10,7 +10,7 @@ import contextlib
 from mcs.adapters.process.clock import SystemClock
 from mcs.events.decisions import PodPlaced
 from mcs.log.merged_streams import MergedStreams
-from mcs.log.reader import Ends
+from mcs.log.reader import StreamPositions
 from mcs.projections.state import State
 from simulator.checkers.replay import ReplayChecker
 from simulator.checkers.violations import Violations
@@ -73,7 +73,7 @@ async def replayed_log(federation):
     log = await federation.connect()
     made = ReplayedLog(log)
     try:
-        await made.open(await Ends.of(log))
+        await made.open(await StreamPositions.from_log(log))
         yield made
     finally:
         await made.close()

@@ -41,7 +41,7 @@ async def most_at_once(example, workflow):
 
 
 async def test_ten_parallel_steps_fill_both_clusters_without_overcommitting(example):
-    assert {name: item.slots for name, item in (await example.capacities()).items()} == ROOM
+    assert {name: item.slots for name, item in (await example.read_capacities()).items()} == ROOM
 
     ran = await example.run("multi-cluster-parallel")
 

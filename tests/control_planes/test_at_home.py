@@ -62,7 +62,7 @@ async def test_a_local_pod_equals_the_plain_pod(federation):
     await home.kubectl("delete", "pod", "twin", "web", "--grace-period=1")
 
 
-async def test_while_mcs_is_away_pods_run_at_home_if_they_may(federation):
+async def test_eligible_pods_run_locally_while_mcs_is_unavailable(federation):
     home = federation.planes["c1"]
     await home.apply([pod("early", namespace="default", cluster="c1")])
     await home.api.wait_pod("early", "Running")

@@ -19,8 +19,8 @@ from mcs.adapters.certificates import SERVER_AUTH, build_subject, create_ca, iss
 from mcs.app.log_source import LogSource
 from mcs.deployment.manifests import build_agent_objects
 from mcs.deployment.workloads import DeploymentSettings
-from mcs.install.checks.check import Level
-from mcs.install.diagnosis import check
+from mcs.install.checks.check import CheckSeverity
+from mcs.install.diagnosis import run_all_checks
 from mcs.names import NAMESPACE_LABEL, OPEN_NAMESPACE
 from tests.control_planes.pods import pod
 from tools.federation import Federation
@@ -92,8 +92,8 @@ async def problems(federation, **options):
     """Return the problems by subject and check."""
     source = LogSource(url=federation.nats.url, nats_dir=str(federation.members.folder.path))
     options.setdefault("kubeconfig", str(kubeconfig(federation)))
-    results = await check(source, **options)
-    return {(r.subject, r.check): r.problems for r in results if r.level is not Level.OK}
+    results = await run_all_checks(source, **options)
+    return {(r.subject, r.check): r.problems for r in results if r.level is not CheckSeverity.OK}
 
 
 async def reported(federation, subjects, name, text="", **options):

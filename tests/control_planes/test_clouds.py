@@ -35,7 +35,7 @@ def federation():
         federation.close()
 
 
-async def test_pods_elsewhere_run_on_while_the_agent_is_away_from_a_cloud_i7(federation):
+async def test_remote_pods_survive_cloud_controllers_while_the_agent_is_down_i7(federation):
     source, target = (federation.planes[name] for name in ("c1", "c2"))
     await source.apply([pod("p", namespace="default", cluster="c2")])
     before = await source.api.wait_pod("p", "Running")

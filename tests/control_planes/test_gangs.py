@@ -97,7 +97,7 @@ async def test_a_gang_waits_for_all_members_and_is_placed_in_one_cluster(federat
     assert len(await placed_at_once(federation, members, namespace)) == 1
 
 
-async def test_a_gang_that_fits_no_cluster_waits_until_one_has_room_for_all(federation, namespace):
+async def test_a_gang_waits_until_all_members_fit_in_one_cluster(federation, namespace):
     source, target = federation.planes["c1"], federation.planes["c2"]
     members = gang(4, namespace=namespace, cpu=A_NODE)
     await source.apply(members)

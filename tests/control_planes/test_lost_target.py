@@ -262,7 +262,7 @@ async def test_another_cluster_with_a_known_name_is_rejected(federation):
     assert before == after
 
 
-async def test_an_operator_removes_a_dead_cluster_which_may_return(federation, recorder):
+async def test_an_operator_can_remove_a_dead_cluster_and_it_can_rejoin(federation, recorder):
     scene = Scene(federation, recorder, "dead")
     await scene.play()
     dead = federation.planes["c2"]

@@ -8,8 +8,8 @@ from mcs.adapters.kubernetes.cluster import connect
 from mcs.adapters.process.clock import SystemClock
 from mcs.deployment.manifests import build_agent_objects
 from mcs.deployment.workloads import DeploymentSettings
-from mcs.install.checks.check import Level
-from mcs.install.checks.collectors.preflight import preflight
+from mcs.install.checks.check import CheckSeverity
+from mcs.install.checks.collectors.preflight import run_preflight_checks
 from tools.cluster.controlplane import ControlPlane
 
 pytestmark = pytest.mark.kubernetes
@@ -38,10 +38,10 @@ def plane():
 async def problems(kubeconfig, clock=None):
     cluster = await connect(str(kubeconfig))
     try:
-        results = await preflight(cluster, clock or SystemClock(), OBJECTS)
+        results = await run_preflight_checks(cluster, clock or SystemClock(), OBJECTS)
     finally:
         await cluster.close()
-    return {each.check: each.problems[0].text for each in results if each.level is not Level.OK}
+    return {each.check: each.problems[0].text for each in results if each.level is not CheckSeverity.OK}
 
 
 async def test_an_administrator_can_install_mcs_in_a_new_cluster(plane):

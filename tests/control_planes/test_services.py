@@ -34,7 +34,7 @@ def service(namespace):
     }
 
 
-async def test_a_serving_deployment_keeps_its_pods_when_it_is_elected_elsewhere(
+async def test_a_deployment_behind_a_service_keeps_its_pods_when_pinned_to_another_cluster(
     federation, namespace
 ):
     source = federation.planes["c1"]

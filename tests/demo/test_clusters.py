@@ -3,7 +3,7 @@
 import pytest
 
 from mcs.adapters.process.clock import SystemClock
-from mcs.demo.clusters import NODE, SYSTEM_PODS, DemoCluster
+from mcs.demo.clusters import NODE_ALLOCATABLE, SYSTEM_PODS, DemoCluster
 from mcs.errors import Forbidden
 from mcs.kubernetes.kinds import NODES, PODS
 from mcs.kubernetes.ownership import is_gated
@@ -35,7 +35,7 @@ async def test_free_capacity_is_that_of_the_published_example(name, free):
     nodes = (await cluster.api.list(NODES)).items
 
     taken = sum(parse(CPU, pod.spec.containers[0].resources.requests[CPU]) for pod in pods)
-    assert 3 * parse(CPU, NODE[CPU]) - taken == free
+    assert 3 * parse(CPU, NODE_ALLOCATABLE[CPU]) - taken == free
     assert len(nodes) == len(SYSTEM_PODS[name]) == 3
 
 

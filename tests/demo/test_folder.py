@@ -2,23 +2,23 @@
 
 import pytest
 
-from mcs.demo.folder import list_runs, new_run, newest_run, serve_run
+from mcs.demo.folder import list_runs, create_run_folder, find_newest_run, serve_run
 from mcs.errors import BadSettings
 
 
 def test_runs_are_numbered(tmp_path):
-    first, second = new_run(tmp_path, fresh=False), new_run(tmp_path, fresh=False)
+    first, second = create_run_folder(tmp_path, fresh=False), create_run_folder(tmp_path, fresh=False)
 
     assert [first.name, second.name] == ["run-1", "run-2"]
     assert list_runs(tmp_path) == [first, second]
 
 
 def test_a_fresh_run_removes_only_other_runs(tmp_path):
-    new_run(tmp_path, fresh=False)
-    new_run(tmp_path, fresh=False)
+    create_run_folder(tmp_path, fresh=False)
+    create_run_folder(tmp_path, fresh=False)
     (tmp_path / "notes.txt").write_text("mine")
 
-    run = new_run(tmp_path, fresh=True)
+    run = create_run_folder(tmp_path, fresh=True)
 
     assert list_runs(tmp_path) == [run]
     assert run.name == "run-1"
@@ -36,13 +36,13 @@ OTHERS = {
 
 @pytest.mark.parametrize("case", OTHERS)
 def test_a_fresh_run_deletes_nothing_that_mcs_did_not_make(case, tmp_path):
-    own = new_run(tmp_path, fresh=False)
+    own = create_run_folder(tmp_path, fresh=False)
     for name in OTHERS[case]:
         (tmp_path / "run-2" / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / "run-2" / name).write_text("mine")
 
     with pytest.raises(BadSettings, match=r"run-2.* was not created by `mcs demo`: move it"):
-        new_run(tmp_path, fresh=True)
+        create_run_folder(tmp_path, fresh=True)
 
     assert own.exists()
     files = [path for path in (tmp_path / "run-2").rglob("*") if path.is_file()]
@@ -53,12 +53,12 @@ def test_a_fresh_run_deletes_nothing_that_mcs_did_not_make(case, tmp_path):
 
 @pytest.mark.parametrize("place", ["", "nats"])
 def test_a_fresh_run_deletes_no_file_that_was_put_into_a_run(place, tmp_path):
-    run = new_run(tmp_path, fresh=False)
+    run = create_run_folder(tmp_path, fresh=False)
     (run / place).mkdir(exist_ok=True)
     (run / place / "notes.txt").write_text("mine")
 
     with pytest.raises(BadSettings, match=r"notes\.txt was not created by `mcs demo`"):
-        new_run(tmp_path, fresh=True)
+        create_run_folder(tmp_path, fresh=True)
     assert (run / place / "notes.txt").read_text() == "mine"
 
 
@@ -74,18 +74,18 @@ def test_run_folders_from_versions_without_a_marker_are_recognized(tmp_path):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text("")
 
-    assert newest_run(tmp_path).name == "run-3"
-    assert newest_run(tmp_path / "run-1").name == "run-1"
-    assert new_run(tmp_path, fresh=True).name == "run-1"
+    assert find_newest_run(tmp_path).name == "run-3"
+    assert find_newest_run(tmp_path / "run-1").name == "run-1"
+    assert create_run_folder(tmp_path, fresh=True).name == "run-1"
     assert len(list_runs(tmp_path)) == 1
 
 
 def test_a_run_from_a_newer_version_is_rejected_with_the_required_version(tmp_path):
-    run = new_run(tmp_path, fresh=False)
+    run = create_run_folder(tmp_path, fresh=False)
     (run / "nats").mkdir()
     (run / "demo.json").write_text('{"format":"mcs-demo","version":2,"mcs":"9.9","shape":[1]}')
 
-    for open_it in (lambda: newest_run(tmp_path), lambda: new_run(tmp_path, fresh=True)):
+    for open_it in (lambda: find_newest_run(tmp_path), lambda: create_run_folder(tmp_path, fresh=True)):
         with pytest.raises(BadSettings, match=r"newer mcs: format 2; use mcs 9\.9 or later"):
             open_it()
     assert run.exists()
@@ -93,27 +93,27 @@ def test_a_run_from_a_newer_version_is_rejected_with_the_required_version(tmp_pa
 
 def test_the_tenth_run_is_newer_than_the_ninth(tmp_path):
     for _ in range(10):
-        (new_run(tmp_path, fresh=False) / "nats").mkdir()
+        (create_run_folder(tmp_path, fresh=False) / "nats").mkdir()
 
-    assert newest_run(tmp_path).name == "run-10"
-    assert newest_run(tmp_path / "run-3").name == "run-3"
+    assert find_newest_run(tmp_path).name == "run-10"
+    assert find_newest_run(tmp_path / "run-3").name == "run-3"
 
 
 def test_a_folder_without_a_demo_is_refused_with_a_remedy(tmp_path):
     with pytest.raises(BadSettings, match="run `mcs demo --dir"):
-        newest_run(tmp_path)
+        find_newest_run(tmp_path)
 
 
 def test_the_error_for_an_unusable_folder_includes_its_path(tmp_path):
     (tmp_path / "file").write_text("")
 
     with pytest.raises(BadSettings, match="--dir"):
-        new_run(tmp_path / "file", fresh=False)
+        create_run_folder(tmp_path / "file", fresh=False)
 
 
 @pytest.mark.live
 async def test_the_error_for_a_read_only_folder_includes_its_path(tmp_path):
-    run = new_run(tmp_path, fresh=False)
+    run = create_run_folder(tmp_path, fresh=False)
     (run / "url").mkdir()
 
     with pytest.raises(BadSettings, match="--dir"):
@@ -123,11 +123,11 @@ async def test_the_error_for_a_read_only_folder_includes_its_path(tmp_path):
 
 @pytest.mark.live
 async def test_a_second_reader_reuses_the_running_server(tmp_path):
-    run = new_run(tmp_path, fresh=False)
+    run = create_run_folder(tmp_path, fresh=False)
 
     async with serve_run(run) as first, serve_run(run) as second:
         assert first == second
         with pytest.raises(BadSettings, match="a demo is running"):
-            new_run(tmp_path, fresh=True)
+            create_run_folder(tmp_path, fresh=True)
 
     assert not (run / "url").exists()

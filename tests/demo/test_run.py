@@ -12,12 +12,12 @@ from mcs import cli
 from mcs.app.log_source import LogSource, open_log
 from mcs.demo import federation as demo_federation
 from mcs.demo import folder as demo_folder
-from mcs.demo.folder import credentials_of, list_runs, newest_run
+from mcs.demo.folder import get_run_credentials, list_runs, find_newest_run
 from mcs.demo.run import DemoSettings, play_demo
 from mcs.demo.scenarios import STEP_S
 from mcs.errors import Unavailable
 from mcs.events.decisions import PodPlaced
-from mcs.log.reader import Ends, chronicle, fold
+from mcs.log.reader import StreamPositions, read_chronologically, fold
 from mcs.projections.state import State
 from mcs.testing.nats_server import SERVER_LOG, embedded_server
 from mcs.text.log_lines import LogFormatter
@@ -62,9 +62,9 @@ def test_no_scenario_is_faster_than_possible(played):
 def test_both_clusters_are_used_when_steps_are_elected(played):
     alone, elected, dag = played[0]
 
-    assert {work.place[0] for work in alone.step_runs} == {"cluster1"}
-    assert {work.place[0] for work in elected.step_runs} == {"cluster1", "cluster2"}
-    assert next(work for work in dag.step_runs if work.name == "dag-b").place[0] == "cluster2"
+    assert {work.location[0] for work in alone.step_runs} == {"cluster1"}
+    assert {work.location[0] for work in elected.step_runs} == {"cluster1", "cluster2"}
+    assert next(work for work in dag.step_runs if work.name == "dag-b").location[0] == "cluster2"
 
 
 def test_the_last_dag_step_starts_after_both_dependencies(played):
@@ -75,7 +75,7 @@ def test_the_last_dag_step_starts_after_both_dependencies(played):
 
 def test_no_node_is_ever_overfilled(played):
     ran = [
-        (work.started_s, work.ended_s, work.place) for each in played[0] for work in each.step_runs
+        (work.started_s, work.ended_s, work.location) for each in played[0] for work in each.step_runs
     ]
     moments = sorted({begin for begin, _, _ in ran})
     most = {}
@@ -103,13 +103,13 @@ async def test_the_demos_log_can_be_read_and_folded(played):
     folder = played[2]
     source = LogSource(url="nats://127.0.0.1:1", demo_dir=str(folder))
     async with open_log(source, name="test") as log:
-        ends = await Ends.of(log)
+        ends = await StreamPositions.from_log(log)
         state = State()
         await fold(log, state, ends)
         teller = LogFormatter()
         events = [
             line.event
-            async for stored in chronicle(log, ends)
+            async for stored in read_chronologically(log, ends)
             for line in teller.format_message(stored)
         ]
 
@@ -118,7 +118,7 @@ async def test_the_demos_log_can_be_read_and_folded(played):
     assert len(placed) == 23  # Each step was placed exactly once.
     assert state.skipped == {}
     assert {member.left for member in state.membership.members.values()} == {True}
-    assert newest_run(folder) == list_runs(folder)[-1]
+    assert find_newest_run(folder) == list_runs(folder)[-1]
 
 
 def test_the_demos_log_passes_verification(played, capsys):
@@ -147,7 +147,7 @@ def test_simulating_the_demos_log_reproduces_the_actual_outcome(played, capsys):
 
 
 def test_the_demo_causes_no_nats_permission_violations(played):
-    log = credentials_of(newest_run(played[2])).server / SERVER_LOG
+    log = get_run_credentials(find_newest_run(played[2])).server / SERVER_LOG
 
     assert "Violation" not in log.read_text()
 

@@ -4,14 +4,14 @@ import math
 
 import pytest
 
-from mcs.demo.scenarios import Capacity, Scenario, capacity, fastest_s, scenarios
+from mcs.demo.scenarios import StepCapacity, DemoScenario, compute_step_capacity, compute_shortest_duration_s, build_scenarios
 from mcs.names import Keys
 from mcs.testing.workflows import Step
 from tests.log_builder import World, node, pod
 
 
 def room(**slots):
-    return {name: Capacity(free_milli=0, slots=count) for name, count in slots.items()}
+    return {name: StepCapacity(free_milli=0, slots=count) for name, count in slots.items()}
 
 
 @pytest.mark.parametrize(
@@ -19,23 +19,23 @@ def room(**slots):
 )
 def test_parallel_steps_run_in_waves_limited_by_capacity(steps, slots, fastest):
     many = tuple(Step(name=f"s{number}", run_for_s=10.0) for number in range(steps))
-    scenario = Scenario(run="r", title="t", clusters=("c",), steps=many)
+    scenario = DemoScenario(run="r", title="t", clusters=("c",), steps=many)
 
-    assert fastest_s(scenario, room(c=slots)) == fastest
+    assert compute_shortest_duration_s(scenario, room(c=slots)) == fastest
 
 
 def test_dependent_steps_run_sequentially():
-    dag = scenarios(Keys())[2]
+    dag = build_scenarios(Keys())[2]
 
-    assert fastest_s(dag, room(cluster1=3, cluster2=4)) == 10.0
+    assert compute_shortest_duration_s(dag, room(cluster1=3, cluster2=4)) == 10.0
 
 
 def test_without_capacity_the_time_is_infinite():
-    assert fastest_s(scenarios(Keys())[0], room(cluster1=0)) == math.inf
+    assert compute_shortest_duration_s(build_scenarios(Keys())[0], room(cluster1=0)) == math.inf
 
 
 def test_capacity_counts_the_steps_that_fit_on_each_node():
     world = World()
     world.join("c1", node("n1", cpu=940), node("n2", cpu=940), pod("p", "n1", 550))
 
-    assert capacity(world.state.inventory, "c1") == Capacity(free_milli=1330, slots=1 + 4)
+    assert compute_step_capacity(world.state.inventory, "c1") == StepCapacity(free_milli=1330, slots=1 + 4)

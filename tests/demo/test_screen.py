@@ -8,8 +8,8 @@ from rich.console import Console
 from mcs.adapters.process.clock import SystemClock
 from mcs.demo.clusters import DemoCluster
 from mcs.demo.observer import DemoObserver, StepRun
-from mcs.demo.scenarios import Capacity, scenarios
-from mcs.demo.screen import LiveScreen, PlainScreen, heading
+from mcs.demo.scenarios import StepCapacity, build_scenarios
+from mcs.demo.screen import LiveScreen, PlainScreen, format_capacity_heading
 from mcs.kubernetes.kinds import PODS
 from mcs.names import Keys
 from mcs.ports import Stored
@@ -18,7 +18,7 @@ from mcs.text.log_lines import LogFormatter
 pytestmark = pytest.mark.virtual_time
 
 KEYS = Keys()
-ROOM = {name: Capacity(free_milli=980, slots=3) for name in ("cluster1", "cluster2")}
+ROOM = {name: StepCapacity(free_milli=980, slots=3) for name in ("cluster1", "cluster2")}
 
 
 class Scene:
@@ -33,8 +33,8 @@ class Scene:
             name="elected-step-1",
             created_s=0.0,
             phase="Running",
-            ran="Running",
-            place=("cluster2", "cluster2-n1"),
+            execution_phase="Running",
+            location=("cluster2", "cluster2-n1"),
             elected=True,
         )
         self.line = LogFormatter().format_message(Stored(7, "mcs.obs.c1.proxy", 0, b"{"))[0]
@@ -55,7 +55,7 @@ async def test_the_live_view_shows_nodes_pods_and_events(console):
     step = {"metadata": {"name": "delegate"}, "spec": spec}
     await scene.clusters[1].api.create(PODS, step, namespace="default")
     async with LiveScreen(console, scene) as screen:
-        screen.begin(scenarios(KEYS)[1], 20.0, ROOM)
+        screen.begin(build_scenarios(KEYS)[1], 20.0, ROOM)
         console.file.truncate(0)
         screen.refresh()
         text = console.file.getvalue()
@@ -70,7 +70,7 @@ async def test_the_live_view_shows_nodes_pods_and_events(console):
 async def test_plain_output_prints_each_event_immediately(console):
     scene = Scene()
     async with PlainScreen(console, scene) as screen:
-        screen.begin(scenarios(KEYS)[0], 40.0, ROOM)
+        screen.begin(build_scenarios(KEYS)[0], 40.0, ROOM)
         scene.watcher.on_event(scene.line)
 
     text = console.file.getvalue()
@@ -80,6 +80,6 @@ async def test_plain_output_prints_each_event_immediately(console):
 
 
 def test_the_heading_names_only_clusters_that_take_part():
-    assert heading(scenarios(KEYS)[0], 40.0, ROOM) == (
+    assert format_capacity_heading(build_scenarios(KEYS)[0], 40.0, ROOM) == (
         "cluster1 has 980m free (fits 3 steps); at best 40 s"
     )

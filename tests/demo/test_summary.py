@@ -6,8 +6,8 @@ from pathlib import Path
 from rich.console import Console
 
 from mcs.demo.observer import StepRun
-from mcs.demo.scenarios import Capacity, Scenario
-from mcs.demo.summary import ScenarioResult, chart, summary, what_next
+from mcs.demo.scenarios import StepCapacity, DemoScenario
+from mcs.demo.summary import ScenarioResult, render_step_chart, render_demo_summary, render_next_steps
 from mcs.testing.workflows import Outcome, Step
 
 
@@ -19,8 +19,8 @@ def played(phase="Succeeded"):
             name=f"r-{name}",
             created_s=100.0,
             phase=phase,
-            ran=phase,
-            place=(cluster, f"{cluster}-n1"),
+            execution_phase=phase,
+            location=(cluster, f"{cluster}-n1"),
             started_s=100.0 + wait,
             ended_s=110.0 + wait,
             elected=True,
@@ -28,9 +28,9 @@ def played(phase="Succeeded"):
         for name, cluster, wait in (("a", "cluster1", 0), ("b", "cluster2", 10))
     )
     return ScenarioResult(
-        scenario=Scenario(run="r", title="two steps", clusters=("cluster1",), steps=steps),
+        scenario=DemoScenario(run="r", title="two steps", clusters=("cluster1",), steps=steps),
         fastest_s=20.0,
-        capacities={"cluster1": Capacity(free_milli=200, slots=1)},
+        capacities={"cluster1": StepCapacity(free_milli=200, slots=1)},
         outcomes=(
             Outcome(step="a", phase="Succeeded", ended_s=10.0),
             Outcome(step="b", phase=phase, ended_s=20.5),
@@ -46,14 +46,14 @@ def text_of(renderable, width=100):
 
 
 def test_a_steps_bar_in_the_chart_begins_where_its_wait_ends():
-    first, second = text_of(chart(played())).splitlines()
+    first, second = text_of(render_step_chart(played())).splitlines()
 
     assert first.split() == ["a", "━" * 22, "cluster1", "cluster1-n1"]
     assert second.split() == ["b", "·" * 22 + "━" * 22, "cluster2", "cluster2-n1"]
 
 
 def test_durations_are_compared_with_the_shortest_possible():
-    text = text_of(summary([played()], speed=10))
+    text = text_of(render_demo_summary([played()], speed=10))
 
     (line,) = [line for line in text.splitlines() if "20.5 s" in line]
     assert line.split()[-6:] == ["20.5", "s", "20", "s", "0.5", "s"]
@@ -61,19 +61,19 @@ def test_durations_are_compared_with_the_shortest_possible():
 
 
 def test_numbers_are_not_truncated_on_a_narrow_terminal():
-    text = text_of(summary([played()]), width=36)
+    text = text_of(render_demo_summary([played()]), width=36)
 
     assert "20.5 s" in text
 
 
 def test_the_pod_that_waited_longest_is_suggested():
-    text = text_of(what_next([played()], Path("mcs-demo")))
+    text = text_of(render_next_steps([played()], Path("mcs-demo")))
 
     assert "mcs why --demo-dir mcs-demo default/r-b" in text
     assert "All steps succeeded." in text
 
 
 def test_the_summary_does_not_report_success_if_a_step_failed():
-    text = text_of(what_next([played(phase="Failed")], Path("mcs-demo")))
+    text = text_of(render_next_steps([played(phase="Failed")], Path("mcs-demo")))
 
     assert "All steps succeeded" not in text

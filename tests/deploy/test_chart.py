@@ -16,8 +16,8 @@ from mcs.names import DEFAULT_DOMAIN
 from tests.deploy.monitoring import ALERTS, DASHBOARD
 from tools.cluster.controlplane import ControlPlane
 from tools.installation import parts
-from tools.packaging.chart.__main__ import CHART, files
-from tools.packaging.chart.values import WITHOUT_VALUE, values_schema
+from tools.packaging.chart.__main__ import CHART, generate_chart_files
+from tools.packaging.chart.values import OPTIONS_WITHOUT_VALUE, generate_values_schema
 from tools.polling import eventually
 
 ROLES = {"source": ["--source"], "target": ["--target"], "source,target": []}
@@ -74,25 +74,25 @@ def environment(found, process):
 
 
 def test_chart_matches_the_output_of_make_chart():
-    for path, text in files().items():
+    for path, text in generate_chart_files().items():
         assert (CHART / path).read_text() == text, path
 
 
 @pytest.mark.parametrize("command", [agent.agent, scheduler.scheduler, ui.ui])
 def test_every_option_is_a_chart_value_or_explicitly_excluded(command):
-    schema = json.loads(values_schema())
+    schema = json.loads(generate_values_schema())
     process = schema["properties"][command.name]["properties"]
     known = {
         *process,
         *process["options"]["properties"],
-        *json.loads(values_schema())["properties"],
+        *json.loads(generate_values_schema())["properties"],
     }
     fixed = {"--namespace", "--metrics-port", "--log-format", "--node-address"}
     for option in command.params:
         words = option.opts[0][2:].split("-")
         name = words[0] + "".join(word.capitalize() for word in words[1:])
         assert isinstance(option, click.Option)
-        assert name in known or option.opts[0] in {*WITHOUT_VALUE, *fixed}, option.opts
+        assert name in known or option.opts[0] in {*OPTIONS_WITHOUT_VALUE, *fixed}, option.opts
 
 
 @pytest.mark.needs("helm")

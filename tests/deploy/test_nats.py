@@ -18,7 +18,7 @@ from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.deployment.nats_objects import build_nats_objects
 from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME
 from mcs.errors import AppendRejected, BadSettings, LogError
-from mcs.install.nats_reload import _servers, reload_nats
+from mcs.install.nats_reload import _fetch_servers, reload_nats
 from mcs.ports import Stream
 from mcs.testing.nats_server import NatsServer, embedded_server
 from tools.polling import eventually, retry
@@ -234,7 +234,7 @@ async def test_reload_succeeds_only_when_all_three_servers_have_the_new_member(t
             stack.push_async_callback(server.stop)
         (nats.path / "url").write_text(servers[0].url)
         await eventually(
-            lambda: _servers(nats, servers[0].url), accept=lambda found: len(found) == 3
+            lambda: _fetch_servers(nats, servers[0].url), accept=lambda found: len(found) == 3
         )
         nats.update(dt.datetime.now(dt.UTC), add=[NatsMember(NatsRole.OPERATOR, "ann")])
         with pytest.raises(BadSettings, match="a different list of members"):

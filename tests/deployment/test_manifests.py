@@ -14,7 +14,7 @@ from mcs.deployment.manifests import (
     to_yaml,
 )
 from mcs.deployment.workloads import DeploymentSettings
-from mcs.query.cache.log_cache import INDEXED, KEPT_BYTES, SAMPLED_BYTES
+from mcs.query.cache.log_cache import MAX_INDEX_ENTRIES, MAX_PACKED_STATE_BYTES, MAX_TIMELINE_BYTES
 
 SETTINGS = DeploymentSettings(image="r/mcs:1", namespace="mcs-system", nats="nats://nats:4222")
 
@@ -309,7 +309,7 @@ def test_the_web_ui_is_one_pod_that_is_reachable_only_by_port_forwarding():
     assert web_ui["args"] == ["ui"]
     memory = int(web_ui["resources"]["limits"]["memory"].removesuffix("Gi")) * 2**30
     # The limit must also leave space for the current state.
-    assert memory > 2 * (KEPT_BYTES + SAMPLED_BYTES + 12 * INDEXED)
+    assert memory > 2 * (MAX_PACKED_STATE_BYTES + MAX_TIMELINE_BYTES + 12 * MAX_INDEX_ENTRIES)
     assert web_ui["readinessProbe"]["httpGet"] == {"path": "/readyz", "port": "metrics"}
     assert "MCS_LISTEN" not in {each["name"] for each in web_ui["env"]}
     (policy,) = of_kind(text, "NetworkPolicy")

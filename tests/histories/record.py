@@ -56,7 +56,7 @@ from mcs.events.observations import (
     Verb,
     VirtualNodeObserved,
 )
-from mcs.log.snapshot_format import pack
+from mcs.log.snapshot_format import encode_snapshot
 from mcs.ports import Stored, Stream
 from mcs.projections.state import RULES, State
 from tests.log_builder import World, delegate, deleted, node, pod, pods, proxy
@@ -375,7 +375,7 @@ def states(history):
 def snapshots(history):
     """Return a snapshot of the state in which each cycle was decided, two lines each."""
     packed = []
-    fold(history, lambda state, _, __: packed.append(pack(state, {}, taken_s=0)))
+    fold(history, lambda state, _, __: packed.append(encode_snapshot(state, {}, taken_s=0)))
     return b"\n".join(packed)
 
 

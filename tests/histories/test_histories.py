@@ -12,7 +12,7 @@ from mcs.errors import BadFrame
 from mcs.events import SCHEMA, Decision, Observation, codec
 from mcs.events.decisions import SchedulerClaimed, SchedulerHeartbeat
 from mcs.events.frames import digest
-from mcs.log.snapshot_format import unpack
+from mcs.log.snapshot_format import decode_snapshot
 from mcs.ports import Stream
 from mcs.projections.state import RULES
 from mcs.query.audit.verify import verify
@@ -97,7 +97,7 @@ def test_folding_a_history_gives_the_recorded_states(path):
 
 
 @every
-def test_every_cycle_of_the_current_rules_is_derived_again_byte_for_byte_i4(path):
+def test_every_cycle_of_the_current_rules_is_recomputed_byte_for_byte_i4(path):
     history = log(path)
     frames = {}
     for stream, stored, frame, _ in decoded(path):
@@ -128,10 +128,10 @@ async def test_every_history_verifies_and_is_recomputed_if_it_has_the_current_ru
 
     found = await verify(StoredLog(*streams), now_s=0)
 
-    assert found.clean, found.differences
+    assert found.has_no_differences, found.differences
     rules, cycles = numbers(path)[1], found.counts.cycles
     assert found.counts.other_rules == ({} if rules == RULES else {rules: cycles})
-    assert found.whole is (rules == RULES)
+    assert found.is_fully_verified is (rules == RULES)
 
 
 @every
@@ -143,7 +143,7 @@ def test_snapshots_of_every_earlier_version_can_be_read(path):
     assert len(saved) > 30
     whole = fold(history)
     for each in saved:
-        head, state = unpack(each)
+        head, state = decode_snapshot(each)
         after = fold(history, state=state)
 
         assert after.decided == whole.decided

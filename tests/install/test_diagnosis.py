@@ -9,11 +9,11 @@ import pytest
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import apply_streams
-from mcs.app.log_source import OPERATOR, LogSource
+from mcs.app.log_source import DEFAULT_OPERATOR, LogSource
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.events import subjects
-from mcs.install.checks.check import Level
-from mcs.install.diagnosis import check
+from mcs.install.checks.check import CheckSeverity
+from mcs.install.diagnosis import run_all_checks
 from mcs.testing.nats_server import embedded_server, free_port
 from tests.log_builder import World, node
 
@@ -45,11 +45,11 @@ class Served:
 async def problems(source, **options):
     """Level, text and remedy of the first problem of each check."""
     options.setdefault("kubeconfig", "/there/is/none")
-    results = await check(source, **options)
+    results = await run_all_checks(source, **options)
     return {
         each.check: (each.level, each.problems[0].text, each.problems[0].remedy)
         for each in results
-        if each.level is not Level.OK
+        if each.level is not CheckSeverity.OK
     }
 
 
@@ -58,7 +58,7 @@ async def served(path, *, days=0, world=None, **jetstream):
     """A server whose certificates were issued so many ``days`` ago, with the log of ``world``."""
     folder = CredentialsFolder(path / "nats")
     now = dt.datetime.now(dt.UTC) - dt.timedelta(days=days)
-    folder.update(now, add=[OPERATOR, ADMIN, SCHEDULER, *AGENTS])
+    folder.update(now, add=[DEFAULT_OPERATOR, ADMIN, SCHEDULER, *AGENTS])
     file = folder.server / "nats.conf"
     settings = json.loads(file.read_text())
     settings["jetstream"] |= jetstream
@@ -97,7 +97,7 @@ async def test_a_federation_without_a_kubeconfig_passes_with_a_warning(tmp_path)
     async with served(tmp_path, world=federation()) as found:
         (name, (level, text, _)), *others = (await found.problems()).items()
 
-        assert (name, level, others) == ("context", Level.WARNING, [])
+        assert (name, level, others) == ("context", CheckSeverity.WARNING, [])
         assert text == "no kubeconfig context points to c2, so its API server was not checked"
 
 
@@ -110,7 +110,7 @@ async def test_an_unreachable_nats_server_is_the_only_reported_problem(tmp_path)
 
 async def test_credentials_of_another_federation_are_refused(tmp_path):
     other = CredentialsFolder(tmp_path / "other")
-    other.update(dt.datetime.now(dt.UTC), add=[OPERATOR])
+    other.update(dt.datetime.now(dt.UTC), add=[DEFAULT_OPERATOR])
     async with served(tmp_path) as found:
         refused = await problems(LogSource(url=found.url, nats_dir=str(other.path)))
 
@@ -122,7 +122,7 @@ async def test_certificates_that_expire_soon_are_reported(tmp_path):
     async with served(tmp_path, days=355, world=federation()) as found:
         level, text, remedy = (await found.problems())["nats-certificates"]
 
-        assert (level, remedy) == (Level.WARNING, "mcs nats renew")
+        assert (level, remedy) == (CheckSeverity.WARNING, "mcs nats renew")
         assert text.endswith("expires in 10 days")
 
 
@@ -152,7 +152,7 @@ async def test_a_disk_that_is_nearly_full_is_reported(tmp_path):
             await log.append([(subjects.TICKS, b"x" * 900_000)])
         level, text, _ = (await found.problems())["nats-space"]
 
-        assert level is Level.WARNING
+        assert level is CheckSeverity.WARNING
         assert "9" in text.partition("%")[0]
 
 
@@ -171,7 +171,7 @@ async def test_a_log_that_lost_messages_is_reported(tmp_path):
         lost = await found.problems()
 
         assert list(lost) == ["log"]
-        assert lost["log"][0] is Level.ERROR
+        assert lost["log"][0] is CheckSeverity.ERROR
 
 
 async def test_suggested_commands_include_the_given_kubeconfig():

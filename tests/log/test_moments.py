@@ -3,8 +3,8 @@
 import pytest
 
 from mcs.errors import BadSettings, LogLost, NoSuchMoment
-from mcs.log.moments import MomentKind, MomentQuery, find, parse_moment
-from mcs.log.reader import Ends, fold
+from mcs.log.moments import PointInTimeKind, PointInTimeQuery, resolve_point_in_time, parse_point_in_time
+from mcs.log.reader import StreamPositions, fold
 from mcs.ports import Stored, Stream
 from mcs.projections.state import State
 from mcs.text.amounts import format_iso_time
@@ -37,8 +37,8 @@ def stored(world, sequence, *, later_ns=0):
 
 async def at(world, text, now_s=NOW_S):
     log = WorldLog(world)
-    ends = await Ends.of(log.connection)
-    return await find(log.connection, parse_moment(text, now_s), ends, now_s)
+    ends = await StreamPositions.from_log(log.connection)
+    return await resolve_point_in_time(log.connection, parse_point_in_time(text, now_s), ends, now_s)
 
 
 async def place(world, text, now_s=NOW_S):
@@ -50,22 +50,22 @@ async def place(world, text, now_s=NOW_S):
     ("text", "asked"),
     [
         ("", None),
-        ("dec:45", MomentQuery(MomentKind.DECISION, 45)),
-        ("dec 45", MomentQuery(MomentKind.DECISION, 45)),
-        ("cycle:7", MomentQuery(MomentKind.CYCLE, 7)),
-        ("obs:678", MomentQuery(MomentKind.OBSERVATION, 678)),
-        ("90s", MomentQuery(MomentKind.TIME, int((NOW_S - 90) * 1e9))),
-        ("2023-11-14T22:13:20Z", MomentQuery(MomentKind.TIME, 1_700_000_000_000_000_000)),
+        ("dec:45", PointInTimeQuery(PointInTimeKind.DECISION, 45)),
+        ("dec 45", PointInTimeQuery(PointInTimeKind.DECISION, 45)),
+        ("cycle:7", PointInTimeQuery(PointInTimeKind.CYCLE, 7)),
+        ("obs:678", PointInTimeQuery(PointInTimeKind.OBSERVATION, 678)),
+        ("90s", PointInTimeQuery(PointInTimeKind.TIME, int((NOW_S - 90) * 1e9))),
+        ("2023-11-14T22:13:20Z", PointInTimeQuery(PointInTimeKind.TIME, 1_700_000_000_000_000_000)),
     ],
 )
 def test_a_point_in_time_is_a_timestamp_or_a_log_position(text, asked):
-    assert parse_moment(text, NOW_S) == asked
+    assert parse_point_in_time(text, NOW_S) == asked
 
 
 @pytest.mark.parametrize("text", ["yesterday", "dec:", "dec:x", "node:4", "obs:-1"])
 def test_an_invalid_point_in_time_is_rejected_with_examples(text):
     with pytest.raises(BadSettings, match="dec:45, cycle:45 or obs:678"):
-        parse_moment(text, NOW_S)
+        parse_point_in_time(text, NOW_S)
 
 
 async def test_now_is_the_end_of_both_streams():
@@ -115,9 +115,9 @@ async def test_an_incomplete_cycle_is_not_included():
     stream = log.broker.streams[Stream.DECISIONS]
     first, third = stream.get(2).time_ns, stream.get(3)
     stream.messages[2] = Stored(3, third.subject, first + 50_000, third.data)
-    ends = await Ends.of(log.connection)
+    ends = await StreamPositions.from_log(log.connection)
 
-    moment = await find(log.connection, MomentQuery(MomentKind.TIME, first + 10_000), ends, NOW_S)
+    moment = await resolve_point_in_time(log.connection, PointInTimeQuery(PointInTimeKind.TIME, first + 10_000), ends, NOW_S)
 
     assert (moment.ends.decisions, moment.ends.observations) == (1, 11)
 
@@ -126,15 +126,15 @@ async def test_the_state_before_a_cycle_is_the_one_it_was_decided_in():
     """The digest in each cycle's frames is that of the state just before it."""
     world = history()
     log = WorldLog(world)
-    ends = await Ends.of(log.connection)
+    ends = await StreamPositions.from_log(log.connection)
     for sequence, _, _, frame in world.decisions[1:]:
         if frame.index:
             continue
-        before = await find(
-            log.connection, MomentQuery(MomentKind.DECISION, sequence - 1), ends, NOW_S
+        before = await resolve_point_in_time(
+            log.connection, PointInTimeQuery(PointInTimeKind.DECISION, sequence - 1), ends, NOW_S
         )
         state = State()
-        await fold(log.connection, state, Ends(before.ends.decisions, frame.based_on))
+        await fold(log.connection, state, StreamPositions(before.ends.decisions, frame.based_on))
 
         assert state.digest() == frame.state_digest
 
@@ -159,31 +159,31 @@ async def test_a_position_outside_the_log_is_rejected(text, message):
 async def test_a_trimmed_position_is_rejected():
     log = WorldLog(history())
     log.broker.trim(Stream.OBSERVATIONS, 5)
-    ends = await Ends.of(log.connection)
+    ends = await StreamPositions.from_log(log.connection)
 
     with pytest.raises(NoSuchMoment, match="no observation 4: it has 5 to 16"):
-        await find(log.connection, MomentQuery(MomentKind.OBSERVATION, 4), ends, NOW_S)
+        await resolve_point_in_time(log.connection, PointInTimeQuery(PointInTimeKind.OBSERVATION, 4), ends, NOW_S)
 
 
 async def test_no_past_point_in_time_can_be_resolved_in_an_empty_log():
     world = World()
     world.decisions.clear()
     log = WorldLog(world)
-    ends = await Ends.of(log.connection)
+    ends = await StreamPositions.from_log(log.connection)
 
-    now = await find(log.connection, None, ends, NOW_S)
+    now = await resolve_point_in_time(log.connection, None, ends, NOW_S)
 
     assert (now.ends.decisions, now.ends.observations, now.decided_ns) == (0, 0, 0)
     with pytest.raises(NoSuchMoment, match="it has none"):
-        await find(log.connection, MomentQuery(MomentKind.DECISION, 1), ends, NOW_S)
+        await resolve_point_in_time(log.connection, PointInTimeQuery(PointInTimeKind.DECISION, 1), ends, NOW_S)
     with pytest.raises(NoSuchMoment, match="it is empty"):
-        await find(log.connection, MomentQuery(MomentKind.TIME, 5), ends, NOW_S)
+        await resolve_point_in_time(log.connection, PointInTimeQuery(PointInTimeKind.TIME, 5), ends, NOW_S)
 
 
 async def test_an_unreadable_decision_means_a_damaged_log():
     log = WorldLog(history())
     log.broker.store([("mcs.dec._._", b"{")])
-    ends = await Ends.of(log.connection)
+    ends = await StreamPositions.from_log(log.connection)
 
     with pytest.raises(LogLost, match="DECISIONS 5 cannot be read"):
-        await find(log.connection, MomentQuery(MomentKind.DECISION, 5), ends, NOW_S)
+        await resolve_point_in_time(log.connection, PointInTimeQuery(PointInTimeKind.DECISION, 5), ends, NOW_S)

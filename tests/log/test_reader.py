@@ -5,7 +5,7 @@ from contextlib import aclosing
 
 import pytest
 
-from mcs.log.reader import Ends, chronicle, fold, stored_at
+from mcs.log.reader import StreamPositions, read_chronologically, fold, read_timestamp_ns
 from mcs.ports import Stream
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
@@ -30,8 +30,8 @@ class Log:
             self.clock.elapsed_s += 1
 
     async def read(self, **options):
-        ends = await Ends.of(self.connection)
-        messages = chronicle(self.connection, ends, **options)
+        ends = await StreamPositions.from_log(self.connection)
+        messages = read_chronologically(self.connection, ends, **options)
         async with aclosing(messages):
             return [stored.subject async for stored in messages]
 
@@ -59,10 +59,10 @@ async def test_an_empty_log_is_read_at_once():
 async def test_a_read_ignores_messages_appended_after_it_started():
     log = Log()
     log.add("mcs.obs.a.x")
-    ends = await Ends.of(log.connection)
+    ends = await StreamPositions.from_log(log.connection)
     log.add("mcs.obs.a.y", "mcs.dec._.a")
 
-    messages = chronicle(log.connection, ends)
+    messages = read_chronologically(log.connection, ends)
 
     assert [stored.subject async for stored in messages] == ["mcs.obs.a.x"]
 
@@ -92,11 +92,11 @@ async def test_a_read_since_a_time_has_all_later_messages(second, monkeypatch):
 async def test_a_read_that_follows_the_log_has_no_gap():
     log = Log()
     log.add("mcs.obs.a.1", "mcs.dec._.a")
-    ends = await Ends.of(log.connection)
+    ends = await StreamPositions.from_log(log.connection)
     log.add("mcs.obs.a.2")  # between the request for the end and the read
     found = []
     async with asyncio.timeout(BOUND_S):
-        async with aclosing(chronicle(log.connection, ends, follow=True)) as messages:
+        async with aclosing(read_chronologically(log.connection, ends, follow=True)) as messages:
             async for stored in messages:
                 found.append(stored.subject)
                 if len(found) == 3:
@@ -111,7 +111,7 @@ async def test_following_the_log_yields_observations_before_the_decisions_based_
     log = Log()
 
     async def read():
-        async with aclosing(chronicle(log.connection, Ends(0, 0), follow=True)) as messages:
+        async with aclosing(read_chronologically(log.connection, StreamPositions(0, 0), follow=True)) as messages:
             return [(await anext(messages)).subject for _ in range(3)]
 
     reading = asyncio.create_task(read())
@@ -148,7 +148,7 @@ async def test_a_fold_reaches_the_end_of_both_logs():
     log = stored(made)
     state = State()
 
-    await fold(log.connection, state, await Ends.of(log.connection))
+    await fold(log.connection, state, await StreamPositions.from_log(log.connection))
 
     assert state.observed.sequence == len(made.observations)
     assert state.decided == made.state.decided
@@ -164,7 +164,7 @@ async def test_a_fold_ends_at_the_given_position():
     await fold(
         log.connection,
         state,
-        Ends(2, 6),
+        StreamPositions(2, 6),
         progress=lambda done, whole: reports.append((done, whole)),
     )
 
@@ -183,7 +183,7 @@ async def test_a_tracing_state_shows_each_cycle_before_it_is_folded():
         )
     )
 
-    await fold(log.connection, state, await Ends.of(log.connection))
+    await fold(log.connection, state, await StreamPositions.from_log(log.connection))
 
     assert seen == [(1, 0), (2, 2)]
 
@@ -192,5 +192,5 @@ async def test_messages_have_the_servers_time():
     log = Log()
     log.add("mcs.obs.a.x")
 
-    assert await stored_at(log.connection, Stream.OBSERVATIONS, 1) == int(START_S * 1e9)
-    assert await stored_at(log.connection, Stream.OBSERVATIONS, 9) == 0
+    assert await read_timestamp_ns(log.connection, Stream.OBSERVATIONS, 1) == int(START_S * 1e9)
+    assert await read_timestamp_ns(log.connection, Stream.OBSERVATIONS, 9) == 0

@@ -7,8 +7,8 @@ import pytest
 
 from mcs.errors import BadSnapshot, LogLost, NewerFormat, Unavailable
 from mcs.log import snapshot_format
-from mcs.log.snapshot_format import Head, pack, unpack
-from mcs.log.snapshots import Snapshotter, newest
+from mcs.log.snapshot_format import SnapshotHeader, encode_snapshot, decode_snapshot
+from mcs.log.snapshots import Snapshotter, load_newest_snapshot
 from mcs.ports import Stream
 from mcs.projections.state import RULES, State
 from mcs.settings import SchedulerSettings
@@ -39,11 +39,11 @@ class Saved:
 
     def _before_cycle(self, state, _):
         streams = {name: _Info(stream.identity) for name, stream in self.broker.streams.items()}
-        self.packed.append(pack(state, streams, self.clock.now()))
+        self.packed.append(encode_snapshot(state, streams, self.clock.now()))
 
     async def start(self):
         infos = {stream: await self.log.info(stream) for stream in STREAMS}
-        return await newest(MemorySnapshots(self.bucket), self.log, self.clock, infos)
+        return await load_newest_snapshot(MemorySnapshots(self.bucket), self.log, self.clock, infos)
 
 
 class _Info:
@@ -54,7 +54,7 @@ class _Info:
 def forged(packed, **changes):
     """Return the snapshot with modified header fields and a matching checksum."""
     line, _, body = packed.partition(b" ")[2].partition(b"\n")
-    head = msgspec.structs.replace(msgspec.json.decode(line, type=Head), **changes)
+    head = msgspec.structs.replace(msgspec.json.decode(line, type=SnapshotHeader), **changes)
     rest = msgspec.json.encode(head) + b"\n" + body
     return snapshot_format._compute_checksum(rest) + b" " + rest
 
@@ -77,7 +77,7 @@ async def test_the_startup_message_names_the_snapshot_and_its_age():
     saved = Saved()
     saved.bucket = {"a": saved.packed[-1]}
     await saved.clock.sleep(120)
-    head, _ = unpack(saved.packed[-1])
+    head, _ = decode_snapshot(saved.packed[-1])
     tail = len(saved.world.decisions) + len(saved.world.observations)
     tail -= head.decided.sequence + head.observed.sequence
 
@@ -109,7 +109,7 @@ async def test_the_newest_valid_snapshot_is_used_with_a_warning_for_each_invalid
     }
     start = await saved.start()
 
-    assert start.state.decided == unpack(good)[0].decided
+    assert start.state.decided == decode_snapshot(good)[0].decided
     assert [message.split(":")[0] for message in caplog.messages] == [
         "snapshot future is skipped",
         "snapshot damaged is skipped",
@@ -145,7 +145,7 @@ async def test_a_scheduler_starts_without_an_answer_from_the_snapshot_store(fail
     infos = {stream: await saved.log.info(stream) for stream in STREAMS}
     store = Dumb({"a": saved.packed[-1]}, fails)
 
-    start = await newest(store, saved.log, saved.clock, infos)
+    start = await load_newest_snapshot(store, saved.log, saved.clock, infos)
 
     assert start.state.position == 0
     assert f"no {fails}" in caplog.text
@@ -167,22 +167,22 @@ def test_a_damaged_snapshot_is_rejected(at, how):
     }[how]
 
     with pytest.raises(BadSnapshot):
-        unpack(damaged)
+        decode_snapshot(damaged)
 
 
 @pytest.mark.parametrize("field", ["format", "schema", "rules"])
 def test_a_snapshot_of_a_newer_version_is_rejected(field):
     packed = Saved().packed[-1]
-    number = getattr(unpack(packed)[0], field) + 1
+    number = getattr(decode_snapshot(packed)[0], field) + 1
 
     with pytest.raises(NewerFormat, match=r"written by a newer mcs: format .*; use mcs 9.9 or"):
-        unpack(forged(packed, version="9.9", **{field: number}))
+        decode_snapshot(forged(packed, version="9.9", **{field: number}))
 
 
 def test_a_newer_format_is_recognised_by_its_version_alone():
     head = b'{"format":2,"schema":1,"rules":1,"version":"9.9","shape":[1]}\n\x00\x01'
     with pytest.raises(NewerFormat, match="written by a newer mcs: format 2"):
-        unpack(b"sum " + head)
+        decode_snapshot(b"sum " + head)
 
 
 @pytest.mark.parametrize("by", [1, 2, 10])
@@ -191,19 +191,19 @@ def test_snapshots_of_all_earlier_versions_are_loaded(number, by, monkeypatch):
     packed = Saved().packed[-1]
     monkeypatch.setattr(snapshot_format, number, getattr(snapshot_format, number) + by)
 
-    assert unpack(packed)[1].position > 0
+    assert decode_snapshot(packed)[1].position > 0
 
 
 def test_a_snapshot_with_a_wrong_state_digest_is_rejected():
     with pytest.raises(BadSnapshot, match="has the digest"):
-        unpack(forged(Saved().packed[-1], state="0" * 32))
+        decode_snapshot(forged(Saved().packed[-1], state="0" * 32))
 
 
 def test_a_snapshot_with_a_wrong_position_is_rejected():
     saved = Saved()
-    other = unpack(saved.packed[-2])[0].decided
+    other = decode_snapshot(saved.packed[-2])[0].decided
     with pytest.raises(BadSnapshot, match="differs from its header"):
-        unpack(forged(saved.packed[-1], decided=other))
+        decode_snapshot(forged(saved.packed[-1], decided=other))
 
 
 async def is_skipped(saved, caplog):
@@ -223,7 +223,7 @@ async def test_a_snapshot_of_another_stream_is_skipped(caplog):
 async def test_a_snapshot_beyond_the_end_of_the_log_is_skipped(stream, caplog):
     saved = Saved()
     saved.bucket = {"a": saved.packed[-1]}
-    head, _ = unpack(saved.packed[-1])
+    head, _ = decode_snapshot(saved.packed[-1])
     ends = {
         Stream.DECISIONS: head.decided.sequence,  # without the decision that confirms it
         Stream.OBSERVATIONS: head.observed.sequence - 1,
@@ -238,7 +238,7 @@ async def test_a_snapshot_beyond_the_end_of_the_log_is_skipped(stream, caplog):
 async def test_a_trimmed_log_without_its_snapshot_is_not_folded():
     saved = Saved()
     saved.bucket = {"a": saved.packed[3]}
-    head, _ = unpack(saved.packed[3])
+    head, _ = decode_snapshot(saved.packed[3])
     saved.broker.trim(Stream.OBSERVATIONS, head.observed.sequence + 2)
 
     with pytest.raises(LogLost, match="a: OBSERVATIONS was trimmed past the snapshot, to "):
@@ -248,7 +248,7 @@ async def test_a_trimmed_log_without_its_snapshot_is_not_folded():
 async def test_a_snapshot_that_reaches_the_head_of_the_log_is_used():
     saved = Saved()
     saved.bucket = {"a": saved.packed[3]}
-    head, _ = unpack(saved.packed[3])
+    head, _ = decode_snapshot(saved.packed[3])
     saved.broker.trim(Stream.OBSERVATIONS, head.observed.sequence + 1)
 
     assert (await saved.start()).state.observed == head.observed
@@ -267,7 +267,7 @@ async def test_a_snapshot_of_older_rules_is_skipped_if_the_log_is_complete_i3(ca
 async def test_a_snapshot_of_older_rules_is_used_if_the_log_was_trimmed():
     saved = Saved()
     saved.bucket = {"a": forged(saved.packed[3], rules=RULES - 1)}
-    head, _ = unpack(saved.packed[3])
+    head, _ = decode_snapshot(saved.packed[3])
     saved.broker.trim(Stream.OBSERVATIONS, head.observed.sequence + 1)
 
     assert (await saved.start()).state.observed == head.observed
@@ -283,10 +283,10 @@ async def test_a_snapshot_is_skipped_if_the_log_has_diverged_from_it(caplog):
 
 async def test_a_snapshot_is_skipped_if_the_next_decision_has_a_different_state_digest(caplog):
     saved = Saved()
-    state = unpack(saved.packed[-1])[1]
+    state = decode_snapshot(saved.packed[-1])[1]
     state.elapsed_ms += 1
     infos = {stream: await saved.log.info(stream) for stream in STREAMS}
-    saved.bucket = {"a": pack(state, infos, 0.0)}
+    saved.bucket = {"a": encode_snapshot(state, infos, 0.0)}
 
     assert "was made in state" in await is_skipped(saved, caplog)
 
@@ -294,7 +294,7 @@ async def test_a_snapshot_is_skipped_if_the_next_decision_has_a_different_state_
 async def test_a_snapshot_before_an_unreadable_decision_is_skipped(caplog):
     saved = Saved()
     saved.bucket = {"a": saved.packed[-1]}
-    at = unpack(saved.packed[-1])[0].decided.sequence
+    at = decode_snapshot(saved.packed[-1])[0].decided.sequence
     stream = saved.broker.streams[Stream.DECISIONS]
     stream.messages[at] = msgspec.structs.replace(stream.messages[at], data=b"{")
 
@@ -314,11 +314,11 @@ class Kept:
         self.snapshotter = Snapshotter(
             self.store, InlineFork(), self.clock, SchedulerSettings(**settings)
         )
-        self.snapshotter.begin(State(), {})
-        self.states = [unpack(packed)[1] for packed in Saved(steps=120).packed]
+        self.snapshotter.restart_interval(State(), {})
+        self.states = [decode_snapshot(packed)[1] for packed in Saved(steps=120).packed]
 
     async def show(self, state):
-        self.snapshotter.consider(state)
+        self.snapshotter.save_if_due(state)
         await eventually(lambda: not self.snapshotter._saving)
         return list(self.store.bucket)
 
@@ -335,7 +335,7 @@ async def test_a_snapshot_is_saved_after_the_configured_number_of_messages():
         assert await kept.show(state) == []
 
     assert await kept.show(late) == [name(late)]
-    assert unpack(kept.store.bucket[name(late)])[1].digest() == late.digest()
+    assert decode_snapshot(kept.store.bucket[name(late)])[1].digest() == late.digest()
 
 
 async def test_a_snapshot_is_saved_after_the_configured_time():
@@ -363,8 +363,8 @@ async def test_only_the_newest_snapshots_are_kept():
 
 async def test_only_one_snapshot_is_saved_at_a_time():
     kept = Kept(snapshot_messages=1)
-    kept.snapshotter.consider(kept.states[1])
-    kept.snapshotter.consider(kept.states[2])
+    kept.snapshotter.save_if_due(kept.states[1])
+    kept.snapshotter.save_if_due(kept.states[2])
 
     assert await kept.show(kept.states[3]) == [name(kept.states[1])]
 
@@ -374,12 +374,12 @@ async def test_a_snapshot_has_the_state_at_the_time_of_the_fork():
     kept = Kept(snapshot_messages=1)
     state = kept.states[-1]
     before, key = state.digest(), name(state)
-    kept.snapshotter.consider(state)
+    kept.snapshotter.save_if_due(state)
     state.membership.members.clear()
     state.elapsed_ms += 1
     await eventually(lambda: not kept.snapshotter._saving)
 
-    assert unpack(kept.store.bucket[key])[1].digest() == before
+    assert decode_snapshot(kept.store.bucket[key])[1].digest() == before
 
 
 class Forgetful(MemorySnapshots):

@@ -7,7 +7,7 @@ import re
 import pytest
 
 from mcs.errors import LogLost
-from mcs.log.snapshot_format import unpack
+from mcs.log.snapshot_format import decode_snapshot
 from mcs.ports import Stream
 from tests.log_builder import node, proxy
 from tests.scheduler.terms import Terms
@@ -59,7 +59,7 @@ async def test_every_snapshot_is_of_a_cycle_in_the_log_i3():
 
         assert len(terms.bucket) > 2
         for packed in terms.bucket.values():
-            head, state = unpack(packed)
+            head, state = decode_snapshot(packed)
             assert state.digest() == states[head.decided.sequence + 1]
 
 

@@ -4,7 +4,7 @@ import pytest
 
 from mcs.events.observations import Verb
 from mcs.planning.forecast_review import ForecastReviewer
-from mcs.planning.what_if.recorder import Recorder
+from mcs.planning.what_if.recorder import WhatIfRecorder
 from mcs.projections.membership import FrameAdmission
 from mcs.projections.runs import RunTracker
 from mcs.projections.serialization import dump
@@ -17,10 +17,10 @@ from tests.random_histories import fold_tail
 
 # For each kind of listener: a function that creates it, and one that returns its result.
 KINDS = (
-    (UsageMeter, lambda meter, state: meter.upto(state.now_ns // 1_000_000)),
+    (UsageMeter, lambda meter, state: meter.get_totals(state.now_ns // 1_000_000)),
     (RunTracker, lambda runs, _: runs.ended),
     (lambda: Rehearsal("binpack"), lambda rehearsal, _: rehearsal.choices),
-    (lambda: Recorder(0), lambda recorder, state: recorder.recording(state.now_ns // 1_000_000)),
+    (lambda: WhatIfRecorder(0), lambda recorder, state: recorder.build_recording(state.now_ns // 1_000_000)),
     (lambda: ForecastReviewer(600), lambda reviewer, state: reviewer.collect_reviews(state)),
 )
 

@@ -7,7 +7,7 @@ from mcs.events.observations import (
     ResyncStarted,
     Verb,
 )
-from mcs.projections.state import Skipped
+from mcs.projections.state import SkipStatistics
 from tests.log_builder import World, node, proxy
 
 
@@ -93,7 +93,7 @@ def test_a_frame_whose_cluster_is_not_its_subjects_is_skipped_i9():
 
     subject = subjects.observation("c1", subjects.PROXY)
     sequence = len(world.observations)
-    assert world.state.skipped == {"unreadable frame": Skipped(1, sequence, subject, {"c1": 1})}
+    assert world.state.skipped == {"unreadable frame": SkipStatistics(1, sequence, subject, {"c1": 1})}
 
 
 def test_unreadable_bytes_and_unknown_events_are_skipped_and_counted_i8():
@@ -104,7 +104,7 @@ def test_unreadable_bytes_and_unknown_events_are_skipped_and_counted_i8():
 
     sequence = len(world.observations)
     assert world.state.skipped == {
-        "unreadable frame": Skipped(2, sequence, "mcs.obs.c1.capacity", {"c1": 2})
+        "unreadable frame": SkipStatistics(2, sequence, "mcs.obs.c1.capacity", {"c1": 2})
     }
 
     heartbeat = ClusterHeartbeat(nodes=3)

@@ -1,7 +1,7 @@
 """Tests for tracking the runs of pods while the log is folded."""
 
 from mcs.events.observations import DelegateGone, End, Phase
-from mcs.log.reader import Ends, fold
+from mcs.log.reader import StreamPositions, fold
 from mcs.projections.runs import RunTracker
 from mcs.projections.serialization import dump, restore
 from mcs.projections.state import State
@@ -11,7 +11,7 @@ from tests.stored_log import StoredLog
 
 async def track_runs(world):
     log, runs = StoredLog.of(world), RunTracker()
-    await fold(log, State(runs), await Ends.of(log))
+    await fold(log, State(runs), await StreamPositions.from_log(log))
     return runs
 
 
@@ -56,5 +56,5 @@ async def test_a_run_that_began_before_tracking_started_has_no_duration():
     state.add_listener(runs)
     world.delegates("c1", "c1", delegate(one.placement, phase=Phase.SUCCEEDED))
     log = StoredLog.of(world)
-    await fold(log, state, await Ends.of(log))
+    await fold(log, state, await StreamPositions.from_log(log))
     assert [(run.uid, run.length_ms) for run in runs.ended] == [("7", None)]

@@ -16,7 +16,7 @@ from mcs.events.observations import OperatorCommanded, Verb
 from mcs.ports import Stored
 from mcs.projections.state import MAX_SKIPPED, State
 from mcs.query.status.model import build_status
-from mcs.query.status.status_table import status_view
+from mcs.query.status.status_table import format_status
 from mcs.text.log_lines import LogFormatter, encode_log_line
 from tests.events.hostile import ANYTHING, OBSERVATIONS, as_bytes
 from tests.log_builder import World, node, proxy
@@ -93,7 +93,7 @@ def test_any_observations_are_folded_and_replayed_i3_i8(written):
 
     assert world.replay().digest() == world.state.digest()
     view = build_status(world.state, now_s=world.now_ns / 1e9)
-    assert status_view(view)
+    assert format_status(view)
     assert json.loads(codec._encoder.encode(view))
     formatter = LogFormatter()
     for sequence, subject, time_ns, data in world.observations:

@@ -2,9 +2,9 @@
 
 import pytest
 
-from mcs.log.reader import Ends, fold
+from mcs.log.reader import StreamPositions, fold
 from mcs.projections.state import Listener, State
-from mcs.projections.usage import Holder, UsageMeter, hours, plus
+from mcs.projections.usage import UsageKey, UsageMeter, to_usage_hours, add_usage_totals
 from mcs.quantities import PODS
 from tests.random_histories import RandomWorld
 from tests.support.logs import WorldLog
@@ -28,7 +28,7 @@ class StepwiseSum(Listener):
     def add_elapsed_time(self, state):
         held, now_ms = self.held(state), state.now_ns // 1_000_000
         passed_ms, self.last_ms = now_ms - self.last_ms, now_ms
-        self.summed = plus(self.summed, {
+        self.summed = add_usage_totals(self.summed, {
             holder: {name: amount * passed_ms for name, amount in amounts.items()}
             for holder, amounts in held.items()
         })  # fmt: skip
@@ -39,8 +39,8 @@ class StepwiseSum(Listener):
         # Random histories may change a pod's creator, which is impossible in a real cluster.
         self.users = {each.id: self.users.get(each.id, users.get(each.uid, "")) for each in live}
         for each in live:
-            holder = Holder(each.source, each.namespace, self.users[each.id], each.target)
-            found = plus(found, {holder: {**each.requests, PODS: 1}})
+            holder = UsageKey(each.source, each.namespace, self.users[each.id], each.target)
+            found = add_usage_totals(found, {holder: {**each.requests, PODS: 1}})
         return found
 
 
@@ -49,9 +49,9 @@ async def test_metered_usage_equals_a_message_by_message_sum(seed):
     log = WorldLog(RandomWorld(seed).run(300)).connection
     meter, expected = UsageMeter(), StepwiseSum()
     state = State(meter, expected)
-    await fold(log, state, await Ends.of(log))
+    await fold(log, state, await StreamPositions.from_log(log))
     expected.add_elapsed_time(state)
-    assert hours(meter.upto(state.now_ns // 1_000_000)) == hours(expected.summed)
+    assert to_usage_hours(meter.get_totals(state.now_ns // 1_000_000)) == to_usage_hours(expected.summed)
     targets = {}
     for holder, amounts in expected.held(state).items():
         targets[holder.target] = targets.get(holder.target, 0) + amounts[PODS]

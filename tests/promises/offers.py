@@ -17,7 +17,7 @@ import click
 from click.testing import CliRunner
 
 from mcs import errors, names
-from mcs.cli import exit_code, mcs_group
+from mcs.cli import get_exit_code, mcs_group
 
 ROOT = Path(__file__).parents[2]
 LOGS = ROOT / "tests/histories/exports/5ecdc32"
@@ -121,7 +121,7 @@ def printed():
 def exit_codes():
     """Return the exit code of each error."""
     kinds = [each for each in vars(errors).values() if inspect.isclass(each)]
-    return {each.__name__: exit_code(each.__new__(each)) for each in kinds}
+    return {each.__name__: get_exit_code(each.__new__(each)) for each in kinds}
 
 
 def metrics():

@@ -3,17 +3,17 @@
 import pytest
 
 from mcs.events.observations import Phase
-from mcs.log.reader import Ends
+from mcs.log.reader import StreamPositions
 from mcs.ports import Stored, Stream
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
-from mcs.query.playback import PlaybackSpeed, Player
+from mcs.query.playback import PlaybackSpeed, LogPlayer
 from tests.log_builder import World, delegate, node, proxy
 from tests.support.clocks import LeapingClock
 from tests.support.logs import WorldLog
 
 HOUR_S = 3600
-NOTHING = Ends(0, 0)
+NOTHING = StreamPositions(0, 0)
 
 
 def history():
@@ -46,8 +46,8 @@ class Played:
 
     async def run(self):
         log = self.log.connection
-        ends = self.ends or await Ends.of(log)
-        self.player = Player(log, self.clock, self.pace, start=self.start, ends=ends)
+        ends = self.ends or await StreamPositions.from_log(log)
+        self.player = LogPlayer(log, self.clock, self.pace, start=self.start, ends=ends)
         self.player.state = self.player._streams.state = State(CycleListener(self._check))
         await self.player.fast_forward(lambda *progress: self.progress.append(progress))
         async for beat in self.player.play():
@@ -95,8 +95,8 @@ async def test_an_observation_is_folded_after_a_cycle_that_was_decided_without_i
     late = Stored(based_on + 1, "mcs.obs._clock", world.now_ns + 100_000, b"{}")
     log.broker.streams[Stream.OBSERVATIONS].messages.append(late)  # before the cycle, in time
     log.broker.streams[Stream.OBSERVATIONS].add("mcs.obs._clock", b"{}", world.now_ns + 10**9)
-    ends = await Ends.of(log.connection)
-    player = Player(log.connection, LeapingClock(), PlaybackSpeed(), start=NOTHING, ends=ends)
+    ends = await StreamPositions.from_log(log.connection)
+    player = LogPlayer(log.connection, LeapingClock(), PlaybackSpeed(), start=NOTHING, ends=ends)
     await player.fast_forward(lambda *_: None)
     seen = [
         (beat.stored.subject[4:7], beat.stored.sequence, player.state.observed.sequence)
@@ -137,7 +137,7 @@ async def test_messages_before_the_start_are_folded_at_once():
     world = history()
     since_ns = world.observations[8][2]
 
-    played = await Played(world, start=Ends(2, 7), since_ns=since_ns).run()
+    played = await Played(world, start=StreamPositions(2, 7), since_ns=since_ns).run()
 
     assert played.progress[-1] == (9, 9)
     assert min(beat.stored.time_ns for beat in played.beats) >= since_ns
@@ -148,7 +148,7 @@ async def test_messages_before_the_start_are_folded_at_once():
 async def test_playback_ends_at_the_given_position():
     world = history()
 
-    played = await Played(world, ends=Ends(2, 8)).run()
+    played = await Played(world, ends=StreamPositions(2, 8)).run()
 
     state = played.player.state
     assert (state.decided.sequence, state.observed.sequence) == (2, 8)

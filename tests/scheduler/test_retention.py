@@ -16,7 +16,7 @@ from mcs.events.observations import Phase, Verb
 from mcs.log.placement_ledger import PlacementLedger
 from mcs.ports import Stream
 from mcs.projections.state import RULES
-from mcs.query.audit.verify import earliest, verify
+from mcs.query.audit.verify import load_earliest_snapshot, verify
 from mcs.testing.snapshots import MemorySnapshots
 from tests.histories.later_versions import raise_number
 from tests.log.test_snapshots import forged
@@ -150,7 +150,7 @@ async def test_the_erase_command_trims_all_earlier_events():
         await eventually(lambda: not stale & set(terms.bucket))
 
         findings = await verified(terms)
-        assert (findings.whole, findings.erased_by) == (True, "ann")
+        assert (findings.is_fully_verified, findings.erased_by) == (True, "ann")
         begins = first(terms, Stream.DECISIONS)
         await asyncio.sleep(300)
         # An erase command triggers only one trim.
@@ -159,7 +159,7 @@ async def test_the_erase_command_trims_all_earlier_events():
 
 async def verified(terms):
     log = terms.broker.connect()
-    start = await earliest(MemorySnapshots(terms.bucket), log)
+    start = await load_earliest_snapshot(MemorySnapshots(terms.bucket), log)
     return await verify(log, now_s=0.0, start=start)
 
 

@@ -12,8 +12,8 @@ from mcs.adapters.nats.object_store import JetStreamSnapshots
 from mcs.adapters.nats.streams import apply_streams
 from mcs.events import codec
 from mcs.events.decisions import PodPlaced, SchedulerClaimed
-from mcs.log.reader import Ends, fold
-from mcs.log.snapshot_format import unpack
+from mcs.log.reader import StreamPositions, fold
+from mcs.log.snapshot_format import decode_snapshot
 from mcs.ports import Stream
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
@@ -107,7 +107,7 @@ async def verified(log):
         cycles.append(frame.cycle)
 
     state = State(CycleListener(before_cycle))
-    await fold(log, state, await Ends.of(log))
+    await fold(log, state, await StreamPositions.from_log(log))
     placements = [event.placement for _, event in await decided(log, PodPlaced)]
     assert len(placements) == len(set(placements))
     assert len(cycles) > 3
@@ -209,7 +209,7 @@ async def deposed(process):
 async def last_snapshot_fits(log):
     store = JetStreamSnapshots(log.connection)
     names = await eventually(store.names)
-    head, state = unpack(await store.load(names[0]))
+    head, state = decode_snapshot(await store.load(names[0]))
     stored = await log.get(Stream.DECISIONS, head.decided.sequence + 1)
     frame, _ = codec.decode_decision(stored.subject, stored.data)
     assert (frame.state_digest, frame.observations_digest) == (

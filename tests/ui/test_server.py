@@ -37,7 +37,7 @@ async def test_the_server_serves_static_files_json_and_events():
         assert await live.content.read() == b"event: now\ndata: {}\n\n"
 
 
-async def test_on_loopback_it_answers_for_no_other_name():
+async def test_on_loopback_other_host_names_are_rejected():
     """Any website could otherwise read the log through DNS rebinding."""
     async with (
         serve_web_ui("127.0.0.1", 0, {"moment": moment}, updates) as port,
@@ -95,7 +95,7 @@ async def test_a_streaming_handler_is_closed_when_the_browser_disconnects():
             await closed.wait()
 
 
-async def test_only_its_own_page_may_ask():
+async def test_cross_origin_api_requests_are_rejected():
     """Another website could not read the responses, but it could keep the machine busy."""
     async with (
         serve_web_ui("127.0.0.1", 0, {"moment": moment}, updates, {"echo": echo}) as port,

@@ -18,10 +18,10 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
 
-from mcs.demo.clusters import NODE, SYSTEM_PODS
-from mcs.demo.scenarios import Capacity, capacity
+from mcs.demo.clusters import NODE_ALLOCATABLE, SYSTEM_PODS
+from mcs.demo.scenarios import StepCapacity, compute_step_capacity
 from mcs.kubernetes.pods.proxy import is_proxy_spec
-from mcs.log.reader import Ends, fold
+from mcs.log.reader import StreamPositions, fold
 from mcs.names import Keys
 from mcs.projections.state import State
 from mcs.quantities import CPU, parse
@@ -149,10 +149,10 @@ class ArgoExample:
     ) -> None:
         await self._stack.aclose()
 
-    async def capacities(self) -> dict[str, Capacity]:
+    async def read_capacities(self) -> dict[str, StepCapacity]:
         """Return the free capacity of each cluster, as folded from the log."""
         state = await self._fold_state()
-        return {name: capacity(state.inventory, name) for name in CLUSTERS}
+        return {name: compute_step_capacity(state.inventory, name) for name in CLUSTERS}
 
     async def run(
         self, file: str, progress: Callable[[float, list[StepPod]], None] = lambda _, __: None
@@ -171,11 +171,11 @@ class ArgoExample:
         finally:
             watching.cancel()
         took_s = time.monotonic() - begun
-        steps = await self.steps(name)
+        steps = await self.list_steps(name)
         phase = str(workflow["status"]["phase"])
         return WorkflowResult(name=name, phase=phase, took_s=took_s, workflow=workflow, steps=steps)
 
-    async def steps(self, workflow: str) -> list[StepPod]:
+    async def list_steps(self, workflow: str) -> list[StepPod]:
         """Return the current steps of a workflow, in the order in which Argo created them."""
         pods = {
             name: await plane.api.items(_PODS_PATH)
@@ -205,7 +205,7 @@ class ArgoExample:
         await plane.apply(
             await self.federation.mcs("manifests", "argo", "--namespace", NAMESPACE, *installed)
         )
-        node: dict[str, Any] = {**NODE, "pods": int(NODE["pods"])}
+        node: dict[str, Any] = {**NODE_ALLOCATABLE, "pods": int(NODE_ALLOCATABLE["pods"])}
         nodes = await plane.add_nodes(3, prefix=f"{name}-n", **node)
         for node_name, pods in zip(nodes, SYSTEM_PODS[name], strict=True):
             for pod, milli in pods.items():
@@ -229,7 +229,7 @@ class ArgoExample:
     async def _fold_state(self) -> State:
         log, state = await self.federation.connect(), State()
         try:
-            await fold(log, state, await Ends.of(log))
+            await fold(log, state, await StreamPositions.from_log(log))
         finally:
             await log.close()
         return state
@@ -238,7 +238,7 @@ class ArgoExample:
         self, name: str, begun: float, progress: Callable[[float, list[StepPod]], None]
     ) -> None:
         while True:
-            progress(time.monotonic() - begun, await self.steps(name))
+            progress(time.monotonic() - begun, await self.list_steps(name))
             await asyncio.sleep(_POLL_INTERVAL_S)
 
 

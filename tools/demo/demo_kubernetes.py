@@ -21,11 +21,11 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from mcs.demo.folder import new_run
+from mcs.demo.folder import create_run_folder
 from mcs.demo.observer import StepRun
-from mcs.demo.scenarios import Scenario, fastest_s, scenarios
-from mcs.demo.screen import heading
-from mcs.demo.summary import ScenarioResult, chart, summary, what_next
+from mcs.demo.scenarios import DemoScenario, compute_shortest_duration_s, build_scenarios
+from mcs.demo.screen import format_capacity_heading
+from mcs.demo.summary import ScenarioResult, render_step_chart, render_demo_summary, render_next_steps
 from mcs.errors import BadSettings
 from mcs.names import Keys
 from mcs.testing.workflows import Outcome
@@ -48,7 +48,7 @@ class WorkflowFailed(RuntimeError):
 
 async def run_demo(folder: Path, console: Console, *, fresh: bool) -> list[ScenarioResult]:
     """Run the workflow of each demo scenario, save the log, and return the results."""
-    run = new_run(folder, fresh=fresh)
+    run = create_run_folder(folder, fresh=fresh)
     reason = find_container_problem()
     kubelets = f"KWOK in place of kubelets ({reason})" if reason else "two kubelets"
     console.print(
@@ -58,7 +58,7 @@ async def run_demo(folder: Path, console: Console, *, fresh: bool) -> list[Scena
         console.print(
             f"Argo reconciles each workflow every {example.argo.requeue_s:g} s (default: 10 s)"
         )
-        played = [await _run_scenario(example, each, console) for each in scenarios(Keys())]
+        played = [await _run_scenario(example, each, console) for each in build_scenarios(Keys())]
         if example.containers:
             await _run_data_workflow(example, console)
         for cluster in CLUSTERS:
@@ -66,19 +66,19 @@ async def run_demo(folder: Path, console: Console, *, fresh: bool) -> list[Scena
         nats = example.federation.nats
         nats.stop()
         shutil.copytree(nats.store / "jetstream", run / "nats" / "data" / "jetstream")
-    console.print(summary(played, charts=False))
-    console.print(what_next(played, folder, _find_mcs_command()), soft_wrap=True)
+    console.print(render_demo_summary(played, charts=False))
+    console.print(render_next_steps(played, folder, _find_mcs_command()), soft_wrap=True)
     return played
 
 
 async def _run_scenario(
-    example: ArgoExample, scenario: Scenario, console: Console
+    example: ArgoExample, scenario: DemoScenario, console: Console
 ) -> ScenarioResult:
-    capacities = await example.capacities()
-    fastest = fastest_s(scenario, capacities)
+    capacities = await example.read_capacities()
+    fastest = compute_shortest_duration_s(scenario, capacities)
     file = WORKFLOW_FILES[scenario.run]
     console.print(Text(f"\n{scenario.title} (examples/argo/{file}.yaml)", "bold"))
-    console.print(heading(scenario, fastest, capacities), soft_wrap=True)
+    console.print(format_capacity_heading(scenario, fastest, capacities), soft_wrap=True)
     ran = await example.run(file, _ProgressPrinter(console))
     played = ScenarioResult(
         scenario=scenario,
@@ -90,7 +90,7 @@ async def _run_scenario(
     labelled = tuple(_to_step_run(ran, step, step.label) for step in ran.steps)
     took = f"workflow {ran.name}: {ran.phase} after {ran.took_s:.1f} s, at best {fastest:.0f} s"
     console.print(Text(took, "green" if played.succeeded else "red"))
-    console.print(chart(msgspec.structs.replace(played, step_runs=labelled)))
+    console.print(render_step_chart(msgspec.structs.replace(played, step_runs=labelled)))
     return played
 
 
@@ -146,8 +146,8 @@ def _to_step_run(ran: WorkflowResult, step: StepPod, name: str) -> StepRun:
         name=name,
         created_s=step.created_s,
         phase=step.pod["status"]["phase"],
-        ran=step.worker.get("status", {}).get("phase", ""),
-        place=(step.cluster, step.node),
+        execution_phase=step.worker.get("status", {}).get("phase", ""),
+        location=(step.cluster, step.node),
         started_s=started,
         ended_s=ended,
         elected=step.elected,

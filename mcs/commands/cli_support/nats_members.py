@@ -44,7 +44,7 @@ def update_folder(folder: CredentialsFolder, *, is_running: bool = True, **chang
 
 def _reload(folder: CredentialsFolder, change: FolderUpdate) -> None:
     """Make the running server reload its configuration, or print how to do that manually."""
-    from mcs.install.nats_reload import how_to_update, reload_nats
+    from mcs.install.nats_reload import format_update_instructions, reload_nats
 
     if not (change.configuration or change.server_certificate or change.issued):
         click.echo("Nothing to change.")
@@ -60,7 +60,7 @@ def _reload(folder: CredentialsFolder, change: FolderUpdate) -> None:
         )
         if folder.context:
             raise NotReady(f"{text}\nRun `mcs nats renew` to try again.") from error
-        click.echo(f"{text}\n{how_to_update(folder)}")
+        click.echo(f"{text}\n{format_update_instructions(folder)}")
     else:
         click.echo(f"nats-server at {folder.url} has loaded the current list of members.")
 

@@ -10,7 +10,7 @@ from click.shell_completion import CompletionItem
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-VARIABLES: Final = (
+ENVIRONMENT_NOTE: Final = (
     "You can also set options with environment variables, such as MCS_NATS_DIR for --nats-dir."
 )
 
@@ -194,7 +194,7 @@ def pop_log_source(options: dict[str, Any], role: str = "operator", name: str = 
     )
 
 
-def epilog(*examples: tuple[str, str], notes: str = "") -> str:
+def format_epilog(*examples: tuple[str, str], notes: str = "") -> str:
     """Format the end of a command's help.
 
     Args:
@@ -203,4 +203,4 @@ def epilog(*examples: tuple[str, str], notes: str = "") -> str:
     """
     width = max((len(command) for command, meaning in examples if meaning), default=0) + 2
     lines = [f"  {command:<{width}}{meaning}".rstrip() for command, meaning in examples]
-    return "\n\n".join(filter(None, ("\b\nExamples:\n" + "\n".join(lines), notes, VARIABLES)))
+    return "\n\n".join(filter(None, ("\b\nExamples:\n" + "\n".join(lines), notes, ENVIRONMENT_NOTE)))

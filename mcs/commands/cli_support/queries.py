@@ -12,7 +12,7 @@ import click
 from mcs.app.history import connect_history
 from mcs.app.log_source import LogSource
 from mcs.commands.cli_support.progress import QueryProgressDisplay
-from mcs.log.moments import parse_moment
+from mcs.log.moments import parse_point_in_time
 from mcs.query.events import parse_pod
 from mcs.query.history import History
 from mcs.text.amounts import parse_since_ns
@@ -42,7 +42,7 @@ def run_query(
 def check_points_in_time(*texts: str) -> None:
     """Reject invalid values of options such as `--at` before connecting to the log."""
     for text in texts:
-        parse_moment(text, 0.0)
+        parse_point_in_time(text, 0.0)
 
 
 def check_event_filter(*, pod: str, since: str) -> None:

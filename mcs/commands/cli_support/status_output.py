@@ -9,10 +9,10 @@ from mcs.query.history import History
 from mcs.query.status.log_size import LogSize
 from mcs.query.status.model import FederationStatus
 from mcs.query.status.status_table import (
-    checkpoint_line,
-    exported_view,
+    format_checkpoint_line,
+    format_export_heading,
     format_log_size,
-    status_view,
+    format_status,
 )
 from mcs.text.amounts import format_clock_time
 from mcs.text.rich_text import to_rich_text
@@ -39,9 +39,9 @@ def print_status(source: LogSource, *, as_json: bool, at: str = "") -> None:
             )
         )
     elif source.folder:
-        console.print(exported_view(source.folder, time_ns))
+        console.print(format_export_heading(source.folder, time_ns))
     # Do not crop long lines, because users copy the suggested commands.
-    console.print(status_view(status), crop=False)
+    console.print(format_status(status), crop=False)
     if size is not None:
         console.print(format_log_size(size))
-    console.print(checkpoint_line(status.checkpoint), soft_wrap=True)
+    console.print(format_checkpoint_line(status.checkpoint), soft_wrap=True)

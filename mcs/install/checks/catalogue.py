@@ -20,7 +20,7 @@ CLUSTER_CHECKS: Final[tuple[Check[ClusterFacts], ...]] = (
     *PLACEMENT_CHECKS,
 )
 
-CATALOGUE: Final[tuple[Check[Any], ...]] = (
+ALL_CHECKS: Final[tuple[Check[Any], ...]] = (
     *NATS_CHECKS,
     *FEDERATION_CHECKS,
     CONTEXT_CHECK,

@@ -13,7 +13,7 @@ import msgspec
 F_contra = TypeVar("F_contra", contravariant=True)
 
 
-class Level(StrEnum):
+class CheckSeverity(StrEnum):
     """The severity of a check result."""
 
     OK = "ok"
@@ -67,11 +67,11 @@ class CheckResult(msgspec.Struct, frozen=True, kw_only=True):
     problems: tuple[Problem, ...] = ()
 
     @property
-    def level(self) -> Level:
+    def level(self) -> CheckSeverity:
         """The severity of the worst problem, or `OK` if the check passed."""
         if not self.problems:
-            return Level.OK
-        return Level.WARNING if all(each.warning for each in self.problems) else Level.ERROR
+            return CheckSeverity.OK
+        return CheckSeverity.WARNING if all(each.warning for each in self.problems) else CheckSeverity.ERROR
 
 
 def run_checks(

@@ -17,8 +17,8 @@ from mcs.install.checks.check import (
 )
 from mcs.projections.placement import REJECTED
 from mcs.projections.state import State
-from mcs.query.status.model import SILENT_S
-from mcs.query.status.stuck_pods import stuck_things
+from mcs.query.status.model import SCHEDULER_INACTIVE_AFTER_S
+from mcs.query.status.stuck_pods import find_stuck_items
 
 
 class LogFacts(msgspec.Struct, frozen=True, kw_only=True):
@@ -49,7 +49,7 @@ def _check_scheduler(facts: LogFacts) -> Iterator[Problem]:
         yield Problem(
             "no scheduler has run yet, so no pods are placed", _format_scheduler_remedy(facts)
         )
-    elif facts.last_decision_age_s >= SILENT_S:
+    elif facts.last_decision_age_s >= SCHEDULER_INACTIVE_AFTER_S:
         since = f"the last decision is {facts.last_decision_age_s:,.0f} s old"
         yield Problem(
             f"no scheduler is active: {since}, so no pods are placed",
@@ -84,7 +84,7 @@ def _check_rejected_pods(facts: LogFacts) -> Iterator[Problem]:
 
 
 def _check_stuck_pods(facts: LogFacts) -> Iterator[Problem]:
-    for stuck in stuck_things(facts.state):
+    for stuck in find_stuck_items(facts.state):
         remedy = f"repair {stuck.cluster}, its network or its agent: see the checks of that cluster"
         yield Problem(f"{stuck.what} waits for {stuck.waits_for}", remedy, warning=True)
 

@@ -6,15 +6,15 @@ from collections.abc import Sequence
 from itertools import groupby
 from typing import Final
 
-from mcs.install.checks.check import CheckResult, Level
+from mcs.install.checks.check import CheckResult, CheckSeverity
 from mcs.text.styled_text import StyledText, bad, build_text, command, good, quiet, verb, wait
 
 # The problems of one check are usually similar, so only the first few are printed.
 MAX_PROBLEMS: Final = 5
-_MARKS: Final = {Level.OK: good("✓"), Level.WARNING: wait("!"), Level.ERROR: bad("×")}  # noqa: RUF001 (a cross)
+_MARKS: Final = {CheckSeverity.OK: good("✓"), CheckSeverity.WARNING: wait("!"), CheckSeverity.ERROR: bad("×")}  # noqa: RUF001 (a cross)
 
 
-def check_report(results: Sequence[CheckResult]) -> list[StyledText]:
+def format_check_report(results: Sequence[CheckResult]) -> list[StyledText]:
     """Format check results as lines of text, grouped by subject and followed by a summary."""
     lines: list[StyledText] = []
     for subject, group in groupby(results, lambda result: result.subject):
@@ -26,7 +26,7 @@ def check_report(results: Sequence[CheckResult]) -> list[StyledText]:
     return [*lines, _format_summary(results)]
 
 
-def check_json(results: Sequence[CheckResult]) -> list[dict[str, object]]:
+def check_results_to_json(results: Sequence[CheckResult]) -> list[dict[str, object]]:
     """Convert check results to the objects that `mcs check --json` prints."""
     return [
         {
@@ -52,11 +52,11 @@ def _format_result(result: CheckResult) -> list[StyledText]:
 
 
 def _format_summary(results: Sequence[CheckResult]) -> StyledText:
-    counts = {level: sum(result.level is level for result in results) for level in Level}
-    if counts[Level.ERROR]:
-        return build_text(bad(f"{counts[Level.ERROR]} of {len(results)} checks failed"))
-    if counts[Level.WARNING]:
-        warnings = counts[Level.WARNING]
+    counts = {level: sum(result.level is level for result in results) for level in CheckSeverity}
+    if counts[CheckSeverity.ERROR]:
+        return build_text(bad(f"{counts[CheckSeverity.ERROR]} of {len(results)} checks failed"))
+    if counts[CheckSeverity.WARNING]:
+        warnings = counts[CheckSeverity.WARNING]
         return build_text(
             wait(f"No check failed; {warnings} {'has' if warnings == 1 else 'have'} a warning")
         )

@@ -24,7 +24,7 @@ from mcs.planning.statistics import (
     summarize_waits,
 )
 from mcs.planning.workload import Node
-from mcs.projections.timeline import Sample
+from mcs.projections.timeline import TimelineSample
 from mcs.quantities import CPU, Resources, parse
 
 _HOUR_MS: Final = 3_600_000
@@ -173,7 +173,7 @@ def compare_outcomes(before: SchedulingOutcome, after: SchedulingOutcome) -> Out
 
 def build_timeline(
     outcome: SchedulingOutcome, left: Mapping[str, int], begin_ms: int
-) -> list[Sample]:
+) -> list[TimelineSample]:
     """Return the numbers of running and waiting pods over time, for the chart in the web UI.
 
     Args:
@@ -202,7 +202,7 @@ def build_timeline(
         for _, cluster, delta in group:
             counts[cluster] += delta
         running = {name: pods for name, pods in sorted(counts.items()) if name != _WAITING and pods}
-        samples.append(Sample(begin_ms + step * step_ms, counts[_WAITING], running))
+        samples.append(TimelineSample(begin_ms + step * step_ms, counts[_WAITING], running))
     return samples
 
 

@@ -42,7 +42,7 @@ from mcs.projections.listeners import PlacementListener
 from mcs.projections.membership import FrameAdmission
 from mcs.projections.proxy import Proxy
 from mcs.projections.run_history import get_workload_key
-from mcs.projections.runs import Run, RunTracker
+from mcs.projections.runs import PlacementRun, RunTracker
 from mcs.projections.serialization import dump
 from mcs.projections.state import DecodedDecision, DecodedObservation, State
 
@@ -56,7 +56,7 @@ class _Arrival(NamedTuple):
     proxy: Proxy
 
 
-class Recorder(PlacementListener):
+class WhatIfRecorder(PlacementListener):
     """A listener that records pod arrivals and cluster changes from the Unix time `begin_ms` on."""
 
     _state: State
@@ -101,7 +101,7 @@ class Recorder(PlacementListener):
             self._update_nodes(cluster)
         self._record_trigger()
 
-    def recording(self, end_ms: int) -> Recording:
+    def build_recording(self, end_ms: int) -> Recording:
         """Build the recording up to the Unix time `end_ms`, at or after the last event."""
         length_ms = max(self._elapsed_ms, end_ms - self._begin_ms)
         for lifetime in self._live_nodes.values():
@@ -307,7 +307,7 @@ class Recorder(PlacementListener):
         lifetime.node = node
 
     def _build_pods(
-        self, runs: Mapping[str, Run], graces: Mapping[str, int]
+        self, runs: Mapping[str, PlacementRun], graces: Mapping[str, int]
     ) -> dict[str, RecordedPod]:
         """Return the pods that arrived, with their requests and durations.
 
@@ -334,12 +334,12 @@ class Recorder(PlacementListener):
             )
         return pods
 
-    def _to_interval(self, run: Run, length_ms: int) -> RunInterval:
+    def _to_interval(self, run: PlacementRun, length_ms: int) -> RunInterval:
         """Convert a run to an interval that is relative to the start of the recording."""
         end_ms = run.ended_ms - self._begin_ms if run.ended_ms else length_ms
         return RunInterval(run.uid, run.target, run.node, self._placed_ms(run), end_ms)
 
-    def _placed_ms(self, run: Run) -> int:
+    def _placed_ms(self, run: PlacementRun) -> int:
         """Return the start of a run, relative to the start of the recording."""
         return max(0, run.placed_ms - self._begin_ms)
 

@@ -11,7 +11,7 @@ from rich.table import Table
 
 from mcs.planning.statistics import format_wait, shorten_resource_name
 from mcs.planning.what_if.outcome import ClusterStatistics, OutcomeDifference, OutcomeStatistics
-from mcs.projections.timeline import Sample
+from mcs.projections.timeline import TimelineSample
 from mcs.text.rich_text import to_rich_text
 from mcs.text.styled_text import StyledText, build_text, cluster, join_texts, quiet, verb
 from mcs.text.tables import create_table
@@ -34,7 +34,7 @@ class OutcomeColumn(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     figures: OutcomeStatistics
-    line: list[Sample]
+    line: list[TimelineSample]
     compared: OutcomeDifference | None = None
 
 

@@ -29,7 +29,7 @@ from mcs.names import CLOCK, OPERATOR
 from mcs.ports import Stored, Stream
 from mcs.projections.frame_origins import FrameOrigin, FrameOriginChecker
 from mcs.projections.state import DecodedObservation, Listener, State
-from mcs.query.audit.findings import CheckpointCheck, Flaw, LogDifference, VerificationFindings
+from mcs.query.audit.findings import CheckpointCheck, DifferenceKind, LogDifference, VerificationFindings
 from mcs.query.audit.frame_chain import FrameChain, FrameError
 
 # Further differences are only counted.
@@ -160,10 +160,10 @@ class Auditor:
                 frame, unknown = codec.decode_decision(stored.subject, stored.data)
             except (BadFrame, BadSubject) as error:
                 message = f"decision frame {sequence} cannot be read: {error}"
-                raise FrameError(Flaw.UNREADABLE, message) from error
+                raise FrameError(DifferenceKind.UNREADABLE, message) from error
             self.chain.check(stored, frame, end=self._end)
         except FrameError as error:
-            if error.flaw not in {Flaw.UNREADABLE, Flaw.CHAIN}:
+            if error.flaw not in {DifferenceKind.UNREADABLE, DifferenceKind.CHAIN}:
                 raise self._build_failure(error) from error
             self._add_suspect(stored, frame, self._build_difference(error))
             return None
@@ -173,7 +173,7 @@ class Auditor:
             message += "and has no effect: "
             message += difference.message
             self.add_difference(
-                msgspec.structs.replace(difference, flaw=Flaw.FOREIGN, message=message)
+                msgspec.structs.replace(difference, flaw=DifferenceKind.FOREIGN, message=message)
             )
         self._suspects.clear()
         if self._state is not None and unknown:
@@ -213,7 +213,7 @@ class Auditor:
             raise VerificationFailed(self._suspects[0])
         if problem := self.chain.describe_incomplete_cycle():
             message = f"DECISIONS ends inside a cycle: {problem}; its end is missing"
-            raise self._build_failure_at_end(Flaw.INCOMPLETE, Stream.DECISIONS, message)
+            raise self._build_failure_at_end(DifferenceKind.INCOMPLETE, Stream.DECISIONS, message)
         self._check_checkpoint_range(
             Stream.DECISIONS, self.chain.decided, self._expected.decided, self._heads[0]
         )
@@ -254,7 +254,7 @@ class Auditor:
                 message = (
                     f"observation {sequence} was not written by an agent: it {judgement.problem}"
                 )
-                self._report(Flaw.FOREIGN, message)
+                self._report(DifferenceKind.FOREIGN, message)
         if frame.channel == subjects.CLUSTER:
             for event in frame.events:
                 if isinstance(event, ClusterHeartbeat) and event.decision.sequence:
@@ -328,7 +328,7 @@ class Auditor:
                 return
             case Reproducibility.CLAIMED:
                 if problem := find_claim_problem(self._state, frame):
-                    raise FrameError(Flaw.CLAIM, f"cycle {frame.cycle}: {problem}")
+                    raise FrameError(DifferenceKind.CLAIM, f"cycle {frame.cycle}: {problem}")
             case Reproducibility.DECIDED:
                 pass
         self._recomputed = recompute_cycle(self._state, frame).messages
@@ -347,7 +347,7 @@ class Auditor:
                 "one was removed, changed, swapped or added"
             )
             expected = msgspec.structs.replace(frame, observations_digest=self.observed.digest)
-            raise FrameError(Flaw.OBSERVED, message, codec.encode(expected))
+            raise FrameError(DifferenceKind.OBSERVED, message, codec.encode(expected))
 
     def _adopt_snapshot(self, frame: DecisionFrame) -> None:
         """Switch to the snapshot's state if it is the state in which this cycle was decided."""
@@ -371,13 +371,13 @@ class Auditor:
         expected = None if data is None else codec.decode_decision(subject, data)[0]
         if expected is not None and _only_state_differs(expected, frame):
             flaw, message = (
-                Flaw.STATE,
+                DifferenceKind.STATE,
                 "was decided in a state that differs from the replayed state",
             )
         elif self._reproducibility is Reproducibility.DECIDED:
-            flaw, message = Flaw.DECISION, "has decisions that differ from the recomputed ones"
+            flaw, message = DifferenceKind.DECISION, "has decisions that differ from the recomputed ones"
         else:
-            flaw, message = Flaw.CLAIM, "is not a valid first cycle of a term"
+            flaw, message = DifferenceKind.CLAIM, "is not a valid first cycle of a term"
         if data is not None and subject != stored.subject:
             message += f" (expected on {subject}, found on {stored.subject})"
         raise FrameError(flaw, f"cycle {frame.cycle} {message}", data)
@@ -390,7 +390,7 @@ class Auditor:
         known = self._digests.get(decision.sequence)
         if known is not None and known != decision.digest:
             message = f"the agent of {source} read decision {decision.sequence} with the digest "
-            self._report(Flaw.LOST, f"{message}{decision.digest}, but the log has {known}")
+            self._report(DifferenceKind.LOST, f"{message}{decision.digest}, but the log has {known}")
 
     def _record_digest(self) -> None:
         """Record the last decision's digest, and compare it with an earlier heartbeat's report."""
@@ -402,7 +402,7 @@ class Auditor:
             message = (
                 f"observation {reported[1].sequence} reports decision {sequence} with the digest "
             )
-            self._report(Flaw.LOST, f"{message}{reported[0]}, but the log has {stored_digest}")
+            self._report(DifferenceKind.LOST, f"{message}{reported[0]}, but the log has {stored_digest}")
 
     def _count(self, frame: DecisionFrame) -> None:
         """Count a verified frame, and also its cycle if this is the cycle's last frame."""
@@ -432,7 +432,7 @@ class Auditor:
             f"{stream} differs from the expected checkpoint at or before {position.sequence}: "
         )
         message += f"expected digest {wanted.digest}, found {position.digest}"
-        raise self._build_failure(FrameError(Flaw.CHECKPOINT, message))
+        raise self._build_failure(FrameError(DifferenceKind.CHECKPOINT, message))
 
     def _check_checkpoint_range(
         self, stream: Stream, position: LogPosition, wanted: LogPosition, head: int
@@ -442,11 +442,11 @@ class Auditor:
             self.findings.checkpoint_check = CheckpointCheck.DIFFERS
             message = f"{stream} ends at {position.sequence}, before the expected checkpoint at "
             message += f"{wanted.sequence}: its end is missing"
-            raise self._build_failure_at_end(Flaw.CHECKPOINT, stream, message)
+            raise self._build_failure_at_end(DifferenceKind.CHECKPOINT, stream, message)
         if 0 < wanted.sequence < head and self.findings.checkpoint_check is CheckpointCheck.AGREES:
             self.findings.checkpoint_check = CheckpointCheck.OUT_OF_REACH
 
-    def _report(self, flaw: Flaw, message: str) -> None:
+    def _report(self, flaw: DifferenceKind, message: str) -> None:
         self.add_difference(self._build_difference(FrameError(flaw, message)))
 
     def _build_failure(self, error: FrameError) -> VerificationFailed:
@@ -457,7 +457,7 @@ class Auditor:
         stream = Stream.of(stored.subject)
         is_decision = stream is Stream.DECISIONS
         sequence = stored.sequence
-        if error.flaw is Flaw.MISSING:
+        if error.flaw is DifferenceKind.MISSING:
             sequence = (self.chain.decided if is_decision else self.observed).sequence + 1
         return LogDifference(
             flaw=error.flaw,
@@ -472,7 +472,7 @@ class Auditor:
             until=self.observed.sequence,
         )
 
-    def _build_failure_at_end(self, flaw: Flaw, stream: Stream, message: str) -> VerificationFailed:
+    def _build_failure_at_end(self, flaw: DifferenceKind, stream: Stream, message: str) -> VerificationFailed:
         position = self.chain.decided if stream is Stream.DECISIONS else self.observed
         return VerificationFailed(
             LogDifference(
@@ -507,5 +507,5 @@ def _format_range(since: int, until: int) -> str:
 
 def _build_gap_error(stream: Stream, sequence: int, stored: Stored) -> FrameError:
     return FrameError(
-        Flaw.MISSING, f"{stream} {sequence} is missing: the next message is {stored.sequence}"
+        DifferenceKind.MISSING, f"{stream} {sequence} is missing: the next message is {stored.sequence}"
     )

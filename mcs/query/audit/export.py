@@ -18,7 +18,7 @@ import msgspec
 
 from mcs.errors import BadSnapshot, LogLost, Unavailable
 from mcs.events.frames import digest
-from mcs.log.snapshots import name_of
+from mcs.log.snapshots import format_snapshot_name
 from mcs.ports import (
     Archive,
     Archived,
@@ -92,7 +92,7 @@ async def _add_base(archive: Archive, snapshots: Snapshots | None) -> None:
     assert archived is not None, "Archive.begin() must be called first"
     if snapshots is None or archived.info.first == 1 or archive.base:
         return
-    name = name_of(archived.info.first - 1, base=True)
+    name = format_snapshot_name(archived.info.first - 1, base=True)
     try:
         await archive.add_base(name, await snapshots.load(name))
     except (BadSnapshot, Unavailable) as error:

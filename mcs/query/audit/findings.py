@@ -10,7 +10,7 @@ from mcs.events.checkpoints import Checkpoint
 from mcs.ports import Stream
 
 
-class Flaw(StrEnum):
+class DifferenceKind(StrEnum):
     """The kind of a difference that verification found in a log.
 
     Attributes:
@@ -60,7 +60,7 @@ class LogDifference(msgspec.Struct, frozen=True, kw_only=True):
         until: The last observation that led to the difference.
     """
 
-    flaw: Flaw
+    flaw: DifferenceKind
     stream: Stream
     sequence: int
     subject: str = ""
@@ -155,13 +155,13 @@ class VerificationFindings(msgspec.Struct, kw_only=True):
     erased_by: str = ""
 
     @property
-    def clean(self) -> bool:
+    def has_no_differences(self) -> bool:
         """Whether there are no differences."""
         return not self.differences
 
     @property
-    def whole(self) -> bool:
+    def is_fully_verified(self) -> bool:
         """Whether the log has no differences, and trims or other rules prevented no check."""
         counts = self.counts
         out_of_reach = self.checkpoint_check is CheckpointCheck.OUT_OF_REACH
-        return self.clean and not (counts.other_rules or counts.chain_only or out_of_reach)
+        return self.has_no_differences and not (counts.other_rules or counts.chain_only or out_of_reach)

@@ -15,7 +15,7 @@ from mcs.events.decisions import SchedulerClaimed
 from mcs.events.event import LogPosition
 from mcs.events.frames import DecisionFrame, digest
 from mcs.ports import Stored
-from mcs.query.audit.findings import Flaw
+from mcs.query.audit.findings import DifferenceKind
 
 # All frames of one cycle must have the same values in these fields.
 _CYCLE_FIELDS = ("term", "cycle", "count", "based_on", "observations_digest", "state_digest")
@@ -28,7 +28,7 @@ class FrameError(Exception):
         expected: The encoded frame that should be in its place, if that is known.
     """
 
-    def __init__(self, flaw: Flaw, message: str, expected: bytes | None = None) -> None:
+    def __init__(self, flaw: DifferenceKind, message: str, expected: bytes | None = None) -> None:
         super().__init__(message)
         self.flaw = flaw
         self.message = message
@@ -113,7 +113,7 @@ class FrameChain:
                 f"{frame.previous or 'none'}, but the digest of that frame is "
                 f"{tip.digest or 'none'}"
             )
-            raise FrameError(Flaw.CHAIN, message, _encode_with(frame, previous=tip.digest))
+            raise FrameError(DifferenceKind.CHAIN, message, _encode_with(frame, previous=tip.digest))
         trimmed = self._head > 1 and frame.previous_on_subject.sequence < self._head
         first = frame.previous_on_subject if trimmed else LogPosition()
         last = self._last_by_subject.get(stored.subject, first)
@@ -123,11 +123,11 @@ class FrameChain:
                 f"{_format_position(frame.previous_on_subject)}, "
                 f"but the log has {_format_position(last)}"
             )
-            raise FrameError(Flaw.SUBJECT, message, _encode_with(frame, previous_on_subject=last))
+            raise FrameError(DifferenceKind.SUBJECT, message, _encode_with(frame, previous_on_subject=last))
 
     def _check_begin(self, frame: DecisionFrame, end: int) -> None:
         if problem := self.describe_incomplete_cycle():
-            raise FrameError(Flaw.INCOMPLETE, f"{problem}, then cycle {frame.cycle} begins")
+            raise FrameError(DifferenceKind.INCOMPLETE, f"{problem}, then cycle {frame.cycle} begins")
         if self.frame is not None or self._head == 1:
             claims = bool(frame.events) and isinstance(frame.events[0], SchedulerClaimed)
             cycle = self.cycle + 1
@@ -135,14 +135,14 @@ class FrameChain:
             if (frame.cycle, frame.term) != (cycle, term) or frame.count < 1:
                 message = f"cycle {frame.cycle} of term {frame.term} is in the place of cycle "
                 message += f"{cycle} of term {term}"
-                raise FrameError(Flaw.CYCLE, message, _encode_with(frame, cycle=cycle, term=term))
+                raise FrameError(DifferenceKind.CYCLE, message, _encode_with(frame, cycle=cycle, term=term))
         based = f"cycle {frame.cycle} is based on observation {frame.based_on}"
         if frame.based_on < self.based_on:
             message = f"{based}, but the previous cycle was already based on {self.based_on}"
-            raise FrameError(Flaw.BASED_ON, message)
+            raise FrameError(DifferenceKind.BASED_ON, message)
         if frame.based_on > end:
             message = f"{based}, but OBSERVATIONS ends at {end}: its end is missing"
-            raise FrameError(Flaw.BASED_ON, message)
+            raise FrameError(DifferenceKind.BASED_ON, message)
 
     def _check_continuation(self, frame: DecisionFrame) -> None:
         before, first = self.frame, self._first_of_cycle
@@ -159,7 +159,7 @@ class FrameChain:
             expected = None
         message = f"a frame of cycle {frame.cycle} (index {frame.index} of {frame.count}) follows "
         message += f"cycle {self.cycle}, but does not continue it"
-        raise FrameError(Flaw.CYCLE, message, expected)
+        raise FrameError(DifferenceKind.CYCLE, message, expected)
 
 
 def _encode_with(frame: DecisionFrame, **fields: object) -> bytes:

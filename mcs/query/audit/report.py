@@ -19,7 +19,7 @@ from mcs.query.audit.findings import (
     VerificationFindings,
 )
 from mcs.query.audit.frame_diff import FieldDifference, diff_frames
-from mcs.query.status.model import SILENT_S
+from mcs.query.status.model import SCHEDULER_INACTIVE_AFTER_S
 from mcs.text.amounts import format_clock_time, format_duration
 from mcs.text.log_lines import LogLine, format_log_line
 from mcs.text.rich_text import to_rich_text
@@ -114,14 +114,14 @@ class VerificationReport(msgspec.Struct, frozen=True, kw_only=True):
     decisions_rate: float
 
 
-def verdict_of(findings: VerificationFindings) -> VerificationVerdict:
+def get_verification_verdict(findings: VerificationFindings) -> VerificationVerdict:
     """Return whether the findings are clean, partial, or contain a difference."""
-    if not findings.clean:
+    if not findings.has_no_differences:
         return VerificationVerdict.DIFFERS
-    return VerificationVerdict.CLEAN if findings.whole else VerificationVerdict.PARTIAL
+    return VerificationVerdict.CLEAN if findings.is_fully_verified else VerificationVerdict.PARTIAL
 
 
-def report(
+def build_verification_report(
     findings: VerificationFindings,
     preceding: Sequence[Sequence[LogLine]],
     *,
@@ -131,7 +131,7 @@ def report(
     """Build the JSON report. `preceding` has the events before each difference."""
     counts, per = findings.counts, max(seconds, 1e-9)
     return VerificationReport(
-        verdict=verdict_of(findings),
+        verdict=get_verification_verdict(findings),
         counts=counts,
         differences=tuple(
             ReportedDifference(
@@ -161,7 +161,7 @@ def report(
     )
 
 
-def verdict_view(
+def format_verification(
     findings: VerificationFindings,
     preceding: Sequence[Sequence[LogLine]],
     *,
@@ -258,10 +258,10 @@ def _describe_scheduler(findings: VerificationFindings, *, exported: bool) -> St
         return build_text(quiet("No scheduler has written to this log yet."))
     if exported:
         return build_text(quiet("An exported log has no live scheduler to compare with."))
-    if age_s >= SILENT_S:
+    if age_s >= SCHEDULER_INACTIVE_AFTER_S:
         text = f"No scheduler is active: the newest cycle is {format_duration(age_s)} old."
         return build_text(wait(text))
-    if findings.clean and not (findings.counts.other_rules or findings.counts.chain_only):
+    if findings.has_no_differences and not (findings.counts.other_rules or findings.counts.chain_only):
         cycle = f"cycle {findings.cycle}"
         return build_text(f"The live scheduler's state at {cycle} equals the replayed state.")
     return build_text(wait("The live scheduler's state could not be compared."))
@@ -269,7 +269,7 @@ def _describe_scheduler(findings: VerificationFindings, *, exported: bool) -> St
 
 def _format_conclusion(findings: VerificationFindings) -> StyledText:
     extent = f"no gap up to cycle {findings.cycle}"
-    match verdict_of(findings):
+    match get_verification_verdict(findings):
         case VerificationVerdict.CLEAN:
             return build_text(good("Clean"), f": {extent}, and every decision was recomputed.")
         case VerificationVerdict.PARTIAL:

@@ -11,10 +11,10 @@ import msgspec
 from mcs.errors import BadFrame, LogLost
 from mcs.events import codec
 from mcs.events.checkpoints import Checkpoint
-from mcs.log.reader import Ends, chronicle
+from mcs.log.reader import StreamPositions, read_chronologically
 from mcs.ports import EventLog, Stream
-from mcs.query.audit.findings import CheckpointCheck, Flaw, LogDifference, VerificationFindings
-from mcs.query.audit.verify import earliest, verify
+from mcs.query.audit.findings import CheckpointCheck, DifferenceKind, LogDifference, VerificationFindings
+from mcs.query.audit.verify import load_earliest_snapshot, verify
 from mcs.query.progress import QueryProgress
 from mcs.query.reader import StateReader
 from mcs.text.log_lines import LogFormatter, LogLine
@@ -43,7 +43,7 @@ class Verification(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def is_clean(self) -> bool:
         """Whether the log is complete and unchanged, and every decision was recomputed."""
-        return self.is_complete and self.findings.whole
+        return self.is_complete and self.findings.is_fully_verified
 
 
 async def verify_log(reader: StateReader, expected: Checkpoint | None) -> Verification:
@@ -53,7 +53,7 @@ async def verify_log(reader: StateReader, expected: Checkpoint | None) -> Verifi
         reader.on_progress(QueryProgress("verifying", done, total))
 
     log, export, began_s = reader.log, reader.export, reader.clock.monotonic()
-    start = await earliest(reader.snapshots, log)
+    start = await load_earliest_snapshot(reader.snapshots, log)
     checkpoint = expected or (export.read_checkpoint() if export else None)
     findings = await verify(
         log, now_s=reader.clock.now(), expected=checkpoint, start=start, progress=report
@@ -61,7 +61,7 @@ async def verify_log(reader: StateReader, expected: Checkpoint | None) -> Verifi
     is_complete = export is None or export.is_complete
     if not is_complete:
         # Agents have read decisions that are not exported yet, which does not mean they are lost.
-        findings.differences = [each for each in findings.differences if each.flaw is not Flaw.LOST]
+        findings.differences = [each for each in findings.differences if each.flaw is not DifferenceKind.LOST]
     if expected is None and findings.checkpoint_check is CheckpointCheck.AGREES:
         findings.checkpoint_check = CheckpointCheck.MANIFEST
     seconds = reader.clock.monotonic() - began_s
@@ -79,16 +79,16 @@ async def read_preceding_events(log: EventLog, difference: LogDifference) -> lis
 
     These are the observations since the previous cycle, and the last decisions about the same pods.
     """
-    here = await Ends.of(log)
+    here = await StreamPositions.from_log(log)
     until = max(difference.until, difference.since)
     if difference.stream is Stream.OBSERVATIONS:
         until = max(until, difference.sequence)
     before = difference.sequence - 1 if difference.stream is Stream.DECISIONS else here.decisions
-    ends = Ends(min(here.decisions, before), min(here.observations, until))
+    ends = StreamPositions(min(here.decisions, before), min(here.observations, until))
     formatter, uids = LogFormatter(), _find_uids(difference)
     observed: deque[LogLine] = deque(maxlen=_MAX_OBSERVATIONS)
     decided: deque[LogLine] = deque(maxlen=_MAX_DECISIONS)
-    messages = chronicle(log, ends)
+    messages = read_chronologically(log, ends)
     try:
         async with aclosing(messages):
             async for stored in messages:

@@ -16,12 +16,12 @@ from mcs.events.checkpoints import Checkpoint
 from mcs.events.frames import digest
 from mcs.log.cluster_status import find_first_compaction
 from mcs.log.ranges import read_range
-from mcs.log.reader import Ends, stored_at
-from mcs.log.snapshot_format import unpack
+from mcs.log.reader import StreamPositions, read_timestamp_ns
+from mcs.log.snapshot_format import decode_snapshot
 from mcs.ports import EventLog, Snapshots, Stored, Stream
 from mcs.projections.state import RULES, State
 from mcs.query.audit.auditor import Auditor, VerificationFailed
-from mcs.query.audit.findings import Flaw, LogDifference, VerificationFindings
+from mcs.query.audit.findings import DifferenceKind, LogDifference, VerificationFindings
 
 _MESSAGES_PER_REPORT: Final = 1000
 
@@ -51,8 +51,8 @@ async def verify(
         Unavailable: A stream cannot be read.
     """
     heads = (await log.info(Stream.DECISIONS)).first, (await log.info(Stream.OBSERVATIONS)).first
-    ends = await Ends.of(log)
-    newest_ns = await stored_at(log, Stream.DECISIONS, ends.decisions)
+    ends = await StreamPositions.from_log(log)
+    newest_ns = await read_timestamp_ns(log, Stream.DECISIONS, ends.decisions)
     auditor = Auditor(heads=heads, end=ends.observations, expected=expected, start=start)
     try:
         await _AuditReader(log, auditor, heads, ends, progress).run()
@@ -62,13 +62,13 @@ async def verify(
     findings = auditor.collect_findings()
     findings.newest_s = max(0.0, now_s - newest_ns / 1e9) if newest_ns else None
     findings.heads = heads
-    findings.begins_ns = await stored_at(log, Stream.DECISIONS, heads[0])
+    findings.begins_ns = await read_timestamp_ns(log, Stream.DECISIONS, heads[0])
     if begun := await find_first_compaction(log):
         findings.erased_by = begun.erased_by
     return findings
 
 
-async def earliest(snapshots: Snapshots | None, log: EventLog) -> State | None:
+async def load_earliest_snapshot(snapshots: Snapshots | None, log: EventLog) -> State | None:
     """Load the oldest snapshot from which the cycles of a trimmed log can be recomputed.
 
     The auditor uses the snapshot only if its digest matches the next cycle in the log.
@@ -85,7 +85,7 @@ async def earliest(snapshots: Snapshots | None, log: EventLog) -> State | None:
         return None
     for name in reversed(names):
         try:
-            saved, state = unpack(await snapshots.load(name))
+            saved, state = decode_snapshot(await snapshots.load(name))
         except (BadSnapshot, Unavailable):
             continue
         if saved.rules == RULES and state.observed.sequence >= head - 1:
@@ -101,7 +101,7 @@ class _AuditReader:
         log: EventLog,
         auditor: Auditor,
         heads: tuple[int, int],
-        ends: Ends,
+        ends: StreamPositions,
         progress: VerificationProgress | None,
     ) -> None:
         self._log = log
@@ -179,7 +179,7 @@ async def _check_reported_decisions(log: EventLog, auditor: Auditor) -> None:
         problem = "is missing: DECISIONS lost its end" if stored is None else "differs"
         auditor.add_difference(
             LogDifference(
-                flaw=Flaw.LOST,
+                flaw=DifferenceKind.LOST,
                 stream=Stream.DECISIONS,
                 sequence=sequence,
                 message=f"an agent has read decision {sequence} "

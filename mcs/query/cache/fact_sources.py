@@ -31,7 +31,7 @@ from mcs.events.observations import (
     Verb,
     VirtualNodeObserved,
 )
-from mcs.log.reader import Ends
+from mcs.log.reader import StreamPositions
 from mcs.ports import Stream
 from mcs.text.log_lines import LogLine
 
@@ -63,7 +63,7 @@ class FactSources:
         """Return the sequence of the decision that created a placement, or 0 if it is unknown."""
         return self._placed.get(placement, 0)
 
-    def find_source(self, fact: Fact, position: Ends) -> MessageRef | None:
+    def find_source(self, fact: Fact, position: StreamPositions) -> MessageRef | None:
         """Return the last message that changed a fact up to a position, if there is one."""
         if fact not in self._sequences:
             return None

@@ -19,13 +19,13 @@ import msgspec
 from mcs.decisions.verdict_basis import Fact
 from mcs.errors import LogLost, NewerFormat, Unavailable
 from mcs.log.merged_streams import MergedStreams
-from mcs.log.moments import Moment
-from mcs.log.reader import Ends, fold, stored_at
-from mcs.log.starting_state import starting_state
+from mcs.log.moments import ResolvedPointInTime
+from mcs.log.reader import StreamPositions, fold, read_timestamp_ns
+from mcs.log.starting_state import load_starting_state
 from mcs.ports import EventLog, Fork, Snapshots, Stream
 from mcs.projections.state import State
-from mcs.projections.timeline import MARKS, SAMPLES, TimeLine, chosen
-from mcs.projections.usage import Sums, plus
+from mcs.projections.timeline import MAX_MARKS, MAX_SAMPLES, Timeline, downsample
+from mcs.projections.usage import UsageTotals, add_usage_totals
 from mcs.query.cache.fact_sources import MessageRef
 from mcs.query.cache.message_index import build_fact_key
 from mcs.query.cache.segment import (
@@ -36,11 +36,11 @@ from mcs.query.cache.segment import (
     SegmentIndexer,
 )
 
-KEPT_BYTES: Final = 128 * 2**20
+MAX_PACKED_STATE_BYTES: Final = 128 * 2**20
 """The memory limit for all packed states together."""
-SAMPLED_BYTES: Final = 32 * 2**20
+MAX_TIMELINE_BYTES: Final = 32 * 2**20
 """The memory limit for the samples of the timeline."""
-INDEXED: Final = 10_000_000
+MAX_INDEX_ENTRIES: Final = 10_000_000
 """The limit of the message index. Entries take 12 bytes, and this covers about 4 million events."""
 # Reading and folding this many messages takes about 50 ms.
 _MESSAGES_PER_STATE: Final = 1000
@@ -77,15 +77,15 @@ class LogCache:
             indexed: The maximum number of index entries, or 0 for the default.
         """
         self.state = State()
-        self.current = False
+        self.is_current = False
         self.changed = asyncio.Event()
         self._log = log
         self._snapshots = snapshots
         self._fork = fork
-        self._max_index_entries = indexed or INDEXED
+        self._max_index_entries = indexed or MAX_INDEX_ENTRIES
         self._identities: list[str] = []
         # The messages up to this position were trimmed from the log.
-        self._head = Ends(0, 0)
+        self._head = StreamPositions(0, 0)
         self._begins_ms = 0
         self._spacing = CacheSpacing(_MIN_SAMPLE_GAP_MS, _MESSAGES_PER_STATE)
         # The segments are ordered oldest first, although they are read newest first.
@@ -96,7 +96,7 @@ class LogCache:
         self._fold_lock = asyncio.Lock()
 
     @property
-    def read(self) -> float:
+    def fraction_read(self) -> float:
         """The fraction of the log that was read, which is 1 only when reading is complete."""
         if self._is_complete:
             return 1.0
@@ -116,7 +116,7 @@ class LogCache:
         """
         ends = await self._refresh_bounds()
         if self._present is None:
-            newest = [await stored_at(self._log, each, ends.last(each)) for each in Stream]
+            newest = [await read_timestamp_ns(self._log, each, ends.get_sequence(each)) for each in Stream]
             past_ms = max(newest) // 1_000_000 - self._begins_ms
             self._spacing.gap_ms = max(_MIN_SAMPLE_GAP_MS, past_ms // _INITIAL_SAMPLES)
             self._present = await self._begin_segment(ends)
@@ -131,7 +131,7 @@ class LogCache:
                 task.cancel()
             await asyncio.wait(reading)
 
-    async def at(self, ends: Ends) -> State:
+    async def at(self, ends: StreamPositions) -> State:
         """Return the state at a position, after waiting until that part of the log was read.
 
         The cache reuses the state object, so the caller must neither change nor keep it.
@@ -142,7 +142,7 @@ class LogCache:
         """
         return (await self._fold_to(ends)).state
 
-    async def read_usage(self, moment: Moment) -> Sums:
+    async def read_usage(self, moment: ResolvedPointInTime) -> UsageTotals:
         """Return the cumulative resource usage of pods up to a point in time.
 
         Only the difference between two results is meaningful, because the log may have been
@@ -158,27 +158,27 @@ class LogCache:
                 break
             await self.changed.wait()
         metered = await self._fold_to(moment.ends)
-        sums = metered.usage.upto(max(moment.time_ns, metered.state.now_ns) // 1_000_000)
+        sums = metered.usage.get_totals(max(moment.time_ns, metered.state.now_ns) // 1_000_000)
         for segment in self._segments:
             if segment.begin.total < metered.segment.begin.total:
-                sums = plus(sums, segment.used)
+                sums = add_usage_totals(sums, segment.used)
         return sums
 
-    def get_timeline(self, from_ms: int = 0, to_ms: int = 2**62) -> TimeLine:
+    def get_timeline(self, from_ms: int = 0, to_ms: int = 2**62) -> Timeline:
         """Return the cached timeline between two Unix times, by default for the whole log."""
         texts = [
-            text for segment in self._segments for text in segment.samples.between(from_ms, to_ms)
+            text for segment in self._segments for text in segment.samples.get_between(from_ms, to_ms)
         ]
         marks = [mark for segment in self._segments for mark in segment.marks]
-        samples = chosen(texts)
-        return TimeLine(
+        samples = downsample(texts)
+        return Timeline(
             samples=samples,
-            marks=[mark for mark in marks if from_ms <= mark.time_ms <= to_ms][-MARKS:],
+            marks=[mark for mark in marks if from_ms <= mark.time_ms <= to_ms][-MAX_MARKS:],
             gap_ms=self._spacing.gap_ms * (-(-len(texts) // max(1, len(samples)))),
             begins_ms=self._begins_ms,
         )
 
-    async def read_detailed_timeline(self, begin: Moment, end: Moment) -> TimeLine:
+    async def read_detailed_timeline(self, begin: ResolvedPointInTime, end: ResolvedPointInTime) -> Timeline:
         """Return the timeline of a period, and reread a short period to get more samples.
 
         Raises:
@@ -189,28 +189,28 @@ class LogCache:
         line, kept = self.get_timeline(from_ms, to_ms), self._find_packed_before(begin.ends)
         if kept is None or end.ends.total - kept[0].ends.total > _MAX_REREAD_MESSAGES:
             return line
-        gap_ms = max(1, (to_ms - from_ms) // SAMPLES)
+        gap_ms = max(1, (to_ms - from_ms) // MAX_SAMPLES)
         segment = CacheSegment(CacheSpacing(gap_ms, _MAX_REREAD_MESSAGES + 1), self._fork)
         indexer = SegmentIndexer(MeteredState.unpack(kept[0], segment))
         await fold(self._log, indexer.state, end.ends)
         indexer.record_if_due(exact=False)
-        samples = chosen(segment.samples.between(from_ms, to_ms))
+        samples = downsample(segment.samples.get_between(from_ms, to_ms))
         return msgspec.structs.replace(line, samples=samples, gap_ms=gap_ms)
 
     def find_messages(self, key: str) -> list[tuple[Stream, int]]:
         """Return the messages with a key of `MessageIndex`, and possibly some false matches."""
         return [message for segment in self._segments for message in segment.index.find(key)]
 
-    def find_source(self, fact: Fact, position: Ends) -> MessageRef | None:
+    def find_source(self, fact: Fact, position: StreamPositions) -> MessageRef | None:
         """Return the last message that changed a fact up to a position, if there is one."""
         places = [MessageRef(*message) for message in self.find_messages(build_fact_key(fact))]
-        upto = Ends(*position)
+        upto = StreamPositions(*position)
         return max(
-            (message for message in places if message.sequence <= upto.last(message.stream)),
+            (message for message in places if message.sequence <= upto.get_sequence(message.stream)),
             default=None,
         )
 
-    async def _fold_to(self, ends: Ends) -> MeteredState:
+    async def _fold_to(self, ends: StreamPositions) -> MeteredState:
         """Fold the nearest cached state up to a position."""
         while not (self._is_complete or any(each.covers(ends) for each in self._segments)):
             await self.changed.wait()
@@ -221,22 +221,22 @@ class LogCache:
                 await asyncio.wait(packing)
             metered, self._recent = self._find_nearest(ends), None
             if metered is None:
-                state = await starting_state(self._log, self._snapshots, ends, whole=True)
+                state = await load_starting_state(self._log, self._snapshots, ends, whole=True)
                 metered = MeteredState(state, CacheSegment(self._spacing, self._fork))
             await fold(self._log, metered.state, ends)
             self._recent = metered
             return metered
 
-    async def _begin_segment(self, ends: Ends) -> SegmentIndexer:
+    async def _begin_segment(self, ends: StreamPositions) -> SegmentIndexer:
         """Begin a segment at the newest snapshot before `ends`, or at the start of the log."""
         segment = CacheSegment(self._spacing, self._fork)
-        state = await starting_state(self._log, self._snapshots, ends, whole=False)
+        state = await load_starting_state(self._log, self._snapshots, ends, whole=False)
         indexer = SegmentIndexer(MeteredState(state, segment))
         indexer.begin()
         self._segments.insert(0, segment)
         return indexer
 
-    async def _follow(self, indexer: SegmentIndexer, ends: Ends, *, live: bool) -> None:
+    async def _follow(self, indexer: SegmentIndexer, ends: StreamPositions, *, live: bool) -> None:
         """Read the newest segment. With `live`, continue to fold new messages."""
         streams = MergedStreams(self._log, indexer.state)
         await streams.open()
@@ -245,7 +245,7 @@ class LogCache:
             if not live:
                 await streams.fold_observations_up_to(ends.observations)
             indexer.record_if_due()
-            self.current = True
+            self.is_current = True
             self._notify()
             while live:
                 # New observations are usually folded with the cycle that is based on them. If no
@@ -260,7 +260,7 @@ class LogCache:
 
     async def _fill(self, *, live: bool) -> None:
         """Read the older segments, newest first. With `live`, then check regularly for trims."""
-        while not self.current:
+        while not self.is_current:
             await self.changed.wait()
         while not self._is_complete:
             ends = self._segments[0].begin
@@ -281,7 +281,7 @@ class LogCache:
             with contextlib.suppress(Unavailable):
                 await self._refresh_bounds()
 
-    async def _read_before(self, ends: Ends) -> None:
+    async def _read_before(self, ends: StreamPositions) -> None:
         """Read the segment that ends at `ends`."""
         indexer = await self._begin_segment(ends)
         streams = MergedStreams(self._log, indexer.state)
@@ -297,7 +297,7 @@ class LogCache:
         finally:
             await streams.close()
 
-    async def _read(self, streams: MergedStreams, ends: Ends) -> None:
+    async def _read(self, streams: MergedStreams, ends: StreamPositions) -> None:
         """Fold the decisions up to `ends` in small batches, so that other tasks can run."""
         while (done := streams.state.decided.sequence) < ends.decisions:
             await streams.fold_next_decisions(
@@ -306,44 +306,44 @@ class LogCache:
             self._notify()
             await asyncio.sleep(0)
 
-    async def _refresh_bounds(self) -> Ends:
+    async def _refresh_bounds(self) -> StreamPositions:
         """Return the current ends of the log, and drop cached data that was trimmed from it.
 
         Raises:
             LogLost: The log was replaced, or has lost its end.
             Unavailable: The log cannot be read.
         """
-        known = Ends.in_state(self.state)
+        known = StreamPositions.from_state(self.state)
         # Read DECISIONS first, so that the ends include all observations that decisions refer to.
         decisions = await self._log.info(Stream.DECISIONS)
         observations = await self._log.info(Stream.OBSERVATIONS)
-        ends = Ends(decisions.last, observations.last)
+        ends = StreamPositions(decisions.last, observations.last)
         identities = [decisions.identity, observations.identity]
-        if self._identities not in ([], identities) or not known.precede(ends):
+        if self._identities not in ([], identities) or not known.is_at_or_before(ends):
             raise LogLost("the log was replaced, or has lost its end")
         self._identities = identities
-        head = Ends(decisions.first - 1, observations.first - 1)
+        head = StreamPositions(decisions.first - 1, observations.first - 1)
         if not self._begins_ms or head.total > self._head.total:
             self._head, self._recent = head, None
-            times = [await stored_at(self._log, each, head.last(each) + 1) for each in Stream]
+            times = [await read_timestamp_ns(self._log, each, head.get_sequence(each) + 1) for each in Stream]
             self._begins_ms = min(filter(None, times), default=0) // 1_000_000
             for each in self._segments:
                 each.forget(head, self._begins_ms)
         return ends
 
-    def _find_nearest(self, ends: Ends) -> MeteredState | None:
+    def _find_nearest(self, ends: StreamPositions) -> MeteredState | None:
         """Return the closest state before `ends`, which is a packed state or the last result."""
         kept, recent = self._find_packed_before(ends), self._recent
-        if recent is None or not Ends.in_state(recent.state).precede(ends):
+        if recent is None or not StreamPositions.from_state(recent.state).is_at_or_before(ends):
             return kept and MeteredState.unpack(*kept)
         is_near = kept is None or recent.state.position >= kept[0].ends.total
         return recent if is_near else kept and MeteredState.unpack(*kept)
 
-    def _find_packed_before(self, ends: Ends) -> tuple[PackedState, CacheSegment] | None:
+    def _find_packed_before(self, ends: StreamPositions) -> tuple[PackedState, CacheSegment] | None:
         """Return the last packed state before `ends`, together with its segment."""
         for segment in reversed(self._segments):
             for kept in reversed(segment.kept):
-                if kept.ends.precede(ends):
+                if kept.ends.is_at_or_before(ends):
                     return kept, segment
         return None
 
@@ -356,11 +356,11 @@ class LogCache:
     def _enforce_limits(self) -> None:
         """Drop every second packed state or sample, or old index entries, if over their limit."""
         kept = [(segment, packed) for segment in self._segments for packed in segment.kept]
-        if sum(len(packed.data) for _, packed in kept) > KEPT_BYTES:
+        if sum(len(packed.data) for _, packed in kept) > MAX_PACKED_STATE_BYTES:
             for segment, packed in kept[1::2]:
                 segment.kept.remove(packed)
             self._spacing.messages *= 2
-        if sum(segment.samples.size for segment in self._segments) > SAMPLED_BYTES:
+        if sum(segment.samples.size for segment in self._segments) > MAX_TIMELINE_BYTES:
             for segment in self._segments:
                 segment.samples.thin()
             self._spacing.gap_ms *= 2

@@ -16,20 +16,20 @@ import msgspec
 
 from mcs.errors import Unavailable
 from mcs.events import subjects
-from mcs.log.reader import Ends
+from mcs.log.reader import StreamPositions
 from mcs.names import CLOCK
 from mcs.ports import Fork
 from mcs.projections.membership import ClusterMember, FrameAdmission
 from mcs.projections.serialization import dump, restore
 from mcs.projections.state import DecodedDecision, DecodedObservation, Listener, State
-from mcs.projections.timeline import ClusterMark, Sample, Samples
-from mcs.projections.usage import Holder, Sums, UsageMeter
+from mcs.projections.timeline import ClusterMark, TimelineSample, SampleSeries
+from mcs.projections.usage import UsageKey, UsageTotals, UsageMeter
 from mcs.quantities import Resources
 from mcs.query.cache.message_index import MessageIndex
 from mcs.query.status.model import count_deferred
 
 _MESSAGES_PER_DIGEST: Final = 100_000
-_sums = msgspec.json.Decoder(list[tuple[Holder, Resources]])
+_sums = msgspec.json.Decoder(list[tuple[UsageKey, Resources]])
 
 
 class CacheSpacing(msgspec.Struct):
@@ -47,7 +47,7 @@ class CacheSpacing(msgspec.Struct):
 class PackedState(msgspec.Struct, frozen=True):
     """A serialized and compressed state from between two cycles, with its position."""
 
-    ends: Ends
+    ends: StreamPositions
     data: bytes
 
 
@@ -71,43 +71,43 @@ class CacheSegment:
         `fork` packs states in a child process, because a large state would block this process for
         seconds.
         """
-        self.begin = Ends(0, 0)
+        self.begin = StreamPositions(0, 0)
         self.reached = 0
         self.spacing = spacing
-        self.samples = Samples()
+        self.samples = SampleSeries()
         self.marks: list[ClusterMark] = []
         self.index = MessageIndex()
         self.kept: list[PackedState] = []
         self.packing: asyncio.Task[None] | None = None
-        self.used: Sums = {}
+        self.used: UsageTotals = {}
         self._fork = fork
 
     def keep(self, metered: MeteredState) -> None:
         """Start packing a state in the background, and add it to the segment when it is done."""
         data = self._fork.start(metered.pack)
-        self.packing = asyncio.create_task(self._keep(Ends.in_state(metered.state), data))
+        self.packing = asyncio.create_task(self._keep(StreamPositions.from_state(metered.state), data))
 
-    async def _keep(self, ends: Ends, packed: Awaitable[bytes]) -> None:
+    async def _keep(self, ends: StreamPositions, packed: Awaitable[bytes]) -> None:
         # A failure only makes some queries slower, because they fold from an earlier state.
         with contextlib.suppress(Unavailable):
             self.kept.append(PackedState(ends, await packed))
         self.packing = None
 
-    def covers(self, ends: Ends) -> bool:
+    def covers(self, ends: StreamPositions) -> bool:
         """Return whether a position lies in the part of this segment that was read."""
         return self.begin.total <= ends.total <= self.reached
 
-    def forget(self, head: Ends, begins_ms: int) -> None:
+    def forget(self, head: StreamPositions, begins_ms: int) -> None:
         """Drop the states, samples and marks from before a trim, after which the log begins."""
-        self.kept = [each for each in self.kept if head.precede(each.ends)]
-        self.samples.forget(begins_ms)
+        self.kept = [each for each in self.kept if head.is_at_or_before(each.ends)]
+        self.samples.drop_before(begins_ms)
         self.marks = [each for each in self.marks if each.time_ms >= begins_ms]
 
 
 class MeteredState:
     """A state with the usage of its pods since the beginning of its segment."""
 
-    def __init__(self, state: State, segment: CacheSegment, sums: Sums | None = None) -> None:
+    def __init__(self, state: State, segment: CacheSegment, sums: UsageTotals | None = None) -> None:
         """Attach a meter to `state`, which continues from `sums`."""
         self.state = state
         self.segment = segment
@@ -122,7 +122,7 @@ class MeteredState:
 
     def pack(self) -> bytes:
         """Serialize and compress the state and its usage."""
-        sums = self.usage.upto(self.state.now_ns // 1_000_000)
+        sums = self.usage.get_totals(self.state.now_ns // 1_000_000)
         return zlib.compress(msgspec.json.encode(list(sums.items())) + b"\n" + dump(self.state), 1)
 
 
@@ -142,7 +142,7 @@ class SegmentIndexer(Listener):
     def begin(self) -> None:
         """Begin the segment with the current state, which may come from a snapshot."""
         state = self.state
-        self.segment.begin = Ends.in_state(state)
+        self.segment.begin = StreamPositions.from_state(state)
         self.segment.reached = self._digested_position = state.position
         self._conditions = {
             name: _describe_condition(member) for name, member in state.membership.members.items()
@@ -152,7 +152,7 @@ class SegmentIndexer(Listener):
     def end(self) -> None:
         """Complete the segment after its last message."""
         self.record_if_due()
-        self.segment.used = self._metered.usage.upto(self.state.now_ns // 1_000_000)
+        self.segment.used = self._metered.usage.get_totals(self.state.now_ns // 1_000_000)
 
     def after_observation(
         self, _state: State, message: DecodedObservation, _admission: FrameAdmission | None
@@ -186,7 +186,7 @@ class SegmentIndexer(Listener):
         now_ms, times = state.now_ns // 1_000_000, segment.samples.times
         segment.reached = state.position
         if now_ms and (not times or now_ms - times[-1] >= segment.spacing.gap_ms):
-            segment.samples.add(Sample(now_ms, count_deferred(state), self._metered.usage.running))
+            segment.samples.add(TimelineSample(now_ms, count_deferred(state), self._metered.usage.running))
         is_due = state.position - self._packed_position >= segment.spacing.messages
         if exact and is_due and segment.packing is None:
             self._keep_state()

@@ -33,7 +33,7 @@ _NOTE: Final = (
 )
 
 
-def history_view(histories: Sequence[PodHistory]) -> RenderableType:
+def format_pod_histories(histories: Sequence[PodHistory]) -> RenderableType:
     """Format the events and the stages of each pod that had the requested name."""
     parts: list[RenderableType] = []
     for number, history in enumerate(histories, 1):
@@ -46,7 +46,7 @@ def history_view(histories: Sequence[PodHistory]) -> RenderableType:
     return Group(*parts)
 
 
-def history_data(history: PodHistory) -> dict[str, object]:
+def history_to_json(history: PodHistory) -> dict[str, object]:
     """Return the data that `mcs history --json` prints for one pod."""
     pod = history.pod
     return {

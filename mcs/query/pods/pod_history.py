@@ -34,7 +34,7 @@ from mcs.events.observations import (
     ProxyGone,
     ProxyObserved,
 )
-from mcs.log.reader import chronicle
+from mcs.log.reader import read_chronologically
 from mcs.names import PodKey
 from mcs.query.pods.lookup import find_uids
 from mcs.query.progress import QueryProgress
@@ -134,7 +134,7 @@ async def read_pod_histories(
     formatter.names.record_state(await reader.first_state())
     lines: list[LogLine] = []
     wanted, done = (key.namespace, key.name), 0
-    async with aclosing(chronicle(reader.log, moment.ends)) as messages:
+    async with aclosing(read_chronologically(reader.log, moment.ends)) as messages:
         async for stored in messages:
             # An event may precede the one that names its pod, so unnamed pods are kept as well.
             lines += [

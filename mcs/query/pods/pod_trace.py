@@ -24,7 +24,7 @@ from typing import Final
 
 from mcs.events.decisions import PodPlaced
 from mcs.events.observations import DelegateObserved, DelegateRejected, Phase, ProxyObserved
-from mcs.log.reader import Ends, chronicle
+from mcs.log.reader import StreamPositions, read_chronologically
 from mcs.names import format_placement_id
 from mcs.query.events import build_filter
 from mcs.query.pods.pod_history import PodStage, StageTracker, get_creation_ns
@@ -59,12 +59,12 @@ async def read_spans(
     A batch is only yielded when a message arrives. That causes no long delay, because the active
     scheduler appends a message every few seconds.
     """
-    ends = await Ends.of(reader.log)
+    ends = await StreamPositions.from_log(reader.log)
     wanted = await build_filter(reader, ends, pod=pod, since=since, follow=follow)
     formatter, traces = LogFormatter(), PodTraces((await reader.first_state()).backlog.proxies)
     batch: list[PodSpan] = []
     yielded_s = reader.clock.monotonic()
-    async with aclosing(chronicle(reader.log, ends, follow=follow)) as messages:
+    async with aclosing(read_chronologically(reader.log, ends, follow=follow)) as messages:
         async for stored in messages:
             for line in filter(wanted.matches_pod, formatter.format_message(stored)):
                 batch += [span for span in traces.apply(line) if span.ended_ns >= wanted.since_ns]

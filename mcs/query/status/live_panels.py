@@ -12,7 +12,7 @@ from rich.panel import Panel
 from rich.table import Table
 from rich.text import Text
 
-from mcs.query.status.live_scene import ClusterPanel, Pair, Scene
+from mcs.query.status.live_scene import ClusterPanel, PodRow, LiveScene
 from mcs.query.status.nodes import NodeGroup
 from mcs.text.rich_text import to_rich_text
 
@@ -37,7 +37,7 @@ _PHASES: Final = {
 }
 
 
-def draw(scene: Scene, width: int, height: int) -> RenderableType:
+def draw(scene: LiveScene, width: int, height: int) -> RenderableType:
     """Lay out a scene in `width` columns and `height` lines."""
     colours = {
         cluster.cluster: _PALETTE[number % len(_PALETTE)]
@@ -71,7 +71,7 @@ def draw(scene: Scene, width: int, height: int) -> RenderableType:
 
 
 def _draw_cluster(
-    cluster: ClusterPanel, scene: Scene, nodes: int, bar: int, colours: dict[str, str]
+    cluster: ClusterPanel, scene: LiveScene, nodes: int, bar: int, colours: dict[str, str]
 ) -> Panel:
     """Draw a cluster's panel in at most `nodes` rows, combining surplus nodes in the last row."""
     grid = Table.grid(padding=(0, 1))
@@ -116,7 +116,7 @@ def _draw_bar(width: int, gauge: NodeGroup, colour: str) -> Text:
     return bar
 
 
-def _draw_pods(scene: Scene, rows: int, colours: dict[str, str]) -> Table:
+def _draw_pods(scene: LiveScene, rows: int, colours: dict[str, str]) -> Table:
     table = Table(box=None, header_style="bright_black", padding=(0, 2, 0, 1))
     for head in (scene.heads[0], "phase", "", scene.heads[1], "node", "phase"):
         table.add_column(head, min_width=9 if head == "phase" else 0, no_wrap=True)
@@ -135,13 +135,13 @@ def _draw_pods(scene: Scene, rows: int, colours: dict[str, str]) -> Table:
     return table
 
 
-def _summarize_hidden(pairs: tuple[Pair, ...]) -> str:
+def _summarize_hidden(pairs: tuple[PodRow, ...]) -> str:
     counts = Counter(pair.shows for pair in pairs)
     each = ", ".join(f"{count} {shows}" for shows, count in sorted(counts.items()))
     return f"and {len(pairs)} more: {each}"
 
 
-def _draw_events(scene: Scene, lines: int) -> Panel:
+def _draw_events(scene: LiveScene, lines: int) -> Panel:
     table = Table.grid()
     table.add_column(no_wrap=True, overflow="ellipsis")
     for words in scene.tail[-lines:]:

@@ -30,7 +30,7 @@ class ClusterPanel(msgspec.Struct, frozen=True, kw_only=True):
     note: str = ""
 
 
-class Pair(msgspec.Struct, frozen=True, kw_only=True):
+class PodRow(msgspec.Struct, frozen=True, kw_only=True):
     """One row of a live view, which shows a proxy with its delegate, or an ordinary pod.
 
     Attributes:
@@ -48,7 +48,7 @@ class Pair(msgspec.Struct, frozen=True, kw_only=True):
     delegate: str = ""
 
 
-class Scene(msgspec.Struct, frozen=True, kw_only=True):
+class LiveScene(msgspec.Struct, frozen=True, kw_only=True):
     """Everything that a live view shows in one redraw.
 
     Attributes:
@@ -66,7 +66,7 @@ class Scene(msgspec.Struct, frozen=True, kw_only=True):
     title: StyledText
     heading: StyledText
     places: tuple[ClusterPanel, ...]
-    pairs: tuple[Pair, ...]
+    pairs: tuple[PodRow, ...]
     tail: tuple[StyledText, ...]
     tail_title: str
     rows: int = 0
@@ -88,7 +88,7 @@ def build_cluster_panels(state: State) -> tuple[ClusterPanel, ...]:
     )
 
 
-def build_pod_rows(state: State) -> tuple[Pair, ...]:
+def build_pod_rows(state: State) -> tuple[PodRow, ...]:
     """Return one row for each proxy: unfinished ones oldest first, then finished newest first."""
     proxies = sorted(state.backlog.proxies.values(), key=lambda proxy: (proxy.created, proxy.uid))
     finished = [proxy for proxy in proxies if _is_finished(state, proxy)]
@@ -101,14 +101,14 @@ def _is_finished(state: State, proxy: Proxy) -> bool:
     return proxy.ended and (latest is None or latest.stage >= PlacementStage.ENDED)
 
 
-def _build_row(state: State, proxy: Proxy) -> Pair:
+def _build_row(state: State, proxy: Proxy) -> PodRow:
     latest = state.ledger.get_latest(proxy.uid)
     name = f"{proxy.source} {proxy.namespace}/{proxy.name}"
     if latest is None or (not latest.live and proxy.waits):
-        return Pair(proxy=name, shows=_describe_proxy(proxy, None))
+        return PodRow(proxy=name, shows=_describe_proxy(proxy, None))
     seen = latest.seen
     node = seen.node if seen is not None and seen.node else latest.node
-    return Pair(
+    return PodRow(
         proxy=name,
         shows=_describe_proxy(proxy, latest),
         target=latest.target,

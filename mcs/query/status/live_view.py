@@ -15,7 +15,7 @@ from rich.live import Live
 from rich.text import Text
 
 from mcs.query.status.live_panels import draw
-from mcs.query.status.live_scene import Scene
+from mcs.query.status.live_scene import LiveScene
 
 _REDRAW_INTERVAL_S: Final = 1 / 8
 # Two columns stay free. Otherwise the terminal's echo of "^C" would wrap and shift the view.
@@ -25,7 +25,7 @@ _ECHO_COLUMNS: Final = 2
 class LiveView:
     """A terminal view that is redrawn eight times a second, and erased when its context exits."""
 
-    def __init__(self, console: Console, get_scene: Callable[[], Scene | None]) -> None:
+    def __init__(self, console: Console, get_scene: Callable[[], LiveScene | None]) -> None:
         """Create a view that draws the result of `get_scene`, or nothing while that is None."""
         self._console = console
         self._get_scene = get_scene

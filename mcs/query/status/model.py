@@ -22,15 +22,15 @@ from mcs.events.decisions import Policy, Verdict
 from mcs.events.forecasts import Forecast
 from mcs.projections.membership import ClusterMember
 from mcs.projections.proxy import Proxy
-from mcs.projections.state import Skipped, State
+from mcs.projections.state import SkipStatistics, State
 from mcs.quantities import Resources, add
 from mcs.query.status.nodes import read_nodes
-from mcs.query.status.stuck_pods import StuckItem, stuck_things
+from mcs.query.status.stuck_pods import StuckItem, find_stuck_items
 from mcs.settings import TARGET
 from mcs.text.cluster_verdicts import explain_verdicts
 from mcs.text.styled_text import to_plain_text
 
-SILENT_S: Final = 10.0
+SCHEDULER_INACTIVE_AFTER_S: Final = 10.0
 """The time without a decision after which no scheduler is considered active.
 
 An active scheduler appends at least every five seconds.
@@ -122,7 +122,7 @@ class SchedulerStatus(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def active(self) -> bool:
         """Whether a scheduler is active."""
-        return self.silent_s is not None and self.silent_s < SILENT_S
+        return self.silent_s is not None and self.silent_s < SCHEDULER_INACTIVE_AFTER_S
 
 
 class FederationStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -141,7 +141,7 @@ class FederationStatus(msgspec.Struct, frozen=True, kw_only=True):
     waiting: tuple[WaitingPod, ...]
     running: tuple[RunningPods, ...]
     stuck: tuple[StuckItem, ...]
-    skipped: dict[str, Skipped]
+    skipped: dict[str, SkipStatistics]
     scheduler: SchedulerStatus
     observation: int
     decision: int
@@ -170,7 +170,7 @@ def build_status(
         clusters=summarize_clusters(state, behind_s=behind_s),
         waiting=_build_waiting_pods(state, forecasts),
         running=count_running(state),
-        stuck=stuck_things(state),
+        stuck=find_stuck_items(state),
         skipped=dict(sorted(state.skipped.items())),
         scheduler=SchedulerStatus(
             term=state.term,
@@ -198,7 +198,7 @@ def _summarize_cluster(state: State, member: ClusterMember, behind_s: float) -> 
     return MemberStatus(
         name=member.name,
         roles=member.roles,
-        states=states_of(state, member),
+        states=describe_cluster_states(state, member),
         nodes=len(nodes.names),
         ready=nodes.ready,
         free=dict(nodes.free),
@@ -209,7 +209,7 @@ def _summarize_cluster(state: State, member: ClusterMember, behind_s: float) -> 
     )
 
 
-def states_of(state: State, member: ClusterMember) -> tuple[str, ...]:
+def describe_cluster_states(state: State, member: ClusterMember) -> tuple[str, ...]:
     """Return a short text for each problem of a cluster, or only `ok` if it has none."""
     if member.removed:
         return _REMOVED

@@ -7,9 +7,9 @@ from typing import Final
 
 from rich.console import Console
 
-from mcs.log.moments import Moment
-from mcs.query.playback import PlaybackStep, Player
-from mcs.query.status.live_scene import Scene, build_cluster_panels, build_pod_rows
+from mcs.log.moments import ResolvedPointInTime
+from mcs.query.playback import PlaybackStep, LogPlayer
+from mcs.query.status.live_scene import LiveScene, build_cluster_panels, build_pod_rows
 from mcs.query.status.live_view import LiveView
 from mcs.text.amounts import format_clock_time, format_duration
 from mcs.text.log_lines import format_log_line
@@ -21,7 +21,7 @@ _MAX_EVENTS: Final = 60
 class ReplayView(LiveView):
     """A live view of a player's clusters, pods and latest events."""
 
-    def __init__(self, console: Console, player: Player, speed: float, end: Moment) -> None:
+    def __init__(self, console: Console, player: LogPlayer, speed: float, end: ResolvedPointInTime) -> None:
         super().__init__(console, self._build_scene)
         self._player = player
         self._speed = speed
@@ -34,14 +34,14 @@ class ReplayView(LiveView):
         self._events += len(step.lines)
         self._tail.extend(format_step(step))
 
-    def _build_scene(self) -> Scene:
+    def _build_scene(self) -> LiveScene:
         state, now_ns = self._player.state, self._player.now_ns
         ends = self._end.ends
         decision = f"decision {state.decided.sequence} of {ends.decisions}"
         observation = f"observation {state.observed.sequence} of {ends.observations}"
         speed = f"{self._speed:g}x speed"
         left = format_duration(max(0, self._end.time_ns - now_ns) / 1e9)
-        return Scene(
+        return LiveScene(
             title=build_text(verb(f"{format_clock_time(now_ns, date=True)} UTC"), f"   {speed}"),
             heading=build_text(quiet(f"{decision}, {observation}; {left} left")),
             places=build_cluster_panels(state),

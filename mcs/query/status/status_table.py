@@ -36,7 +36,7 @@ _MIN_DAYS_FOR_RATE: Final = 0.04
 _STATE_STYLES: Final = {"ok": "green", "cordoned": "yellow", "left": "yellow", "removed": "dim"}
 
 
-def status_view(status: FederationStatus) -> RenderableType:
+def format_status(status: FederationStatus) -> RenderableType:
     """Format the output of `mcs status`, except for the checkpoint."""
     parts: list[RenderableType] = [_format_scheduler(status), _format_clusters(status.clusters)]
     if status.running:
@@ -57,7 +57,7 @@ def status_view(status: FederationStatus) -> RenderableType:
     return Group(*parts)
 
 
-def checkpoint_line(checkpoint: str) -> Text:
+def format_checkpoint_line(checkpoint: str) -> Text:
     """Format the checkpoint line. Print it with `soft_wrap`, so that it can be copied intact."""
     return to_rich_text(build_text(quiet(f"Checkpoint {checkpoint}")))
 
@@ -70,7 +70,7 @@ def format_log_size(size: LogSize) -> Text:
     return to_rich_text(build_text(quiet(f"Log {mib:,.1f} MiB in NATS since {since}{growth}")))
 
 
-def exported_view(folder: str, time_ns: int) -> RenderableType:
+def format_export_heading(folder: str, time_ns: int) -> RenderableType:
     """Format the heading that names the folder and the time of an exported log."""
     moment = format_clock_time(time_ns, date=True) if time_ns else "its beginning"
     text = f", state at {moment} UTC (its newest message)"

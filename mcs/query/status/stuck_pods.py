@@ -39,7 +39,7 @@ CHECK_COMMAND: Final = "mcs check"
 """The command that diagnoses an agent and its connection, and prints a fix for each problem."""
 
 
-def stuck_things(state: State) -> tuple[StuckItem, ...]:
+def find_stuck_items(state: State) -> tuple[StuckItem, ...]:
     """Return the blocked placements, releases and agents, in a deterministic order."""
     items = [
         stuck

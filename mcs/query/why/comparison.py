@@ -157,7 +157,7 @@ def add_decision_times(
     ]
 
 
-def changes_view(changes: Sequence[ClusterChange], time_ns: int) -> RenderableType:
+def format_comparison(changes: Sequence[ClusterChange], time_ns: int) -> RenderableType:
     """Format a table of the changes in each cluster since the Unix time `time_ns`."""
     heading = build_text(f"Compared with {format_clock_time(time_ns, date=True)[:-4]} UTC:")
     if not changes:

@@ -7,8 +7,8 @@ from heapq import merge
 
 import msgspec
 
-from mcs.log.moments import Moment, frame_at
-from mcs.log.reader import Ends, chronicled, stored_at
+from mcs.log.moments import ResolvedPointInTime, read_decision_frame
+from mcs.log.reader import StreamPositions, get_chronological_key, read_timestamp_ns
 from mcs.names import PodKey
 from mcs.planning.forecast import forecast
 from mcs.ports import EventLog, Stored, Stream
@@ -64,7 +64,7 @@ class PodExplanation(msgspec.Struct, frozen=True, kw_only=True):
 class PodExplainer:
     """Explains the pods with one name at one point in time. Create one for each request."""
 
-    def __init__(self, log: EventLog, cache: LogCache, moment: Moment, at: str = "") -> None:
+    def __init__(self, log: EventLog, cache: LogCache, moment: ResolvedPointInTime, at: str = "") -> None:
         """Prepare to explain pods at a point in time.
 
         `at` is that point in time as the user wrote it, or an empty string for the present.
@@ -83,7 +83,7 @@ class PodExplainer:
         *,
         with_forecast: bool = False,
         with_evidence: bool = False,
-        compare: Moment | None = None,
+        compare: ResolvedPointInTime | None = None,
     ) -> list[PodExplanation]:
         """Explain each pod that had the name, oldest first.
 
@@ -165,9 +165,9 @@ class PodExplainer:
     async def _replay_last_decision(self, builder: ExplanationBuilder) -> None:
         """Compute the verdicts in the state before the last cycle that decided on the pod."""
         last = max(builder.decisions)
-        frame = await frame_at(self._log, last)
+        frame = await read_decision_frame(self._log, last)
         first = last - frame.index
-        state = await self._cache.at(Ends(first - 1, frame.based_on))
+        state = await self._cache.at(StreamPositions(first - 1, frame.based_on))
         builder.record_verdicts(state, frame)
         # Verdicts mention other pods, and reservations that the same cycle made earlier.
         self._formatter.names.record_state(state)
@@ -195,7 +195,7 @@ class PodExplainer:
                     evidence[fact, position] = line
         return evidence
 
-    async def _compare(self, earlier: Moment, uid: str) -> PodComparison:
+    async def _compare(self, earlier: ResolvedPointInTime, uid: str) -> PodComparison:
         """Find out what has changed for a pod in each cluster since an earlier point in time."""
         proxy = (await self._cache.at(self._moment.ends)).backlog.proxies.get(uid)
         if proxy is None:
@@ -205,7 +205,7 @@ class PodExplainer:
         before = find_placement_options(await self._cache.at(earlier.ends), proxy)
         clusters = compare_placement_options(before, await self._cache.at(self._moment.ends), proxy)
         decisions = {holder.decision for row in clusters for holder in row.holders}
-        times = {each: await stored_at(self._log, Stream.DECISIONS, each) for each in decisions}
+        times = {each: await read_timestamp_ns(self._log, Stream.DECISIONS, each) for each in decisions}
         return PodComparison(since_ns=earlier.time_ns, clusters=add_decision_times(clusters, times))
 
     def _find_messages(self, uids: Iterable[str]) -> list[tuple[Stream, int]]:
@@ -215,8 +215,8 @@ class PodExplainer:
         """Read the messages that precede the point in time, in the order of `chronicle`."""
         by_stream: dict[Stream, list[Stored]] = {stream: [] for stream in Stream}
         for stream, sequence in sorted(set(messages)):
-            if sequence <= self._moment.ends.last(stream):
+            if sequence <= self._moment.ends.get_sequence(stream):
                 stored = await self._log.get(stream, sequence)
                 if stored is not None:
                     by_stream[stream].append(stored)
-        return list(merge(*by_stream.values(), key=chronicled))
+        return list(merge(*by_stream.values(), key=get_chronological_key))

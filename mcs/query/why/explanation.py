@@ -15,7 +15,7 @@ from mcs.decisions.verdict_basis import VerdictBasis
 from mcs.events.decisions import PodDeferred, PodPlaced
 from mcs.events.forecasts import Forecast
 from mcs.events.frames import DecisionFrame
-from mcs.log.reader import Ends
+from mcs.log.reader import StreamPositions
 from mcs.names import get_prospective_pool
 from mcs.projections.placement import Placement, PlacementStage
 from mcs.projections.proxy import Proxy
@@ -50,7 +50,7 @@ class VerdictsAtPosition(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     line: LogLine | None
-    position: Ends
+    position: StreamPositions
     verdicts: tuple[ClusterVerdict, ...]
 
 
@@ -87,7 +87,7 @@ class ExplanationBuilder:
             if line := self.decisions.get(sequence):
                 self.last_decision = VerdictsAtPosition(
                     line=line,
-                    position=Ends.in_state(state),
+                    position=StreamPositions.from_state(state),
                     verdicts=explain_verdicts_in_queue_order(state, self.uid),
                 )
 
@@ -139,7 +139,7 @@ def explain(
     """Complete a pod's explanation with the state at the Unix time `time_ns`."""
     now = VerdictsAtPosition(
         line=None,
-        position=Ends.in_state(state),
+        position=StreamPositions.from_state(state),
         verdicts=explain_verdicts_in_queue_order(state, builder.uid),
     )
     return ProxyExplanation(
@@ -149,7 +149,7 @@ def explain(
         last_decision=None
         if builder.last_decision is None
         else _add_reservation_sequences(builder.last_decision, sources),
-        summary=standing(state, builder.uid),
+        summary=describe_pod_state(state, builder.uid),
         now=now,
         time_ns=time_ns,
         past=past,
@@ -174,7 +174,7 @@ def _add_reservation_sequences(
     return replace(decision, verdicts=tuple(rows))
 
 
-def standing(state: State, uid: str) -> StyledText:
+def describe_pod_state(state: State, uid: str) -> StyledText:
     """Describe where a pod runs, what it waits for, or how it has ended."""
     proxy = state.backlog.proxies.get(uid)
     latest = state.ledger.get_latest(uid)

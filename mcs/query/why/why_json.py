@@ -7,14 +7,14 @@ from collections.abc import Mapping
 import msgspec
 
 from mcs.decisions.verdict_basis import Fact
-from mcs.log.reader import Ends
+from mcs.log.reader import StreamPositions
 from mcs.query.why.explanation import ProxyExplanation, VerdictsAtPosition
 from mcs.text.amounts import format_iso_time
 from mcs.text.cluster_verdicts import ClusterVerdict
 from mcs.text.log_lines import LogLine, log_line_to_dict
 from mcs.text.styled_text import to_plain_text
 
-VerdictEvidence = Mapping[tuple[Fact, Ends], LogLine]
+VerdictEvidence = Mapping[tuple[Fact, StreamPositions], LogLine]
 """The event that last changed each fact, keyed by the fact and the position of the verdict."""
 
 

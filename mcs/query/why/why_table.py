@@ -34,7 +34,7 @@ from mcs.text.tables import create_table
 _MAX_EVIDENCE_LINES: Final = 8
 
 
-def why_view(explanation: ProxyExplanation, evidence: VerdictEvidence) -> RenderableType:
+def format_explanation(explanation: ProxyExplanation, evidence: VerdictEvidence) -> RenderableType:
     """Format a pod's events, its state, and the clusters' verdicts with their evidence."""
     pod = explanation.pod
     heading = build_text(style_pod_name(pod.namespace, pod.name), " of ", cluster(pod.cluster))

@@ -9,7 +9,7 @@ from mcs import cli
 from mcs.commands.cli_support.options import MAX_NUMBER
 from mcs.errors import BadSettings
 from mcs.events.decisions import Policy
-from mcs.log.moments import parse_moment
+from mcs.log.moments import parse_point_in_time
 from mcs.text.amounts import format_clock_time, parse_since_ns
 from tests import reference
 from tests.adapters.archive.exports import export_to_folder
@@ -56,7 +56,7 @@ def test_extreme_times_can_be_formatted(typed):
 @pytest.mark.parametrize("typed", ["dec:" + "9" * 5000, "nan", "infs", "1e9s", "-5s", "9s9s"])
 def test_an_invalid_point_in_time_is_rejected(typed):
     with pytest.raises(BadSettings):
-        parse_moment(typed, 1e9)
+        parse_point_in_time(typed, 1e9)
 
 
 @pytest.mark.parametrize("typed", ["9" * 20 + "s", "dec:" + "9" * 19, "9999-12-31T23:59:59-14:00"])

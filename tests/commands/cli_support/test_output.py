@@ -7,7 +7,7 @@ import pytest
 
 from mcs.commands.cli_support.output import SafeConsole, echo_json
 from mcs.query.status.model import build_status
-from mcs.query.status.status_table import status_view
+from mcs.query.status.status_table import format_status
 from mcs.text.rich_text import to_rich_text
 from mcs.text.styled_text import bad, build_text, replace_control_characters
 from tests.log_builder import World, proxy
@@ -31,12 +31,12 @@ def test_untrusted_control_characters_are_replaced_but_styles_are_kept():
     assert "\x1b[2J" not in text
 
 
-def test_the_status_has_no_control_characters_of_members():
+def test_the_status_replaces_control_characters_in_pod_names():
     world = World()
     world.join("c1", proxies=[proxy("u1", name=f"a{NASTY}")])
     world.cycle()
 
-    text = printed(status_view(build_status(world.state, now_s=0)))
+    text = printed(format_status(build_status(world.state, now_s=0)))
 
     assert "a\ufffd]0;owned" in text
 

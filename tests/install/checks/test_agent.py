@@ -9,7 +9,7 @@ import pytest
 from mcs.events import subjects
 from mcs.install.checks.agent import LOG_ONLY_CHECKS
 from mcs.install.checks.catalogue import CLUSTER_CHECKS
-from mcs.install.checks.check import Level, run_checks
+from mcs.install.checks.check import CheckSeverity, run_checks
 from mcs.install.checks.cluster_facts import (
     ClusterFacts,
     InstalledWorkload,
@@ -49,7 +49,7 @@ def facts(world, **changed):
 
 def problems(world, **changed):
     results = run_checks(CLUSTER_CHECKS, facts(world, **changed), "c1")
-    return {each.check: each.problems[0] for each in results if each.level is not Level.OK}
+    return {each.check: each.problems[0] for each in results if each.level is not CheckSeverity.OK}
 
 
 def test_a_healthy_cluster_passes():

@@ -1,6 +1,6 @@
 """Tests that checks run in order and are skipped if a prerequisite fails."""
 
-from mcs.install.checks.check import Check, Level, Problem, format_kubectl, run_checks
+from mcs.install.checks.check import Check, CheckSeverity, Problem, format_kubectl, run_checks
 
 
 def found(*problems):
@@ -15,7 +15,7 @@ def test_a_check_without_a_problem_is_ok():
     (result,) = run_checks([Check("a", "a works", found())], None, "c1")
 
     assert (result.subject, result.check, result.title) == ("c1", "a", "a works")
-    assert result.level is Level.OK
+    assert result.level is CheckSeverity.OK
 
 
 def test_the_worst_problem_decides_the_level():
@@ -23,7 +23,7 @@ def test_the_worst_problem_decides_the_level():
         [Check("a", "", found(UNTIDY, BROKEN)), Check("b", "", found(UNTIDY))], None, ""
     )
 
-    assert (both.level, mild.level) == (Level.ERROR, Level.WARNING)
+    assert (both.level, mild.level) == (CheckSeverity.ERROR, CheckSeverity.WARNING)
 
 
 def test_a_check_is_skipped_if_a_prerequisite_failed():

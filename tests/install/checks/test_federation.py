@@ -1,7 +1,7 @@
 """Tests for the checks of the scheduler and of rejected or stuck pods."""
 
 from mcs.events.observations import DelegateRejected, Phase
-from mcs.install.checks.check import Level, run_checks
+from mcs.install.checks.check import CheckSeverity, run_checks
 from mcs.install.checks.federation import FEDERATION_CHECKS, LogFacts
 from tests.log_builder import World, delegate, node, proxy
 
@@ -9,7 +9,7 @@ from tests.log_builder import World, delegate, node, proxy
 def problems(world, **facts):
     found = LogFacts(**{"state": world.state, "last_decision_age_s": 1.0, **facts})
     results = run_checks(FEDERATION_CHECKS, found, "federation")
-    return {each.check: each.problems[0] for each in results if each.level is not Level.OK}
+    return {each.check: each.problems[0] for each in results if each.level is not CheckSeverity.OK}
 
 
 def placed():

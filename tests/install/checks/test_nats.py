@@ -2,19 +2,19 @@
 
 import msgspec
 
-from mcs.install.checks.check import Level, run_checks
+from mcs.install.checks.check import CheckSeverity, run_checks
 from mcs.install.checks.nats import NATS_CHECKS, NatsFacts, StreamStorage
 
 
 def problems(**facts):
     results = run_checks(NATS_CHECKS, NatsFacts(**facts), "NATS")
-    return {each.check: each for each in results if each.level is not Level.OK}
+    return {each.check: each for each in results if each.level is not CheckSeverity.OK}
 
 
 def test_a_server_without_authentication_is_a_warning():
     (found,) = problems(is_open=True).values()
 
-    assert (found.check, found.level) == ("nats-open", Level.WARNING)
+    assert (found.check, found.level) == ("nats-open", CheckSeverity.WARNING)
     assert found.problems[0].remedy == "mcs nats init"
 
 
@@ -40,8 +40,8 @@ def test_an_expired_certificate_and_a_full_disk_are_errors():
     found = problems(certificates={"cluster c1": -1.0}, disks=(StreamStorage("n1", 99, 100),))
 
     assert {name: each.level for name, each in found.items()} == {
-        "nats-certificates": Level.ERROR,
-        "nats-space": Level.ERROR,
+        "nats-certificates": CheckSeverity.ERROR,
+        "nats-space": CheckSeverity.ERROR,
     }
 
 

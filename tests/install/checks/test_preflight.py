@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from mcs.install.checks.check import Level, run_checks
+from mcs.install.checks.check import CheckSeverity, run_checks
 from mcs.install.checks.preflight import PREFLIGHT_CHECKS, PreflightFacts
 
 GOOD = PreflightFacts(context="kind-c1", version="v1.36.3", ahead_s=0.4, user="ann")
@@ -39,9 +39,9 @@ def test_a_recent_kubernetes_is_accepted(version):
 @pytest.mark.parametrize(
     ("ahead_s", "level", "text"),
     [
-        (95.0, Level.WARNING, "95 s ahead of"),
-        (-95.0, Level.WARNING, "95 s behind"),
-        (-7200.0, Level.ERROR, "7,200 s behind"),
+        (95.0, CheckSeverity.WARNING, "95 s ahead of"),
+        (-95.0, CheckSeverity.WARNING, "95 s behind"),
+        (-7200.0, CheckSeverity.ERROR, "7,200 s behind"),
     ],
 )
 def test_a_wrong_clock_is_reported(ahead_s, level, text):

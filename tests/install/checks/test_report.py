@@ -1,7 +1,7 @@
 """Tests for the text and JSON output of `mcs check`."""
 
 from mcs.install.checks.check import CheckResult, Problem
-from mcs.install.checks.report import check_json, check_report
+from mcs.install.checks.report import check_results_to_json, format_check_report
 from mcs.text.styled_text import to_plain_text
 
 FINE = CheckResult(subject="NATS", check="a", title="it answers")
@@ -14,7 +14,7 @@ BROKEN = CheckResult(
 
 
 def shown(*results):
-    return [to_plain_text(line) for line in check_report(results)]
+    return [to_plain_text(line) for line in format_check_report(results)]
 
 
 def test_results_are_grouped_by_subject():
@@ -44,7 +44,7 @@ def test_the_last_line_summarizes_a_run_without_failures():
 
 
 def test_the_json_output_includes_the_severity():
-    assert [each["level"] for each in check_json([FINE, SOON, BROKEN])] == [
+    assert [each["level"] for each in check_results_to_json([FINE, SOON, BROKEN])] == [
         "ok",
         "warning",
         "error",

@@ -3,7 +3,7 @@
 import pytest
 
 from mcs.install.checks.catalogue import CLUSTER_CHECKS
-from mcs.install.checks.check import Level, run_checks
+from mcs.install.checks.check import CheckSeverity, run_checks
 from mcs.install.checks.cluster_facts import WebhookFacts
 from mcs.install.checks.webhook import WEBHOOK_CHECKS
 from tests.install.checks.test_agent import facts, joined, problems
@@ -13,9 +13,9 @@ def test_a_certificate_that_was_not_renewed_is_a_warning():
     results = run_checks(
         WEBHOOK_CHECKS, facts(joined(), webhook=WebhookFacts(days_until_expiry=3.0)), "c1"
     )
-    (found,) = [each for each in results if each.level is not Level.OK]
+    (found,) = [each for each in results if each.level is not CheckSeverity.OK]
 
-    assert (found.check, found.level) == ("webhook-certificate", Level.WARNING)
+    assert (found.check, found.level) == ("webhook-certificate", CheckSeverity.WARNING)
     assert found.problems[0].remedy == (
         "kubectl --context kind-c1 --namespace mcs-system rollout restart "
         "deployment/mcs-cert-controller"
@@ -25,7 +25,7 @@ def test_a_certificate_that_was_not_renewed_is_a_warning():
 def test_a_webhook_timeout_suggests_opening_the_firewall():
     late = 'failed calling webhook "pods.x": Post "https://agent/mutate": context deadline exceeded'
     results = run_checks(CLUSTER_CHECKS, facts(joined(), election_problem=late), "c1")
-    (found,) = [each for each in results if each.level is not Level.OK]
+    (found,) = [each for each in results if each.level is not CheckSeverity.OK]
 
     assert found.check == "election"
     assert "firewall from the API server to the agent's pods, port 9443" in found.problems[0].remedy

@@ -16,7 +16,7 @@ from mcs.kubernetes.nodes.node_pools import (
     sum_scale_up_capacity,
 )
 from mcs.quantities import MAX_AMOUNT
-from mcs.query.why.explanation import standing
+from mcs.query.why.explanation import describe_pod_state
 from mcs.text.styled_text import to_plain_text
 from tests.log_builder import World, delegate, node, proxy
 
@@ -84,7 +84,7 @@ def test_the_documented_pool_example_waits_for_a_new_node():
     world.delegates("gpu-west", "onprem", delegate("train-7.1", problem="no node has a GPU"))
     world.tick(times=40)
 
-    assert f"\nNow {to_plain_text(standing(world.state, 'train-7'))}.\n" in page
+    assert f"\nNow {to_plain_text(describe_pod_state(world.state, 'train-7'))}.\n" in page
 
 
 def karpenter(spec=None, status=None, **metadata):

@@ -14,13 +14,13 @@ from mcs.events.observations import (
     ProxyDeleting,
     ProxyGone,
 )
-from mcs.log.moments import find, parse_moment
-from mcs.log.reader import Ends, fold
+from mcs.log.moments import resolve_point_in_time, parse_point_in_time
+from mcs.log.reader import StreamPositions, fold
 from mcs.planning.estimate.metrics import compute_metrics
 from mcs.planning.estimate.synthetic import MODELS, WorkloadSize, generate_workload
 from mcs.planning.estimate.workload_simulation import simulate_workload
 from mcs.planning.what_if.outcome import compare_outcomes, compute_statistics
-from mcs.planning.what_if.recorder import Recorder
+from mcs.planning.what_if.recorder import WhatIfRecorder
 from mcs.planning.what_if.recording import Recording, create_recording, speed_up_recording
 from mcs.planning.what_if.recording_simulation import WhatIfChange, simulate_recording
 from mcs.projections.state import State
@@ -33,15 +33,15 @@ from tests.stored_log import StoredLog
 async def record(world, at="") -> Recording:
     """Create a recording of a log, from its first message or from the point in time `at`."""
     log, state = StoredLog.of(world), State()
-    ends, begin_ms = await Ends.of(log), world.observations[0][2] // 1_000_000
+    ends, begin_ms = await StreamPositions.from_log(log), world.observations[0][2] // 1_000_000
     if at:
-        moment = await find(log, parse_moment(at, 0.0), ends, 0.0)
+        moment = await resolve_point_in_time(log, parse_point_in_time(at, 0.0), ends, 0.0)
         await fold(log, state, moment.ends)
         begin_ms = moment.time_ns // 1_000_000
-    recorder = Recorder(begin_ms)
+    recorder = WhatIfRecorder(begin_ms)
     state.add_listener(recorder)
     await fold(log, state, ends)
-    return recorder.recording(world.now_ns // 1_000_000)
+    return recorder.build_recording(world.now_ns // 1_000_000)
 
 
 @pytest.mark.parametrize("at", ["", "dec:70"])

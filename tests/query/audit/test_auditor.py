@@ -5,7 +5,7 @@ import pytest
 from mcs.events.checkpoints import Checkpoint
 from mcs.ports import Stored
 from mcs.query.audit.auditor import Auditor, VerificationFailed
-from mcs.query.audit.findings import Flaw
+from mcs.query.audit.findings import DifferenceKind
 from tests.log_builder import World, node
 
 
@@ -56,7 +56,7 @@ def test_a_cycle_with_more_observations_than_it_was_based_on_differs():
     with pytest.raises(VerificationFailed) as caught:
         auditor.decide(stored, auditor.open(stored))
 
-    assert caught.value.difference.flaw is Flaw.DECISION
+    assert caught.value.difference.flaw is DifferenceKind.DECISION
 
 
 def test_only_the_first_differences_are_listed_and_the_rest_counted():

@@ -10,7 +10,7 @@ from mcs.adapters.archive.reader import open_folder
 from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.process.clock import SystemClock
 from mcs.errors import BadSnapshot, LogLost, Unavailable
-from mcs.log.reader import Ends, fold
+from mcs.log.reader import StreamPositions, fold
 from mcs.projections.state import State
 from mcs.query.audit.export import export
 from mcs.query.audit.verify import verify
@@ -162,7 +162,7 @@ async def test_a_decision_named_by_an_exported_heartbeat_is_exported_too(tmp_pat
 
     found = await verify(open_folder(tmp_path), now_s=0)
 
-    assert found.clean, found.differences
+    assert found.has_no_differences, found.differences
 
 
 async def test_the_state_folded_from_an_export_equals_the_live_one(tmp_path):
@@ -178,9 +178,9 @@ async def test_the_state_folded_from_an_export_equals_the_live_one(tmp_path):
     await export_to_folder(made, tmp_path)
     live, read = State(), State()
     log = made.connect()
-    await fold(log, live, await Ends.of(log))
+    await fold(log, live, await StreamPositions.from_log(log))
     folder = open_folder(tmp_path)
-    await fold(folder, read, await Ends.of(folder))
+    await fold(folder, read, await StreamPositions.from_log(folder))
 
     assert read.digest() == live.digest()
     assert (tmp_path / MANIFEST).exists()

@@ -10,15 +10,15 @@ from mcs.events.checkpoints import Checkpoint
 from mcs.ports import Stream
 from mcs.query.audit.findings import (
     CheckpointCheck,
-    Flaw,
+    DifferenceKind,
     LogDifference,
     VerificationCounts,
     VerificationFindings,
 )
-from mcs.query.audit.report import EXIT_CODES, VerificationVerdict, report, verdict_of, verdict_view
+from mcs.query.audit.report import EXIT_CODES, VerificationVerdict, build_verification_report, get_verification_verdict, format_verification
 
 DIFFERENCE = LogDifference(
-    flaw=Flaw.DECISION,
+    flaw=DifferenceKind.DECISION,
     stream=Stream.DECISIONS,
     sequence=7,
     subject="mcs.dec._._",
@@ -40,14 +40,14 @@ def findings(**fields):
 def shown(found, **options):
     console = Console(file=io.StringIO(), width=100, color_system=None)
     led = [()] * len(found.differences)
-    console.print(verdict_view(found, led, seconds=2.0, **options))
+    console.print(format_verification(found, led, seconds=2.0, **options))
     return console.file.getvalue()
 
 
 def test_the_report_of_a_clean_log_says_that_every_decision_was_recomputed():
     text = shown(findings())
 
-    assert verdict_of(findings()) is VerificationVerdict.CLEAN
+    assert get_verification_verdict(findings()) is VerificationVerdict.CLEAN
     assert "Clean: no gap up to cycle 80, and every decision was recomputed." in text
     assert "500 messages/s in 2.0s" in text
     assert "The live scheduler's state at cycle 80 equals the replayed state." in text
@@ -65,7 +65,7 @@ def test_a_log_with_cycles_that_cannot_be_recomputed_is_partly_verified(counts, 
     found = findings(counts=VerificationCounts(cycles=80, **counts))
     text = shown(found)
 
-    assert verdict_of(found) is VerificationVerdict.PARTIAL
+    assert get_verification_verdict(found) is VerificationVerdict.PARTIAL
     assert words in text
     assert "Partial: no gap up to cycle 80, but not every decision was recomputed." in text
     assert "could not be compared" in text
@@ -117,7 +117,7 @@ def test_each_verdict_has_its_own_exit_code():
 
 
 def test_a_report_can_be_encoded_as_json():
-    made = report(findings(differences=[DIFFERENCE]), [()], seconds=2.0)
+    made = build_verification_report(findings(differences=[DIFFERENCE]), [()], seconds=2.0)
     found = msgspec.json.decode(msgspec.json.encode(made))
 
     assert found["verdict"] == "differs"

@@ -12,11 +12,11 @@ from mcs.events.checkpoints import Checkpoint
 from mcs.events.event import LogPosition
 from mcs.events.frames import digest
 from mcs.events.observations import Phase, Verb
-from mcs.log.snapshot_format import pack
+from mcs.log.snapshot_format import encode_snapshot
 from mcs.ports import Stored, Stream
 from mcs.projections.state import RULES
-from mcs.query.audit.findings import CheckpointCheck, Flaw
-from mcs.query.audit.verify import earliest, verify
+from mcs.query.audit.findings import CheckpointCheck, DifferenceKind
+from mcs.query.audit.verify import load_earliest_snapshot, verify
 from mcs.testing.snapshots import MemorySnapshots
 from tests.log_builder import World, delegate, deleted, node, proxy
 from tests.stored_log import StoredLog
@@ -97,7 +97,7 @@ def test_an_unchanged_log_passes_verification(world):
 
     found = verified(StoredLog.of(world), expected=checkpoint)
 
-    assert found.clean and found.whole, found.differences
+    assert found.has_no_differences and found.is_fully_verified, found.differences
     assert found.checkpoint_check is CheckpointCheck.AGREES
     assert found.checkpoint == checkpoint
     assert found.counts.decision_frames == len(world.decisions)
@@ -212,7 +212,7 @@ def test_a_changed_log_fails_verification(tampering):
 
     found = verified(log, expected=CHECKPOINT)
 
-    assert not found.clean
+    assert not found.has_no_differences
     first = found.differences[0]
     assert first.message
 
@@ -228,7 +228,7 @@ def test_without_a_checkpoint_changes_before_the_last_cycle_are_found(tampering)
     else:
         assume(kind != "cut" and (number < last or kind not in {"remove", "dig"}))
 
-    assert not verified(log).clean
+    assert not verified(log).has_no_differences
 
 
 def changed_decision(position, **fields):
@@ -252,7 +252,7 @@ def test_a_missing_frame_is_reported():
 
     found = first(log)
 
-    assert (found.flaw, found.sequence) == (Flaw.MISSING, 3)
+    assert (found.flaw, found.sequence) == (DifferenceKind.MISSING, 3)
     assert found.message == "DECISIONS 3 is missing: the next message is 4"
 
 
@@ -262,7 +262,7 @@ def test_a_missing_observation_is_reported():
 
     found = first(log)
 
-    assert (found.flaw, found.stream, found.sequence) == (Flaw.MISSING, Stream.OBSERVATIONS, 5)
+    assert (found.flaw, found.stream, found.sequence) == (DifferenceKind.MISSING, Stream.OBSERVATIONS, 5)
 
 
 def test_an_unreadable_decision_is_reported():
@@ -272,14 +272,14 @@ def test_an_unreadable_decision_is_reported():
 
     found = first(log)
 
-    assert (found.flaw, found.sequence) == (Flaw.UNREADABLE, 2)
+    assert (found.flaw, found.sequence) == (DifferenceKind.UNREADABLE, 2)
     assert "cannot be read" in found.message
 
 
 def test_a_frame_with_a_wrong_previous_digest_is_shown_with_the_expected_one():
     found = first(changed_decision(2, previous="0" * 32))
 
-    assert (found.flaw, found.sequence) == (Flaw.CHAIN, 3)
+    assert (found.flaw, found.sequence) == (DifferenceKind.CHAIN, 3)
     assert found.expected == LOG.streams[Stream.DECISIONS][2].data
     assert b'"previous":"0000' in found.found
 
@@ -295,7 +295,7 @@ def test_a_frame_with_a_wrong_previous_position_on_its_subject_is_reported():
         changed_decision(position, previous_on_subject=msgspec.structs.replace(CHECKPOINT.decided))
     )
 
-    assert found.flaw is Flaw.SUBJECT
+    assert found.flaw is DifferenceKind.SUBJECT
     assert "on mcs.dec." in found.message
 
 
@@ -303,13 +303,13 @@ def test_a_frame_with_a_wrong_previous_position_on_its_subject_is_reported():
 def test_a_cycle_out_of_order_is_reported(fields):
     found = first(changed_decision(3, **fields))
 
-    assert found.flaw is Flaw.CYCLE
+    assert found.flaw is DifferenceKind.CYCLE
 
 
 def test_a_cycle_based_on_fewer_observations_than_the_one_before_is_reported():
     found = first(changed_decision(5, based_on=1))
 
-    assert (found.flaw, found.sequence) == (Flaw.BASED_ON, 6)
+    assert (found.flaw, found.sequence) == (DifferenceKind.BASED_ON, 6)
     assert "previous cycle was already based on" in found.message
 
 
@@ -319,7 +319,7 @@ def test_a_cycle_based_on_missing_observations_is_reported():
 
     found = first(log)
 
-    assert found.flaw is Flaw.BASED_ON
+    assert found.flaw is DifferenceKind.BASED_ON
     assert "OBSERVATIONS ends at 20: its end is missing" in found.message
 
 
@@ -332,7 +332,7 @@ def test_a_changed_observation_is_found_by_the_next_cycle():
 
     found = first(log)
 
-    assert (found.flaw, found.stream) == (Flaw.OBSERVED, Stream.DECISIONS)
+    assert (found.flaw, found.stream) == (DifferenceKind.OBSERVED, Stream.DECISIONS)
     assert found.since < position + 1 <= found.until
 
 
@@ -342,9 +342,9 @@ def test_a_different_state_and_a_different_decision_are_distinguished():
     state = first(changed_decision(position, state_digest="0" * 32))
     decision = first(changed_decision(position, events=WORLD.decisions[1][3].events))
 
-    assert state.flaw is Flaw.STATE
+    assert state.flaw is DifferenceKind.STATE
     assert "differs from the replayed state" in state.message
-    assert decision.flaw is Flaw.DECISION
+    assert decision.flaw is DifferenceKind.DECISION
     assert decision.expected == LOG.streams[Stream.DECISIONS][position].data
 
 
@@ -356,7 +356,7 @@ def test_an_incomplete_last_cycle_is_found_without_a_checkpoint():
 
     found = first(log)
 
-    assert found.flaw is Flaw.INCOMPLETE
+    assert found.flaw is DifferenceKind.INCOMPLETE
     assert "has 1 of its 2 frames" in found.message
 
 
@@ -365,10 +365,10 @@ def test_a_lost_end_is_found_by_the_expected_checkpoint():
     del log.streams[Stream.DECISIONS][-1]
 
     # No observation names the lost decision, so the log alone shows no loss.
-    assert verified(log).clean
+    assert verified(log).has_no_differences
     found = verified(log, expected=CHECKPOINT)
     assert found.checkpoint_check is CheckpointCheck.DIFFERS
-    assert found.differences[0].flaw is Flaw.CHECKPOINT
+    assert found.differences[0].flaw is DifferenceKind.CHECKPOINT
     assert (
         "ends at 5, before the expected checkpoint at 6: its end is missing"
         in found.differences[0].message
@@ -383,7 +383,7 @@ def test_a_lost_end_is_found_by_the_positions_in_heartbeats():
 
     found = first(log)
 
-    assert (found.flaw, found.sequence) == (Flaw.LOST, len(world.decisions))
+    assert (found.flaw, found.sequence) == (DifferenceKind.LOST, len(world.decisions))
     assert "DECISIONS lost its end" in found.message
 
 
@@ -421,7 +421,7 @@ def test_the_checkpoint_of_another_log_differs():
     found = verified(LOG, expected=msgspec.structs.replace(CHECKPOINT, observed=other))
 
     assert found.checkpoint_check is CheckpointCheck.DIFFERS
-    assert found.differences[0].flaw is Flaw.CHECKPOINT
+    assert found.differences[0].flaw is DifferenceKind.CHECKPOINT
 
 
 def test_an_earlier_checkpoint_agrees_with_a_longer_log():
@@ -432,7 +432,7 @@ def test_an_earlier_checkpoint_agrees_with_a_longer_log():
 
     found = verified(StoredLog.of(world), expected=checkpoint)
 
-    assert found.clean
+    assert found.has_no_differences
     assert found.checkpoint_check is CheckpointCheck.AGREES
 
 
@@ -447,7 +447,7 @@ def test_retries_and_gaps_are_legal_and_counted():
 
     found = verified(StoredLog.of(world))
 
-    assert found.clean, found.differences
+    assert found.has_no_differences, found.differences
     assert (found.counts.retried, found.counts.gaps) == (1, 1)
     assert sum(found.counts.skipped.values()) == 1
 
@@ -461,7 +461,7 @@ def test_a_frame_that_no_agent_wrote_is_a_difference():
 
     found = verified(StoredLog.of(world))
 
-    assert [each.flaw for each in found.differences] == [Flaw.FOREIGN]
+    assert [each.flaw for each in found.differences] == [DifferenceKind.FOREIGN]
     assert "which another frame had" in found.differences[0].message
     assert found.counts.decision_frames == len(world.decisions)
 
@@ -502,8 +502,8 @@ def other_rules(world):
 def test_cycles_of_newer_rules_are_counted_separately():
     found = verified(StoredLog.of(other_rules(eventful())))
 
-    assert found.clean, found.differences
-    assert not found.whole
+    assert found.has_no_differences, found.differences
+    assert not found.is_fully_verified
     assert found.counts.other_rules == {99: 3}
 
 
@@ -512,7 +512,7 @@ def test_the_chain_of_cycles_by_newer_rules_is_verified():
     messages = log.streams[Stream.DECISIONS]
     messages[-2] = msgspec.structs.replace(messages[-2], data=messages[-2].data + b" ")
 
-    assert first(log).flaw is Flaw.CHAIN
+    assert first(log).flaw is DifferenceKind.CHAIN
 
 
 def test_with_trimmed_observations_only_the_chain_is_verified():
@@ -521,8 +521,8 @@ def test_with_trimmed_observations_only_the_chain_is_verified():
 
     found = verified(log, expected=CHECKPOINT)
 
-    assert found.clean, found.differences
-    assert not found.whole
+    assert found.has_no_differences, found.differences
+    assert not found.is_fully_verified
     assert found.counts.chain_only == found.counts.cycles
     assert found.checkpoint_check is CheckpointCheck.AGREES
 
@@ -535,7 +535,7 @@ def test_with_trimmed_observations_a_changed_one_is_found_by_the_running_digest(
     later = messages[position].time_ns + 1
     messages[position] = msgspec.structs.replace(messages[position], time_ns=later)
 
-    assert first(log, expected=CHECKPOINT).flaw in {Flaw.OBSERVED, Flaw.CHECKPOINT}
+    assert first(log, expected=CHECKPOINT).flaw in {DifferenceKind.OBSERVED, DifferenceKind.CHECKPOINT}
 
 
 def test_cycles_after_a_snapshot_are_recomputed():
@@ -550,7 +550,7 @@ def test_cycles_after_a_snapshot_are_recomputed():
 
     found = verified(log, start=snapshot)
 
-    assert found.clean, found.differences
+    assert found.has_no_differences, found.differences
     assert found.counts.derived == 2
     assert found.counts.chain_only == found.counts.cycles - 2
 
@@ -562,14 +562,14 @@ async def test_verification_starts_from_the_oldest_valid_snapshot_that_reaches_t
     for name in ("too-old", "oldest", "newest"):
         world.tick()
         states[name] = world.replay()
-        await snapshots.save(name, pack(states[name], {}, 0.0))
+        await snapshots.save(name, encode_snapshot(states[name], {}, 0.0))
         step(world)
     await snapshots.save("damaged", b"x")
     log = StoredLog.of(world)
-    assert await earliest(snapshots, log) is None, "nothing is missing"
+    assert await load_earliest_snapshot(snapshots, log) is None, "nothing is missing"
 
     log.trim(Stream.OBSERVATIONS, states["oldest"].observed.sequence + 1)
-    found = await earliest(snapshots, log)
+    found = await load_earliest_snapshot(snapshots, log)
 
     assert found.digest() == states["oldest"].digest()
     assert (await verify(log, now_s=0, start=found)).counts.derived == 2
@@ -585,11 +585,11 @@ async def test_verification_does_not_start_from_a_snapshot_of_older_rules(monkey
     log.trim(Stream.OBSERVATIONS, state.observed.sequence + 1)
     with monkeypatch.context() as older:
         older.setattr("mcs.log.snapshot_format.RULES", RULES - 1)
-        await snapshots.save("older", pack(state, {}, 0.0))
-    assert await earliest(snapshots, log) is None
+        await snapshots.save("older", encode_snapshot(state, {}, 0.0))
+    assert await load_earliest_snapshot(snapshots, log) is None
 
-    await snapshots.save("today's", pack(state, {}, 0.0))
-    assert (await earliest(snapshots, log)).digest() == state.digest()
+    await snapshots.save("today's", encode_snapshot(state, {}, 0.0))
+    assert (await load_earliest_snapshot(snapshots, log)).digest() == state.digest()
 
 
 async def test_a_snapshot_of_another_log_is_not_used():
@@ -609,8 +609,8 @@ async def test_a_snapshot_of_another_log_is_not_used():
 def test_an_empty_log_is_clean():
     found = verified(StoredLog([], []), expected=Checkpoint())
 
-    assert found.clean
-    assert found.whole
+    assert found.has_no_differences
+    assert found.is_fully_verified
     assert found.newest_s is None
 
 
@@ -647,4 +647,4 @@ def test_an_extra_frame_after_a_complete_cycle_is_reported():
 
     found = first(log)
 
-    assert found.flaw in {Flaw.CYCLE, Flaw.SUBJECT}
+    assert found.flaw in {DifferenceKind.CYCLE, DifferenceKind.SUBJECT}

@@ -8,7 +8,7 @@ import asyncio
 import pytest
 
 from mcs.ports import Stream
-from mcs.query.audit.findings import Flaw
+from mcs.query.audit.findings import DifferenceKind
 from mcs.query.audit.verify import verify
 from simulator.plan import BadFrame
 from simulator.plan_generator import generate_plan
@@ -38,5 +38,5 @@ def test_logs_of_simulated_failures_pass_verification(seed):
 
     forged = any(isinstance(each, BadFrame) for each in plan.faults)
     flaws = {each.flaw for each in found.differences}
-    assert flaws <= ({Flaw.FOREIGN} if forged else set()), found.differences
+    assert flaws <= ({DifferenceKind.FOREIGN} if forged else set()), found.differences
     assert found.counts.derived + found.counts.claims == found.counts.cycles > 1

@@ -2,14 +2,14 @@
 
 from mcs.events.decisions import ClusterLost, ClusterRecovered
 from mcs.events.observations import NodeGone, Verb
-from mcs.log.reader import Ends
+from mcs.log.reader import StreamPositions
 from mcs.ports import Stream
 from mcs.query.cache.fact_sources import FactSources, MessageRef, get_line_facts
 from mcs.text.log_lines import LogFormatter
 from tests.log_builder import World, delegate, node, pod, proxy
 from tests.query.why.test_explanation import lines_of
 
-EVERYTHING = Ends(10**6, 10**6)
+EVERYTHING = StreamPositions(10**6, 10**6)
 
 
 def sources_of(world):
@@ -28,9 +28,9 @@ def test_the_source_of_a_fact_is_its_last_event_before_a_position():
     sources, fact = sources_of(world), ("node", "c1", "n1")
 
     assert sources.find_source(fact, EVERYTHING) == MessageRef(Stream.OBSERVATIONS, second)
-    assert sources.find_source(fact, Ends(10**6, second - 1)).sequence == first
-    assert sources.find_source(fact, Ends(0, first)).sequence == first
-    assert sources.find_source(fact, Ends(10**6, 1)) is None
+    assert sources.find_source(fact, StreamPositions(10**6, second - 1)).sequence == first
+    assert sources.find_source(fact, StreamPositions(0, first)).sequence == first
+    assert sources.find_source(fact, StreamPositions(10**6, 1)) is None
     assert sources.find_source(("node", "c1", "n2"), EVERYTHING) is None
 
 
@@ -41,7 +41,7 @@ def test_the_source_of_a_fact_may_be_a_decision():
     world._append((ClusterRecovered(cluster="c1"),))
     sources = sources_of(world)
 
-    assert sources.find_source(("lost", "c1"), Ends(2, 0)) == MessageRef(Stream.DECISIONS, 2)
+    assert sources.find_source(("lost", "c1"), StreamPositions(2, 0)) == MessageRef(Stream.DECISIONS, 2)
     assert sources.find_source(("lost", "c1"), EVERYTHING).sequence == 3
 
 

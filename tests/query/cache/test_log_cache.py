@@ -7,14 +7,14 @@ import pytest
 
 from mcs.errors import LogLost
 from mcs.events.observations import Phase
-from mcs.log.moments import Moment
-from mcs.log.reader import Ends, fold
-from mcs.log.snapshot_format import pack
-from mcs.log.snapshots import name_of
+from mcs.log.moments import ResolvedPointInTime
+from mcs.log.reader import StreamPositions, fold
+from mcs.log.snapshot_format import encode_snapshot
+from mcs.log.snapshots import format_snapshot_name
 from mcs.ports import Stream
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
-from mcs.projections.usage import hours, plus
+from mcs.projections.usage import to_usage_hours, add_usage_totals
 from mcs.query.cache import log_cache as module
 from mcs.query.cache.log_cache import LogCache
 from mcs.testing.fork import InlineFork
@@ -46,8 +46,8 @@ def history():
 async def cycles_of(log):
     """Return the position at which each cycle was decided."""
     found = []
-    state = State(CycleListener(lambda state, _: found.append(Ends.in_state(state))))
-    await fold(log, state, await Ends.of(log))
+    state = State(CycleListener(lambda state, _: found.append(StreamPositions.from_state(state))))
+    await fold(log, state, await StreamPositions.from_log(log))
     return found
 
 
@@ -58,8 +58,8 @@ async def snapshots_at(log, *positions):
     for ends in positions:
         state = State()
         await fold(log, state, ends)
-        name = name_of(ends.decisions, base=False)
-        await snapshots.save(name, pack(state, infos, 0.0))
+        name = format_snapshot_name(ends.decisions, base=False)
+        await snapshots.save(name, encode_snapshot(state, infos, 0.0))
     return snapshots
 
 
@@ -85,10 +85,10 @@ async def test_the_current_state_is_read_first_and_then_older_segments_newest_fi
     past = LogCache(log, await snapshots_at(log, cycles[8], cycles[20]), InlineFork())
     seen = []
     following = asyncio.create_task(past.follow(live=True))
-    while past.read < 1.0:
+    while past.fraction_read < 1.0:
         await past.changed.wait()
-        if past.current:
-            assert past.state.position == (await Ends.of(log)).total
+        if past.is_current:
+            assert past.state.position == (await StreamPositions.from_log(log)).total
             seen.append(past._segments[0].begin.decisions)
     assert list(dict.fromkeys(seen)) == [cycles[20].decisions, cycles[8].decisions, 0]
 
@@ -220,9 +220,9 @@ async def test_recent_usage_is_available_before_the_whole_log_is_read():
     await whole.follow(live=False)
 
     async def held(past, begin, end):
-        moments = [Moment(ends=cycles[each], time_ns=0, decided_ns=0) for each in (begin, end)]
+        moments = [ResolvedPointInTime(ends=cycles[each], time_ns=0, decided_ns=0) for each in (begin, end)]
         before, after = [await past.read_usage(each) for each in moments]
-        return hours(plus(after, before, -1))
+        return to_usage_hours(add_usage_totals(after, before, -1))
 
     spans = [(21, 28), (10, 25), (2, 28), (2, 5)]
     asked = [asyncio.create_task(held(past, *span)) for span in spans]

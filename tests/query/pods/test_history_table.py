@@ -7,14 +7,14 @@ import msgspec
 import pytest
 from rich.console import Console
 
-from mcs.query.pods.history_table import format_short_duration, history_data, history_view
+from mcs.query.pods.history_table import format_short_duration, history_to_json, format_pod_histories
 from tests.log_builder import proxy
 from tests.query.pods.test_pod_history import born, history, whole_life
 
 
 def shown(*histories):
     console = Console(file=io.StringIO(), width=120, color_system=None)
-    console.print(history_view(histories))
+    console.print(format_pod_histories(histories))
     return [line.rstrip() for line in console.file.getvalue().splitlines()]
 
 
@@ -57,7 +57,7 @@ def test_dates_are_shown_if_days_differ():
 
 
 def test_json_output_has_numbers():
-    found = json.loads(msgspec.json.encode(history_data(history(whole_life()))))
+    found = json.loads(msgspec.json.encode(history_to_json(history(whole_life()))))
 
     assert found["stages_s"]["running"] == pytest.approx(10, abs=0.1)
     assert found["over"] is True

@@ -6,7 +6,7 @@ import pytest
 from rich.console import Console
 
 from mcs.query.status.live_panels import draw
-from mcs.query.status.live_scene import ClusterPanel, Pair, Scene
+from mcs.query.status.live_scene import ClusterPanel, PodRow, LiveScene
 from mcs.query.status.nodes import NodeGroup
 from mcs.text.styled_text import build_text
 
@@ -22,8 +22,8 @@ def scene(clusters=2, nodes=3, pairs=5, **more):
         )
         for number in range(1, clusters + 1)
     ]
-    each = Pair(proxy="p", shows="Running", target="c1", node="n1", delegate="Running")
-    return Scene(
+    each = PodRow(proxy="p", shows="Running", target="c1", node="n1", delegate="Running")
+    return LiveScene(
         title=build_text("the title"),
         heading=build_text("the heading"),
         places=tuple(places),
@@ -91,7 +91,7 @@ def test_the_note_about_a_cluster_is_on_its_border():
 
 
 def scene_with(places):
-    return Scene(
+    return LiveScene(
         title=(), heading=(), places=places, pairs=(), tail=(), tail_title="events: 0", rows=3
     )
 

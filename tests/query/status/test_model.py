@@ -5,7 +5,7 @@ import pytest
 
 from mcs.events.checkpoints import Checkpoint
 from mcs.events.observations import Phase, Verb
-from mcs.projections.state import Skipped
+from mcs.projections.state import SkipStatistics
 from mcs.query.status.model import build_status
 from tests.log_builder import GIB, World, delegate, node, pod, proxy
 
@@ -114,7 +114,7 @@ def test_skipped_frames_are_counted_with_their_last_position():
     world.store("mcs.obs.c2.proxy", b"garbage")
 
     assert seen(world).skipped == {
-        "unreadable frame": Skipped(2, 2, "mcs.obs.c2.proxy", {"c1": 1, "c2": 1})
+        "unreadable frame": SkipStatistics(2, 2, "mcs.obs.c2.proxy", {"c1": 1, "c2": 1})
     }
 
 

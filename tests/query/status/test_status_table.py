@@ -7,14 +7,14 @@ from rich.console import Console
 
 from mcs.events.observations import Phase, Verb
 from mcs.query.status.model import build_status
-from mcs.query.status.status_table import checkpoint_line, status_view
+from mcs.query.status.status_table import format_checkpoint_line, format_status
 from tests.log_builder import World, delegate, deleted, node, proxy
 
 
 def shown(world, width=80, **fields):
     fields.setdefault("now_s", world.now_ns / 1e9)
     console = Console(file=io.StringIO(), width=width, color_system=None)
-    console.print(status_view(build_status(world.state, **fields)), crop=False)
+    console.print(format_status(build_status(world.state, **fields)), crop=False)
     return console.file.getvalue()
 
 
@@ -104,7 +104,7 @@ def test_the_checkpoint_is_printed_on_one_line():
     console = Console(file=io.StringIO(), width=40, color_system=None)
     view = build_status(world.state, now_s=0)
 
-    console.print(checkpoint_line(view.checkpoint), soft_wrap=True)
+    console.print(format_checkpoint_line(view.checkpoint), soft_wrap=True)
 
     assert console.file.getvalue() == f"Checkpoint {view.checkpoint}\n"
 

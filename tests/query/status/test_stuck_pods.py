@@ -1,7 +1,7 @@
 """Pods that wait for an unreachable cluster, with the command that resolves each."""
 
 from mcs.events.observations import ClusterLeft, DelegateDelayed, Phase, Verb
-from mcs.query.status.stuck_pods import stuck_things
+from mcs.query.status.stuck_pods import find_stuck_items
 from tests.log_builder import World, delegate, deleted, node, proxy
 
 
@@ -23,14 +23,14 @@ def silence(world, talking):
 
 
 def test_nothing_is_stuck_while_all_agents_send_heartbeats():
-    assert stuck_things(placed_on_c2().state) == ()
+    assert find_stuck_items(placed_on_c2().state) == ()
 
 
 def test_a_pod_on_a_lost_cluster_waits_for_its_return():
     world = placed_on_c2()
     silence(world, "c1")
 
-    (stuck,) = stuck_things(world.state)
+    (stuck,) = find_stuck_items(world.state)
 
     assert stuck.what == "c1/default/pod-u1"
     assert stuck.waits_for == "c2 (lost) to return; it may be running there"
@@ -47,7 +47,7 @@ def test_a_pod_that_cannot_be_created_waits_for_its_cluster():
     said = {"namespace": "default", "name": "d", "message": "etcd is full"}
     world.delegates("c2", "c1", DelegateDelayed(placement="u1.1", **said))
 
-    (stuck,) = stuck_things(world.state)
+    (stuck,) = find_stuck_items(world.state)
 
     assert stuck.what == "c1/default/pod-u1"
     assert stuck.waits_for == "c2 to create it: etcd is full"
@@ -60,7 +60,7 @@ def test_a_stuck_deletion_can_be_released():
     world.proxies("c1", deleted("u1"))
     world.cycle()
 
-    (stuck,) = stuck_things(world.state)
+    (stuck,) = find_stuck_items(world.state)
 
     assert stuck.what == "deletion of c1/default/pod-u1"
     harmless, *harmful = stuck.commands
@@ -82,14 +82,14 @@ def test_the_suggested_commands_resolve_a_stuck_deletion():
         while world.cycle():
             pass
 
-        assert stuck_things(world.state) == (), verb
+        assert find_stuck_items(world.state) == (), verb
 
 
 def test_an_ended_pod_is_not_stuck():
     world = placed_on_c2(phase=Phase.SUCCEEDED)
     silence(world, "c1")
 
-    assert stuck_things(world.state) == ()
+    assert find_stuck_items(world.state) == ()
 
 
 def test_the_deletion_of_an_ended_pod_can_be_stuck():
@@ -98,7 +98,7 @@ def test_the_deletion_of_an_ended_pod_can_be_stuck():
     world.proxies("c1", deleted("u1"))
     world.cycle()
 
-    (stuck,) = stuck_things(world.state)
+    (stuck,) = find_stuck_items(world.state)
 
     assert stuck.what == "deletion of c1/default/pod-u1"
 
@@ -107,12 +107,12 @@ def test_a_cleanly_stopped_agent_blocks_only_deletions():
     world = placed_on_c2()
     world.observe("c2", "cluster", ClusterLeft())
 
-    assert stuck_things(world.state) == ()
+    assert find_stuck_items(world.state) == ()
 
     world.proxies("c1", deleted("u1"))
     world.cycle()
 
-    assert [stuck.waits_for for stuck in stuck_things(world.state)] == [
+    assert [stuck.waits_for for stuck in find_stuck_items(world.state)] == [
         "c2 (agent stopped) to delete its delegate"
     ]
 
@@ -125,7 +125,7 @@ def test_a_released_proxy_waits_for_its_own_agent():
     silence(world, "c2")
 
     assert "the agent of c1 (lost) to remove its finalizer" in [
-        stuck.waits_for for stuck in stuck_things(world.state)
+        stuck.waits_for for stuck in find_stuck_items(world.state)
     ]
 
 
@@ -133,7 +133,7 @@ def test_a_name_conflict_is_listed():
     world = placed_on_c2()
     world.join("c2", id="other", uid="another-cluster")
 
-    (stuck,) = stuck_things(world.state)
+    (stuck,) = find_stuck_items(world.state)
 
     assert stuck.what == "an agent of another cluster named c2"
     assert "another-cluster" in stuck.waits_for

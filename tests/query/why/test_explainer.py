@@ -6,8 +6,8 @@ import pytest
 
 from mcs.events.constraints import Dependency
 from mcs.events.observations import ObjectObserved
-from mcs.log.moments import find, parse_moment
-from mcs.log.reader import Ends, chronicle, fold
+from mcs.log.moments import resolve_point_in_time, parse_point_in_time
+from mcs.log.reader import StreamPositions, read_chronologically, fold
 from mcs.names import PodKey
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
@@ -29,7 +29,7 @@ from tests.support.logs import WorldLog
 async def explain_from_whole_log(log, moment, key, at):
     """Return the JSON of explanations from all messages, and from a state folded through them."""
     formatter, sources, lines = LogFormatter(), FactSources(), []
-    async with aclosing(chronicle(log, moment.ends)) as messages:
+    async with aclosing(read_chronologically(log, moment.ends)) as messages:
         async for stored in messages:
             lines += formatter.format_message(stored)
     by_message = {}
@@ -70,10 +70,10 @@ async def test_indexed_messages_give_the_same_explanation_as_the_whole_log(seed,
     log.snapshots = None
     cache = LogCache(log, None, InlineFork())
     await cache.follow(live=False)
-    ends = await Ends.of(log)
+    ends = await StreamPositions.from_log(log)
     found = 0
     for at in ("", f"dec:{ends.decisions // 2}"):
-        moment = await find(log, parse_moment(at, 0.0), ends, 1_800_000_000)
+        moment = await resolve_point_in_time(log, parse_point_in_time(at, 0.0), ends, 1_800_000_000)
         for number in range(1, world.uids, 3):
             key = PodKey("default", f"pod-u{number}")
             expected = await explain_from_whole_log(log, moment, key, at)
@@ -100,7 +100,7 @@ async def test_an_explanation_names_the_preempted_pod():
     log.snapshots = None
     cache = LogCache(log, None, InlineFork())
     await cache.follow(live=False)
-    moment = await find(log, parse_moment("", 0.0), await Ends.of(log), 1_800_000_000)
+    moment = await resolve_point_in_time(log, parse_point_in_time("", 0.0), await StreamPositions.from_log(log), 1_800_000_000)
     for name in ("pod-batch", "pod-report"):
         (pod,) = await PodExplainer(log, cache, moment).explain(PodKey("default", name))
         words = [to_plain_text(line.words) for line in pod.explanation.lines]

@@ -7,19 +7,19 @@ import pytest
 
 from mcs.events.constraints import Dependency
 from mcs.events.observations import DelegateDelayed, NodePoolObserved, ObjectObserved, Phase
-from mcs.log.reader import Ends
+from mcs.log.reader import StreamPositions
 from mcs.ports import Stored
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
 from mcs.query.cache.fact_sources import FactSources, get_line_facts
-from mcs.query.why.explanation import ExplanationBuilder, explain, standing
+from mcs.query.why.explanation import ExplanationBuilder, explain, describe_pod_state
 from mcs.text.log_lines import LogFormatter
 from mcs.text.styled_text import to_plain_text
 from tests.log_builder import World, delegate, deleted, node, proxy
 
 
 def stands(world, uid="u1"):
-    return to_plain_text(standing(world.state, uid))
+    return to_plain_text(describe_pod_state(world.state, uid))
 
 
 def test_the_summary_says_why_a_delegate_cannot_be_created():
@@ -91,7 +91,7 @@ def test_the_verdicts_are_those_at_the_time_of_the_decision():
 
     assert [(row.cluster, row.score) for row in found.last_decision.verdicts] == [("c1", 1)]
     assert "placed default/pod-u2" in to_plain_text(found.last_decision.line.words)
-    assert found.last_decision.position == Ends(1, 6)
+    assert found.last_decision.position == StreamPositions(1, 6)
     assert found.now.verdicts == ()
 
 

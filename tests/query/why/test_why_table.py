@@ -4,7 +4,7 @@ import io
 
 from rich.console import Console
 
-from mcs.query.why.why_table import why_view
+from mcs.query.why.why_table import format_explanation
 from tests.log_builder import World, delegate, node, pod, pods, proxy
 from tests.query.why.test_explanation import behind, explanation_of
 
@@ -14,7 +14,7 @@ WIDTH = 130
 def shown(world, uid):
     console = Console(file=io.StringIO(), width=WIDTH, color_system=None)
     explanation = explanation_of(world, uid)
-    console.print(why_view(explanation, behind(world, explanation)))
+    console.print(format_explanation(explanation, behind(world, explanation)))
     return "\n".join(line.rstrip() for line in console.file.getvalue().splitlines())
 
 

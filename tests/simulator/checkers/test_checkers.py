@@ -65,7 +65,7 @@ def test_run_without_faults_has_no_violations(created_checkers):
     assert checkers.pods == 9
     checker = checkers.journal.checker
     assert checker.cycles >= 10
-    assert len(checker.plain.placed) >= 6
+    assert len(checker.reference_state.placed) >= 6
     phases = [pod.phase for pod in checkers.history.proxies.values() if not pod.gone]
     assert phases.count("Pending") == 2
     assert phases.count("Failed") == 1
@@ -115,6 +115,6 @@ def test_messages_stored_before_the_checkers_start_are_checked():
             checkers.check()
         assert raised.value.invariant == "I4"
         assert "decision 1 cannot be read" in str(raised.value)
-        assert checkers.journal.last(Stream.DECISIONS) == 1
+        assert checkers.journal.get_last_sequence(Stream.DECISIONS) == 1
 
     run_virtually(main())

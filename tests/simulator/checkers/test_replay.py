@@ -157,7 +157,7 @@ def test_a_release_frees_reservations_but_not_running_delegates():
     world.cycle()
     world.found()
 
-    plain = world.checkers.journal.checker.plain
+    plain = world.checkers.journal.checker.reference_state
     assert list(plain.charges) == ["u2.1"]
     assert plain.used(("c1", "n1")) == world.state.inventory.get_used("c1", "n1")
 

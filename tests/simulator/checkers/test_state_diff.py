@@ -5,7 +5,7 @@ import pytest
 
 from mcs.events import subjects
 from mcs.events.observations import ResyncStarted
-from mcs.log.snapshot_format import pack
+from mcs.log.snapshot_format import encode_snapshot
 from mcs.projections.backlog import Backlog
 from mcs.projections.state import State
 from simulator.checkers.checkers import CHECKS_PER_DIGEST_CHECK
@@ -126,14 +126,14 @@ def test_i3_stale_digest_is_detected_by_the_periodic_check():
 
 def test_i3_wrong_or_corrupt_snapshot_is_a_violation():
     world = populated_world()
-    good = pack(world.state, {}, 0.0)
+    good = encode_snapshot(world.state, {}, 0.0)
     world.state.backlog.proxies["u2"].attempts = 4
     world.state.backlog.refresh("u2")
-    bad = pack(world.state, {}, 0.0)
+    bad = encode_snapshot(world.state, {}, 0.0)
     world.checkers.record_snapshot("scheduler-1", good)
-    world.checkers.journal.follow()
+    world.checkers.journal.replay_cycles()
     world.tick(times=2)
-    world.checkers.journal.observe_to(world.checkers.journal.replayed, len(world.observations))
+    world.checkers.journal.fold_observations_to(world.checkers.journal.replayed, len(world.observations))
     assert world.found(end=True) == []
     world.checkers.record_snapshot("scheduler-2", bad)
     world.checkers.record_snapshot("scheduler-3", bad[:-9])

@@ -7,13 +7,13 @@ import yaml
 
 from mcs import __version__
 from tools.packaging.chart.templates import generate_templates
-from tools.packaging.chart.values import values_schema, values_yaml
+from tools.packaging.chart.values import generate_values_schema, generate_values_yaml
 
 CHART: Final = Path(__file__).parents[3] / "deploy" / "helm" / "mcs"
 DESCRIPTION: Final = "Multi-cluster scheduler for Kubernetes: agent, scheduler and web UI"
 
 
-def files() -> dict[str, str]:
+def generate_chart_files() -> dict[str, str]:
     """Return the content of each generated file, by its path in the chart."""
     metadata = {
         "apiVersion": "v2",
@@ -27,15 +27,15 @@ def files() -> dict[str, str]:
     }
     return {
         "Chart.yaml": yaml.safe_dump(metadata, sort_keys=False),
-        "values.yaml": values_yaml(),
-        "values.schema.json": values_schema(),
+        "values.yaml": generate_values_yaml(),
+        "values.schema.json": generate_values_schema(),
         **{f"templates/{name}": text for name, text in generate_templates().items()},
     }
 
 
 def main() -> None:
     """Write the generated files to the chart's folder."""
-    for path, text in files().items():
+    for path, text in generate_chart_files().items():
         (CHART / path).write_text(text)
 
 

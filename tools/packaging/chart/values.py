@@ -20,7 +20,7 @@ from mcs.deployment.rbac import SOURCE_AND_TARGET
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.names import MAX_CLUSTER_NAME
 
-WITHOUT_VALUE: Final = {
+OPTIONS_WITHOUT_VALUE: Final = {
     "--kubeconfig": "a pod has a service account",
     "--context": "a pod has a service account",
     "--webhook-url": "the chart has a Service for the webhook",
@@ -127,7 +127,7 @@ def _build_process_values(name: str, own: list[HelmValue]) -> HelmValue:
         _convert_option(each)._replace(hidden=True)
         for each in command.params
         if isinstance(each, click.Option)
-        and not WITHOUT_VALUE.keys() & {*each.opts}
+        and not OPTIONS_WITHOUT_VALUE.keys() & {*each.opts}
         and each.envvar not in preset_variables
     ]
     (secret, replicas) = _convert_options(manifests.scheduler, ("nats-secret", "replicas"))
@@ -206,7 +206,7 @@ def _build_option_schema(option: click.Option) -> dict[str, Any]:
     return text
 
 
-def values_yaml() -> str:
+def generate_values_yaml() -> str:
     """Return the content of the chart's values.yaml."""
     return "# `make chart` writes this file from the options of mcs.\n" + "".join(
         f"\n{text}"
@@ -234,7 +234,7 @@ def _format_value(value: HelmValue, indent: str) -> Iterator[str]:
         yield from _format_value(each, indent + "  ")
 
 
-def values_schema() -> str:
+def generate_values_schema() -> str:
     """Return the content of the chart's values.schema.json, which rejects unknown values."""
     properties = {each.name: _build_value_schema(each) for each in build_values()}
     # Helm adds `global` to the values of a subchart.

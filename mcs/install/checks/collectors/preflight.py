@@ -45,7 +45,7 @@ class CallerIdentity(NamedTuple):
     ahead_s: float
 
 
-async def preflight(
+async def run_preflight_checks(
     cluster: Cluster, clock: Clock, objects: Sequence[Json], *, context: str = ""
 ) -> tuple[CheckResult, ...]:
     """Check whether `objects` can be applied to a cluster, without modifying the cluster.

@@ -6,8 +6,8 @@ from mcs.adapters.kubernetes.cluster import connect
 from mcs.adapters.process.clock import SystemClock
 from mcs.deployment.manifests import build_agent_objects
 from mcs.deployment.workloads import DeploymentSettings
-from mcs.install.checks.check import Level
-from mcs.install.checks.collectors.preflight import preflight
+from mcs.install.checks.check import CheckSeverity
+from mcs.install.checks.collectors.preflight import run_preflight_checks
 from tests.adapters.kubernetes.api_servers import FakeServer
 
 SETTINGS = DeploymentSettings(image="r/mcs:1", namespace="mcs-system", nats="", nats_secret="")
@@ -20,7 +20,7 @@ DELETED = {
 
 
 def troubles(results):
-    return {each.check: each.problems[0].text for each in results if each.level is not Level.OK}
+    return {each.check: each.problems[0].text for each in results if each.level is not CheckSeverity.OK}
 
 
 @pytest.mark.real_time
@@ -34,7 +34,7 @@ async def test_an_unreachable_cluster_is_reported_as_a_failed_check(tmp_path):
         pass
     cluster = await connect(str(server.kubeconfig))
     try:
-        found = await preflight(cluster, SystemClock(), OBJECTS, context="c")
+        found = await run_preflight_checks(cluster, SystemClock(), OBJECTS, context="c")
     finally:
         await cluster.close()
 
