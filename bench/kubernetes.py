@@ -36,7 +36,7 @@ from bench.kubernetes_client import (
 )
 from bench.report import Report, parse_arguments, percentile
 from bench.stages import PlacementTrace, report_stages
-from mcs.demo.scenarios import compute_shortest_duration_s, build_scenarios
+from mcs.demo.scenarios import build_scenarios, compute_shortest_duration_s
 from mcs.names import Keys
 from tools.cluster.kubelet import NodeOptions, install
 from tools.demo.argo_example import ArgoExample
@@ -113,7 +113,9 @@ async def measure_argo(report: Report) -> None:
     scenario_by_run = {each.run: each for each in build_scenarios(Keys())}
     async with ArgoExample() as example:
         for run, file in WORKFLOW_FILES.items():
-            floor = compute_shortest_duration_s(scenario_by_run[run], await example.read_capacities())
+            floor = compute_shortest_duration_s(
+                scenario_by_run[run], await example.read_capacities()
+            )
             ran = await example.run(file)
             assert ran.phase == "Succeeded", ran.workflow
             report.add(f"argo: {file}", ran.took_s, "s", floor)

@@ -27,7 +27,7 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.events import codec
 from mcs.events.frames import DecisionFrame
 from mcs.log.reader import StreamPositions, fold
-from mcs.log.snapshot_format import encode_snapshot, decode_snapshot
+from mcs.log.snapshot_format import decode_snapshot, encode_snapshot
 from mcs.log.snapshots import load_newest_snapshot
 from mcs.ports import EventLog, Stream, StreamInfo
 from mcs.projections.listeners import CycleListener

@@ -89,7 +89,7 @@ async def open_nats(source: LogSource, *, name: str) -> AsyncGenerator[JetStream
     async with contextlib.AsyncExitStack() as stack:
         if source.demo_dir:
             # This import is deferred because the demo depends on an optional extra.
-            from mcs.demo.folder import get_run_credentials, find_newest_run, serve_run
+            from mcs.demo.folder import find_newest_run, get_run_credentials, serve_run
 
             run = find_newest_run(Path(source.demo_dir))
             url = await stack.enter_async_context(serve_run(run))

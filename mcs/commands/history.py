@@ -36,7 +36,7 @@ def history(*, pod: str, cluster: str, at: str, as_json: bool, **options: Any) -
     from mcs.commands.cli_support.output import create_wide_console, echo_json
     from mcs.commands.cli_support.queries import check_points_in_time, run_query
     from mcs.query.events import parse_pod
-    from mcs.query.pods.history_table import history_to_json, format_pod_histories
+    from mcs.query.pods.history_table import format_pod_histories, history_to_json
 
     source = pop_log_source(options)
     parse_pod(pod)

@@ -45,7 +45,12 @@ def verify(*, expect: str, as_json: bool, **options: Any) -> None:
     from mcs.commands.cli_support.progress import QueryProgressDisplay
     from mcs.commands.cli_support.queries import run_query
     from mcs.events.checkpoints import Checkpoint
-    from mcs.query.audit.report import EXIT_CODES, build_verification_report, get_verification_verdict, format_verification
+    from mcs.query.audit.report import (
+        EXIT_CODES,
+        build_verification_report,
+        format_verification,
+        get_verification_verdict,
+    )
 
     source = pop_log_source(options)
     if expect:
@@ -58,8 +63,14 @@ def verify(*, expect: str, as_json: bool, **options: Any) -> None:
     if not result.is_complete and not findings.differences:
         sys.exit(EXIT_INCOMPLETE)
     if as_json:
-        echo_json(build_verification_report(findings, events, seconds=result.seconds, exported=result.is_export))
+        echo_json(
+            build_verification_report(
+                findings, events, seconds=result.seconds, exported=result.is_export
+            )
+        )
     else:
-        view = format_verification(findings, events, seconds=result.seconds, exported=result.is_export)
+        view = format_verification(
+            findings, events, seconds=result.seconds, exported=result.is_export
+        )
         SafeConsole(highlight=False).print(view)
     sys.exit(EXIT_CODES[get_verification_verdict(findings)])

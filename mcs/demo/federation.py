@@ -23,7 +23,7 @@ from mcs.demo.clock import ScaledClock
 from mcs.demo.clusters import NAMESPACE, DemoCluster
 from mcs.demo.folder import ADMIN, AUDITOR, CLUSTERS, SCHEDULER
 from mcs.demo.observer import DemoObserver
-from mcs.demo.scenarios import StepCapacity, DemoScenario, compute_step_capacity
+from mcs.demo.scenarios import DemoScenario, StepCapacity, compute_step_capacity
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.errors import McsError, Unavailable
 from mcs.names import Keys
@@ -66,7 +66,10 @@ class DemoFederation:
     def get_capacities(self) -> dict[str, StepCapacity]:
         """Return the current free capacity of each cluster, according to the scheduler."""
         inventory = self.scheduler.state.inventory
-        return {cluster.name: compute_step_capacity(inventory, cluster.name) for cluster in self.clusters}
+        return {
+            cluster.name: compute_step_capacity(inventory, cluster.name)
+            for cluster in self.clusters
+        }
 
     async def join(self, names: Collection[str]) -> None:
         """Start the agents of the named clusters if necessary, and wait until they have joined.

@@ -72,7 +72,9 @@ class DemoObserver:
     async def run(self, log: EventLog) -> None:
         """Follow the log until cancelled."""
         formatter = LogFormatter()
-        async with aclosing(read_chronologically(log, StreamPositions(0, 0), follow=True)) as messages:
+        async with aclosing(
+            read_chronologically(log, StreamPositions(0, 0), follow=True)
+        ) as messages:
             async for stored in messages:
                 for line in formatter.format_message(stored):
                     self.appended += 1

@@ -11,15 +11,20 @@ from rich.console import Console
 
 from mcs.demo.federation import DemoFederation, running_federation
 from mcs.demo.folder import (
-    get_run_credentials,
     create_run_folder,
+    get_run_credentials,
     read_server_log_tail,
     serve_run,
     translate_file_errors,
 )
-from mcs.demo.scenarios import DemoScenario, compute_shortest_duration_s, build_scenarios
+from mcs.demo.scenarios import DemoScenario, build_scenarios, compute_shortest_duration_s
 from mcs.demo.screen import LiveScreen, PlainScreen
-from mcs.demo.summary import ScenarioResult, render_interrupted, render_demo_summary, render_next_steps
+from mcs.demo.summary import (
+    ScenarioResult,
+    render_demo_summary,
+    render_interrupted,
+    render_next_steps,
+)
 from mcs.errors import Unavailable
 from mcs.text.rich_text import to_rich_text
 from mcs.text.styled_text import build_text, command

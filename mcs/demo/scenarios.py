@@ -95,7 +95,9 @@ def compute_step_capacity(inventory: Inventory, cluster: str) -> StepCapacity:
     return StepCapacity(free_milli=free, slots=slots)
 
 
-def compute_shortest_duration_s(scenario: DemoScenario, capacities: Mapping[str, StepCapacity]) -> float:
+def compute_shortest_duration_s(
+    scenario: DemoScenario, capacities: Mapping[str, StepCapacity]
+) -> float:
     """Compute a scenario's shortest possible duration in seconds.
 
     The steps of each dependency level run in waves, each with as many steps as fit at once.

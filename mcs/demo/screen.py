@@ -12,11 +12,11 @@ from rich.text import Text
 from mcs.demo.clusters import NAMESPACE, NODE_ALLOCATABLE, DemoCluster
 from mcs.demo.federation import DemoFederation
 from mcs.demo.observer import StepRun
-from mcs.demo.scenarios import StepCapacity, DemoScenario
+from mcs.demo.scenarios import DemoScenario, StepCapacity
 from mcs.demo.summary import ScenarioResult, render_step_chart
 from mcs.kubernetes.pods.resource_requests import compute_pod_requests
 from mcs.quantities import CPU, parse
-from mcs.query.status.live_scene import ClusterPanel, PodRow, LiveScene
+from mcs.query.status.live_scene import ClusterPanel, LiveScene, PodRow
 from mcs.query.status.live_view import LiveView
 from mcs.query.status.nodes import ClusterNodes, ElectedPodUsage
 from mcs.text.log_lines import LogLine, format_log_line
@@ -114,7 +114,9 @@ class LiveScreen(LiveView):
         )
 
 
-def format_capacity_heading(scenario: DemoScenario, fastest_s: float, capacities: Mapping[str, StepCapacity]) -> str:
+def format_capacity_heading(
+    scenario: DemoScenario, fastest_s: float, capacities: Mapping[str, StepCapacity]
+) -> str:
     """Format a line with each cluster's free capacity and the shortest possible duration."""
     clusters = ", ".join(
         f"{name} has {capacities[name].free_milli}m free (fits {capacities[name].slots} steps)"
@@ -145,4 +147,6 @@ def _build_panel(cluster: DemoCluster) -> ClusterPanel:
 
 def _build_pair(step: StepRun) -> PodRow:
     name, node = step.location
-    return PodRow(proxy=step.name, shows=step.phase, target=name, node=node, delegate=step.execution_phase)
+    return PodRow(
+        proxy=step.name, shows=step.phase, target=name, node=node, delegate=step.execution_phase
+    )

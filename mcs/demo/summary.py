@@ -12,7 +12,7 @@ from rich.table import Table
 from rich.text import Text
 
 from mcs.demo.observer import StepRun
-from mcs.demo.scenarios import StepCapacity, DemoScenario
+from mcs.demo.scenarios import DemoScenario, StepCapacity
 from mcs.testing.workflows import Outcome
 from mcs.text.rich_text import to_rich_text
 from mcs.text.styled_text import build_text, cluster, command, good, node, quiet

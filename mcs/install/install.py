@@ -23,7 +23,7 @@ from mcs.install.ownership import check_owners, create_namespaces
 from mcs.install.plan import InstallOptions, annotate_image_id, build_site_objects
 from mcs.install.rollouts import wait_for_workloads
 from mcs.install.sites import NAMESPACE, Site, open_sites
-from mcs.install.trial import run_test_pods
+from mcs.install.smoke_test import run_test_pods
 from mcs.install.waiting import InstallProgress
 from mcs.kubernetes.json_data import Json
 

@@ -47,7 +47,9 @@ def _describe_membership_problem(state: State, name: str) -> str:
     member = state.membership.members.get(name)
     if member is None:
         return "has not joined"
-    conditions = [each for each in describe_cluster_states(state, member) if each not in {"ok", "cordoned"}]
+    conditions = [
+        each for each in describe_cluster_states(state, member) if each not in {"ok", "cordoned"}
+    ]
     return f"is not ready ({', '.join(conditions)})" if conditions else ""
 
 

@@ -24,7 +24,7 @@ from mcs.install.ownership import check_namespaces, is_unused_created_namespace
 from mcs.install.plan import InstallOptions, build_site_objects
 from mcs.install.removal import delete_and_wait
 from mcs.install.sites import NAMESPACE, Site, build_namespace, open_sites
-from mcs.install.trial import NAMESPACE as TEST_NAMESPACE
+from mcs.install.smoke_test import NAMESPACE as TEST_NAMESPACE
 from mcs.install.waiting import InstallProgress
 from mcs.kubernetes.admission.agent_policies import COPIES_ROLE
 from mcs.kubernetes.admission.policies import ADMISSION_API

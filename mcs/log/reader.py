@@ -69,7 +69,11 @@ FoldProgressCallback = Callable[[int, int], None]
 
 
 async def fold(
-    log: EventLog, state: State, ends: StreamPositions, *, progress: FoldProgressCallback | None = None
+    log: EventLog,
+    state: State,
+    ends: StreamPositions,
+    *,
+    progress: FoldProgressCallback | None = None,
 ) -> None:
     """Fold both streams into `state` up to `ends`, and call `progress` after each batch.
 
@@ -90,7 +94,9 @@ async def fold(
         await streams.close()
 
 
-def _report_progress(progress: FoldProgressCallback | None, state: State, ends: StreamPositions) -> None:
+def _report_progress(
+    progress: FoldProgressCallback | None, state: State, ends: StreamPositions
+) -> None:
     if progress is not None:
         progress(state.decided.sequence + state.observed.sequence, ends.total)
 
@@ -137,7 +143,9 @@ async def read_newest_timestamp_ns(log: EventLog, ends: StreamPositions) -> int:
 
     This serves as the current time for a log that is not being written to.
     """
-    return max([await read_timestamp_ns(log, stream, ends.get_sequence(stream)) for stream in Stream])
+    return max(
+        [await read_timestamp_ns(log, stream, ends.get_sequence(stream)) for stream in Stream]
+    )
 
 
 async def _find_start(log: EventLog, stream: Stream, ends: StreamPositions, since_ns: int) -> int:

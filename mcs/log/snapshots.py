@@ -23,7 +23,7 @@ from typing import Final, NamedTuple
 
 from mcs.errors import BadFrame, BadSnapshot, LogLost, McsError, NewerFormat, Unavailable
 from mcs.events import codec
-from mcs.log.snapshot_format import SnapshotHeader, encode_snapshot, decode_snapshot
+from mcs.log.snapshot_format import SnapshotHeader, decode_snapshot, encode_snapshot
 from mcs.ports import Clock, EventLog, Fork, Snapshots, Stream, StreamInfo
 from mcs.projections.state import RULES, State
 from mcs.settings import SchedulerSettings
@@ -202,7 +202,9 @@ class Snapshotter:
             _logger.exception("cannot save snapshot %s; the next one is tried later", name)
 
 
-async def check_snapshot_matches_log(head: SnapshotHeader, log: EventLog, infos: Mapping[Stream, StreamInfo]) -> None:
+async def check_snapshot_matches_log(
+    head: SnapshotHeader, log: EventLog, infos: Mapping[Stream, StreamInfo]
+) -> None:
     """Check that a snapshot belongs to this log and that the next decision confirms its state.
 
     Raises:

@@ -8,11 +8,11 @@ from typing import Final
 import msgspec
 
 from mcs.errors import BadSettings
-from mcs.log.moments import ResolvedPointInTime
+from mcs.log.points_in_time import ResolvedPointInTime
 from mcs.ports import Stream
 from mcs.projections.state import State
 from mcs.projections.timeline import Timeline
-from mcs.projections.usage import UsageHours, to_usage_hours, add_usage_totals
+from mcs.projections.usage import UsageHours, add_usage_totals, to_usage_hours
 from mcs.query.cache.log_cache import LogCache
 from mcs.query.cache.message_index import build_scope_key, get_scopes
 from mcs.query.errors import NotInLog
@@ -156,7 +156,9 @@ class CachedHistory:
             # The pod's events may be in a part of the log that is not read yet.
             await asyncio.sleep(_RETRY_S)
 
-    async def _locate_period(self, since: str, until: str) -> tuple[ResolvedPointInTime, ResolvedPointInTime]:
+    async def _locate_period(
+        self, since: str, until: str
+    ) -> tuple[ResolvedPointInTime, ResolvedPointInTime]:
         begin, end = await self._reader.locate(since), await self._reader.locate(until)
         if end.time_ns < begin.time_ns:
             raise BadSettings("the period ends before it begins: swap `from` and `to`")

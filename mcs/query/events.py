@@ -87,7 +87,13 @@ def parse_pod(text: str) -> PodKey:
 
 
 async def build_filter(
-    reader: StateReader, ends: StreamPositions, *, cluster: str = "", pod: str, since: str, follow: bool
+    reader: StateReader,
+    ends: StreamPositions,
+    *,
+    cluster: str = "",
+    pod: str,
+    since: str,
+    follow: bool,
 ) -> EventFilter:
     """Build a filter. In an exported log, a relative `since` refers to the end of the log.
 
@@ -115,7 +121,9 @@ async def read_events(
     ends = await StreamPositions.from_log(log)
     identities = {stream: (await log.info(stream)).identity for stream in Stream}
     wanted = await build_filter(reader, ends, cluster=cluster, pod=pod, since=since, follow=follow)
-    async with aclosing(read_chronologically(log, ends, since_ns=wanted.since_ns, follow=follow)) as messages:
+    async with aclosing(
+        read_chronologically(log, ends, since_ns=wanted.since_ns, follow=follow)
+    ) as messages:
         async for stored in messages:
             for index, line in enumerate(formatter.format_message(stored)):
                 if wanted.matches(line):

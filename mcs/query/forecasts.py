@@ -7,7 +7,12 @@ from typing import Final
 import msgspec
 from rich.console import Group, RenderableType
 
-from mcs.planning.forecast_review import ForecastReviewer, ForecastReview, ForecastScore, score_forecasts
+from mcs.planning.forecast_review import (
+    ForecastReview,
+    ForecastReviewer,
+    ForecastScore,
+    score_forecasts,
+)
 from mcs.ports import Stream
 from mcs.query.reader import StateReader
 from mcs.text.amounts import format_clock_time

@@ -12,7 +12,7 @@ from collections.abc import AsyncGenerator, Sequence
 from mcs.errors import BadFrame, BadSettings
 from mcs.events import SCHEMA, codec, subjects
 from mcs.events.checkpoints import Checkpoint
-from mcs.log.moments import ResolvedPointInTime
+from mcs.log.points_in_time import ResolvedPointInTime
 from mcs.log.reader import StreamPositions, read_chronologically
 from mcs.planning.forecast import forecast_if_quick
 from mcs.ports import Archive, Fork, Storage, Stored, Stream, StreamInfo
@@ -245,7 +245,9 @@ class History:
         previous.cache.reopen(reader.log, reader.snapshots)
         return CachedHistory(reader, previous.cache)
 
-    async def _locate_period(self, since: PointInTime, until: PointInTime) -> tuple[ResolvedPointInTime, ResolvedPointInTime]:
+    async def _locate_period(
+        self, since: PointInTime, until: PointInTime
+    ) -> tuple[ResolvedPointInTime, ResolvedPointInTime]:
         begin, end = await self._reader.locate_period(since, until)
         # Without `until`, the order can only be wrong because the clocks of hosts differ.
         if until and end.time_ns < begin.time_ns:

@@ -20,9 +20,9 @@ from mcs.errors import BadFrame
 from mcs.events import DecisionFrame, codec
 from mcs.events.frames import digest
 from mcs.log.merged_streams import MergedStreams
-from mcs.log.moments import ResolvedPointInTime
+from mcs.log.points_in_time import ResolvedPointInTime
 from mcs.log.ranges import read_range
-from mcs.log.reader import StreamPositions, FoldProgressCallback, read_chronologically
+from mcs.log.reader import FoldProgressCallback, StreamPositions, read_chronologically
 from mcs.ports import Clock, EventLog, Stored, Stream
 from mcs.projections.state import State
 from mcs.query.progress import QueryProgress

@@ -8,7 +8,7 @@ import msgspec
 
 from mcs.errors import BeforeLog
 from mcs.events.checkpoints import Checkpoint
-from mcs.log.moments import ResolvedPointInTime, resolve_point_in_time, parse_point_in_time
+from mcs.log.points_in_time import ResolvedPointInTime, parse_point_in_time, resolve_point_in_time
 from mcs.log.reader import StreamPositions, fold, read_newest_timestamp_ns, read_timestamp_ns
 from mcs.log.starting_state import load_starting_state
 from mcs.ports import Clock, EventLog, Snapshots, Stream
@@ -49,7 +49,11 @@ class StateReader(msgspec.Struct, frozen=True, kw_only=True):
 
     async def now_s(self, ends: StreamPositions) -> float:
         """Return the current Unix time, or for an exported log the time of its last message."""
-        return await read_newest_timestamp_ns(self.log, ends) / 1e9 if self.export else self.clock.now()
+        return (
+            await read_newest_timestamp_ns(self.log, ends) / 1e9
+            if self.export
+            else self.clock.now()
+        )
 
     async def first_time_ns(self, stream: Stream) -> int:
         """Return the Unix time of the oldest message of a stream, or 0 if it is empty."""
@@ -68,7 +72,9 @@ class StateReader(msgspec.Struct, frozen=True, kw_only=True):
         now_s = await self.now_s(ends)
         return await resolve_point_in_time(self.log, parse_point_in_time(at, now_s), ends, now_s)
 
-    async def locate_period(self, since: PointInTime, until: PointInTime) -> tuple[ResolvedPointInTime, ResolvedPointInTime]:
+    async def locate_period(
+        self, since: PointInTime, until: PointInTime
+    ) -> tuple[ResolvedPointInTime, ResolvedPointInTime]:
         """Find the beginning and the end of a period.
 
         The period begins with the log if `since` is empty. It also does so, with a notice, if the
@@ -93,7 +99,9 @@ class StateReader(msgspec.Struct, frozen=True, kw_only=True):
 
     async def first_state(self) -> State:
         """Return the state with which the log begins. It is empty unless the log was trimmed."""
-        return await load_starting_state(self.log, self.snapshots, StreamPositions(0, 0), whole=True)
+        return await load_starting_state(
+            self.log, self.snapshots, StreamPositions(0, 0), whole=True
+        )
 
     async def snapshot_before(self, ends: StreamPositions) -> State:
         """Return the state of the newest snapshot before a position, or the first state."""

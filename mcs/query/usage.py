@@ -10,8 +10,15 @@ from rich.console import Group, RenderableType
 
 from mcs.errors import BadSettings
 from mcs.events.checkpoints import Checkpoint
-from mcs.log.moments import ResolvedPointInTime
-from mcs.projections.usage import UsageKey, UsageHours, UsageMeter, group_usage, to_usage_hours, add_usage_totals
+from mcs.log.points_in_time import ResolvedPointInTime
+from mcs.projections.usage import (
+    UsageHours,
+    UsageKey,
+    UsageMeter,
+    add_usage_totals,
+    group_usage,
+    to_usage_hours,
+)
 from mcs.query.reader import StateReader
 from mcs.text.amounts import format_clock_time, format_iso_time
 from mcs.text.rich_text import to_rich_text
@@ -56,7 +63,9 @@ async def read_usage(
     state.add_listener(meter)
     before = meter.get_totals(max(begin.time_ns, state.now_ns) // _NS_PER_MS)
     await reader.fold(state, end.ends)
-    held = add_usage_totals(meter.get_totals(max(end.time_ns, state.now_ns) // _NS_PER_MS), before, -1)
+    held = add_usage_totals(
+        meter.get_totals(max(end.time_ns, state.now_ns) // _NS_PER_MS), before, -1
+    )
     return UsageReport(
         begin_ns=begin.time_ns,
         end_ns=end.time_ns,

@@ -10,7 +10,7 @@ import msgspec
 
 from mcs.decisions.policies.registry import scoring
 from mcs.errors import BadSettings
-from mcs.log.moments import ResolvedPointInTime
+from mcs.log.points_in_time import ResolvedPointInTime
 from mcs.planning.what_if.outcome import (
     SchedulingOutcome,
     build_timeline,
@@ -27,8 +27,8 @@ from mcs.query.progress import ProgressCallback, QueryProgress, ignore_report
 from mcs.query.reader import StateReader
 from mcs.text.amounts import format_clock_time, format_iso_time
 
-# These two names of outcomes appear in the JSON output.
-_UNCHANGED_LOG: Final = "simulated"
+# These two names of outcomes appear in the JSON output, where programs select by them.
+_UNCHANGED_LOG: Final = "decided again"
 _UNCHANGED_WORKLOAD: Final = "as it is"
 _ADDED_NODES: Final = re.compile(r"(.+)=([0-9]{1,5})")
 _NS_PER_MS: Final = 1_000_000
@@ -123,7 +123,9 @@ class RecordedPeriod(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-async def record_period(reader: StateReader, begin: ResolvedPointInTime, end: ResolvedPointInTime) -> RecordedPeriod:
+async def record_period(
+    reader: StateReader, begin: ResolvedPointInTime, end: ResolvedPointInTime
+) -> RecordedPeriod:
     """Record the pods and nodes between two points in time."""
     state, recorder = await reader.state_at(begin.ends), WhatIfRecorder(begin.time_ns // _NS_PER_MS)
     state.add_listener(recorder)

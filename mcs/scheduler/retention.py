@@ -16,8 +16,13 @@ import math
 from typing import Final
 
 from mcs.errors import BadSnapshot, McsError, NewerFormat
-from mcs.log.snapshot_format import SnapshotHeader, decode_snapshot_header, decode_snapshot
-from mcs.log.snapshots import parse_base_sequence, check_snapshot_matches_log, format_snapshot_name, parse_snapshot_sequence
+from mcs.log.snapshot_format import SnapshotHeader, decode_snapshot, decode_snapshot_header
+from mcs.log.snapshots import (
+    check_snapshot_matches_log,
+    format_snapshot_name,
+    parse_base_sequence,
+    parse_snapshot_sequence,
+)
 from mcs.ports import Clock, EventLog, Fork, Snapshots, Storage, Stream
 from mcs.projections.compaction import CompactionProgress
 from mcs.runtime.timestamps import format_micro_time

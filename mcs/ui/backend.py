@@ -18,8 +18,8 @@ from mcs.projections.state import State
 from mcs.query.cache.log_cache import LogCache
 from mcs.query.cached_history import CachedHistory
 from mcs.query.status.web_view import WebView, build_web_view
-from mcs.ui.questions import Simulations
 from mcs.ui.server import serve_web_ui
+from mcs.ui.simulations import Simulations
 from mcs.ui.updates import LogReadStatus, UpdateBroadcaster
 
 # The maximum share of one core for building views of the current state while a browser is
@@ -165,7 +165,9 @@ class _Backend:
                 self._position = cache.state.position
         is_recent = time.monotonic() - self._last_message_s < _LIVE_TIMEOUT_S
         live = is_recent and not missing and not self._source.folder
-        return LogReadStatus(live=live, read=cache.fraction_read, missing=missing, reader=self._reader)
+        return LogReadStatus(
+            live=live, read=cache.fraction_read, missing=missing, reader=self._reader
+        )
 
     async def status_at(self, query: Mapping[str, str]) -> bytes:
         """Return the status at the point in time `at`."""

@@ -219,7 +219,10 @@ class Checkers:
 
     def list_clusters_with_forged_resync(self) -> list[str]:
         """List the clusters with a forged resync that never completed, which can block pods."""
-        forged, members = self.journal.find_forged_resyncs(), self.journal.replayed.membership.members
+        forged, members = (
+            self.journal.find_forged_resyncs(),
+            self.journal.replayed.membership.members,
+        )
         return [
             name
             for name, member in members.items()

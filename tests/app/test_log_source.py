@@ -8,8 +8,8 @@ from prometheus_client import CollectorRegistry, generate_latest
 from mcs.adapters.nats.credentials import Credentials
 from mcs.adapters.nats.credentials_folder import CERTIFICATE_LIFETIME, CredentialsFolder
 from mcs.app.log_source import (
-    DEFAULT_URL,
     DEFAULT_OPERATOR,
+    DEFAULT_URL,
     LogSource,
     describe_reader,
     find_login,
@@ -52,7 +52,10 @@ def test_a_named_folder_may_be_used_with_another_address(folder, tmp_path):
     other = initialize(CredentialsFolder(tmp_path / "other"))
     source = LogSource(url="tls://127.0.0.1:5222", nats_dir=str(other.path))
 
-    assert find_login(source) == ("tls://127.0.0.1:5222", other.get_login(DEFAULT_OPERATOR).credentials)
+    assert find_login(source) == (
+        "tls://127.0.0.1:5222",
+        other.get_login(DEFAULT_OPERATOR).credentials,
+    )
 
 
 def test_explicit_credentials_take_precedence_over_the_folder(folder):

@@ -68,7 +68,9 @@ async def test_schedulers_and_agents_continue_after_a_foreign_decision_i8(data):
         assert sorted(second.state.ledger.placements) == ["u1.1", "u2.1"]
 
     found = await verify(broker.connect(), now_s=0)
-    assert [(each.flaw, each.sequence) for each in found.differences] == [(DifferenceKind.FOREIGN, sequence)]
+    assert [(each.flaw, each.sequence) for each in found.differences] == [
+        (DifferenceKind.FOREIGN, sequence)
+    ]
 
 
 async def test_a_scheduler_takes_over_a_log_that_ends_in_a_foreign_decision():

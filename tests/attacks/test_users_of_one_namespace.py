@@ -149,7 +149,9 @@ KEYS = (
 
 
 @pytest.mark.parametrize("cluster", ["c1", "c2"])
-async def test_no_text_in_a_pod_crashes_an_agent_or_delays_other_pods(federation, namespace, cluster):
+async def test_no_text_in_a_pod_crashes_an_agent_or_delays_other_pods(
+    federation, namespace, cluster
+):
     user = await user_of(federation.planes[cluster], namespace)
 
     for number, text in enumerate(NAMES):

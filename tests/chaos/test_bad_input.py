@@ -23,7 +23,7 @@ from mcs.events.frames import DecisionFrame
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined, ResyncCompleted, ResyncStarted
 from mcs.log.cluster_status import ClusterStatus
 from mcs.log.placement_ledger import PlacementLedger
-from mcs.log.reader import StreamPositions, read_chronologically, fold
+from mcs.log.reader import StreamPositions, fold, read_chronologically
 from mcs.ports import Stream
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State

@@ -66,7 +66,7 @@ def test_each_policy_has_its_column_with_all_other_changes(what_if, log):
     answer = json.loads(text)
     assert [each["name"] for each in answer["outcomes"]] == [
         "recorded",
-        "simulated",
+        "decided again",
         "binpack, without c1, c2 +3",
         "spread, without c1, c2 +3",
     ]

@@ -41,7 +41,9 @@ async def copies(plane, namespace):
     return {item["metadata"]["name"]: item.get("data") for items in lists for item in items}
 
 
-async def test_a_remote_pod_gets_its_configmaps_and_secrets_and_their_updates(federation, namespace):
+async def test_a_remote_pod_gets_its_configmaps_and_secrets_and_their_updates(
+    federation, namespace
+):
     source, target = federation.planes["c1"], federation.planes["c2"]
     registry = "kubernetes.io/dockerconfigjson"
     await target.apply([config("settings", namespace, color="the target's")])

@@ -41,7 +41,9 @@ async def problems(kubeconfig, clock=None):
         results = await run_preflight_checks(cluster, clock or SystemClock(), OBJECTS)
     finally:
         await cluster.close()
-    return {each.check: each.problems[0].text for each in results if each.level is not CheckSeverity.OK}
+    return {
+        each.check: each.problems[0].text for each in results if each.level is not CheckSeverity.OK
+    }
 
 
 async def test_an_administrator_can_install_mcs_in_a_new_cluster(plane):

@@ -2,12 +2,15 @@
 
 import pytest
 
-from mcs.demo.folder import list_runs, create_run_folder, find_newest_run, serve_run
+from mcs.demo.folder import create_run_folder, find_newest_run, list_runs, serve_run
 from mcs.errors import BadSettings
 
 
 def test_runs_are_numbered(tmp_path):
-    first, second = create_run_folder(tmp_path, fresh=False), create_run_folder(tmp_path, fresh=False)
+    first, second = (
+        create_run_folder(tmp_path, fresh=False),
+        create_run_folder(tmp_path, fresh=False),
+    )
 
     assert [first.name, second.name] == ["run-1", "run-2"]
     assert list_runs(tmp_path) == [first, second]
@@ -85,7 +88,10 @@ def test_a_run_from_a_newer_version_is_rejected_with_the_required_version(tmp_pa
     (run / "nats").mkdir()
     (run / "demo.json").write_text('{"format":"mcs-demo","version":2,"mcs":"9.9","shape":[1]}')
 
-    for open_it in (lambda: find_newest_run(tmp_path), lambda: create_run_folder(tmp_path, fresh=True)):
+    for open_it in (
+        lambda: find_newest_run(tmp_path),
+        lambda: create_run_folder(tmp_path, fresh=True),
+    ):
         with pytest.raises(BadSettings, match=r"newer mcs: format 2; use mcs 9\.9 or later"):
             open_it()
     assert run.exists()

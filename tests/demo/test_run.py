@@ -12,12 +12,12 @@ from mcs import cli
 from mcs.app.log_source import LogSource, open_log
 from mcs.demo import federation as demo_federation
 from mcs.demo import folder as demo_folder
-from mcs.demo.folder import get_run_credentials, list_runs, find_newest_run
+from mcs.demo.folder import find_newest_run, get_run_credentials, list_runs
 from mcs.demo.run import DemoSettings, play_demo
 from mcs.demo.scenarios import STEP_S
 from mcs.errors import Unavailable
 from mcs.events.decisions import PodPlaced
-from mcs.log.reader import StreamPositions, read_chronologically, fold
+from mcs.log.reader import StreamPositions, fold, read_chronologically
 from mcs.projections.state import State
 from mcs.testing.nats_server import SERVER_LOG, embedded_server
 from mcs.text.log_lines import LogFormatter
@@ -75,7 +75,9 @@ def test_the_last_dag_step_starts_after_both_dependencies(played):
 
 def test_no_node_is_ever_overfilled(played):
     ran = [
-        (work.started_s, work.ended_s, work.location) for each in played[0] for work in each.step_runs
+        (work.started_s, work.ended_s, work.location)
+        for each in played[0]
+        for work in each.step_runs
     ]
     moments = sorted({begin for begin, _, _ in ran})
     most = {}

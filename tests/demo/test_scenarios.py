@@ -4,7 +4,13 @@ import math
 
 import pytest
 
-from mcs.demo.scenarios import StepCapacity, DemoScenario, compute_step_capacity, compute_shortest_duration_s, build_scenarios
+from mcs.demo.scenarios import (
+    DemoScenario,
+    StepCapacity,
+    build_scenarios,
+    compute_shortest_duration_s,
+    compute_step_capacity,
+)
 from mcs.names import Keys
 from mcs.testing.workflows import Step
 from tests.log_builder import World, node, pod
@@ -38,4 +44,6 @@ def test_capacity_counts_the_steps_that_fit_on_each_node():
     world = World()
     world.join("c1", node("n1", cpu=940), node("n2", cpu=940), pod("p", "n1", 550))
 
-    assert compute_step_capacity(world.state.inventory, "c1") == StepCapacity(free_milli=1330, slots=1 + 4)
+    assert compute_step_capacity(world.state.inventory, "c1") == StepCapacity(
+        free_milli=1330, slots=1 + 4
+    )

@@ -6,8 +6,13 @@ from pathlib import Path
 from rich.console import Console
 
 from mcs.demo.observer import StepRun
-from mcs.demo.scenarios import StepCapacity, DemoScenario
-from mcs.demo.summary import ScenarioResult, render_step_chart, render_demo_summary, render_next_steps
+from mcs.demo.scenarios import DemoScenario, StepCapacity
+from mcs.demo.summary import (
+    ScenarioResult,
+    render_demo_summary,
+    render_next_steps,
+    render_step_chart,
+)
 from mcs.testing.workflows import Outcome, Step
 
 

@@ -7,7 +7,6 @@ of `mcs status --json` and a digest of all events.
 import hashlib
 import json
 import re
-import re
 import shutil
 from pathlib import Path
 

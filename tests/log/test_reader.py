@@ -5,7 +5,7 @@ from contextlib import aclosing
 
 import pytest
 
-from mcs.log.reader import StreamPositions, read_chronologically, fold, read_timestamp_ns
+from mcs.log.reader import StreamPositions, fold, read_chronologically, read_timestamp_ns
 from mcs.ports import Stream
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
@@ -111,7 +111,9 @@ async def test_following_the_log_yields_observations_before_the_decisions_based_
     log = Log()
 
     async def read():
-        async with aclosing(read_chronologically(log.connection, StreamPositions(0, 0), follow=True)) as messages:
+        async with aclosing(
+            read_chronologically(log.connection, StreamPositions(0, 0), follow=True)
+        ) as messages:
             return [(await anext(messages)).subject for _ in range(3)]
 
     reading = asyncio.create_task(read())

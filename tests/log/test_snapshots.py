@@ -7,7 +7,7 @@ import pytest
 
 from mcs.errors import BadSnapshot, LogLost, NewerFormat, Unavailable
 from mcs.log import snapshot_format
-from mcs.log.snapshot_format import SnapshotHeader, encode_snapshot, decode_snapshot
+from mcs.log.snapshot_format import SnapshotHeader, decode_snapshot, encode_snapshot
 from mcs.log.snapshots import Snapshotter, load_newest_snapshot
 from mcs.ports import Stream
 from mcs.projections.state import RULES, State

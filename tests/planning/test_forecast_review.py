@@ -7,7 +7,12 @@ import pytest
 from mcs import cli
 from mcs.events.forecasts import Forecast
 from mcs.log.reader import StreamPositions, fold
-from mcs.planning.forecast_review import ForecastReviewer, ForecastReview, ForecastScore, score_forecasts
+from mcs.planning.forecast_review import (
+    ForecastReview,
+    ForecastReviewer,
+    ForecastScore,
+    score_forecasts,
+)
 from mcs.projections.state import State
 from tests.log_builder import node
 from tests.planning.histories import RunningPodsWorld

@@ -20,7 +20,10 @@ KINDS = (
     (UsageMeter, lambda meter, state: meter.get_totals(state.now_ns // 1_000_000)),
     (RunTracker, lambda runs, _: runs.ended),
     (lambda: Rehearsal("binpack"), lambda rehearsal, _: rehearsal.choices),
-    (lambda: WhatIfRecorder(0), lambda recorder, state: recorder.build_recording(state.now_ns // 1_000_000)),
+    (
+        lambda: WhatIfRecorder(0),
+        lambda recorder, state: recorder.build_recording(state.now_ns // 1_000_000),
+    ),
     (lambda: ForecastReviewer(600), lambda reviewer, state: reviewer.collect_reviews(state)),
 )
 

@@ -93,7 +93,9 @@ def test_a_frame_whose_cluster_is_not_its_subjects_is_skipped_i9():
 
     subject = subjects.observation("c1", subjects.PROXY)
     sequence = len(world.observations)
-    assert world.state.skipped == {"unreadable frame": SkipStatistics(1, sequence, subject, {"c1": 1})}
+    assert world.state.skipped == {
+        "unreadable frame": SkipStatistics(1, sequence, subject, {"c1": 1})
+    }
 
 
 def test_unreadable_bytes_and_unknown_events_are_skipped_and_counted_i8():

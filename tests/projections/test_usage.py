@@ -4,7 +4,7 @@ import pytest
 
 from mcs.log.reader import StreamPositions, fold
 from mcs.projections.state import Listener, State
-from mcs.projections.usage import UsageKey, UsageMeter, to_usage_hours, add_usage_totals
+from mcs.projections.usage import UsageKey, UsageMeter, add_usage_totals, to_usage_hours
 from mcs.quantities import PODS
 from tests.random_histories import RandomWorld
 from tests.support.logs import WorldLog
@@ -51,7 +51,9 @@ async def test_metered_usage_equals_a_message_by_message_sum(seed):
     state = State(meter, expected)
     await fold(log, state, await StreamPositions.from_log(log))
     expected.add_elapsed_time(state)
-    assert to_usage_hours(meter.get_totals(state.now_ns // 1_000_000)) == to_usage_hours(expected.summed)
+    assert to_usage_hours(meter.get_totals(state.now_ns // 1_000_000)) == to_usage_hours(
+        expected.summed
+    )
     targets = {}
     for holder, amounts in expected.held(state).items():
         targets[holder.target] = targets.get(holder.target, 0) + amounts[PODS]

@@ -7,7 +7,7 @@ from mcs.log.reader import StreamPositions
 from mcs.ports import Stored, Stream
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
-from mcs.query.playback import PlaybackSpeed, LogPlayer
+from mcs.query.playback import LogPlayer, PlaybackSpeed
 from tests.log_builder import World, delegate, node, proxy
 from tests.support.clocks import LeapingClock
 from tests.support.logs import WorldLog

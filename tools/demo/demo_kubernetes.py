@@ -23,9 +23,14 @@ from rich.text import Text
 
 from mcs.demo.folder import create_run_folder
 from mcs.demo.observer import StepRun
-from mcs.demo.scenarios import DemoScenario, compute_shortest_duration_s, build_scenarios
+from mcs.demo.scenarios import DemoScenario, build_scenarios, compute_shortest_duration_s
 from mcs.demo.screen import format_capacity_heading
-from mcs.demo.summary import ScenarioResult, render_step_chart, render_demo_summary, render_next_steps
+from mcs.demo.summary import (
+    ScenarioResult,
+    render_demo_summary,
+    render_next_steps,
+    render_step_chart,
+)
 from mcs.errors import BadSettings
 from mcs.names import Keys
 from mcs.testing.workflows import Outcome

@@ -1,7 +1,6 @@
 apiVersion: v2
 name: mcs
-description: 'Multi-cluster scheduler for Kubernetes: the agent of a cluster, the
-  scheduler'
+description: 'Multi-cluster scheduler for Kubernetes: agent, scheduler and web UI'
 type: application
 version: 0.1.0
 appVersion: 0.1.0

@@ -1,12 +1,12 @@
 # `make chart` writes this file from the options of mcs.
 
-# Image, built from the Dockerfile; best by digest: REGISTRY/mcs@sha256:…
+# Container image of mcs, built from the Dockerfile. Prefer a digest: REGISTRY/mcs@sha256:…
 image: mcs:0.1.0
 
-# NATS servers, as the pods reach them.
+# URLs at which the pods reach the NATS servers.
 nats: tls://nats.mcs-nats:4222
 
-# Domain of annotations and labels.
+# Domain prefix of annotations and labels.
 domain: multicluster.admiralty.io
 
 # Add a ServiceMonitor for Prometheus Operator.
@@ -18,102 +18,109 @@ alerts: false
 # Add a ConfigMap with the dashboard, which Grafana's sidecar loads.
 dashboard: false
 
-# Fields of all pods: affinity, imagePullSecrets, nodeSelector, priorityClassName, tolerations,
-# topologySpreadConstraints.
+# Pod spec fields for all pods: affinity, imagePullSecrets, nodeSelector, priorityClassName,
+# tolerations, topologySpreadConstraints.
 pod: {}
 
-# The agent, in each cluster.
+# The agent. Enable it in every cluster.
 agent:
   enabled: true
   # The cluster's name in the federation.
   cluster: ''
-  # cert-manager keeps the webhooks' certificate, with a Certificate mcs-webhook of yours.
+  # Let cert-manager manage the webhook certificate. You must create a Certificate named mcs-
+  # webhook.
   foreignCertificate: false
-  # While mcs is away, refuse elected pods that could run in their own cluster. Default: they do.
+  # While mcs is unavailable, reject elected pods that could run in their source cluster. By
+  # default, such pods run locally.
   refuseWhileAway: false
-  # Let only these addresses reach the webhooks, by a NetworkPolicy (repeatable).
+  # Add a NetworkPolicy that lets only these addresses reach the webhooks. May be repeated.
   apiServer: []
-  # source: pods are created here; target: pods run here.
+  # Roles of this cluster. Elected pods are created in a source, and run in a target.
   roles: [source, target]
-  # Secret that `mcs nats` wrote; '': none.
+  # Secret with the NATS credentials that `mcs nats` created, or '' for none.
   natsSecret: mcs-agent-nats
-  # One is active, the others stand by.
+  # Number of replicas. One replica is active, and the others are on standby.
   replicas: 2
   resources:
     requests: {cpu: 100m, memory: 128Mi}
     limits: {memory: 512Mi}
   # Other options of `mcs agent`.
   options: {}
-    # Certificate (PEM) for it, if API servers verify those of kubelets.
+    # Serving certificate (PEM) for --node-address. It is needed if the API server verifies kubelet
+    # certificates.
     # nodeCertificate: ''
-    # Key of --node-certificate.
+    # Private key for --node-certificate.
     # nodeKey: ''
-    # Targets whose pod network is joined with this cluster's, such as c2 or '*': their pods show
-    # their addresses, and Services send traffic to them.
+    # Targets whose pod network is reachable from this cluster, such as c2 or '*'. Proxies show the
+    # IP addresses of pods in these targets, and Services send traffic directly to them.
     # joinedNetwork: []
-    # A node pool to which an autoscaler adds nodes, such as a100=8xnvidia.com/gpu,96cpu,1Ti,max=8:
-    # what a new node has free, and how many there may be. Add its labels (KEY=VALUE) and taints
-    # (KEY=VALUE:EFFECT). Karpenter's pools are read.
+    # Node pool that an autoscaler can scale up, such as a100=8xnvidia.com/gpu,96cpu,1Ti,max=8. Give
+    # the free capacity of a new node and the maximum number of nodes. You can append labels
+    # (KEY=VALUE) and taints (KEY=VALUE:EFFECT). Karpenter NodePools are detected automatically.
     # pool: []
-    # A label of this cluster, such as price=3: pods choose clusters by it as they choose nodes. May
-    # be repeated.
+    # Label of this cluster, such as price=3. Pods select clusters by label in the same way as they
+    # select nodes. May be repeated.
     # label: []
-    # Interval of heartbeats; well below --lost-after of the scheduler.
+    # Interval between heartbeats. Keep it well below the scheduler's --lost-after.
     # heartbeat: 5.0
-    # How much the pods of one namespace may add to the log in an hour; enough for some 80,000 small
-    # pods. 0: no limit.
+    # Maximum data that the pods of one namespace may add to the log per hour. The default is enough
+    # for about 80,000 small pods. 0 disables the limit.
     # logBudget: 256
-    # Lowest level that is logged.
+    # Minimum level of log lines.
     # logLevel: info
 
-# The scheduler, in any one cluster that reaches NATS.
+# The scheduler. Enable it in one cluster that can reach NATS.
 scheduler:
   enabled: false
-  # Secret that `mcs nats` wrote; '': none.
+  # Secret with the NATS credentials that `mcs nats` created, or '' for none.
   natsSecret: mcs-scheduler-nats
-  # One is active, the others stand by.
+  # Number of replicas. One replica is active, and the others are on standby.
   replicas: 2
   resources:
     requests: {cpu: 100m, memory: 128Mi}
     limits: {memory: 512Mi}
   # Other options of `mcs scheduler`.
   options: {}
-    # Lowest level that is logged.
+    # Minimum level of log lines.
     # logLevel: info
-    # Which of the clusters where a pod fits gets it: most-replicas, binpack, spread, cheapest,
-    # prefer-home, prefer:CLUSTER,CLUSTER,… or a blend such as 2*most-replicas+spread (policy).
+    # How to choose among the clusters in which a pod fits: most-replicas, binpack, spread,
+    # cheapest, prefer-home, prefer:CLUSTER,CLUSTER,… or a weighted sum such as 2*most-
+    # replicas+spread (policy).
     # score: most-replicas
-    # A cluster without a heartbeat for so long is lost (policy).
+    # Time without a heartbeat after which a cluster is considered lost (policy).
     # lostAfter: 40
-    # A pod that cannot start for so long is tried in another cluster (policy).
+    # Time after which a pod that has not started is retried in another cluster (policy).
     # stuckAfter: 30
-    # A pod that fits nowhere waits so long for others to end, before a cluster adds a node for it
+    # Time that a pod which fits nowhere waits for free capacity before a cluster scales up for it
     # (policy).
     # growAfter: 0
-    # A pod that waits for a new node for so long is tried in another cluster (policy).
+    # Time that a pod waits for a new node before it is retried in another cluster (policy).
     # growWithin: 600
-    # First wait before a pod is tried again in a cluster that rejected it (policy).
+    # Initial back-off before a pod is retried in a cluster that rejected it (policy).
     # backoff: 10
-    # Longest such wait (policy).
+    # Maximum back-off before a pod is retried in a cluster that rejected it (policy).
     # backoffMax: 300
-    # Interval between snapshots of the state, for faster starts. 0: none, and no trimming.
+    # Interval between snapshots of the state, which speed up restarts. 0 disables snapshots and log
+    # trimming.
     # snapshotEvery: 300
-    # How long events stay in NATS at least; export them to keep them longer.
+    # Minimum time for which NATS retains events. To keep them longer, use `mcs export`.
     # keep: 48.0
-    # Space for the log in NATS: beyond 80%, events are kept for less time. 0: no limit.
+    # Size limit for the log in NATS. Above 80% of the limit, the retention time is reduced. 0
+    # disables the limit.
     # logLimit: 0
 
-# The page of `mcs ui`, in any one cluster that reaches NATS.
+# The web UI. Enable it in one cluster that can reach NATS.
 ui:
   enabled: false
-  # Secret that `mcs nats` wrote; '': none.
+  # Secret with the NATS credentials that `mcs nats` created, or '' for none.
   natsSecret: mcs-ui-nats
   resources:
     requests: {cpu: 100m, memory: 128Mi}
     limits: {memory: 1Gi}
   # Other options of `mcs ui`.
   options: {}
-    # Where to serve the page. Everybody who reaches it sees the log.
+    # Address on which to serve the web UI. There is no login, so anyone who can reach this address
+    # can read the log.
     # listen: 127.0.0.1:8440
-    # Lowest level that is logged.
+    # Minimum level of log lines.
     # logLevel: info

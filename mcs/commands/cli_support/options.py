@@ -203,4 +203,6 @@ def format_epilog(*examples: tuple[str, str], notes: str = "") -> str:
     """
     width = max((len(command) for command, meaning in examples if meaning), default=0) + 2
     lines = [f"  {command:<{width}}{meaning}".rstrip() for command, meaning in examples]
-    return "\n\n".join(filter(None, ("\b\nExamples:\n" + "\n".join(lines), notes, ENVIRONMENT_NOTE)))
+    return "\n\n".join(
+        filter(None, ("\b\nExamples:\n" + "\n".join(lines), notes, ENVIRONMENT_NOTE))
+    )

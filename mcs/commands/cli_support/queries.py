@@ -12,7 +12,7 @@ import click
 from mcs.app.history import connect_history
 from mcs.app.log_source import LogSource
 from mcs.commands.cli_support.progress import QueryProgressDisplay
-from mcs.log.moments import parse_point_in_time
+from mcs.log.points_in_time import parse_point_in_time
 from mcs.query.events import parse_pod
 from mcs.query.history import History
 from mcs.text.amounts import parse_since_ns

@@ -71,7 +71,11 @@ class CheckResult(msgspec.Struct, frozen=True, kw_only=True):
         """The severity of the worst problem, or `OK` if the check passed."""
         if not self.problems:
             return CheckSeverity.OK
-        return CheckSeverity.WARNING if all(each.warning for each in self.problems) else CheckSeverity.ERROR
+        return (
+            CheckSeverity.WARNING
+            if all(each.warning for each in self.problems)
+            else CheckSeverity.ERROR
+        )
 
 
 def run_checks(

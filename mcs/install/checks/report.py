@@ -11,7 +11,11 @@ from mcs.text.styled_text import StyledText, bad, build_text, command, good, qui
 
 # The problems of one check are usually similar, so only the first few are printed.
 MAX_PROBLEMS: Final = 5
-_MARKS: Final = {CheckSeverity.OK: good("✓"), CheckSeverity.WARNING: wait("!"), CheckSeverity.ERROR: bad("×")}  # noqa: RUF001 (a cross)
+_MARKS: Final = {
+    CheckSeverity.OK: good("✓"),
+    CheckSeverity.WARNING: wait("!"),
+    CheckSeverity.ERROR: bad("×"),  # noqa: RUF001 (a cross)
+}
 
 
 def format_check_report(results: Sequence[CheckResult]) -> list[StyledText]:

@@ -29,7 +29,12 @@ from mcs.names import CLOCK, OPERATOR
 from mcs.ports import Stored, Stream
 from mcs.projections.frame_origins import FrameOrigin, FrameOriginChecker
 from mcs.projections.state import DecodedObservation, Listener, State
-from mcs.query.audit.findings import CheckpointCheck, DifferenceKind, LogDifference, VerificationFindings
+from mcs.query.audit.findings import (
+    CheckpointCheck,
+    DifferenceKind,
+    LogDifference,
+    VerificationFindings,
+)
 from mcs.query.audit.frame_chain import FrameChain, FrameError
 
 # Further differences are only counted.
@@ -375,7 +380,10 @@ class Auditor:
                 "was decided in a state that differs from the replayed state",
             )
         elif self._reproducibility is Reproducibility.DECIDED:
-            flaw, message = DifferenceKind.DECISION, "has decisions that differ from the recomputed ones"
+            flaw, message = (
+                DifferenceKind.DECISION,
+                "has decisions that differ from the recomputed ones",
+            )
         else:
             flaw, message = DifferenceKind.CLAIM, "is not a valid first cycle of a term"
         if data is not None and subject != stored.subject:
@@ -390,7 +398,9 @@ class Auditor:
         known = self._digests.get(decision.sequence)
         if known is not None and known != decision.digest:
             message = f"the agent of {source} read decision {decision.sequence} with the digest "
-            self._report(DifferenceKind.LOST, f"{message}{decision.digest}, but the log has {known}")
+            self._report(
+                DifferenceKind.LOST, f"{message}{decision.digest}, but the log has {known}"
+            )
 
     def _record_digest(self) -> None:
         """Record the last decision's digest, and compare it with an earlier heartbeat's report."""
@@ -402,7 +412,9 @@ class Auditor:
             message = (
                 f"observation {reported[1].sequence} reports decision {sequence} with the digest "
             )
-            self._report(DifferenceKind.LOST, f"{message}{reported[0]}, but the log has {stored_digest}")
+            self._report(
+                DifferenceKind.LOST, f"{message}{reported[0]}, but the log has {stored_digest}"
+            )
 
     def _count(self, frame: DecisionFrame) -> None:
         """Count a verified frame, and also its cycle if this is the cycle's last frame."""
@@ -472,7 +484,9 @@ class Auditor:
             until=self.observed.sequence,
         )
 
-    def _build_failure_at_end(self, flaw: DifferenceKind, stream: Stream, message: str) -> VerificationFailed:
+    def _build_failure_at_end(
+        self, flaw: DifferenceKind, stream: Stream, message: str
+    ) -> VerificationFailed:
         position = self.chain.decided if stream is Stream.DECISIONS else self.observed
         return VerificationFailed(
             LogDifference(
@@ -507,5 +521,6 @@ def _format_range(since: int, until: int) -> str:
 
 def _build_gap_error(stream: Stream, sequence: int, stored: Stored) -> FrameError:
     return FrameError(
-        DifferenceKind.MISSING, f"{stream} {sequence} is missing: the next message is {stored.sequence}"
+        DifferenceKind.MISSING,
+        f"{stream} {sequence} is missing: the next message is {stored.sequence}",
     )

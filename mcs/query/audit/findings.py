@@ -164,4 +164,6 @@ class VerificationFindings(msgspec.Struct, kw_only=True):
         """Whether the log has no differences, and trims or other rules prevented no check."""
         counts = self.counts
         out_of_reach = self.checkpoint_check is CheckpointCheck.OUT_OF_REACH
-        return self.has_no_differences and not (counts.other_rules or counts.chain_only or out_of_reach)
+        return self.has_no_differences and not (
+            counts.other_rules or counts.chain_only or out_of_reach
+        )

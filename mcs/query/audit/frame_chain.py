@@ -113,7 +113,9 @@ class FrameChain:
                 f"{frame.previous or 'none'}, but the digest of that frame is "
                 f"{tip.digest or 'none'}"
             )
-            raise FrameError(DifferenceKind.CHAIN, message, _encode_with(frame, previous=tip.digest))
+            raise FrameError(
+                DifferenceKind.CHAIN, message, _encode_with(frame, previous=tip.digest)
+            )
         trimmed = self._head > 1 and frame.previous_on_subject.sequence < self._head
         first = frame.previous_on_subject if trimmed else LogPosition()
         last = self._last_by_subject.get(stored.subject, first)
@@ -123,11 +125,15 @@ class FrameChain:
                 f"{_format_position(frame.previous_on_subject)}, "
                 f"but the log has {_format_position(last)}"
             )
-            raise FrameError(DifferenceKind.SUBJECT, message, _encode_with(frame, previous_on_subject=last))
+            raise FrameError(
+                DifferenceKind.SUBJECT, message, _encode_with(frame, previous_on_subject=last)
+            )
 
     def _check_begin(self, frame: DecisionFrame, end: int) -> None:
         if problem := self.describe_incomplete_cycle():
-            raise FrameError(DifferenceKind.INCOMPLETE, f"{problem}, then cycle {frame.cycle} begins")
+            raise FrameError(
+                DifferenceKind.INCOMPLETE, f"{problem}, then cycle {frame.cycle} begins"
+            )
         if self.frame is not None or self._head == 1:
             claims = bool(frame.events) and isinstance(frame.events[0], SchedulerClaimed)
             cycle = self.cycle + 1
@@ -135,7 +141,9 @@ class FrameChain:
             if (frame.cycle, frame.term) != (cycle, term) or frame.count < 1:
                 message = f"cycle {frame.cycle} of term {frame.term} is in the place of cycle "
                 message += f"{cycle} of term {term}"
-                raise FrameError(DifferenceKind.CYCLE, message, _encode_with(frame, cycle=cycle, term=term))
+                raise FrameError(
+                    DifferenceKind.CYCLE, message, _encode_with(frame, cycle=cycle, term=term)
+                )
         based = f"cycle {frame.cycle} is based on observation {frame.based_on}"
         if frame.based_on < self.based_on:
             message = f"{based}, but the previous cycle was already based on {self.based_on}"

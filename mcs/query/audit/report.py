@@ -261,7 +261,9 @@ def _describe_scheduler(findings: VerificationFindings, *, exported: bool) -> St
     if age_s >= SCHEDULER_INACTIVE_AFTER_S:
         text = f"No scheduler is active: the newest cycle is {format_duration(age_s)} old."
         return build_text(wait(text))
-    if findings.has_no_differences and not (findings.counts.other_rules or findings.counts.chain_only):
+    if findings.has_no_differences and not (
+        findings.counts.other_rules or findings.counts.chain_only
+    ):
         cycle = f"cycle {findings.cycle}"
         return build_text(f"The live scheduler's state at {cycle} equals the replayed state.")
     return build_text(wait("The live scheduler's state could not be compared."))

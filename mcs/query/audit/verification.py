@@ -13,7 +13,12 @@ from mcs.events import codec
 from mcs.events.checkpoints import Checkpoint
 from mcs.log.reader import StreamPositions, read_chronologically
 from mcs.ports import EventLog, Stream
-from mcs.query.audit.findings import CheckpointCheck, DifferenceKind, LogDifference, VerificationFindings
+from mcs.query.audit.findings import (
+    CheckpointCheck,
+    DifferenceKind,
+    LogDifference,
+    VerificationFindings,
+)
 from mcs.query.audit.verify import load_earliest_snapshot, verify
 from mcs.query.progress import QueryProgress
 from mcs.query.reader import StateReader
@@ -61,7 +66,9 @@ async def verify_log(reader: StateReader, expected: Checkpoint | None) -> Verifi
     is_complete = export is None or export.is_complete
     if not is_complete:
         # Agents have read decisions that are not exported yet, which does not mean they are lost.
-        findings.differences = [each for each in findings.differences if each.flaw is not DifferenceKind.LOST]
+        findings.differences = [
+            each for each in findings.differences if each.flaw is not DifferenceKind.LOST
+        ]
     if expected is None and findings.checkpoint_check is CheckpointCheck.AGREES:
         findings.checkpoint_check = CheckpointCheck.MANIFEST
     seconds = reader.clock.monotonic() - began_s

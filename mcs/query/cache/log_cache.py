@@ -19,7 +19,7 @@ import msgspec
 from mcs.decisions.verdict_basis import Fact
 from mcs.errors import LogLost, NewerFormat, Unavailable
 from mcs.log.merged_streams import MergedStreams
-from mcs.log.moments import ResolvedPointInTime
+from mcs.log.points_in_time import ResolvedPointInTime
 from mcs.log.reader import StreamPositions, fold, read_timestamp_ns
 from mcs.log.starting_state import load_starting_state
 from mcs.ports import EventLog, Fork, Snapshots, Stream
@@ -116,7 +116,9 @@ class LogCache:
         """
         ends = await self._refresh_bounds()
         if self._present is None:
-            newest = [await read_timestamp_ns(self._log, each, ends.get_sequence(each)) for each in Stream]
+            newest = [
+                await read_timestamp_ns(self._log, each, ends.get_sequence(each)) for each in Stream
+            ]
             past_ms = max(newest) // 1_000_000 - self._begins_ms
             self._spacing.gap_ms = max(_MIN_SAMPLE_GAP_MS, past_ms // _INITIAL_SAMPLES)
             self._present = await self._begin_segment(ends)
@@ -167,7 +169,9 @@ class LogCache:
     def get_timeline(self, from_ms: int = 0, to_ms: int = 2**62) -> Timeline:
         """Return the cached timeline between two Unix times, by default for the whole log."""
         texts = [
-            text for segment in self._segments for text in segment.samples.get_between(from_ms, to_ms)
+            text
+            for segment in self._segments
+            for text in segment.samples.get_between(from_ms, to_ms)
         ]
         marks = [mark for segment in self._segments for mark in segment.marks]
         samples = downsample(texts)
@@ -178,7 +182,9 @@ class LogCache:
             begins_ms=self._begins_ms,
         )
 
-    async def read_detailed_timeline(self, begin: ResolvedPointInTime, end: ResolvedPointInTime) -> Timeline:
+    async def read_detailed_timeline(
+        self, begin: ResolvedPointInTime, end: ResolvedPointInTime
+    ) -> Timeline:
         """Return the timeline of a period, and reread a short period to get more samples.
 
         Raises:
@@ -206,7 +212,11 @@ class LogCache:
         places = [MessageRef(*message) for message in self.find_messages(build_fact_key(fact))]
         upto = StreamPositions(*position)
         return max(
-            (message for message in places if message.sequence <= upto.get_sequence(message.stream)),
+            (
+                message
+                for message in places
+                if message.sequence <= upto.get_sequence(message.stream)
+            ),
             default=None,
         )
 
@@ -325,7 +335,10 @@ class LogCache:
         head = StreamPositions(decisions.first - 1, observations.first - 1)
         if not self._begins_ms or head.total > self._head.total:
             self._head, self._recent = head, None
-            times = [await read_timestamp_ns(self._log, each, head.get_sequence(each) + 1) for each in Stream]
+            times = [
+                await read_timestamp_ns(self._log, each, head.get_sequence(each) + 1)
+                for each in Stream
+            ]
             self._begins_ms = min(filter(None, times), default=0) // 1_000_000
             for each in self._segments:
                 each.forget(head, self._begins_ms)

@@ -22,8 +22,8 @@ from mcs.ports import Fork
 from mcs.projections.membership import ClusterMember, FrameAdmission
 from mcs.projections.serialization import dump, restore
 from mcs.projections.state import DecodedDecision, DecodedObservation, Listener, State
-from mcs.projections.timeline import ClusterMark, TimelineSample, SampleSeries
-from mcs.projections.usage import UsageKey, UsageTotals, UsageMeter
+from mcs.projections.timeline import ClusterMark, SampleSeries, TimelineSample
+from mcs.projections.usage import UsageKey, UsageMeter, UsageTotals
 from mcs.quantities import Resources
 from mcs.query.cache.message_index import MessageIndex
 from mcs.query.status.model import count_deferred
@@ -85,7 +85,9 @@ class CacheSegment:
     def keep(self, metered: MeteredState) -> None:
         """Start packing a state in the background, and add it to the segment when it is done."""
         data = self._fork.start(metered.pack)
-        self.packing = asyncio.create_task(self._keep(StreamPositions.from_state(metered.state), data))
+        self.packing = asyncio.create_task(
+            self._keep(StreamPositions.from_state(metered.state), data)
+        )
 
     async def _keep(self, ends: StreamPositions, packed: Awaitable[bytes]) -> None:
         # A failure only makes some queries slower, because they fold from an earlier state.
@@ -107,7 +109,9 @@ class CacheSegment:
 class MeteredState:
     """A state with the usage of its pods since the beginning of its segment."""
 
-    def __init__(self, state: State, segment: CacheSegment, sums: UsageTotals | None = None) -> None:
+    def __init__(
+        self, state: State, segment: CacheSegment, sums: UsageTotals | None = None
+    ) -> None:
         """Attach a meter to `state`, which continues from `sums`."""
         self.state = state
         self.segment = segment
@@ -186,7 +190,9 @@ class SegmentIndexer(Listener):
         now_ms, times = state.now_ns // 1_000_000, segment.samples.times
         segment.reached = state.position
         if now_ms and (not times or now_ms - times[-1] >= segment.spacing.gap_ms):
-            segment.samples.add(TimelineSample(now_ms, count_deferred(state), self._metered.usage.running))
+            segment.samples.add(
+                TimelineSample(now_ms, count_deferred(state), self._metered.usage.running)
+            )
         is_due = state.position - self._packed_position >= segment.spacing.messages
         if exact and is_due and segment.packing is None:
             self._keep_state()

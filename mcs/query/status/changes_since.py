@@ -12,13 +12,13 @@ from typing import Final
 import msgspec
 from rich.console import Group, RenderableType
 
-from mcs.log.moments import ResolvedPointInTime
+from mcs.log.points_in_time import ResolvedPointInTime
 from mcs.projections.run_history import parse_timestamp
 from mcs.projections.runs import RunTracker
 from mcs.projections.state import State
 from mcs.quantities import CPU, Resources, add, gpus, render
 from mcs.query.reader import StateReader
-from mcs.query.status.model import list_waiting_proxies, describe_cluster_states
+from mcs.query.status.model import describe_cluster_states, list_waiting_proxies
 from mcs.text.amounts import format_duration, format_iso_time
 from mcs.text.rich_text import to_rich_text
 from mcs.text.styled_text import build_text, cluster, quiet
@@ -105,7 +105,9 @@ class FederationChanges(msgspec.Struct, frozen=True, kw_only=True):
     holders: list[AllocationChange]
 
 
-async def read_changes(reader: StateReader, begin: ResolvedPointInTime, end: ResolvedPointInTime) -> FederationChanges:
+async def read_changes(
+    reader: StateReader, begin: ResolvedPointInTime, end: ResolvedPointInTime
+) -> FederationChanges:
     """Read what has changed between two points in time."""
     state, runs = await reader.state_at(begin.ends), RunTracker()
     before = summarize_state(state, begin.time_ns)
@@ -131,7 +133,10 @@ def summarize_state(state: State, now_ns: int) -> StateSummary:
     now_s = now_ns // 1_000_000_000
     waits = (now_s - (parse_timestamp(proxy.created) or now_s) for proxy in waiting)
     return StateSummary(
-        clusters={name: describe_cluster_states(state, each) for name, each in state.membership.members.items()},
+        clusters={
+            name: describe_cluster_states(state, each)
+            for name, each in state.membership.members.items()
+        },
         nodes={name: frozenset(nodes) for name, nodes in state.inventory.nodes.items()},
         held=held,
         waiting=len(waiting),

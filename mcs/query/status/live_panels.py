@@ -12,7 +12,7 @@ from rich.panel import Panel
 from rich.table import Table
 from rich.text import Text
 
-from mcs.query.status.live_scene import ClusterPanel, PodRow, LiveScene
+from mcs.query.status.live_scene import ClusterPanel, LiveScene, PodRow
 from mcs.query.status.nodes import NodeGroup
 from mcs.text.rich_text import to_rich_text
 

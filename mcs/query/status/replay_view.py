@@ -7,8 +7,8 @@ from typing import Final
 
 from rich.console import Console
 
-from mcs.log.moments import ResolvedPointInTime
-from mcs.query.playback import PlaybackStep, LogPlayer
+from mcs.log.points_in_time import ResolvedPointInTime
+from mcs.query.playback import LogPlayer, PlaybackStep
 from mcs.query.status.live_scene import LiveScene, build_cluster_panels, build_pod_rows
 from mcs.query.status.live_view import LiveView
 from mcs.text.amounts import format_clock_time, format_duration
@@ -21,7 +21,9 @@ _MAX_EVENTS: Final = 60
 class ReplayView(LiveView):
     """A live view of a player's clusters, pods and latest events."""
 
-    def __init__(self, console: Console, player: LogPlayer, speed: float, end: ResolvedPointInTime) -> None:
+    def __init__(
+        self, console: Console, player: LogPlayer, speed: float, end: ResolvedPointInTime
+    ) -> None:
         super().__init__(console, self._build_scene)
         self._player = player
         self._speed = speed

@@ -7,7 +7,7 @@ from heapq import merge
 
 import msgspec
 
-from mcs.log.moments import ResolvedPointInTime, read_decision_frame
+from mcs.log.points_in_time import ResolvedPointInTime, read_decision_frame
 from mcs.log.reader import StreamPositions, get_chronological_key, read_timestamp_ns
 from mcs.names import PodKey
 from mcs.planning.forecast import forecast
@@ -64,7 +64,9 @@ class PodExplanation(msgspec.Struct, frozen=True, kw_only=True):
 class PodExplainer:
     """Explains the pods with one name at one point in time. Create one for each request."""
 
-    def __init__(self, log: EventLog, cache: LogCache, moment: ResolvedPointInTime, at: str = "") -> None:
+    def __init__(
+        self, log: EventLog, cache: LogCache, moment: ResolvedPointInTime, at: str = ""
+    ) -> None:
         """Prepare to explain pods at a point in time.
 
         `at` is that point in time as the user wrote it, or an empty string for the present.
@@ -205,7 +207,9 @@ class PodExplainer:
         before = find_placement_options(await self._cache.at(earlier.ends), proxy)
         clusters = compare_placement_options(before, await self._cache.at(self._moment.ends), proxy)
         decisions = {holder.decision for row in clusters for holder in row.holders}
-        times = {each: await read_timestamp_ns(self._log, Stream.DECISIONS, each) for each in decisions}
+        times = {
+            each: await read_timestamp_ns(self._log, Stream.DECISIONS, each) for each in decisions
+        }
         return PodComparison(since_ns=earlier.time_ns, clusters=add_decision_times(clusters, times))
 
     def _find_messages(self, uids: Iterable[str]) -> list[tuple[Stream, int]]:

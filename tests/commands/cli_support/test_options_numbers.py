@@ -9,7 +9,7 @@ from mcs import cli
 from mcs.commands.cli_support.options import MAX_NUMBER
 from mcs.errors import BadSettings
 from mcs.events.decisions import Policy
-from mcs.log.moments import parse_point_in_time
+from mcs.log.points_in_time import parse_point_in_time
 from mcs.text.amounts import format_clock_time, parse_since_ns
 from tests import reference
 from tests.adapters.archive.exports import export_to_folder

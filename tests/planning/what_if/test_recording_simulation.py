@@ -14,7 +14,7 @@ from mcs.events.observations import (
     ProxyDeleting,
     ProxyGone,
 )
-from mcs.log.moments import resolve_point_in_time, parse_point_in_time
+from mcs.log.points_in_time import parse_point_in_time, resolve_point_in_time
 from mcs.log.reader import StreamPositions, fold
 from mcs.planning.estimate.metrics import compute_metrics
 from mcs.planning.estimate.synthetic import MODELS, WorkloadSize, generate_workload

@@ -76,13 +76,33 @@ def test_an_incomplete_cycle_is_reported():
             DifferenceKind.SUBJECT,
             "before it on mcs.dec._._: it refers to none, but the log has 1 (",
         ),
-        (1, {"cycle": 3}, DifferenceKind.CYCLE, "cycle 3 of term 1 is in the place of cycle 2 of term 1"),
-        (1, {"term": 2}, DifferenceKind.CYCLE, "cycle 2 of term 2 is in the place of cycle 2 of term 1"),
+        (
+            1,
+            {"cycle": 3},
+            DifferenceKind.CYCLE,
+            "cycle 3 of term 1 is in the place of cycle 2 of term 1",
+        ),
+        (
+            1,
+            {"term": 2},
+            DifferenceKind.CYCLE,
+            "cycle 2 of term 2 is in the place of cycle 2 of term 1",
+        ),
         (1, {"index": 1}, DifferenceKind.CYCLE, "follows cycle 1, but does not continue it"),
-        (2, {"index": 0}, DifferenceKind.INCOMPLETE, "cycle 2 has 1 of its 2 frames, then cycle 2 begins"),
+        (
+            2,
+            {"index": 0},
+            DifferenceKind.INCOMPLETE,
+            "cycle 2 has 1 of its 2 frames, then cycle 2 begins",
+        ),
         (2, {"state_digest": "x"}, DifferenceKind.CYCLE, "(index 1 of 2) follows cycle 2"),
         (3, {"based_on": 1}, DifferenceKind.BASED_ON, f"previous cycle was already based on {END}"),
-        (3, {"based_on": 99}, DifferenceKind.BASED_ON, f"but OBSERVATIONS ends at {END}: its end is missing"),
+        (
+            3,
+            {"based_on": 99},
+            DifferenceKind.BASED_ON,
+            f"but OBSERVATIONS ends at {END}: its end is missing",
+        ),
     ],
 )
 def test_each_break_of_the_chain_is_reported_with_its_kind(count, fields, flaw, words):

@@ -15,7 +15,13 @@ from mcs.query.audit.findings import (
     VerificationCounts,
     VerificationFindings,
 )
-from mcs.query.audit.report import EXIT_CODES, VerificationVerdict, build_verification_report, get_verification_verdict, format_verification
+from mcs.query.audit.report import (
+    EXIT_CODES,
+    VerificationVerdict,
+    build_verification_report,
+    format_verification,
+    get_verification_verdict,
+)
 
 DIFFERENCE = LogDifference(
     flaw=DifferenceKind.DECISION,

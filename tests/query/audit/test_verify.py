@@ -262,7 +262,11 @@ def test_a_missing_observation_is_reported():
 
     found = first(log)
 
-    assert (found.flaw, found.stream, found.sequence) == (DifferenceKind.MISSING, Stream.OBSERVATIONS, 5)
+    assert (found.flaw, found.stream, found.sequence) == (
+        DifferenceKind.MISSING,
+        Stream.OBSERVATIONS,
+        5,
+    )
 
 
 def test_an_unreadable_decision_is_reported():
@@ -535,7 +539,10 @@ def test_with_trimmed_observations_a_changed_one_is_found_by_the_running_digest(
     later = messages[position].time_ns + 1
     messages[position] = msgspec.structs.replace(messages[position], time_ns=later)
 
-    assert first(log, expected=CHECKPOINT).flaw in {DifferenceKind.OBSERVED, DifferenceKind.CHECKPOINT}
+    assert first(log, expected=CHECKPOINT).flaw in {
+        DifferenceKind.OBSERVED,
+        DifferenceKind.CHECKPOINT,
+    }
 
 
 def test_cycles_after_a_snapshot_are_recomputed():

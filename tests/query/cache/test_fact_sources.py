@@ -41,7 +41,9 @@ def test_the_source_of_a_fact_may_be_a_decision():
     world._append((ClusterRecovered(cluster="c1"),))
     sources = sources_of(world)
 
-    assert sources.find_source(("lost", "c1"), StreamPositions(2, 0)) == MessageRef(Stream.DECISIONS, 2)
+    assert sources.find_source(("lost", "c1"), StreamPositions(2, 0)) == MessageRef(
+        Stream.DECISIONS, 2
+    )
     assert sources.find_source(("lost", "c1"), EVERYTHING).sequence == 3
 
 

@@ -7,14 +7,14 @@ import pytest
 
 from mcs.errors import LogLost
 from mcs.events.observations import Phase
-from mcs.log.moments import ResolvedPointInTime
+from mcs.log.points_in_time import ResolvedPointInTime
 from mcs.log.reader import StreamPositions, fold
 from mcs.log.snapshot_format import encode_snapshot
 from mcs.log.snapshots import format_snapshot_name
 from mcs.ports import Stream
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
-from mcs.projections.usage import to_usage_hours, add_usage_totals
+from mcs.projections.usage import add_usage_totals, to_usage_hours
 from mcs.query.cache import log_cache as module
 from mcs.query.cache.log_cache import LogCache
 from mcs.testing.fork import InlineFork
@@ -220,7 +220,9 @@ async def test_recent_usage_is_available_before_the_whole_log_is_read():
     await whole.follow(live=False)
 
     async def held(past, begin, end):
-        moments = [ResolvedPointInTime(ends=cycles[each], time_ns=0, decided_ns=0) for each in (begin, end)]
+        moments = [
+            ResolvedPointInTime(ends=cycles[each], time_ns=0, decided_ns=0) for each in (begin, end)
+        ]
         before, after = [await past.read_usage(each) for each in moments]
         return to_usage_hours(add_usage_totals(after, before, -1))
 

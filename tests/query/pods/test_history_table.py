@@ -7,7 +7,11 @@ import msgspec
 import pytest
 from rich.console import Console
 
-from mcs.query.pods.history_table import format_short_duration, history_to_json, format_pod_histories
+from mcs.query.pods.history_table import (
+    format_pod_histories,
+    format_short_duration,
+    history_to_json,
+)
 from tests.log_builder import proxy
 from tests.query.pods.test_pod_history import born, history, whole_life
 

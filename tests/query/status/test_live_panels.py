@@ -6,7 +6,7 @@ import pytest
 from rich.console import Console
 
 from mcs.query.status.live_panels import draw
-from mcs.query.status.live_scene import ClusterPanel, PodRow, LiveScene
+from mcs.query.status.live_scene import ClusterPanel, LiveScene, PodRow
 from mcs.query.status.nodes import NodeGroup
 from mcs.text.styled_text import build_text
 

@@ -6,8 +6,8 @@ import pytest
 
 from mcs.events.constraints import Dependency
 from mcs.events.observations import ObjectObserved
-from mcs.log.moments import resolve_point_in_time, parse_point_in_time
-from mcs.log.reader import StreamPositions, read_chronologically, fold
+from mcs.log.points_in_time import parse_point_in_time, resolve_point_in_time
+from mcs.log.reader import StreamPositions, fold, read_chronologically
 from mcs.names import PodKey
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
@@ -100,7 +100,9 @@ async def test_an_explanation_names_the_preempted_pod():
     log.snapshots = None
     cache = LogCache(log, None, InlineFork())
     await cache.follow(live=False)
-    moment = await resolve_point_in_time(log, parse_point_in_time("", 0.0), await StreamPositions.from_log(log), 1_800_000_000)
+    moment = await resolve_point_in_time(
+        log, parse_point_in_time("", 0.0), await StreamPositions.from_log(log), 1_800_000_000
+    )
     for name in ("pod-batch", "pod-report"):
         (pod,) = await PodExplainer(log, cache, moment).explain(PodKey("default", name))
         words = [to_plain_text(line.words) for line in pod.explanation.lines]

@@ -12,7 +12,7 @@ from mcs.ports import Stored
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
 from mcs.query.cache.fact_sources import FactSources, get_line_facts
-from mcs.query.why.explanation import ExplanationBuilder, explain, describe_pod_state
+from mcs.query.why.explanation import ExplanationBuilder, describe_pod_state, explain
 from mcs.text.log_lines import LogFormatter
 from mcs.text.styled_text import to_plain_text
 from tests.log_builder import World, delegate, deleted, node, proxy

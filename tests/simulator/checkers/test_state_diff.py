@@ -133,7 +133,9 @@ def test_i3_wrong_or_corrupt_snapshot_is_a_violation():
     world.checkers.record_snapshot("scheduler-1", good)
     world.checkers.journal.replay_cycles()
     world.tick(times=2)
-    world.checkers.journal.fold_observations_to(world.checkers.journal.replayed, len(world.observations))
+    world.checkers.journal.fold_observations_to(
+        world.checkers.journal.replayed, len(world.observations)
+    )
     assert world.found(end=True) == []
     world.checkers.record_snapshot("scheduler-2", bad)
     world.checkers.record_snapshot("scheduler-3", bad[:-9])

@@ -20,7 +20,9 @@ DELETED = {
 
 
 def troubles(results):
-    return {each.check: each.problems[0].text for each in results if each.level is not CheckSeverity.OK}
+    return {
+        each.check: each.problems[0].text for each in results if each.level is not CheckSeverity.OK
+    }
 
 
 @pytest.mark.real_time

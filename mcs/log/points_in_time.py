@@ -20,7 +20,12 @@ import msgspec
 from mcs.errors import BadFrame, BadSettings, BeforeLog, LogLost, NoSuchMoment
 from mcs.events import codec
 from mcs.events.frames import DecisionFrame
-from mcs.log.reader import StreamPositions, find_last_matching, read_newest_timestamp_ns, read_timestamp_ns
+from mcs.log.reader import (
+    StreamPositions,
+    find_last_matching,
+    read_newest_timestamp_ns,
+    read_timestamp_ns,
+)
 from mcs.ports import EventLog, Stored, Stream
 from mcs.text.amounts import format_clock_time, parse_since_ns
 
@@ -78,7 +83,9 @@ def parse_point_in_time(text: str, now_s: float) -> PointInTimeQuery | None:
         raise BadSettings(f"{error}, or a position: dec:45, cycle:45 or obs:678") from None
 
 
-async def resolve_point_in_time(log: EventLog, asked: PointInTimeQuery | None, ends: StreamPositions, now_s: float) -> ResolvedPointInTime:
+async def resolve_point_in_time(
+    log: EventLog, asked: PointInTimeQuery | None, ends: StreamPositions, now_s: float
+) -> ResolvedPointInTime:
     """Resolve a point in time to a position in the log.
 
     Args:
@@ -106,7 +113,9 @@ async def resolve_point_in_time(log: EventLog, asked: PointInTimeQuery | None, e
             return await _resolve_observation(log, asked.number, ends)
 
 
-async def _resolve_time(log: EventLog, time_ns: int, ends: StreamPositions, now_s: float) -> ResolvedPointInTime:
+async def _resolve_time(
+    log: EventLog, time_ns: int, ends: StreamPositions, now_s: float
+) -> ResolvedPointInTime:
     newest = await read_newest_timestamp_ns(log, ends)
     if time_ns > max(newest, int(now_s * 1e9)):
         when = format_clock_time(time_ns, date=True)
@@ -114,7 +123,9 @@ async def _resolve_time(log: EventLog, time_ns: int, ends: StreamPositions, now_
             f"{when} UTC is in the future: the log ends at {_format_log_time(newest)}"
         )
     decision = await find_last_matching(log, Stream.DECISIONS, ends, lambda s: s.time_ns <= time_ns)
-    observed = await find_last_matching(log, Stream.OBSERVATIONS, ends, lambda s: s.time_ns <= time_ns)
+    observed = await find_last_matching(
+        log, Stream.OBSERVATIONS, ends, lambda s: s.time_ns <= time_ns
+    )
     if decision and (frame := await read_decision_frame(log, decision)).index + 1 < frame.count:
         # The rest of this cycle was stored later, so go back to the end of the previous cycle.
         decision -= frame.index + 1
@@ -123,7 +134,10 @@ async def _resolve_time(log: EventLog, time_ns: int, ends: StreamPositions, now_
         # include the observations that the decision is based on.
         observed = max(observed, (await read_decision_frame(log, decision)).based_on)
     if not decision and not observed:
-        oldest = [await read_timestamp_ns(log, stream, (await log.info(stream)).first) for stream in Stream]
+        oldest = [
+            await read_timestamp_ns(log, stream, (await log.info(stream)).first)
+            for stream in Stream
+        ]
         begins = _format_log_time(min((each for each in oldest if each), default=0))
         raise BeforeLog(
             f"{format_clock_time(time_ns, date=True)} UTC is before the log begins, at {begins}"
@@ -131,7 +145,9 @@ async def _resolve_time(log: EventLog, time_ns: int, ends: StreamPositions, now_
     return await _add_timestamps(log, StreamPositions(decision, observed), time_ns)
 
 
-async def _resolve_decision(log: EventLog, number: int, ends: StreamPositions) -> ResolvedPointInTime:
+async def _resolve_decision(
+    log: EventLog, number: int, ends: StreamPositions
+) -> ResolvedPointInTime:
     await _check_sequence(log, Stream.DECISIONS, number, ends, "decision")
     frame = await read_decision_frame(log, number)
     last = min(number + frame.count - 1 - frame.index, ends.decisions)
@@ -139,7 +155,9 @@ async def _resolve_decision(log: EventLog, number: int, ends: StreamPositions) -
 
 
 async def _resolve_cycle(log: EventLog, number: int, ends: StreamPositions) -> ResolvedPointInTime:
-    last = await find_last_matching(log, Stream.DECISIONS, ends, lambda s: _decode_frame(s).cycle <= number)
+    last = await find_last_matching(
+        log, Stream.DECISIONS, ends, lambda s: _decode_frame(s).cycle <= number
+    )
     if last:
         frame = await read_decision_frame(log, last)
         if frame.cycle == number:
@@ -149,7 +167,9 @@ async def _resolve_cycle(log: EventLog, number: int, ends: StreamPositions) -> R
     raise error(f"there is no cycle {number}: the latest is {newest}")
 
 
-async def _resolve_observation(log: EventLog, number: int, ends: StreamPositions) -> ResolvedPointInTime:
+async def _resolve_observation(
+    log: EventLog, number: int, ends: StreamPositions
+) -> ResolvedPointInTime:
     await _check_sequence(log, Stream.OBSERVATIONS, number, ends, "observation")
     last = await find_last_matching(
         log, Stream.DECISIONS, ends, lambda s: _decode_frame(s).based_on < number
@@ -168,7 +188,9 @@ async def _check_sequence(
         raise error(f"the log has no {noun} {number}: {available}")
 
 
-async def _add_timestamps(log: EventLog, ends: StreamPositions, time_ns: int = 0) -> ResolvedPointInTime:
+async def _add_timestamps(
+    log: EventLog, ends: StreamPositions, time_ns: int = 0
+) -> ResolvedPointInTime:
     """Add timestamps to a position. `time_ns` defaults to the time of its newest message."""
     decided_ns = await read_timestamp_ns(log, Stream.DECISIONS, ends.decisions)
     time_ns = time_ns or await read_newest_timestamp_ns(log, ends)

@@ -3,7 +3,12 @@
 import pytest
 
 from mcs.errors import BadSettings, LogLost, NoSuchMoment
-from mcs.log.moments import PointInTimeKind, PointInTimeQuery, resolve_point_in_time, parse_point_in_time
+from mcs.log.points_in_time import (
+    PointInTimeKind,
+    PointInTimeQuery,
+    parse_point_in_time,
+    resolve_point_in_time,
+)
 from mcs.log.reader import StreamPositions, fold
 from mcs.ports import Stored, Stream
 from mcs.projections.state import State
@@ -38,7 +43,9 @@ def stored(world, sequence, *, later_ns=0):
 async def at(world, text, now_s=NOW_S):
     log = WorldLog(world)
     ends = await StreamPositions.from_log(log.connection)
-    return await resolve_point_in_time(log.connection, parse_point_in_time(text, now_s), ends, now_s)
+    return await resolve_point_in_time(
+        log.connection, parse_point_in_time(text, now_s), ends, now_s
+    )
 
 
 async def place(world, text, now_s=NOW_S):
@@ -117,7 +124,9 @@ async def test_an_incomplete_cycle_is_not_included():
     stream.messages[2] = Stored(3, third.subject, first + 50_000, third.data)
     ends = await StreamPositions.from_log(log.connection)
 
-    moment = await resolve_point_in_time(log.connection, PointInTimeQuery(PointInTimeKind.TIME, first + 10_000), ends, NOW_S)
+    moment = await resolve_point_in_time(
+        log.connection, PointInTimeQuery(PointInTimeKind.TIME, first + 10_000), ends, NOW_S
+    )
 
     assert (moment.ends.decisions, moment.ends.observations) == (1, 11)
 
@@ -162,7 +171,9 @@ async def test_a_trimmed_position_is_rejected():
     ends = await StreamPositions.from_log(log.connection)
 
     with pytest.raises(NoSuchMoment, match="no observation 4: it has 5 to 16"):
-        await resolve_point_in_time(log.connection, PointInTimeQuery(PointInTimeKind.OBSERVATION, 4), ends, NOW_S)
+        await resolve_point_in_time(
+            log.connection, PointInTimeQuery(PointInTimeKind.OBSERVATION, 4), ends, NOW_S
+        )
 
 
 async def test_no_past_point_in_time_can_be_resolved_in_an_empty_log():
@@ -175,9 +186,13 @@ async def test_no_past_point_in_time_can_be_resolved_in_an_empty_log():
 
     assert (now.ends.decisions, now.ends.observations, now.decided_ns) == (0, 0, 0)
     with pytest.raises(NoSuchMoment, match="it has none"):
-        await resolve_point_in_time(log.connection, PointInTimeQuery(PointInTimeKind.DECISION, 1), ends, NOW_S)
+        await resolve_point_in_time(
+            log.connection, PointInTimeQuery(PointInTimeKind.DECISION, 1), ends, NOW_S
+        )
     with pytest.raises(NoSuchMoment, match="it is empty"):
-        await resolve_point_in_time(log.connection, PointInTimeQuery(PointInTimeKind.TIME, 5), ends, NOW_S)
+        await resolve_point_in_time(
+            log.connection, PointInTimeQuery(PointInTimeKind.TIME, 5), ends, NOW_S
+        )
 
 
 async def test_an_unreadable_decision_means_a_damaged_log():
@@ -186,4 +201,6 @@ async def test_an_unreadable_decision_means_a_damaged_log():
     ends = await StreamPositions.from_log(log.connection)
 
     with pytest.raises(LogLost, match="DECISIONS 5 cannot be read"):
-        await resolve_point_in_time(log.connection, PointInTimeQuery(PointInTimeKind.DECISION, 5), ends, NOW_S)
+        await resolve_point_in_time(
+            log.connection, PointInTimeQuery(PointInTimeKind.DECISION, 5), ends, NOW_S
+        )

@@ -16,8 +16,8 @@ from mcs.events.forecasts import Forecast
 from mcs.projections.serialization import dump
 from mcs.testing.fork import InlineFork
 from mcs.testing.virtual_time import run_virtually
-from mcs.ui import questions as page_questions
-from mcs.ui.questions import Simulations
+from mcs.ui import simulations as page_questions
+from mcs.ui.simulations import Simulations
 from mcs.ui.what_if_worker import WhatIfRequest
 from tests.log_builder import node, proxy
 from tests.planning.histories import RunningPodsWorld, generate_busy_log
@@ -130,7 +130,7 @@ def log(tmp_path_factory):
 
 
 async def test_what_ifs_run_one_at_a_time(log, monkeypatch):
-    monkeypatch.setattr("mcs.ui.questions._CANCEL_GRACE_S", 0.0)
+    monkeypatch.setattr("mcs.ui.simulations._CANCEL_GRACE_S", 0.0)
     # The worker must ignore the environment variables of `mcs what-if`.
     monkeypatch.setenv("MCS_WITHOUT", "c9")
     simulations = create_simulations(None, LogSource(folder=log))
@@ -139,7 +139,7 @@ async def test_what_ifs_run_one_at_a_time(log, monkeypatch):
     with pytest.raises(BadSettings, match="another what-if is running"):
         await anext(simulations.what_if({}, b""))
     outcomes = (await last(first))["answer"]["outcomes"]
-    assert [each["name"] for each in outcomes] == ["recorded", "simulated", "binpack, c1 +2"]
+    assert [each["name"] for each in outcomes] == ["recorded", "decided again", "binpack, c1 +2"]
 
 
 @pytest.mark.parametrize(
