@@ -5,12 +5,16 @@ import re
 import subprocess
 import sys
 
+from playwright.async_api import Error as BrowserError
+
 from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.process.clock import SystemClock
 from mcs.query.audit.export import export
 from tests.support.logs import WorldLog
 from tools.installation.browser import launch_browser
+from tools.polling import eventually
 
+NETWORK_CHANGED = "net::ERR_NETWORK_CHANGED"
 MCS = [sys.executable, "-m", "mcs"]
 
 
@@ -51,10 +55,37 @@ async def shown(address, **settings):
                 else None
             ),
         )
-        await page.goto(address)
-        await page.get_by_role("slider").wait_for()
+        await _load(page, address, errors)
         yield page
         assert errors == []
+
+
+async def _load(page, address, errors):
+    """Load the web UI, and load it again if Chromium aborted the attempt.
+
+    Chromium aborts its pending connections, even those to loopback, whenever the host gains or
+    loses an IP address. That happens when a test in another process starts a cluster.
+    """
+    aborted = []
+    page.on("requestfailed", lambda request: aborted.append(request.failure))
+
+    async def is_loaded_or_aborted():
+        return NETWORK_CHANGED in aborted or await page.get_by_role("slider").is_visible()
+
+    async def attempt():
+        aborted.clear()
+        await page.goto("about:blank")
+        errors.clear()
+        try:
+            await page.goto(address)
+        except BrowserError as error:
+            if NETWORK_CHANGED not in str(error):
+                raise
+            return False
+        await eventually(is_loaded_or_aborted, what="the timeline of the web UI", timeout_s=30)
+        return NETWORK_CHANGED not in aborted
+
+    await eventually(attempt, what="a page load without a network change", timeout_s=120)
 
 
 async def exported(world, folder):
