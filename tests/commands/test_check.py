@@ -25,5 +25,5 @@ async def test_a_problem_is_printed_with_its_remedy(tmp_path, as_json):
         assert found["nats-server"]["level"] == "ok"
         assert found["streams"]["problems"][0]["remedy"] == "mcs streams apply"
     else:
-        assert "  ✓ nats-server answers\n" in done.output
+        assert "  ✓ nats-server responds\n" in done.output
         assert "\n      mcs streams apply\n" in done.output

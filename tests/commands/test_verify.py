@@ -100,7 +100,7 @@ def test_a_changed_observation_is_shown_with_the_events_before_it(run, tmp_path)
     code, text, _ = run("--log", folder)
 
     assert code == 7
-    assert "one was removed, changed, swapped or added" in text
+    assert "one was removed, changed, swapped or added" in " ".join(text.split())
     assert "observations_digest" in text
     led = text.partition("Events before it:")[2]
     assert "default/pod-u1" in led

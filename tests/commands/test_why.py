@@ -31,7 +31,8 @@ def test_compare_names_the_pods_that_took_the_free_capacity(tmp_path, capsys, mo
         return capsys.readouterr().out
 
     assert re.search(
-        r"c1 +3 → 0 +namespace default of c1: 2 nodes since 2023-11-14 22:14; 1 node gone", call()
+        r"c1 +3 → 0 +namespace default of c1: 2 nodes since 2023-11-14 22:14; 1 node removed",
+        call(),
     )
     (story,) = json.loads(call("--json"))
     (row,) = story["compared"]["clusters"]

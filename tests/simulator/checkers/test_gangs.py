@@ -6,7 +6,7 @@ from mcs.kubernetes.kinds import PODS
 from mcs.kubernetes.pods.pod_groups import ONE_CLUSTER, SPREAD
 from tests.log_builder import node
 from tests.simulator.checkers.checked_world import KEYS, container
-from tests.simulator.checkers.test_final_state import Ends
+from tests.simulator.checkers.test_final_state import FinalWorld
 
 INCOMPLETE = "its group waits for members: 2 are placed together, or none"
 PARTLY = "not enough capacity for the whole group"
@@ -14,7 +14,7 @@ PARTLY = "not enough capacity for the whole group"
 
 async def group(*names, cpu="600m", where=ONE_CLUSTER, clusters=("c1",), **fields):
     """Create clusters with one CPU each, and the named members of a gang of size two."""
-    world = Ends(*clusters)
+    world = FinalWorld(*clusters)
     for cluster in clusters:
         await world.add_node_to_cluster(cluster=cluster)
         world.join(cluster, node(cpu=1000))
