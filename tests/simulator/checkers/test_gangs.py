@@ -31,12 +31,12 @@ async def join(world, *names, cpu="600m", where=ONE_CLUSTER, **fields):
 async def show_reasons(world, *names, **reasons):
     message = "; ".join(f"{cluster}: {reason}" for cluster, reason in reasons.items())
     for name in names:
-        await world.says(f"no cluster takes the pod: {message}", name=name)
+        await world.set_waiting_reason(f"no cluster takes the pod: {message}", name=name)
 
 
 async def test_incomplete_gang_may_report_missing_members():
     world = await group("p")
-    await world.says(INCOMPLETE)
+    await world.set_waiting_reason(INCOMPLETE)
 
     assert world.ends() == []
 
@@ -44,7 +44,7 @@ async def test_incomplete_gang_may_report_missing_members():
 async def test_i2_complete_gang_that_reports_missing_members_is_a_violation():
     world = await group("p", "q")
     for name in ("p", "q"):
-        await world.says(INCOMPLETE, name=name)
+        await world.set_waiting_reason(INCOMPLETE, name=name)
 
     assert all("which is wrong" in text for text in world.ends())
     assert len(world.ends()) == 2
@@ -53,7 +53,7 @@ async def test_i2_complete_gang_that_reports_missing_members_is_a_violation():
 async def test_i2_ungrouped_pod_that_reports_missing_members_is_a_violation():
     world = await group()
     await world.proxy()
-    await world.says(INCOMPLETE)
+    await world.set_waiting_reason(INCOMPLETE)
 
     assert "which is wrong: None" in world.ends()[0]
 
@@ -61,7 +61,7 @@ async def test_i2_ungrouped_pod_that_reports_missing_members_is_a_violation():
 async def test_terminating_pod_does_not_count_as_a_gang_member():
     world = await group("p", "q")
     await world.clusters["c1"].delete(PODS, "q", namespace="default", grace_s=0)
-    await world.says(INCOMPLETE)
+    await world.set_waiting_reason(INCOMPLETE)
 
     assert [text for text in world.ends() if "/p " in text] == []
 
