@@ -25,7 +25,7 @@ _CHECKPOINT_PATTERN: Final = re.compile(r"(\d{1,20}):([0-9a-f]{32})?:(\d{1,20}):
 
 
 class Checkpoint(msgspec.Struct, frozen=True):
-    """A position in both streams, with the digests that identify their content up to it.
+    """A position in both streams, with digests of all messages up to that position.
 
     Attributes:
         decided: The last message of DECISIONS. `LogPosition()` stands for an empty stream.
@@ -57,7 +57,7 @@ class Checkpoint(msgspec.Struct, frozen=True):
             bool(last.sequence) != bool(last.digest)
             for last in (checkpoint.decided, checkpoint.observed)
         ):
-            raise BadSettings(f"{text!r} is not a checkpoint: a part of it is missing")
+            raise BadSettings(f"{text!r} is not a checkpoint: a sequence or a digest is missing")
         return checkpoint
 
     def __str__(self) -> str:
@@ -65,12 +65,12 @@ class Checkpoint(msgspec.Struct, frozen=True):
         return ":".join(f"{last.sequence}:{last.digest}" for last in ends)
 
     def decide(self, sequence: int, subject: str, data: bytes) -> Checkpoint:
-        """Return the checkpoint after one more message of DECISIONS."""
+        """Return a new checkpoint that also covers the next message of DECISIONS."""
         last = LogPosition(sequence=sequence, digest=digest(subject, data))
         return Checkpoint(decided=last, observed=self.observed)
 
     def observe(self, sequence: int, subject: str, time_ns: int, data: bytes) -> Checkpoint:
-        """Return the checkpoint after one more message of OBSERVATIONS.
+        """Return a new checkpoint that also covers the next message of OBSERVATIONS.
 
         `time_ns` is the time at which the NATS server stored the message.
         """

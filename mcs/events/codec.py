@@ -87,7 +87,10 @@ def decode_observation(subject: str, data: bytes) -> tuple[ObservationFrame, tup
         frame, unknown = _decode_observation_leniently(data)
     # NATS grants permissions by subject, so only the subject proves which cluster wrote the frame.
     if (frame.cluster, frame.channel) != (cluster, channel):
-        raise BadFrame(f"frame of {frame.cluster}/{frame.channel} on subject {subject}")
+        raise BadFrame(
+            f"the frame names cluster {frame.cluster} and channel {frame.channel}, "
+            f"which do not match its NATS subject {subject}"
+        )
     return frame, unknown
 
 

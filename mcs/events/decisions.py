@@ -9,7 +9,7 @@ from mcs.events.observations import DelegateObserved, End
 
 
 class Exclusion(StrEnum):
-    """The reason why a filter excludes a cluster, or all of its nodes.
+    """The reason why a scheduling filter rules out a cluster, or all of its nodes, for a pod.
 
     The values are stored in the log. Some reasons come with an `Excluded.detail`.
 
@@ -75,13 +75,15 @@ class Fits(Part, tag="fits", tag_field="verdict", frozen=True, kw_only=True):
 
 
 class Insufficient(Part, tag="insufficient", tag_field="verdict", frozen=True, kw_only=True):
-    """The verdict that no eligible node has enough of `resource` free."""
+    """The verdict that no eligible node has enough free capacity of the named resource."""
 
     resource: str
 
 
 class Excluded(Part, tag="excluded", tag_field="verdict", frozen=True, kw_only=True, order=True):
-    """The verdict that a filter excludes the cluster until the pod or the cluster changes.
+    """The verdict that a scheduling filter rules out the cluster for the pod.
+
+    The verdict holds until the pod or the cluster changes.
 
     Attributes:
         reason: The filter that excludes the cluster.
@@ -101,13 +103,16 @@ Verdict = Fits | Insufficient | Excluded | GroupTooLarge
 
 
 class Incomplete(Part, tag="incomplete", tag_field="verdict", frozen=True, kw_only=True):
-    """The verdict that fewer than `size` members of the pod's group are waiting or placed."""
+    """The verdict that a pod group cannot be placed, because it has too few members so far.
+
+    Fewer than `size` members are waiting or placed.
+    """
 
     size: Count
 
 
 class BeyondBudget(Part, tag="beyond-budget", tag_field="verdict", frozen=True, kw_only=True):
-    """The verdict that the placements of the pod's group exceed the size limits of a cycle."""
+    """The verdict that a pod group needs more decisions than one cycle is allowed to write."""
 
 
 GroupVerdict = Incomplete | BeyondBudget
@@ -158,13 +163,17 @@ class SchedulerClaimed(Event, tag="scheduler.claimed", frozen=True, kw_only=True
 
 
 class SchedulerHeartbeat(Event, tag="scheduler.heartbeat", frozen=True, kw_only=True):
-    """A record that the active scheduler has read the observations up to the frame's `based_on`."""
+    """A sign of life from the active scheduler, written when it has nothing to decide.
+
+    It records that the scheduler has read the observations up to the frame's `based_on`.
+    """
 
 
 class PolicyActivated(Event, tag="policy.activated", frozen=True, kw_only=True):
-    """The decision that a version of the rules and a policy apply from this cycle on.
+    """The decision that puts a policy and a version of the scheduling logic into effect.
 
-    Agents may then write events up to the version `schema`.
+    Both apply from this cycle on. `rules` is the version of the logic. Agents may then write events
+    up to the version `schema`.
     """
 
     rules: Count
@@ -264,7 +273,7 @@ class DelegateUpdated(PlacementDecision, tag="delegate.updated", frozen=True, kw
 
 
 class ProxyEvicted(ProxyDecision, tag="proxy.evicted", frozen=True, kw_only=True):
-    """The decision to delete a proxy because something other than mcs deletes its delegate.
+    """The decision to delete a proxy because its delegate is being deleted from outside mcs.
 
     The proxy's controller can then replace it.
     """
@@ -277,8 +286,7 @@ class ProxyReleased(ProxyDecision, tag="proxy.released", frozen=True, kw_only=Tr
     """The decision to remove a proxy's finalizer.
 
     Either no delegate is left, or an operator chose not to wait for it. `placement` is the proxy's
-    last
-    placement, if it had one.
+    last placement, if it had one.
     """
 
     placement: str = ""
@@ -305,7 +313,7 @@ class ClusterRemoved(Event, tag="cluster.removed", frozen=True, kw_only=True):
 
 
 class KnownCluster(Part, frozen=True, kw_only=True):
-    """A cluster as its last join described it, with the decisions made about it since."""
+    """A cluster's identity from its last join, and whether the cluster is lost or removed."""
 
     name: str
     uid: str
@@ -318,7 +326,7 @@ class KnownCluster(Part, frozen=True, kw_only=True):
 
 
 class CompactionStarted(Event, tag="compaction.started", frozen=True, kw_only=True):
-    """The start of a compaction, at which a trimmed log can later begin.
+    """The event that starts a compaction. The log can later be trimmed up to this event.
 
     From here on, the scheduler restates everything that is still needed of earlier events.
 
@@ -338,8 +346,7 @@ class PlacementRestated(PlacementDecision, tag="placement.restated", frozen=True
     """A summary of all earlier events about a placement, written during a compaction.
 
     The fields mirror those of `mcs.projections.placement.Placement`. `decided` is the sequence of
-    the
-    original decision, and `node` is the virtual node of its withdrawal, if any.
+    the original decision, and `node` is the virtual node of its withdrawal, if any.
     """
 
     decided: Count
@@ -358,7 +365,10 @@ class PlacementRestated(PlacementDecision, tag="placement.restated", frozen=True
 
 
 class CompactionCompleted(Event, tag="compaction.completed", frozen=True, kw_only=True):
-    """The end of a compaction, after which readers need no decision before sequence `started`."""
+    """The event that ends a compaction, after which older decisions are not needed.
+
+    `started` is the sequence at which the compaction began. Readers need no decision before it.
+    """
 
     started: Count
 

@@ -32,9 +32,10 @@ def _strip_delays(event: Observation) -> tuple[Observation, ...]:
 
 
 def _strip_local_pods(event: Observation) -> tuple[Observation, ...]:
-    """Remove `may_stay`, because schedulers before schema 3 create a delegate for every pod.
+    """Clear the flag that lets a pod run without a delegate, which schema 3 added.
 
-    Without the field, their decisions can be recomputed.
+    The flag is `may_stay`. Earlier schedulers create a delegate for every pod. Without the field,
+    their decisions can be recomputed.
     """
     if isinstance(event, ProxyObserved) and event.may_stay:
         return (msgspec.structs.replace(event, may_stay=False),)
@@ -78,7 +79,7 @@ def _strip_priorities(event: Observation) -> tuple[Observation, ...]:
 
 
 def _strip_priority_class_sources(event: Observation) -> tuple[Observation, ...]:
-    """Remove the sources that may use a PriorityClass, which older schedulers cannot parse.
+    """Remove a PriorityClass's list of allowed sources, which older schedulers cannot parse.
 
     Such a scheduler may place a pod with a closed class. The executor then rejects the pod.
     """
@@ -101,7 +102,7 @@ Add an entry when a new schema adds a tag, or a field that older schedulers must
 
 
 def downgrade(event: Observation, schema: int) -> tuple[Observation, ...]:
-    """Return the events that represent an observation in the given schema version."""
+    """Convert an observation into the equivalent events of an older schema version."""
     events: tuple[Observation, ...] = (event,)
     for newer in range(SCHEMA, schema, -1):
         step = DOWNGRADES.get(newer)

@@ -25,8 +25,7 @@ class Event(
     """The base class of observations and decisions.
 
     The `tag` of a subclass is its name in the log, such as `proxy.observed`. Events are never part
-    of a
-    reference cycle, so the garbage collector does not track them.
+    of a reference cycle, so the garbage collector does not track them.
     """
 
 

@@ -42,7 +42,7 @@ class ObservationFrame(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class DecisionFrame(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """The decisions of one cycle for one subject.
+    """A frame with the decisions that one cycle writes to one NATS subject.
 
     Attributes:
         index: The position of the frame in its cycle, counted from 0.
@@ -76,11 +76,10 @@ def digest(subject: str, data: bytes) -> str:
 
 
 def running_digest(before: str, sequence: int, subject: str, time_ns: int, data: bytes) -> str:
-    """Return the digest of a whole stream after one more message.
+    """Extend the cumulative digest of a stream by its next message, and return the result.
 
     `before` is the running digest up to the previous message. `time_ns` is the time at which the
-    NATS
-    server stored the message.
+    NATS server stored the message.
     """
     hashed = hashlib.blake2b(
         f"{before}\n{sequence}\n{subject}\n{time_ns}\n".encode(), digest_size=16

@@ -28,7 +28,7 @@ _PRIORITY_CLASS: Final = re.compile(
 
 
 class AllowedSources(msgspec.Struct, frozen=True):
-    """The source clusters whose pods may use a Namespace, ServiceAccount or claim of a target.
+    """The source clusters whose pods may use a Namespace, ServiceAccount or PVC of a target.
 
     Attributes:
         names: The cluster names. `ALL` stands for every cluster.
@@ -60,21 +60,24 @@ class ReportedPriorityClass(msgspec.Struct, frozen=True, kw_only=True):
     refused: frozenset[str] = frozenset()
 
     def is_open_to(self, source: str) -> bool:
-        """Return whether pods of the source cluster may use the class."""
+        """Return whether pods of the source cluster may use this PriorityClass."""
         return source not in self.refused and (self.only is None or source in self.only)
 
 
 @lru_cache(maxsize=1024)
 def parse_allowed_sources(value: str) -> AllowedSources:
-    """Decode the value of a Namespace, a ServiceAccount or a PersistentVolumeClaim."""
-    # The Pod Security level follows the semicolon. It is reported only so that a change of the
-    # level counts as a change of the Namespace.
+    """Parse the allowed source clusters from a reported Namespace, ServiceAccount or PVC."""
+    # In a Namespace's value, the text after the semicolon is the Pod Security level. It is ignored
+    # here. Agents include it only so that a new level counts as a change of the Namespace.
     return AllowedSources(frozenset(value.partition(";")[0].split(",")))
 
 
 @lru_cache(maxsize=1024)
 def parse_priority_class(value: str) -> ReportedPriorityClass:
-    """Decode the value of a PriorityClass. Malformed text gives a class without a priority."""
+    """Parse the text in which an agent reports a PriorityClass.
+
+    Malformed text gives a class without a priority.
+    """
     is_default = ";default" in value
     match = _PRIORITY_CLASS.match(value)
     if match is None:
@@ -90,12 +93,15 @@ def parse_priority_class(value: str) -> ReportedPriorityClass:
 
 
 def strip_class_sources(value: str) -> str:
-    """Return the value of a PriorityClass without its list of sources, which schema 6 added."""
+    """Remove the list of source clusters from the text that reports a PriorityClass.
+
+    Schema 6 added this list.
+    """
     return value.partition(";only=")[0].partition(";except=")[0]
 
 
 def find_default_class_name(classes: Mapping[str, ReportedPriorityClass]) -> str | None:
-    """Return the name of the class that pods without a class get, or None if there is none.
+    """Return the name of the default PriorityClass, or None if there is no default.
 
     If several classes are the default, Kubernetes uses the one with the lowest priority.
     """

@@ -71,7 +71,7 @@ class ResyncStarted(Event, tag="resync.started", frozen=True, kw_only=True):
 
 
 class ResyncCompleted(Event, tag="resync.completed", frozen=True, kw_only=True):
-    """The end of the full resync that began at sequence `started`."""
+    """The end of a full resync. `started` is the sequence at which the resync began."""
 
     started: Count
 
@@ -138,8 +138,7 @@ class PodsObserved(Event, tag="pods.observed", frozen=True, kw_only=True):
 
     `uid`, `name`, `namespace`, `node` and `request` have one entry for each pod. The last three are
     indexes into `namespaces`, `nodes` and `requests`, whose values many pods share. `priorities`
-    has
-    one entry for each entry of `requests`, or is empty if all pods have priority 0.
+    has one entry for each entry of `requests`, or is empty if all pods have priority 0.
     """
 
     uid: tuple[str, ...]
@@ -154,7 +153,7 @@ class PodsObserved(Event, tag="pods.observed", frozen=True, kw_only=True):
 
     @property
     def fits(self) -> bool:
-        """Whether all columns have the same length and every index is in range."""
+        """Whether the event is well formed, with columns of equal length and valid indexes."""
         if len(self.priorities) not in {0, len(self.requests)}:
             return False
         columns = (self.name, self.namespace, self.node, self.request)
@@ -168,7 +167,10 @@ class PodsObserved(Event, tag="pods.observed", frozen=True, kw_only=True):
         )
 
     def each(self) -> Iterator[PodObserved]:
-        """Yield one `PodObserved` for each pod. The caller must check `fits` first."""
+        """Yield one `PodObserved` for each pod in this event.
+
+        The caller must first check with `fits` that the event is well formed.
+        """
         for uid, name, namespace, node, request in zip(
             self.uid, self.name, self.namespace, self.node, self.request, strict=True
         ):
@@ -183,13 +185,16 @@ class PodsObserved(Event, tag="pods.observed", frozen=True, kw_only=True):
 
 
 class PodGone(Event, tag="pod.gone", frozen=True, kw_only=True):
-    """A report that an unmanaged pod ended or was deleted, which frees its resources."""
+    """A report that a pod that mcs does not manage has ended or was deleted.
+
+    The resources of the pod are then free.
+    """
 
     uid: str
 
 
 class ObjectObserved(Event, tag="object.observed", frozen=True, kw_only=True):
-    """A report that an object which delegates can refer to was added or changed.
+    """A report that an object that pods use, such as a ServiceAccount, was added or changed.
 
     Attributes:
         kind: The Kubernetes kind.
@@ -206,7 +211,7 @@ class ObjectObserved(Event, tag="object.observed", frozen=True, kw_only=True):
 
 
 class ObjectGone(Event, tag="object.gone", frozen=True, kw_only=True):
-    """A report that delegates can no longer refer to an object.
+    """A report that an object such as a ServiceAccount is no longer available to delegates.
 
     If the object is a Namespace, all objects in it are gone too.
     """
@@ -263,8 +268,7 @@ class ProxyDeleting(Event, tag="proxy.deleting", frozen=True, kw_only=True):
     """A report that the deletion of a proxy was requested.
 
     `grace_s` is the grace period, or None for the pod's own. None is needed because Kubernetes
-    always
-    sets 0 for a pod that was never bound.
+    always sets 0 for a pod that was never bound.
     """
 
     uid: str
@@ -327,7 +331,7 @@ class DelegateObserved(Event, tag="delegate.observed", frozen=True, kw_only=True
 
 
 class KubernetesEvent(Part, frozen=True, kw_only=True):
-    """A Kubernetes Event (`v1`) about a delegate, reported by `component`."""
+    """A Kubernetes Event (`v1`) about a delegate, such as one from the kubelet."""
 
     reason: str
     message: str = ""
@@ -344,7 +348,7 @@ class DelegateReported(Event, tag="delegate.reported", frozen=True, kw_only=True
 
 
 class DelegateConnected(Event, tag="delegate.connected", frozen=True, kw_only=True):
-    """A report that the source opened a connection to a delegate.
+    """A report that the source opened an exec, attach or port-forward session to a delegate.
 
     The subresource is `exec`, `attach` or `portforward`.
     """
@@ -400,11 +404,11 @@ class DelegateGone(Event, tag="delegate.gone", frozen=True, kw_only=True):
 
 
 class Ticked(Event, tag="clock.ticked", frozen=True, kw_only=True):
-    """A clock tick, which advances log time.
+    """An event that the scheduler appends so that time advances for readers of the log.
 
     The scheduler appends one after a second without other messages, or after many messages.
-    `decision`
-    is the last decision that it had appended, so that a later scheduler notices if that is lost.
+    `decision` is the last decision that it had appended, so that a later scheduler notices if that
+    is lost.
     """
 
     decision: LogPosition = LogPosition()
@@ -451,8 +455,11 @@ class Unknown(Part, frozen=True, kw_only=True):
 
     @property
     def named(self) -> str:
-        """The tag if it is well formed, or a placeholder, because a writer can send any text."""
-        # This text enters the state digest, so it must not change.
+        """The event's type name, or a placeholder if that name is malformed.
+
+        The name is validated because a writer can send any text.
+        """
+        # The placeholder "(no tag)" is hashed into the state digest, so it must not be reworded.
         return self.tag if _TAG.match(self.tag) else "(no tag)"
 
 

@@ -53,12 +53,15 @@ def operator(verb: str) -> str:
 
 
 def decision(target: str = "", source: str = "") -> str:
-    """Return the subject of decisions about a target and a source, either of which can be empty."""
+    """Return the NATS subject for decisions about a target and a source cluster.
+
+    Either name can be empty.
+    """
     return f"mcs.dec.{target or NO_CLUSTER}.{source or NO_CLUSTER}"
 
 
 def control(asked: str, asker: str, what: str) -> str:
-    """Return the subject of a request.
+    """Return the NATS subject on which an agent or a scheduler sends a request.
 
     Args:
         asked: The recipient, which is a cluster or `SCHEDULER`.
@@ -74,18 +77,18 @@ def asker(control: str) -> str:
 
 
 def incoming(control: str) -> str:
-    """Return the subject on which a request arrives in a cluster with its own NATS account.
+    """Convert a request's subject to the subject on which the recipient's account receives it.
 
-    The subject differs from the sender's because an account cannot import and export the same
-    subject.
+    This applies to a cluster that has its own NATS account. The subject differs from the sender's
+    because an account cannot import and export the same subject.
     """
     return control.replace("mcs.ctl.", _INCOMING, 1)
 
 
 def control_of(incoming: str) -> str:
-    """Return the subject that the sender used, given the result of `incoming`.
+    """Convert the subject on which a request arrived back to the subject that the sender used.
 
-    Any other subject is returned unchanged.
+    This is the inverse of `incoming`. Any other subject is returned unchanged.
     """
     return (
         incoming.replace(_INCOMING, "mcs.ctl.", 1) if incoming.startswith(_INCOMING) else incoming
@@ -131,7 +134,10 @@ def parse_decision(subject: str) -> tuple[str, str]:
 
 
 def is_heartbeat(subject: str) -> bool:
-    """Return whether a subject carries only clock ticks, or joins, heartbeats and shutdowns."""
+    """Return whether a subject carries only liveness events, such as heartbeats and ticks.
+
+    Joins and shutdowns of agents share the subject of the heartbeats.
+    """
     return subject == TICKS or subject.endswith(f".{CLUSTER}")
 
 

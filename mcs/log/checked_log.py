@@ -1,4 +1,4 @@
-"""Loss detection: an event log wrapper that checks the log against messages it has seen.
+"""A wrapper of the event log that detects when NATS has lost messages that were seen before.
 
 A NATS server that does not sync every write can restart with fewer messages than it acknowledged.
 A different log can also appear at the same address. To an agent, both cases look like decisions to
@@ -27,19 +27,19 @@ from mcs.events.frames import digest
 from mcs.log.cross_checks import check_based_on
 from mcs.ports import Clock, EventLog, Reader, Stored, Stream, StreamInfo
 
-# A NATS server cannot restart faster than this.
+# The shortest time in which a NATS server can restart.
 RESTART_S: Final = 0.5
-# The delay before a failed check is repeated. A newly elected stream leader may still be catching
-# up.
+# The delay before a failed check for lost messages is repeated. The first failure may be a false
+# alarm from a newly elected JetStream leader that is still catching up.
 RECHECK_DELAY_S: Final = 0.5
-# Decisions refer to observations. Reading the end of DECISIONS first guarantees that an intact
-# OBSERVATIONS stream contains everything they refer to.
+# Decisions refer to earlier observations. The end of DECISIONS is read first, so that every
+# observation they refer to is already in OBSERVATIONS, unless it was lost.
 _CHECK_ORDER: Final = (Stream.DECISIONS, Stream.OBSERVATIONS)
 _logger = logging.getLogger(__name__)
 
 
 class StreamFingerprint(msgspec.Struct, frozen=True):
-    """The identity of a stream, and a fingerprint of the last message that was seen in it.
+    """A stream's id and a fingerprint of the last message that this process saw in the stream.
 
     Attributes:
         identity: The random id of the stream.
@@ -55,12 +55,15 @@ class StreamFingerprint(msgspec.Struct, frozen=True):
     time_ns: int = 0
     subject: str = ""
 
-    def matches(self, stored: Stored | None) -> bool:
-        """Return whether `stored`, which was read at this position, matches the fingerprint."""
-        if stored is None:
+    def matches(self, message: Stored | None) -> bool:
+        """Return whether a message read from the log is the message that was fingerprinted.
+
+        `message` must have been read at the position of this fingerprint.
+        """
+        if message is None:
             return not self.digest
-        same = self.digest in {"", digest(stored.subject, stored.data)}
-        return same and self.time_ns in {0, stored.time_ns}
+        same = self.digest in {"", digest(message.subject, message.data)}
+        return same and self.time_ns in {0, message.time_ns}
 
 
 class CheckedLog:
@@ -91,13 +94,15 @@ class CheckedLog:
         self._reset = f"if this log is the right one, {reset}"
         self._partial = partial
         self._cross_check = cross_check
-        # For each stream, the disconnect count and the monotonic time when a message was last
-        # recorded.
+        # For each stream, the number of NATS disconnects and the monotonic time at which its newest
+        # message was seen.
         self._recorded_at: dict[Stream, tuple[int, float]] = {}
-        # Older known messages that must still be verified, because a server may have restarted.
+        # Messages that were seen before a possible NATS restart. The next check must confirm that
+        # the log still contains them.
         self._unverified: dict[Stream, list[StreamFingerprint]] = {stream: [] for stream in Stream}
         self._checking = asyncio.Lock()
-        # The disconnect count at the last successful check. None forces a new check.
+        # The number of NATS disconnects at the last successful check for lost messages. None forces
+        # a check before the next append.
         self._checked: int | None = None
 
     @property
@@ -108,7 +113,7 @@ class CheckedLog:
     async def append(
         self, messages: Sequence[tuple[str, bytes]], *, expected_last: int | None = None
     ) -> int:
-        """Append messages, after checking for lost messages if a server may have restarted.
+        """Append messages. If NATS may have restarted, first check that it lost no messages.
 
         This method raises the exceptions of both `EventLog.append` and `check`.
         """
@@ -124,12 +129,12 @@ class CheckedLog:
         return last
 
     async def read(self, stream: Stream, *, after: int = 0, subject: str = "") -> Reader:
-        """Open a reader that records the newest message it returns, for later checks."""
+        """Open a reader, and remember its newest message so that its loss can be detected."""
         reader = await self._log.read(stream, after=after, subject=subject)
         return _RecordingReader(reader, self._record_stored)
 
     async def info(self, stream: Stream) -> StreamInfo:
-        """Return a stream's sequence range and identity, after checking the identity.
+        """Return a stream's sequence range and id, and check that the stream was not replaced.
 
         Raises:
             LogLost: The stream does not exist, or was replaced.
@@ -141,7 +146,7 @@ class CheckedLog:
         return info
 
     async def get(self, stream: Stream, sequence: int, subject: str = "") -> Stored | None:
-        """Return the message at `sequence`, or None, and record it for later checks."""
+        """Return the message at `sequence` or None, and remember the message to detect its loss."""
         stored = await self._log.get(stream, sequence, subject)
         if stored is not None:
             self._record_stored(stored)
@@ -152,7 +157,7 @@ class CheckedLog:
         return await self._log.last(stream, subject)
 
     async def check(self) -> Mapping[Stream, StreamInfo]:
-        """Check that both streams still contain the messages seen earlier, and return their info.
+        """Check that neither stream has lost messages, and return each stream's `StreamInfo`.
 
         Raises:
             LogLost: Two consecutive checks found that acknowledged messages are missing, or that a
@@ -177,7 +182,7 @@ class CheckedLog:
         return True
 
     async def watch(self, every_s: float) -> None:
-        """Check the log immediately and then every `every_s` seconds, until cancelled.
+        """Check the log for lost messages now and every `every_s` seconds, until cancelled.
 
         Raises:
             LogLost: The log lost messages or was replaced.
@@ -192,7 +197,7 @@ class CheckedLog:
             self._record(stored.sequence, stored.subject, stored.data, stored.time_ns)
 
     def _record(self, sequence: int, subject: str, data: bytes, time_ns: int = 0) -> None:
-        """Record a newer message as the last one seen in its stream.
+        """Remember a message as the newest one seen in its stream, unless a newer one is known.
 
         If a server may have restarted since the previous message, that message is kept for one more
         check. The log could have lost it before it stored the newer message.
@@ -213,8 +218,8 @@ class CheckedLog:
 
     async def _check_once(self) -> Mapping[Stream, StreamInfo]:
         disconnects = self._log.disconnects
-        # Take copies first. Messages that are recorded while this check awaits may be newer than
-        # the stream info below, and would look lost.
+        # Copy the fingerprints before the first await. A message that another task sees during this
+        # check may be newer than the stream info read below, and would wrongly look lost.
         known, unverified = (
             dict(self.known),
             {each: list(self._unverified[each]) for each in Stream},
@@ -224,8 +229,8 @@ class CheckedLog:
         for stream, info in streams.items():
             for older in unverified[stream]:
                 await self._verify_message(stream, info, older)
-                # Remove each one immediately, so that progress is kept if the log becomes
-                # unavailable during this loop.
+                # Remove each fingerprint as soon as it is verified, so that the next check need not
+                # repeat it if the log becomes unavailable during this loop.
                 self._unverified[stream].remove(older)
             ends[stream] = await self._verify_message(
                 stream, info, known.get(stream, StreamFingerprint(info.identity))
@@ -236,8 +241,8 @@ class CheckedLog:
         await check_based_on(self._log, ends[Stream.DECISIONS], observed)
         if self._cross_check is not None:
             await self._cross_check()
-        # Advance the known positions only after all checks have passed. If one stream is damaged,
-        # new messages in the other stream must not be trusted.
+        # Update the fingerprints only after both streams have passed all checks. If one stream is
+        # damaged, new messages in the other stream must not be trusted.
         for stream, info in streams.items():
             self.known.setdefault(stream, StreamFingerprint(info.identity))
             if (end := ends[stream]) is not None:
@@ -246,7 +251,10 @@ class CheckedLog:
         return streams
 
     def _replace_known(self, stream: Stream, end: Stored) -> None:
-        """Advance to a message that was just checked, without keeping the older one."""
+        """Remember `end` as the newest message seen in a stream, after a successful loss check.
+
+        Unlike `_record`, this does not keep the previous message for another check.
+        """
         known = self.known[stream]
         if end.sequence >= known.position:
             message_digest = digest(end.subject, end.data)
@@ -257,12 +265,15 @@ class CheckedLog:
     async def _verify_message(
         self, stream: Stream, info: StreamInfo, known: StreamFingerprint
     ) -> Stored | None:
-        """Check that a known message is still stored, and return it, or None if it was trimmed."""
+        """Check that the log still contains a message that was seen earlier.
+
+        Return the message, or None if it was trimmed.
+        """
         self._check_identity(stream, info, known)
         if info.last < known.position:
             raise LogLost(
-                f"{stream} ends at {info.last}, but message {known.position} was seen earlier: "
-                f"the log lost acknowledged {stream.lower()}; {REMEDY}"
+                f"{stream} ends at message {info.last}, but message {known.position} was seen "
+                f"earlier: the log lost acknowledged {stream.lower()}; {REMEDY}"
             )
         if known.position < max(info.first, 1):
             return None
@@ -270,8 +281,9 @@ class CheckedLog:
         stored = await self._log.get(stream, known.position, subject)
         if not known.matches(stored):
             raise LogLost(
-                f"{stream} {known.position} differs from the message that was seen there earlier: "
-                f"the log lost acknowledged {stream.lower()} and reused their sequences; {REMEDY}"
+                f"the message at {stream} {known.position} differs from the message that was seen "
+                f"at this sequence earlier: the log lost acknowledged {stream.lower()} and reused "
+                f"their sequences; {REMEDY}"
             )
         return stored
 
@@ -296,7 +308,7 @@ class _RecordingReader:
         return self._reader.position
 
     async def next(self, *, limit: int = 1000, timeout_s: float | None = None) -> list[Stored]:
-        """Return the next messages, and record the last one."""
+        """Return the next batch of messages, and pass the last message to the callback."""
         messages = await self._reader.next(limit=limit, timeout_s=timeout_s)
         if messages:
             self._record(messages[-1])

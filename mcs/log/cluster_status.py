@@ -81,7 +81,10 @@ class ClusterStatus:
 
     @property
     def newest_based_on(self) -> int:
-        """The last observation that the newest federation-wide decision was based on."""
+        """The sequence of the last observation that preceded the newest federation-wide decision.
+
+        This is the `based_on` of that decision's frame.
+        """
         return self._consumer.newest_based_on
 
     def subscribe(self, listener: ClusterStatusListener) -> None:
@@ -89,7 +92,7 @@ class ClusterStatus:
         self._listeners.append(listener)
 
     def subscribe_schema(self, set_schema: Callable[[int], None]) -> None:
-        """Call `set_schema` with the active schema now, and again whenever one is activated.
+        """Call `set_schema` with the active event schema version, now and at each activation.
 
         The value is capped at the newest schema that this version supports. Call this method after
         `caught_up` is set.
@@ -106,7 +109,10 @@ class ClusterStatus:
         await self._consumer.run(self._fold)
 
     def _apply_schema(self) -> None:
-        """Pass on the schema to write, which is an older one if the scheduler is not upgraded."""
+        """Notify the subscriber of the event schema version that this agent must write.
+
+        The version is older than the agent's own if the scheduler is not upgraded yet.
+        """
         if not self.schema:
             return
         if self.schema < SCHEMA:
@@ -120,9 +126,10 @@ class ClusterStatus:
             self._set_schema(min(self.schema, SCHEMA))
 
     def _fold_compaction(self, sequence: int, based_on: int, event: CompactionStarted) -> None:
-        """Fold a compaction's summary of earlier decisions, which may have been trimmed.
+        """Take the cluster statuses and the schema version from the start event of a compaction.
 
-        If those decisions were read, the summary does not change any cluster's status.
+        The event summarizes earlier decisions, which may have been trimmed. If those decisions were
+        read, the summary does not change any cluster's status.
         """
         self.schema = event.schema
         self.known = {cluster.name: cluster for cluster in event.clusters}
@@ -152,7 +159,8 @@ class ClusterStatus:
                     self._fold_compaction(stored.sequence, frame.based_on, event)
                     continue
                 case _:
-                    # Scheduler claims and heartbeats do not affect any cluster.
+                    # Other decisions, such as a scheduler's takeover or heartbeat, do not change
+                    # the status of any cluster.
                     continue
             for listener in self._listeners:
                 listener(event.cluster)

@@ -1,4 +1,4 @@
-"""A consumer that reads one subject filter of a stream and passes each frame to a handler.
+"""A consumer that reads selected subjects of a stream and passes each frame to a handler.
 
 Unreadable frames are skipped and counted. In OBSERVATIONS, a writer resends a frame if its append
 got no response, so the consumer also skips duplicates and frames of an earlier epoch. In DECISIONS,
@@ -29,7 +29,8 @@ READ_LIMIT: Final = 64
 # The poll interval while catching up. The stream's last frames may be on other subjects, so the
 # reader's position can advance without any message arriving.
 POLL_INTERVAL_S: Final = 0.1
-# The maximum number of metric series for unreadable events, which is the same in the scheduler.
+# The maximum number of distinct metric labels for unreadable events. The scheduler uses the same
+# limit.
 MAX_UNKNOWN_TAGS: Final = 64
 _UNREADABLE_EVENT: Final = "unreadable event"
 
@@ -102,7 +103,8 @@ class StreamConsumer(Generic[F]):
         self._chains = SubjectChains()
         # The epoch and number of the last accepted frame, by subject.
         self._numbers: dict[str, tuple[int, int]] = {}
-        # The number and digest of an unconfirmed frame after a gap, by subject.
+        # For each subject, the number and digest of a frame that arrived after a gap. Its number is
+        # not trusted until the next frame refers to it.
         self._unconfirmed: dict[str, tuple[int, str]] = {}
         # This event is set and then replaced whenever `position` advances.
         self._moved = asyncio.Event()
@@ -124,7 +126,8 @@ class StreamConsumer(Generic[F]):
         info = await self._log.info(self.stream)
         if info.last < self.position:
             raise LogLost(
-                f"{self.stream} ends at {info.last}, but message {self.position} was read earlier"
+                f"the log lost messages: {self.stream} ends at message {info.last}, "
+                f"but message {self.position} was read earlier"
             )
         self.floor = max(info.first, self.position + 1)
         # Position 0 means the oldest stored message, whose sequence is above 1 after a trim.
@@ -148,9 +151,10 @@ class StreamConsumer(Generic[F]):
     async def _catch_up(
         self, reader: Reader, handler: Callable[[Stored, F], None], goal: int
     ) -> None:
-        """Handle all frames up to `goal`, the end of the stream according to its leader.
+        """Handle all frames up to sequence `goal`, which NATS reported as the end of the stream.
 
-        A replica may lack the newest decisions, which determine what may run in this cluster.
+        That report comes from the stream's leader. A replica may lack the newest decisions, which
+        determine what may run in this cluster.
         """
         while max(self.position, reader.position) < goal:
             self._handle(await reader.next(limit=READ_LIMIT, timeout_s=POLL_INTERVAL_S), handler)
@@ -186,7 +190,7 @@ class StreamConsumer(Generic[F]):
             return False
         # An epoch is the sequence of the agent's join, so a valid epoch cannot be in the future.
         if frame.epoch > stored.sequence:
-            # The reason is a metric label and must keep its spelling.
+            # The text "frame of a later epoch" is a metric label, so it must not be reworded.
             self._skip(stored, "frame of a later epoch", f"epoch {frame.epoch} has not begun")
             return True
         current = frame.epoch, frame.number
@@ -202,11 +206,11 @@ class StreamConsumer(Generic[F]):
         return False
 
     def _is_duplicate_after_gap(self, stored: Stored, frame: ObservationFrame, number: int) -> bool:
-        """Report a gap after frame `number`, and return whether the frame after it is a duplicate.
+        """Log a gap in the frame numbers, and return whether `frame` was already handled.
 
-        The frame after a gap is handled, but its number is trusted only if the frame starts a
-        resync or the next frame refers to it. Otherwise, a single number that is too high would
-        make all later frames look outdated.
+        `number` is the last frame number before the gap. The frame after a gap is handled, but its
+        number is trusted only if the frame starts a resync or the next frame refers to it.
+        Otherwise, a single number that is too high would make all later frames look outdated.
         """
         subject, frame_digest = stored.subject, digest(stored.subject, stored.data)
         before = self._unconfirmed.get(subject)
@@ -228,7 +232,7 @@ class StreamConsumer(Generic[F]):
     def _follow_chain(
         self, stored: Stored, frame: F | None, handler: Callable[[Stored, F], None]
     ) -> None:
-        """Add a decision to its subject's chain, and handle the frames that the chain accepts."""
+        """Check a decision against its subject's hash chain, and handle the verified frames."""
         decision = frame if isinstance(frame, DecisionFrame) else None
         accepted = self._chains.add(DecisionMessage(stored, decision), floor=self.floor)
         for foreign in self._chains.foreign:

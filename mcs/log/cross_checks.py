@@ -1,4 +1,4 @@
-"""Loss detection based on the references between the two streams.
+"""Detects lost messages by checking that the messages one stream refers to exist in the other.
 
 A decision refers to the last observation that it was based on, and a clock tick refers to the last
 decision. If a referenced message is missing, the log has lost acknowledged messages. Only
@@ -18,7 +18,7 @@ from mcs.events.observations import Ticked
 from mcs.ports import EventLog, Stored, Stream
 
 
-async def check_based_on(log: EventLog, decision: Stored | None, observed: int) -> None:
+async def check_based_on(log: EventLog, decision: Stored | None, last_observation: int) -> None:
     """Check that the log contains the observations that a decision was based on.
 
     A foreign decision is ignored, because it can claim anything. It is recognized by a wrong
@@ -27,7 +27,7 @@ async def check_based_on(log: EventLog, decision: Stored | None, observed: int) 
     Args:
         log: The event log.
         decision: The decision to check, or None if there is none.
-        observed: The last sequence of OBSERVATIONS.
+        last_observation: The last sequence of OBSERVATIONS.
 
     Raises:
         LogLost: Observations are missing.
@@ -40,38 +40,39 @@ async def check_based_on(log: EventLog, decision: Stored | None, observed: int) 
     except BadFrame:
         return
     previous = frame.previous_on_subject
-    if frame.based_on <= observed or not previous.sequence:
+    if frame.based_on <= last_observation or not previous.sequence:
         return
     before = await log.get(Stream.DECISIONS, previous.sequence, decision.subject)
     if before is not None and digest(before.subject, before.data) == previous.digest:
         raise LogLost(
-            f"OBSERVATIONS ends at {observed}, but decision {decision.sequence} was based on "
-            f"{frame.based_on}: the log lost acknowledged observations; {REMEDY}"
+            f"OBSERVATIONS ends at message {last_observation}, but decision {decision.sequence} "
+            f"was based on observation {frame.based_on}: the log lost acknowledged observations; "
+            f"{REMEDY}"
         )
 
 
-async def check_decision(log: EventLog, known: LogPosition, evidence: str) -> None:
-    """Check that the decision at the position `known` is still in the log, unless it was trimmed.
+async def check_decision(log: EventLog, position: LogPosition, error_prefix: str) -> None:
+    """Check that a decision that was seen earlier is still in the log, unless it was trimmed.
 
     Args:
         log: The event log.
-        known: The sequence and digest of the decision.
-        evidence: The start of the error message, which says how the decision is known to exist.
+        position: The sequence and digest of the decision.
+        error_prefix: The start of the error message, which says how the decision is known to exist.
 
     Raises:
         LogLost: The decision is missing or has different content.
         Unavailable: The log did not respond.
     """
-    if known.sequence <= 0:
+    if position.sequence <= 0:
         return
-    stored = await log.get(Stream.DECISIONS, known.sequence)
+    stored = await log.get(Stream.DECISIONS, position.sequence)
     # A decision before the start of the stream was trimmed, not lost.
-    if stored is None and known.sequence < (await log.info(Stream.DECISIONS)).first:
+    if stored is None and position.sequence < (await log.info(Stream.DECISIONS)).first:
         return
-    if stored is None or digest(stored.subject, stored.data) != known.digest:
+    if stored is None or digest(stored.subject, stored.data) != position.digest:
         raise LogLost(
-            f"{evidence} decision {known.sequence} ({known.digest}), which is not in DECISIONS: "
-            f"the log lost acknowledged decisions; {REMEDY}"
+            f"{error_prefix} decision {position.sequence} (digest {position.digest}), which is "
+            f"not in DECISIONS: the log lost acknowledged decisions; {REMEDY}"
         )
 
 

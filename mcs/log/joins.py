@@ -13,7 +13,7 @@ from mcs.ports import EventLog, Stream
 
 
 async def find_joined_cluster(log: EventLog, name: str) -> KnownCluster | None:
-    """Return the identity with which a cluster's current agent joined, or None if it is unknown.
+    """Return a cluster's UID, public key and epoch from its last join, or None if unknown.
 
     If the join was trimmed, the result comes from the compaction at the start of the log.
 
@@ -25,7 +25,8 @@ async def find_joined_cluster(log: EventLog, name: str) -> KnownCluster | None:
     with suppress(BadFrame):
         if joined is not None:
             frame, _ = codec.decode_observation(subject, joined.data)
-            # The last frame is not the join itself. Its epoch is the sequence of the join.
+            # A join has epoch 0. Every later frame holds the sequence of its join as its epoch, so
+            # that sequence locates the join.
             if frame.epoch:
                 joined = await log.get(Stream.OBSERVATIONS, frame.epoch, subject)
         if joined is not None:

@@ -1,4 +1,4 @@
-"""Merging of both streams into one order, with each cycle after the observations it was based on.
+"""Merges both streams, so that each cycle follows the observations that it was based on.
 
 Standby schedulers, `mcs status` and every replay use this loop, so they all reach the same state at
 each cycle.
@@ -21,7 +21,8 @@ _READ_LIMIT = 512
 # cannot decide.
 SLICE_BYTES = 4 * 1024 * 1024
 _logger = logging.getLogger(__name__)
-# How long to wait for a decision's observations before checking whether they exist at all.
+# How long to wait for the observations that a decision was based on, before checking whether the
+# log has lost them.
 _OBSERVATION_WAIT_S = 1.0
 
 
@@ -54,7 +55,7 @@ class MergedStreams:
 
     @property
     def idle_s(self) -> float:
-        """The seconds of log time since the last observation that was not a heartbeat."""
+        """The seconds since the last observation that was not a heartbeat, by the log's clock."""
         return (
             (self.state.now_ns - self._last_activity_ns) / 1e9
             if self._last_activity_ns
@@ -98,15 +99,17 @@ class MergedStreams:
             message = stored.sequence, stored.subject, stored.data
             opened = self.state.open(*message)
             if opened is None:
-                _logger.error("skipped DECISIONS %d: not written by a scheduler", stored.sequence)
+                _logger.error(
+                    "skipped decision %d: it was not written by a scheduler", stored.sequence
+                )
                 continue
             frame, unknown = opened
             self.unknown += [event.named for event in unknown]
             await self.fold_observations_up_to(frame.based_on)
             if self._strict and frame.observations_digest != self.state.observed.digest:
                 raise LogLost(
-                    f"DECISIONS {stored.sequence} was based on observations that differ from "
-                    f"those in OBSERVATIONS up to {frame.based_on}"
+                    f"decision {stored.sequence} was based on observations that differ from those "
+                    f"now stored: OBSERVATIONS has changed at or before message {frame.based_on}"
                 )
             self.state.decide(*message, frame)
         return bool(arrived)
@@ -126,8 +129,8 @@ class MergedStreams:
             end = (await self._log.info(Stream.OBSERVATIONS)).last
             if end < sequence:
                 raise LogLost(
-                    f"OBSERVATIONS ends at {end}, but DECISIONS {self.state.decided.sequence + 1} "
-                    f"was based on {sequence}"
+                    f"the log lost observations: OBSERVATIONS ends at message {end}, but decision "
+                    f"{self.state.decided.sequence + 1} was based on observation {sequence}"
                 )
 
     async def fold_next_observations(self, *, timeout_s: float | None, limit: int) -> int:

@@ -1,4 +1,4 @@
-"""A live ledger of the placements that involve one cluster, folded from two filtered readers.
+"""An agent's live ledger of the placements whose source or target is the agent's cluster.
 
 A target reads the decisions that place pods on it, and its own observations of delegates. A source
 reads the decisions about its proxies, and the targets' observations of their delegates. Any cluster
@@ -61,9 +61,10 @@ class PlacementLedger:
         self.decisions = StreamConsumer(log, Stream.DECISIONS, decided)
         self.observations = StreamConsumer(log, Stream.OBSERVATIONS, observed)
         self._own = own
-        # Observations that arrived before their decision, by placement id.
+        # Observations of delegates that were read before the decision that placed them, by
+        # placement id.
         self._early: dict[str, list[tuple[Stored, str, DelegateEvent]]] = {}
-        # The number of these observations from each cluster.
+        # The number of buffered observations in `_early` from each cluster.
         self._early_counts: Counter[str] = Counter()
         self._listeners: list[LedgerListener] = []
 
@@ -89,7 +90,7 @@ class PlacementLedger:
         self._listeners.append(listener)
 
     async def wait_until_caught_up(self) -> None:
-        """Wait until both readers have handled all messages that existed when they started.
+        """Wait until the decisions and observations that existed at startup have been folded.
 
         Raises:
             Unavailable: The log was trimmed in the meantime, so observations for some decisions are
@@ -100,8 +101,9 @@ class PlacementLedger:
         based_on, first = self.decisions.based_on, self.observations.floor
         if based_on is not None and based_on + 1 < first:
             raise Unavailable(
-                f"OBSERVATIONS begins at {first}, but the first decision is based on {based_on}: "
-                "the log was trimmed while being read, or only one of its streams was trimmed"
+                f"OBSERVATIONS begins at message {first}, but the first decision is based on "
+                f"observation {based_on}: the log was trimmed while being read, or only one of its "
+                "streams was trimmed"
             )
 
     async def run(self) -> None:
@@ -113,7 +115,8 @@ class PlacementLedger:
         async with EndlessTaskGroup() as tasks:
             tasks.create_task(self.decisions.run(self._decide))
             if not self._own:
-                # The decisions determine which cluster may report on each placement.
+                # Read the decisions first. They name the target of each placement, which is the
+                # only cluster whose reports about that placement are accepted.
                 await self.decisions.caught_up.wait()
             tasks.create_task(self.observations.run(self._observe))
 
@@ -139,7 +142,8 @@ class PlacementLedger:
             if self._own or (placement is not None and placement.target == frame.cluster):
                 placement = self.ledger.apply(event)
                 if placement is not None and not placement.source:
-                    # The decision has not been read yet, so take the source from the channel.
+                    # The decision that names the placement's source has not been read yet, so take
+                    # the source from the name of the frame's channel.
                     placement.source = source
                 self._notify(stored, event, placement)
             elif placement is None or not placement.target:
@@ -156,7 +160,7 @@ class PlacementLedger:
         self._early.setdefault(event.placement, []).append((stored, cluster, event))
 
     def _fold_early(self, placement: Placement) -> None:
-        """Fold the buffered observations of a placement, rejecting any not from its target."""
+        """Fold a placement's buffered observations, rejecting those from the wrong cluster."""
         for stored, cluster, event in self._early.pop(placement.id, ()):
             self._early_counts[cluster] -= 1
             if cluster == placement.target:
@@ -165,7 +169,7 @@ class PlacementLedger:
                 self._reject(stored, event)
 
     def _drop_early(self, *, before_ns: int) -> None:
-        """Drop observations whose decision will never be read.
+        """Drop old buffered observations, because no decision for their placement will arrive.
 
         A decision is stored before the observations of its delegate. Once much newer decisions were
         read, the placement must have been forgotten or trimmed, or it never existed.
@@ -180,7 +184,7 @@ class PlacementLedger:
     def _reject(self, stored: Stored, event: DelegateEvent) -> None:
         COUNTERS["frames_skipped", "delegate of another cluster"] += 1
         _logger.error(
-            "skipped OBSERVATIONS %d (%s): placement %s does not belong to the reporting cluster",
+            "skipped observation %d (%s): placement %s does not belong to the reporting cluster",
             stored.sequence,
             stored.subject,
             event.placement,

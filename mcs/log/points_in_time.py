@@ -84,14 +84,14 @@ def parse_point_in_time(text: str, now_s: float) -> PointInTimeQuery | None:
 
 
 async def resolve_point_in_time(
-    log: EventLog, asked: PointInTimeQuery | None, ends: StreamPositions, now_s: float
+    log: EventLog, query: PointInTimeQuery | None, log_end: StreamPositions, now_s: float
 ) -> ResolvedPointInTime:
     """Resolve a point in time to a position in the log.
 
     Args:
         log: The log to search.
-        asked: The point in time, or None for the present.
-        ends: The current end of the log.
+        query: The point in time, or None for the present.
+        log_end: The current end of the log.
         now_s: The current Unix time.
 
     Raises:
@@ -100,17 +100,17 @@ async def resolve_point_in_time(
         LogLost: A decision that the search needs cannot be read.
         Unavailable: The log cannot be read.
     """
-    if asked is None:
-        return await _add_timestamps(log, ends, int(now_s * 1e9))
-    match asked.by:
+    if query is None:
+        return await _add_timestamps(log, log_end, int(now_s * 1e9))
+    match query.by:
         case PointInTimeKind.TIME:
-            return await _resolve_time(log, asked.number, ends, now_s)
+            return await _resolve_time(log, query.number, log_end, now_s)
         case PointInTimeKind.DECISION:
-            return await _resolve_decision(log, asked.number, ends)
+            return await _resolve_decision(log, query.number, log_end)
         case PointInTimeKind.CYCLE:
-            return await _resolve_cycle(log, asked.number, ends)
+            return await _resolve_cycle(log, query.number, log_end)
         case PointInTimeKind.OBSERVATION:
-            return await _resolve_observation(log, asked.number, ends)
+            return await _resolve_observation(log, query.number, log_end)
 
 
 async def _resolve_time(
@@ -127,7 +127,8 @@ async def _resolve_time(
         log, Stream.OBSERVATIONS, ends, lambda s: s.time_ns <= time_ns
     )
     if decision and (frame := await read_decision_frame(log, decision)).index + 1 < frame.count:
-        # The rest of this cycle was stored later, so go back to the end of the previous cycle.
+        # The cycle was only partly stored at the requested time, so go back to the end of the
+        # previous cycle.
         decision -= frame.index + 1
     if decision:
         # The two streams may be on servers whose clocks differ by a few milliseconds. Always
@@ -191,7 +192,10 @@ async def _check_sequence(
 async def _add_timestamps(
     log: EventLog, ends: StreamPositions, time_ns: int = 0
 ) -> ResolvedPointInTime:
-    """Add timestamps to a position. `time_ns` defaults to the time of its newest message."""
+    """Build a `ResolvedPointInTime` from a log position by looking up its timestamps.
+
+    `time_ns` defaults to the time of the newest message up to that position.
+    """
     decided_ns = await read_timestamp_ns(log, Stream.DECISIONS, ends.decisions)
     time_ns = time_ns or await read_newest_timestamp_ns(log, ends)
     return ResolvedPointInTime(ends=ends, time_ns=time_ns, decided_ns=decided_ns)
@@ -206,7 +210,7 @@ async def read_decision_frame(log: EventLog, sequence: int) -> DecisionFrame:
     """
     stored = await log.get(Stream.DECISIONS, sequence)
     if stored is None:
-        raise LogLost(f"DECISIONS {sequence} is missing")
+        raise LogLost(f"decision {sequence} is missing from the log")
     return _decode_frame(stored)
 
 
@@ -214,7 +218,7 @@ def _decode_frame(stored: Stored) -> DecisionFrame:
     try:
         return codec.decode_decision(stored.subject, stored.data)[0]
     except BadFrame as error:
-        raise LogLost(f"DECISIONS {stored.sequence} cannot be read: {error}") from error
+        raise LogLost(f"decision {stored.sequence} cannot be read: {error}") from error
 
 
 def _format_log_time(time_ns: int) -> str:

@@ -8,8 +8,8 @@ from typing import Final
 from mcs.ports import EventLog, Stored, Stream
 
 _PAGE_SIZE: Final = 1000
-# The last messages of the range may be on other subjects, so a filtered read has to poll the
-# reader's position.
+# The poll interval of a read that is filtered by subject. The last messages of the range may be on
+# other subjects, so only the reader's position shows that the range is complete.
 _POLL_INTERVAL_S: Final = 0.1
 
 

@@ -1,4 +1,4 @@
-"""Reads the log for commands: merges both streams by time, and folds them up to a position.
+"""Reads the log for CLI commands, either in chronological order or by folding it into a state.
 
 A command reads only up to the end that the log had when the command started, unless it follows the
 log. This guarantees that the command finishes even if the log is busy.
@@ -21,7 +21,8 @@ _PAGE_SIZE: Final = 1000
 # New messages are collected for this long, so that both streams can be sorted together.
 _BATCH_S: Final = 0.1
 _POLL_S: Final = 1.0
-# This many messages before the requested time are read as well, to learn the names of pods.
+# The number of extra messages to read before the requested start time. They contain the names of
+# pods that later events refer to only by UID.
 _LOOKBACK_MESSAGES: Final = 20_000
 
 
@@ -39,8 +40,8 @@ class StreamPositions(NamedTuple):
             LogLost: The streams do not exist.
             Unavailable: The log cannot be reached.
         """
-        # Read DECISIONS first, so that the position includes every observation that one of its
-        # decisions is based on.
+        # Read the end of DECISIONS first. The end of OBSERVATIONS then covers every observation
+        # that those decisions are based on.
         decisions = await log.info(Stream.DECISIONS)
         observations = await log.info(Stream.OBSERVATIONS)
         return cls(decisions.last, observations.last)
@@ -71,11 +72,11 @@ FoldProgressCallback = Callable[[int, int], None]
 async def fold(
     log: EventLog,
     state: State,
-    ends: StreamPositions,
+    end_position: StreamPositions,
     *,
     progress: FoldProgressCallback | None = None,
 ) -> None:
-    """Fold both streams into `state` up to `ends`, and call `progress` after each batch.
+    """Fold the log into `state` up to a position, and call `progress` after each batch.
 
     Raises:
         LogLost: The streams are inconsistent with each other, or messages are missing.
@@ -84,12 +85,12 @@ async def fold(
     streams = MergedStreams(log, state)
     await streams.open()
     try:
-        while state.decided.sequence < ends.decisions:
-            await streams.fold_next_decisions(timeout_s=_POLL_S, upto=ends.decisions)
-            _report_progress(progress, state, ends)
-        while (done := state.observed.sequence) < ends.observations:
-            await streams.fold_observations_up_to(min(ends.observations, done + _PAGE_SIZE))
-            _report_progress(progress, state, ends)
+        while state.decided.sequence < end_position.decisions:
+            await streams.fold_next_decisions(timeout_s=_POLL_S, upto=end_position.decisions)
+            _report_progress(progress, state, end_position)
+        while (done := state.observed.sequence) < end_position.observations:
+            await streams.fold_observations_up_to(min(end_position.observations, done + _PAGE_SIZE))
+            _report_progress(progress, state, end_position)
     finally:
         await streams.close()
 
@@ -102,7 +103,7 @@ def _report_progress(
 
 
 async def read_chronologically(
-    log: EventLog, ends: StreamPositions, *, since_ns: int = 0, follow: bool = False
+    log: EventLog, end_position: StreamPositions, *, since_ns: int = 0, follow: bool = False
 ) -> AsyncGenerator[Stored, None]:
     """Yield the messages of both streams in the order of their server timestamps.
 
@@ -110,14 +111,14 @@ async def read_chronologically(
 
     Args:
         log: The log to read.
-        ends: The position at which to stop, or from which to follow.
+        end_position: The position at which to stop, or from which to follow.
         since_ns: The earliest Unix time of interest. Some earlier messages are yielded too, because
             they contain the names of pods that later events refer to only by uid.
         follow: Whether to continue with new messages indefinitely.
     """
-    after = {stream: await _find_start(log, stream, ends, since_ns) for stream in Stream}
+    after = {stream: await _find_start(log, stream, end_position, since_ns) for stream in Stream}
     sources = {
-        stream: read_range(log, stream, after=after[stream], upto=ends.get_sequence(stream))
+        stream: read_range(log, stream, after=after[stream], upto=end_position.get_sequence(stream))
         for stream in Stream
     }
     async with aclosing(sources[Stream.OBSERVATIONS]), aclosing(sources[Stream.DECISIONS]):
@@ -127,7 +128,7 @@ async def read_chronologically(
             stream = Stream.of(head.subject)
             heads[stream] = await anext(sources[stream], None)
     if follow:
-        async with aclosing(_follow(log, ends)) as news:
+        async with aclosing(_follow(log, end_position)) as news:
             async for stored in news:
                 yield stored
 
@@ -138,18 +139,24 @@ async def read_timestamp_ns(log: EventLog, stream: Stream, sequence: int) -> int
     return stored.time_ns if stored is not None else 0
 
 
-async def read_newest_timestamp_ns(log: EventLog, ends: StreamPositions) -> int:
-    """Return the server timestamp of the newest message up to `ends`, in Unix nanoseconds.
+async def read_newest_timestamp_ns(log: EventLog, end_position: StreamPositions) -> int:
+    """Return the time at which NATS stored the newest message up to a position, in Unix ns.
 
     This serves as the current time for a log that is not being written to.
     """
     return max(
-        [await read_timestamp_ns(log, stream, ends.get_sequence(stream)) for stream in Stream]
+        [
+            await read_timestamp_ns(log, stream, end_position.get_sequence(stream))
+            for stream in Stream
+        ]
     )
 
 
 async def _find_start(log: EventLog, stream: Stream, ends: StreamPositions, since_ns: int) -> int:
-    """Find the sequence after which to read a stream, including the lookback for pod names."""
+    """Find the sequence after which to read a stream to get all messages since `since_ns`.
+
+    The result includes some earlier messages, from which the names of pods are learned.
+    """
     first = (await log.info(stream)).first
     if not since_ns:
         return first - 1
@@ -158,14 +165,17 @@ async def _find_start(log: EventLog, stream: Stream, ends: StreamPositions, sinc
 
 
 async def find_last_matching(
-    log: EventLog, stream: Stream, ends: StreamPositions, predicate: Callable[[Stored], bool]
+    log: EventLog,
+    stream: Stream,
+    end_position: StreamPositions,
+    predicate: Callable[[Stored], bool],
 ) -> int:
     """Find the sequence of the last message that satisfies a predicate, or 0 if none does.
 
     This is a binary search, so the predicate must be true up to some message and false after it.
     Messages that are trimmed during the search count as true.
     """
-    low, high = (await log.info(stream)).first, ends.get_sequence(stream)
+    low, high = (await log.info(stream)).first, end_position.get_sequence(stream)
     head = low
     while low <= high:
         middle = (low + high) // 2

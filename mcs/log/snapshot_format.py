@@ -58,7 +58,9 @@ class SnapshotHeader(_Versions, kw_only=True):
     streams: dict[str, str]
 
 
-def encode_snapshot(state: State, streams: Mapping[Stream, StreamInfo], taken_s: float) -> bytes:
+def encode_snapshot(
+    state: State, stream_infos: Mapping[Stream, StreamInfo], taken_s: float
+) -> bytes:
     """Encode a state as a snapshot. The state must be between two cycles."""
     head = SnapshotHeader(
         format=FORMAT,
@@ -69,7 +71,7 @@ def encode_snapshot(state: State, streams: Mapping[Stream, StreamInfo], taken_s:
         decided=state.decided,
         observed=state.observed,
         state=state.digest(),
-        streams={stream.value: info.identity for stream, info in streams.items()},
+        streams={stream.value: info.identity for stream, info in stream_infos.items()},
     )
     rest = msgspec.json.encode(head) + b"\n" + dump(state)
     return _compute_checksum(rest) + b" " + rest
@@ -91,10 +93,16 @@ def decode_snapshot(data: bytes) -> tuple[SnapshotHeader, State]:
     head = _decode_header(line, SnapshotHeader)
     state = restore(body)
     if (state.decided, state.observed) != (head.decided, head.observed):
-        raise BadSnapshot("the log position of the snapshot's state differs from its header")
-    # Digests can only be compared if they were computed under the same rules.
+        raise BadSnapshot(
+            "the snapshot is damaged: the log position in its body differs from its header"
+        )
+    # State digests are comparable only if the same version of the folding logic (`RULES`) computed
+    # them.
     if head.rules == RULES and (digest := state.digest()) != head.state:
-        raise BadSnapshot(f"the snapshot's state has the digest {digest}, not {head.state}")
+        raise BadSnapshot(
+            f"the snapshot is damaged: its state has the digest {digest}, "
+            f"but its header says {head.state}"
+        )
     return head, state
 
 
@@ -118,7 +126,10 @@ def _decode_header(line: bytes, type: type[N]) -> N:
 
 
 def _check_version(line: bytes) -> None:
-    """Raise `NewerFormat` if a header has a newer format, schema or rules than this version."""
+    """Raise `NewerFormat` if a snapshot header was written by a newer, incompatible mcs.
+
+    The versions of the snapshot format, the event schema and the rules are compared.
+    """
     versions = _decode_header(line, _Versions)
     if versions.format > FORMAT or versions.schema > SCHEMA or versions.rules > RULES:
         raise NewerFormat(

@@ -32,13 +32,13 @@ _BASE_PREFIX: Final = "base-"
 _logger = logging.getLogger(__name__)
 
 
-def format_snapshot_name(decision: int, *, base: bool) -> str:
+def format_snapshot_name(decision_sequence: int, *, base: bool) -> str:
     """Return the name of the snapshot that ends with the given decision sequence."""
-    return f"{_BASE_PREFIX if base else 'decision-'}{decision:012d}"
+    return f"{_BASE_PREFIX if base else 'decision-'}{decision_sequence:012d}"
 
 
 def parse_base_sequence(name: str) -> int | None:
-    """Return the last decision sequence of a base snapshot, or None for any other name."""
+    """Parse the decision sequence from the name of a base snapshot, or else return None."""
     return int(name.removeprefix(_BASE_PREFIX)) if name.startswith(_BASE_PREFIX) else None
 
 
@@ -49,26 +49,29 @@ def parse_snapshot_sequence(name: str) -> int:
 
 
 class SchedulerStart(NamedTuple):
-    """The state that a scheduler starts from, with a description of its origin for logging."""
+    """The state that a scheduler starts from, and a log line that says where it came from."""
 
     state: State
     origin: str
 
 
 async def load_newest_snapshot(
-    snapshots: Snapshots | None, log: EventLog, clock: Clock, infos: Mapping[Stream, StreamInfo]
+    snapshots: Snapshots | None,
+    log: EventLog,
+    clock: Clock,
+    stream_infos: Mapping[Stream, StreamInfo],
 ) -> SchedulerStart:
     """Load the newest snapshot that matches the log, or else return an empty state.
 
     Raises:
         LogLost, NewerFormat, Unavailable: See `find_matching_snapshot`.
     """
-    snapshot = await find_matching_snapshot(snapshots, log, infos, level=logging.WARNING)
+    snapshot = await find_matching_snapshot(snapshots, log, stream_infos, level=logging.WARNING)
     if snapshot is None:
-        messages = sum(info.last - info.first + 1 for info in infos.values())
+        messages = sum(info.last - info.first + 1 for info in stream_infos.values())
         return SchedulerStart(State(), f"no snapshot: folding the whole log, {messages:,} messages")
     head, state, size = snapshot
-    tail = sum(info.last for info in infos.values()) - state.position
+    tail = sum(info.last for info in stream_infos.values()) - state.position
     age = _format_age(clock.now() - head.taken_s)
     origin = f"starting from snapshot at decision {head.decided.sequence}"
     return SchedulerStart(state, f"{origin} ({age} old, {_format_size(size)}) + {tail:,} messages")
@@ -77,7 +80,7 @@ async def load_newest_snapshot(
 async def find_matching_snapshot(
     snapshots: Snapshots | None,
     log: EventLog,
-    infos: Mapping[Stream, StreamInfo],
+    stream_infos: Mapping[Stream, StreamInfo],
     *,
     wanted: Callable[[int], bool] = lambda _decided: True,
     level: int = logging.DEBUG,
@@ -87,7 +90,7 @@ async def find_matching_snapshot(
     Args:
         snapshots: The store of snapshots, if there is one.
         log: The log that the snapshot must match.
-        infos: The current information about both streams.
+        stream_infos: The current information about both streams.
         wanted: A filter on the sequence of the last decision in a snapshot.
         level: The level at which skipped snapshots are logged.
 
@@ -115,13 +118,13 @@ async def find_matching_snapshot(
             problems[name] = error
         else:
             try:
-                await check_snapshot_matches_log(head, log, infos)
+                await check_snapshot_matches_log(head, log, stream_infos)
                 return head, state, len(data)
             except BadSnapshot as error:
                 problems[name] = error
         _logger.log(level, "snapshot %s is skipped: %s", name, problems[name])
-    if any(info.first > 1 for info in infos.values()):
-        raise _build_trimmed_log_error(infos, problems)
+    if any(info.first > 1 for info in stream_infos.values()):
+        raise _build_trimmed_log_error(stream_infos, problems)
     return None
 
 
@@ -145,7 +148,7 @@ class Snapshotter:
         self._saving: set[asyncio.Task[None]] = set()
 
     def restart_interval(self, state: State, streams: Mapping[Stream, StreamInfo]) -> None:
-        """Restart the interval until the next snapshot from this state and the current time."""
+        """Reset the timer and the message count that determine when the next snapshot is due."""
         self._streams = streams
         self._position = state.position
         self._interval_start_s = self._clock.monotonic()
@@ -164,7 +167,7 @@ class Snapshotter:
             return
         self.restart_interval(state, self._streams)
         streams, now_s = self._streams, self._clock.now()
-        # The state is encoded in a fork, so the scheduler can keep modifying its own copy.
+        # A forked process encodes the state, so the scheduler can keep modifying its own copy.
         data = self._fork.start(lambda: encode_snapshot(state, streams, now_s))
         name = format_snapshot_name(state.decided.sequence, base=base)
         saving = asyncio.create_task(self._save(self._snapshots, name, data))
@@ -184,53 +187,65 @@ class Snapshotter:
         return many or waited_s >= self._settings.snapshot_every_s
 
     async def _save(self, snapshots: Snapshots, name: str, encoded: Awaitable[bytes]) -> None:
-        """Store and verify a snapshot, then delete the oldest ones. Errors are only logged."""
+        """Store and verify a snapshot, and delete the oldest snapshots. Errors are only logged."""
         began_s = self._clock.monotonic()
         try:
             data = await encoded
             await snapshots.save(name, data)
             if await snapshots.load(name) != data:
-                raise BadSnapshot("the data that was read back differs from the data written")
+                raise BadSnapshot("the snapshot that was read back differs from the one written")
             took_s = self._clock.monotonic() - began_s
             _logger.info("snapshot %s stored: %s in %.1f s", name, _format_size(len(data)), took_s)
             kept = [each for each in await snapshots.names() if parse_base_sequence(each) is None]
             for old in kept[self._settings.snapshots_kept :]:
                 await snapshots.delete(old)
         except McsError as error:
-            _logger.warning("cannot save snapshot %s: %s; the next one is tried later", name, error)
+            _logger.warning(
+                "cannot save snapshot %s: %s; retrying at the next interval", name, error
+            )
         except Exception:
-            _logger.exception("cannot save snapshot %s; the next one is tried later", name)
+            _logger.exception("cannot save snapshot %s; retrying at the next interval", name)
 
 
 async def check_snapshot_matches_log(
-    head: SnapshotHeader, log: EventLog, infos: Mapping[Stream, StreamInfo]
+    header: SnapshotHeader, log: EventLog, stream_infos: Mapping[Stream, StreamInfo]
 ) -> None:
-    """Check that a snapshot belongs to this log and that the next decision confirms its state.
+    """Check that a snapshot was taken from this log and holds the correct state.
+
+    The first decision after the snapshot must contain the snapshot's state digest.
 
     Raises:
         BadSnapshot: The snapshot does not match the log.
     """
-    if head.rules != RULES and all(info.first == 1 for info in infos.values()):
+    if header.rules != RULES and all(info.first == 1 for info in stream_infos.values()):
         raise BadSnapshot(
-            f"the snapshot was folded with rules {head.rules}, and folding the complete log with "
-            f"rules {RULES} may give a different state"
+            f"the snapshot was computed with version {header.rules} of the folding rules, and "
+            f"folding the complete log with the current version {RULES} may give a different state"
         )
-    folded = {Stream.DECISIONS: head.decided.sequence, Stream.OBSERVATIONS: head.observed.sequence}
-    for stream, info in infos.items():
-        identity = head.streams.get(stream)
+    folded = {
+        Stream.DECISIONS: header.decided.sequence,
+        Stream.OBSERVATIONS: header.observed.sequence,
+    }
+    for stream, info in stream_infos.items():
+        identity = header.streams.get(stream)
         if identity != info.identity:
             raise BadSnapshot(
-                f"the snapshot is from another {stream} stream ({identity}, not {info.identity})"
+                f"the snapshot is from another {stream} stream: it names stream id {identity}, "
+                f"but the current stream has id {info.identity}"
             )
-        # DECISIONS must have one more message, which is the decision that confirms the snapshot.
+        # DECISIONS must extend at least one message beyond the snapshot, because the state digest
+        # in that message is needed to validate the snapshot.
         if folded[stream] + (stream is Stream.DECISIONS) > info.last:
             raise BadSnapshot(
-                f"the snapshot is ahead of {stream}, which ends at {info.last}: "
-                "was the log's end lost?"
+                f"the snapshot is ahead of {stream}, which ends at message {info.last}: "
+                "the log may have lost its newest messages"
             )
         if folded[stream] + 1 < info.first:
-            raise BadSnapshot(f"{stream} was trimmed past the snapshot, to {info.first}")
-    sequence = head.decided.sequence + 1
+            raise BadSnapshot(
+                f"the snapshot is too old: {stream} was trimmed and begins at message "
+                f"{info.first}, so messages that follow the snapshot are gone"
+            )
+    sequence = header.decided.sequence + 1
     stored = await log.get(Stream.DECISIONS, sequence)
     if stored is None:
         raise BadSnapshot(f"decision {sequence}, which follows the snapshot, is missing")
@@ -242,17 +257,17 @@ async def check_snapshot_matches_log(
         ) from error
     witness = (frame.previous, frame.based_on, frame.observations_digest)
     if frame.index or witness != (
-        head.decided.digest,
-        head.observed.sequence,
-        head.observed.digest,
+        header.decided.digest,
+        header.observed.sequence,
+        header.observed.digest,
     ):
         raise BadSnapshot(
             f"decision {sequence} does not follow the snapshot: this is a different log"
         )
-    if frame.state_digest != head.state:
+    if frame.state_digest != header.state:
         raise BadSnapshot(
-            f"decision {sequence} was made in state {frame.state_digest}, "
-            f"but the snapshot has state {head.state}"
+            f"the snapshot does not match the log: decision {sequence} was made in a state with "
+            f"digest {frame.state_digest}, but the snapshot's state has digest {header.state}"
         )
 
 

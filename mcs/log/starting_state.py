@@ -13,16 +13,16 @@ from mcs.projections.state import State
 
 
 async def load_starting_state(
-    log: EventLog, snapshots: Snapshots | None, ends: StreamPositions, *, whole: bool
+    log: EventLog, snapshots: Snapshots | None, end_position: StreamPositions, *, whole: bool
 ) -> State:
-    """Load a state from which the log can be folded up to `ends`.
+    """Return a snapshot's state or an empty state, from which to fold the log up to a position.
 
     Args:
         log: The log that will be folded.
         snapshots: The snapshot store, if there is one.
-        ends: The position that the caller wants to reach.
+        end_position: The position that the caller wants to reach.
         whole: If true, return the state at the beginning of the log, so that the caller sees every
-            message. Otherwise, return the newest usable snapshot before `ends`.
+            message. Otherwise, return the newest usable snapshot before `end_position`.
 
     Raises:
         LogLost, NewerFormat: The log was trimmed, and no usable snapshot covers the trimmed part.
@@ -34,7 +34,9 @@ async def load_starting_state(
         return State()
 
     def wanted(decided: int) -> bool:
-        return decided == last_trimmed if whole else last_trimmed <= decided < ends.decisions
+        return (
+            decided == last_trimmed if whole else last_trimmed <= decided < end_position.decisions
+        )
 
     snapshot = await find_matching_snapshot(snapshots, log, infos, wanted=wanted)
     return snapshot[1] if snapshot is not None else State()

@@ -1,4 +1,4 @@
-"""Validation of the per-subject chains of decisions, for readers of a part of DECISIONS.
+"""Verifies the hash chain of the decisions on each subject, for readers of selected subjects.
 
 Each frame refers to its predecessor on the same subject. Suppose that a frame has a wrong
 reference. If the next frame continues the chain without it, the frame is *foreign* and is skipped.
@@ -31,7 +31,7 @@ class DecisionMessage(NamedTuple):
 
 
 class _Chain(msgspec.Struct):
-    """The state of the chain on one subject.
+    """The progress of verifying the hash chain of the decisions on one subject.
 
     Attributes:
         last: The last frame that belongs to the chain.
@@ -51,7 +51,7 @@ class _Chain(msgspec.Struct):
 
 
 class SubjectChains:
-    """A filter that accepts only the decisions that continue the chain on their subject.
+    """A filter that accepts a decision only if it links to the previous one on its subject.
 
     Attributes:
         foreign: The skipped frames. The caller reports them and clears the list.
@@ -62,17 +62,17 @@ class SubjectChains:
         self._chains: dict[str, _Chain] = {}
         self._catching_up = True
 
-    def add(self, read: DecisionMessage, *, floor: int) -> list[DecisionMessage]:
-        """Add the reader's next message, and return the frames that are accepted as a result.
+    def add(self, message: DecisionMessage, *, floor: int) -> list[DecisionMessage]:
+        """Check the next decision against its hash chain, and return the frames now safe to use.
 
         Args:
-            read: The message and its decoded frame.
+            message: The message and its decoded frame.
             floor: The first sequence that the reader reads.
 
         Raises:
             LogLost: The log lost or changed a decision, or a foreign decision was accepted earlier.
         """
-        stored, frame = read
+        stored, frame = message
         chain = self._chains.setdefault(stored.subject, _Chain())
         position = LogPosition(sequence=stored.sequence, digest=digest(stored.subject, stored.data))
         if frame is None:
@@ -80,37 +80,42 @@ class SubjectChains:
             chain.foreign, chain.readable, chain.rival = position, False, None
             return []
         previous = frame.previous_on_subject
-        # This frame continues from the rival, so the rival was genuine and the held frame was not.
+        # Two earlier frames, `held` and `rival`, named the same predecessor. The new frame links to
+        # `rival`, which proves that `rival` is genuine and `held` is not.
         if chain.rival is not None and previous == chain.foreign:
             chain.held, chain.rival = chain.rival, chain.held
             chain.last = chain.foreign
-        # The first frame on a subject is accepted if its predecessor is before the range being
-        # read.
+        # A frame must link to the last accepted frame on its subject. The first frame that is read
+        # must instead link to a frame before the sequence at which reading started.
         follows = previous.sequence < floor if chain.last is None else previous == chain.last
         if follows or (previous == chain.foreign and not chain.readable):
             self._drop(chain.rival)
-            accepted = [read] if chain.held is None else [chain.held, read]
+            accepted = [message] if chain.held is None else [chain.held, message]
             chain.last, chain.before, chain.foreign, chain.rival = position, previous, None, None
             chain.held = accepted.pop() if self._catching_up else None
             return accepted
-        # The chain continues from a frame that was skipped, so the log differs from what the
-        # scheduler wrote.
+        # The new frame links to a frame that was skipped as invalid. This means that the log
+        # differs from what the scheduler wrote.
         if previous == chain.foreign:
             expected = chain.last or LogPosition()
             raise LogLost(
-                f"{stored.subject}: decision {stored.sequence} follows {previous.sequence} "
-                f"({previous.digest}), but its predecessor in the log is "
-                f"{expected.sequence or 'none'} ({expected.digest})"
+                f"the hash chain on {stored.subject} is broken: decision {stored.sequence} names "
+                f"decision {previous.sequence} (digest {previous.digest}) as its predecessor, but "
+                f"the last valid decision is {expected.sequence or 'none'} "
+                f"(digest {expected.digest or 'none'})"
             )
         self._drop(chain.rival)
         chain.foreign, chain.readable = position, True
-        chain.rival = read if chain.held is not None and previous == chain.before else None
+        chain.rival = message if chain.held is not None and previous == chain.before else None
         if chain.rival is None:
-            self._drop(read)
+            self._drop(message)
         return []
 
     def release_held_frames(self) -> list[DecisionMessage]:
-        """Stop holding frames back once the reader has caught up, and return them in order."""
+        """Return the decision frames that were buffered while catching up, and stop buffering.
+
+        Call this once the reader has reached the end of the log. The frames are in log order.
+        """
         self._catching_up = False
         held = [chain.held for chain in self._chains.values() if chain.held is not None]
         for chain in self._chains.values():

@@ -1,4 +1,4 @@
-"""Keeps recorded digests valid when a field is added to a hashed struct.
+"""Keeps the state digests in existing logs valid when a new version adds a field to a struct.
 
 The state digest covers the JSON of structs, and every cycle in a stored log records that digest.
 A new key in the JSON would make `mcs verify` reject all of those cycles. A field with a default
@@ -29,7 +29,7 @@ _always_hashed: dict[type, frozenset[str]] = {}
 
 
 class _Omissions(NamedTuple):
-    """The fields of a struct type that need attention before it is hashed.
+    """The fields of a struct type that may have to be left out when the struct is hashed.
 
     Attributes:
         defaults: The name and default of each added field.
@@ -41,7 +41,7 @@ class _Omissions(NamedTuple):
 
 
 def always_hashed(*names: str) -> Callable[[type[S]], type[S]]:
-    """Return a class decorator that keeps fields in the digest even at their default.
+    """Return a class decorator that marks fields to be hashed even if they have their default.
 
     Never change an existing list, because stored digests depend on it. A new field or a new struct
     needs no entry.
@@ -58,7 +58,7 @@ def always_hashed(*names: str) -> Callable[[type[S]], type[S]]:
 
 
 def omit_added_defaults(value: Any) -> Any:
-    """Return the value to hash, without the added fields that equal their default.
+    """Prepare a value for hashing by omitting newly added fields that have their default.
 
     The argument is not changed. The result is only fit for encoding.
     """
@@ -76,7 +76,9 @@ def omit_added_defaults(value: Any) -> Any:
 
 @cache
 def has_added_fields(cls: type) -> bool:
-    """Return whether a struct type, or any struct type nested in it, has an added field.
+    """Return whether a struct type has fields that are not hashed while at their default.
+
+    Nested struct types count too.
 
     Raises:
         TypeError: One of the structs is array-like.
@@ -89,8 +91,8 @@ def _omit_from_struct(struct: msgspec.Struct) -> msgspec.Struct:
     hashed = copy(struct)
     for name in omissions.nested:
         force_setattr(hashed, name, omit_added_defaults(getattr(struct, name)))
-    # The `omit_defaults` option of msgspec compares by identity. It would make the digest depend
-    # on whether a value such as 3600 was copied from an event or read from a snapshot.
+    # Compare with the defaults by equality. The `omit_defaults` option of msgspec compares by
+    # identity, so two equal values could be encoded differently and get different digests.
     for name, default in omissions.defaults:
         if getattr(struct, name) == default:
             force_setattr(hashed, name, msgspec.UNSET)

@@ -1,4 +1,4 @@
-"""The table of all proxies, with the indexes from which the scheduler finds its work."""
+"""The table of all proxies, with indexes of those that need a scheduling decision."""
 
 from __future__ import annotations
 
@@ -38,8 +38,7 @@ class Backlog:
     """All proxies of the federation.
 
     Each method records one change of a proxy and updates the indexes. The backlog reads placements
-    from
-    the ledger, so an event must be folded into the ledger first.
+    from the ledger, so an event must be folded into the ledger first.
 
     Attributes:
         proxies: The proxies by UID.
@@ -59,15 +58,15 @@ class Backlog:
         self._digest: TableDigest[str] = TableDigest()
 
     def find(self, source: str, namespace: str, name: str) -> list[Proxy]:
-        """Return the proxies with this name, of which there are several if a pod was replaced."""
+        """Return all proxies with this name. There can be several if a pod was recreated."""
         wanted = (source, namespace, name)
         matching = [p for p in self.proxies.values() if (p.source, p.namespace, p.name) == wanted]
         return sorted(matching, key=lambda proxy: proxy.uid)
 
     # -- Observations ----------------------------------------------------------------------------
 
-    def observe(self, source: str, event: ProxyObserved, resync: int) -> None:
-        """Add a proxy or update its observed fields, and keep the decisions made about it."""
+    def observe(self, source: str, event: ProxyObserved, resync_sequence: int) -> None:
+        """Add or update a proxy from an agent's report, keeping earlier scheduling decisions."""
         proxy = Proxy(
             uid=event.uid,
             source=source,
@@ -84,10 +83,11 @@ class Backlog:
             missing=event.missing,
             group=event.group,
             problem=event.problem,
-            resync=resync,
+            resync=resync_sequence,
         )
         previous = self.proxies.get(event.uid)
-        # Every field that does not come from the event must be carried over here.
+        # The new `Proxy` replaces the previous one, so every field that the event does not provide
+        # must be copied here.
         if previous is not None:
             proxy.phase = previous.phase
             proxy.release = previous.release
@@ -99,8 +99,8 @@ class Backlog:
             proxy.deferred = previous.deferred
             proxy.deferred_group = previous.deferred_group
             if previous.missing and not proxy.missing:
-                # The missing objects may have caused the earlier failures, so all clusters are
-                # tried again.
+                # The objects that the pod was missing exist now. Their absence may have caused the
+                # earlier failures, so clear the back-off of every cluster.
                 proxy.backoff = {}
         if event.ended:
             proxy.phase = ENDED
@@ -122,16 +122,16 @@ class Backlog:
             proxy.presence = GONE
             self.refresh(uid)
 
-    def complete_resync(self, source: str, resync: int, *, outdated: bool = False) -> None:
+    def complete_resync(self, source: str, resync_sequence: int, *, outdated: bool = False) -> None:
         """Mark the proxies of a source as gone if a full resync did not list them.
 
         Args:
             source: The cluster that completed the resync.
-            resync: The sequence at which the resync started.
+            resync_sequence: The sequence at which the resync started.
             outdated: Whether the agent is older than schema 3. Such an agent does not list pods
                 that could run locally, so those that wait or run remotely are kept.
         """
-        for uid in self._find_unlisted(source, resync):
+        for uid in self._find_unlisted(source, resync_sequence):
             live = self._ledger.get_live(uid)
             runs_locally = live is not None and live.in_place and live.seen is not None
             if runs_locally or not (outdated and self.proxies[uid].may_stay):
@@ -153,7 +153,7 @@ class Backlog:
         *,
         known_objects: int = 0,
     ) -> None:
-        """Exclude a cluster for a proxy after a failure, for twice as long as the last time.
+        """Keep a proxy away from a cluster that failed to run it, doubling the back-off each time.
 
         Args:
             uid: The UID of the proxy.
@@ -208,8 +208,8 @@ class Backlog:
         """Mark all proxies of a removed cluster as gone.
 
         Proxies that had a placement are retained, so that they do not run a second time if the
-        cluster
-        joins again. `sequence` must be greater than the sequence of the cluster's last resync.
+        cluster joins again. `sequence` must be greater than the sequence of the cluster's last
+        resync.
         """
         for uid in self._find_unlisted(source, sequence):
             if not self._ledger.list_attempts(uid):
@@ -256,7 +256,7 @@ class Backlog:
             self._ledger.forget(uid)
 
     def dump(self) -> BacklogDump:
-        """Return the content for a snapshot. The result shares its objects with the backlog."""
+        """Return the backlog's content for a snapshot, without copying the content."""
         return BacklogDump(proxies=list(self.proxies.values()), users=self.users)
 
     def restore(self, dump: BacklogDump, elapsed_ms: int) -> None:
@@ -272,7 +272,7 @@ class Backlog:
         return self._digest.compute(self.proxies.get)
 
     def _find_unlisted(self, source: str, resync: int) -> list[str]:
-        """Return the UIDs of a source's proxies that were last listed before the given resync."""
+        """Return the UIDs of a source's proxies that the given full resync did not report."""
         return sorted(
             uid for uid, p in self.proxies.items() if p.source == source and p.resync < resync
         )

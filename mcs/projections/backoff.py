@@ -29,7 +29,7 @@ _MAX_REASON: Final = 200
 
 
 class TargetKey(NamedTuple):
-    """A target cluster, as it is backed off for the pods of one source and namespace."""
+    """The key of a back-off that keeps the pods of one source and namespace off a target."""
 
     target: str
     source: str
@@ -37,7 +37,7 @@ class TargetKey(NamedTuple):
 
 
 class PoolKey(NamedTuple):
-    """A node pool of a cluster."""
+    """The key of a node pool's back-off, made of the cluster name and the pool name."""
 
     cluster: str
     pool: str
@@ -54,20 +54,22 @@ class BackoffTable(msgspec.Struct):
     known: dict[str, Backoff] = {}
 
     def begin(
-        self, key: TargetKey | PoolKey, reason: str, now_ms: int, waits_ms: tuple[int, int]
+        self, key: TargetKey | PoolKey, reason: str, now_ms: int, duration_range_ms: tuple[int, int]
     ) -> None:
-        """Start a back-off, unless one is in effect already.
+        """Start a back-off for a target or node pool, unless it is already backing off.
 
         Args:
             key: The target or node pool that failed.
             reason: The failure, as shown to the owners of waiting pods.
             now_ms: The current log time.
-            waits_ms: The first and the longest duration of a back-off.
+            duration_range_ms: The first and the longest duration of a back-off.
         """
         stored_key = _encode_key(key)
         previous = self.known.get(stored_key)
         if previous is None or previous.until_ms <= now_ms:
-            self.known[stored_key] = Backoff.after(previous, now_ms, reason[:_MAX_REASON], waits_ms)
+            self.known[stored_key] = Backoff.after(
+                previous, now_ms, reason[:_MAX_REASON], duration_range_ms
+            )
 
     def end(self, key: TargetKey | PoolKey) -> None:
         """End the back-off of a target or node pool, and reset its duration."""
@@ -82,7 +84,7 @@ class BackoffTable(msgspec.Struct):
                 del self.known[stored_key]
 
     def get_active_pools(self, now_ms: int) -> dict[tuple[str, str], Backoff]:
-        """Return the back-offs of node pools that are in effect, by `PoolKey`."""
+        """Return the unexpired back-offs of node pools, by `PoolKey`."""
         active = self.get_active(now_ms).items() if self.known else ()
         return {key: backoff for key, backoff in active if isinstance(key, PoolKey)}
 

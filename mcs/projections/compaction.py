@@ -38,6 +38,6 @@ class CompactionProgress(msgspec.Struct):
         self.cursor = ""
 
     def complete(self) -> None:
-        """Record that the current compaction has restated everything."""
+        """Record that the current compaction has finished."""
         self.completed = self.started
         self.started = 0

@@ -30,7 +30,7 @@ from mcs.projections.tables import SCHEMA_WITH_AUTOSCALING, ProjectionTables
 
 
 def fold_decisions(state: ProjectionTables, events: Iterable[Decision], sequence: int) -> None:
-    """Fold the decisions of one frame in order, with consecutive placements as a batch."""
+    """Fold the decisions of one frame in order, batching consecutive `PodPlaced` events."""
     placed: list[PodPlaced] = []
     for event in events:
         if isinstance(event, PodPlaced):
@@ -43,11 +43,11 @@ def fold_decisions(state: ProjectionTables, events: Iterable[Decision], sequence
 
 
 def _fold_placements(state: ProjectionTables, events: Sequence[PodPlaced], sequence: int) -> None:
-    """Fold a batch of placements into one table at a time.
+    """Fold a batch of `PodPlaced` events into the ledger, the inventory and the proxy table.
 
-    This takes a quarter less time than folding one placement at a time, because the code for a
-    single
-    table fits into the processor's caches.
+    Each table receives the whole batch before the next table does. This takes a quarter less time
+    than folding one placement at a time, because the code for a single table fits into the
+    processor's caches.
     """
     for event in events:
         state.ledger.apply(event, sequence=sequence, elapsed_ms=state.elapsed_ms)
@@ -95,7 +95,8 @@ def fold_decision(state: ProjectionTables, event: Decision, sequence: int) -> No
             state.ledger.orphan(event.cluster)
             state.backlog.remove_cluster(event.cluster, state.observed.sequence + 1)
         case PlacementRestated():
-            # The ledger already holds this placement, so only the progress changes.
+            # The ledger already holds the restated placement, so only record how far the compaction
+            # has progressed.
             state.compaction.cursor = event.placement
         case CompactionStarted():
             state.compaction.begin(sequence, state.now_ns, erases=bool(event.erased_by))
@@ -120,8 +121,8 @@ def _activate(state: ProjectionTables, event: PolicyActivated) -> None:
     state.rules = event.rules
     state.outdated = state.is_schema_outdated(event.schema)
     state.schema = event.schema
-    # After a rollback, drop the state that the older scheduler does not have, so that both versions
-    # compute the same digest.
+    # After a rollback to an older scheduler, drop the parts of the state that the older version
+    # does not track, so that both versions compute the same digest.
     if event.schema < SCHEMA_WITH_DELAYS:
         state.rests.known.clear()
         state.ledger.forget_delays()

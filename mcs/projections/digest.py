@@ -19,7 +19,7 @@ K = TypeVar("K")
 _MODULUS: Final = 1 << 128
 _encoder = msgspec.json.Encoder(order="sorted")
 _empty_hash = hashlib.blake2b(digest_size=16)
-# Each lookup of a class method creates an object, so this one is looked up only once.
+# Each lookup of `int.from_bytes` creates a bound method object, so look it up only once.
 _int_from_bytes = int.from_bytes
 
 
@@ -32,11 +32,11 @@ class TableDigest(Generic[K]):
         self._total = 0
 
     def touch(self, key: K) -> None:
-        """Mark an entry that was added, changed or removed."""
+        """Mark a table entry as added, changed or removed, so that `compute` rehashes it."""
         self._marked[key] = None
 
     def remove(self, key: K) -> None:
-        """Mark an entry that was removed.
+        """Mark a table entry as removed, so that `compute` subtracts its hash from the digest.
 
         Agents never compute their digests. A key that was never hashed is therefore dropped at
         once, or its
@@ -47,20 +47,20 @@ class TableDigest(Generic[K]):
         else:
             self._marked.pop(key, None)
 
-    def compute(self, read: Callable[[K], object | None]) -> str:
-        """Rehash the marked entries and return the digest of the table.
+    def compute(self, get_entry: Callable[[K], object | None]) -> str:
+        """Return the digest of the table, rehashing only the entries that changed.
 
         Args:
-            read: A function that returns the entry for a key, or None if it was removed.
+            get_entry: A function that returns the entry for a key, or None if it was removed.
         """
         total, hashes, encoded = self._total, self._hashes, bytearray()
-        # The entries of a table have one type. As long as it has no added fields, they are
-        # encoded as they are.
+        # All entries of a table have the same type. Remember that type if it has no fields to omit,
+        # so that the remaining entries can be encoded without the check.
         plain_type: type | None = None
         for key in self._marked:
             if key in hashes:
                 total -= hashes.pop(key)
-            entry = read(key)
+            entry = get_entry(key)
             if entry is not None:
                 if type(entry) is not plain_type:
                     entry_type: type = type(entry)
@@ -80,5 +80,5 @@ class TableDigest(Generic[K]):
 
 
 def combine_digests(*digests: str) -> str:
-    """Return a single digest of several digests, which depends on their order."""
+    """Combine several digests into one. The order of the arguments affects the result."""
     return hashlib.blake2b("\n".join(digests).encode(), digest_size=16).hexdigest()

@@ -60,12 +60,18 @@ class EquivalenceKey(NamedTuple):
 
     @property
     def without_group(self) -> EquivalenceKey:
-        """The key without the group name, which affects no cluster's verdict."""
+        """A copy of this key with an empty pod group name.
+
+        The group name does not affect whether a pod fits in a cluster.
+        """
         return self._replace(group="")
 
 
 class _SameReasons:
-    """The pods of a class that wait for the same reasons, with their sort keys by UID."""
+    """The pods of an equivalence class that wait for the same reasons.
+
+    `orders` holds the queue sort key of each pod, by UID.
+    """
 
     def __init__(self, reasons: WaitingReasons) -> None:
         self.reasons = reasons
@@ -73,7 +79,7 @@ class _SameReasons:
 
 
 class EquivalenceClass:
-    """The waiting pods that share one key, in queue order."""
+    """The waiting pods with the same requests and constraints, in scheduling order."""
 
     def __init__(self, key: EquivalenceKey, requests: Resources, constraints: Constraints) -> None:
         self.key = key
@@ -84,25 +90,28 @@ class EquivalenceClass:
         # The pods that have no recorded reasons yet, by UID.
         self._without_reasons: dict[str, QueueOrder] = {}
 
-    def add(self, order: QueueOrder, reasons: WaitingReasons | None) -> WaitingReasons | None:
-        """Add a pod with its last recorded reasons.
+    def add(self, sort_key: QueueOrder, reasons: WaitingReasons | None) -> WaitingReasons | None:
+        """Add a waiting pod, given its queue sort key and the last recorded reasons why it waits.
 
         Returns:
             An equal reasons object that all such pods share, to save memory.
         """
-        self.orders.add(order)
-        uid = order[2]
+        self.orders.add(sort_key)
+        uid = sort_key[2]
         if reasons is None:
-            self._without_reasons[uid] = order
+            self._without_reasons[uid] = sort_key
             return None
         same = self._by_reasons.setdefault(_make_hashable(reasons), _SameReasons(reasons))
-        same.orders[uid] = order
+        same.orders[uid] = sort_key
         return same.reasons
 
-    def remove(self, order: QueueOrder, reasons: WaitingReasons | None) -> bool:
-        """Remove a pod that was added with these reasons, and return whether any pods remain."""
-        self.orders.remove(order)
-        uid = order[2]
+    def remove(self, sort_key: QueueOrder, reasons: WaitingReasons | None) -> bool:
+        """Remove a pod from the equivalence class, and return whether any pods remain.
+
+        `reasons` must be the reasons with which the pod was added.
+        """
+        self.orders.remove(sort_key)
+        uid = sort_key[2]
         if reasons is None:
             del self._without_reasons[uid]
         else:
@@ -113,7 +122,10 @@ class EquivalenceClass:
         return bool(self._without_reasons or self._by_reasons)
 
     def list_outdated(self, reasons: WaitingReasons) -> list[str]:
-        """Return the UIDs of the pods whose recorded reasons differ from these, in queue order."""
+        """Return the UIDs of the pods whose recorded reasons for waiting differ from `reasons`.
+
+        The UIDs are in queue order.
+        """
         wrong = [each.orders for each in self._by_reasons.values() if each.reasons != reasons]
         orders = chain.from_iterable(each.values() for each in (self._without_reasons, *wrong))
         return [uid for *_, uid in sorted(orders)]

@@ -1,4 +1,4 @@
-"""Checks for `mcs verify` whether an agent can have written each observation frame.
+"""Detects observation frames that no genuine agent could have written, for `mcs verify`.
 
 Some irregularities are normal. A retry stores the same bytes twice, the last append of a dead agent
 arrives late, and an unreadable frame leaves a gap until the next resync.
@@ -24,7 +24,7 @@ _RECENT_FRAMES: Final = 64
 
 
 class FrameOrigin(StrEnum):
-    """The relation of a frame to the earlier frames of its channel.
+    """Whether a frame is in order, a retry, late, after a gap, or not written by an agent.
 
     Attributes:
         NEXT: The frame continues its channel.
@@ -60,7 +60,7 @@ class _Channel:
 
 
 class OriginResult(msgspec.Struct, frozen=True):
-    """The origin of a frame, with the reason if no agent can have written it."""
+    """The classification of an observation frame, with the reason if the frame is forged."""
 
     origin: FrameOrigin
     problem: str = ""
@@ -73,9 +73,10 @@ _GAP: Final = OriginResult(FrameOrigin.GAP)
 
 
 class FrameOriginChecker:
-    """A classifier of observation frames, which it must receive in log order.
+    """A checker that detects retried, late, missing and forged observation frames.
 
-    `head` is the first sequence of the stream, which is greater than 1 in a trimmed log.
+    It must receive the frames in log order. `head` is the first sequence of the stream, which is
+    greater than 1 in a trimmed log.
     """
 
     def __init__(self, head: int = 1) -> None:
@@ -86,7 +87,10 @@ class FrameOriginChecker:
         self._channels: dict[tuple[str, int, str], _Channel] = {}
 
     def classify(self, frame: ObservationFrame, sequence: int, digest: str) -> OriginResult:
-        """Classify the next frame, given the sequence and digest of its message."""
+        """Classify an observation frame as in order, retried, late, following a gap, or forged.
+
+        `sequence` and `digest` belong to the message that holds the frame.
+        """
         first = frame.events[0] if frame.events else None
         if isinstance(first, ClusterJoined) and frame.channel == subjects.CLUSTER:
             return self._join(frame.cluster, first.id, sequence, digest)
@@ -100,7 +104,8 @@ class FrameOriginChecker:
                 )
             channel = self._channels[key] = _Channel()
             if not has_join:
-                # The join was trimmed from the log, so this frame has nothing to be compared with.
+                # The start of this epoch was trimmed from the log. There is no earlier frame to
+                # check this frame against, so accept it.
                 channel.follow(frame.number, digest)
                 return _NEXT
         return self._follow(channel, frame, digest, starts=isinstance(first, ResyncStarted))

@@ -28,28 +28,28 @@ class GroupMembers:
 
     @property
     def size(self) -> int:
-        """The largest size that a member declares. That many pods must be placed at once."""
+        """The number of pods to place at once, which is the largest size that a member declares."""
         return max(group.size for group in self.declared.values())
 
     @property
     def spread(self) -> bool:
-        """Whether the group may span clusters, which all members must allow."""
+        """Whether the group may span several clusters, which requires every member to allow it."""
         return all(group.spread for group in self.declared.values())
 
-    def set(self, uid: str, group: Group, order: QueueOrder | None, *, served: bool) -> None:
+    def set(self, uid: str, group: Group, sort_key: QueueOrder | None, *, served: bool) -> None:
         """Add or update a member.
 
         Args:
             uid: The UID of the member's proxy.
             group: The group settings that the member declares.
-            order: Its sort key in the queue, or None if it does not wait.
+            sort_key: Its sort key in the queue, or None if it does not wait.
             served: Whether it is placed or has ended.
         """
         self.remove(uid)
         self.declared[uid] = group
-        if order is not None:
-            self.waiting.add(order)
-            self._orders[uid] = order
+        if sort_key is not None:
+            self.waiting.add(sort_key)
+            self._orders[uid] = sort_key
         if served:
             self.served[uid] = None
 

@@ -1,4 +1,4 @@
-"""Hashes many rows at once with numpy, into 128 bits each.
+"""Computes 128-bit hashes of many table rows at once with numpy.
 
 These hashes only detect that two replays differ. They need not resist forgery, because BLAKE2b
 protects the log itself. The finalizer of SplitMix64 is therefore enough, at a hundredth of the cost
@@ -39,7 +39,8 @@ def hash_texts(texts: Sequence[str]) -> HashArray:
     words = packed.astype(f"S{width * _WORD}").view("<u8").reshape(len(texts), width).T.copy()
     positions = np.arange(width, dtype=np.uint64)[:, None]
     mixed = _mix(np.multiply.outer(_SEEDS, words) + positions)
-    # Padding must add nothing, or a hash would depend on the lengths of the other texts.
+    # Short texts are padded with zeros to the longest text of the batch. Ignore the padding, so
+    # that a text's hash does not depend on the other texts.
     mixed *= words != 0
     return _mix(mixed.sum(1)).T
 
@@ -50,7 +51,10 @@ def hash_text(text: str) -> HashArray:
 
 
 def combine_hashes(*parts: HashArray | npt.NDArray[np.int64]) -> HashArray:
-    """Return one hash for each row, combined in order from columns of hashes or integers."""
+    """Combine several columns of hashes or integers into one hash for each row.
+
+    The order of the columns affects the result.
+    """
     lanes = np.empty((len(parts), len(parts[0]), 2), np.uint64)
     for index, part in enumerate(parts):
         lanes[index] = part.astype(np.uint64, copy=False).reshape(len(part), part.ndim)

@@ -1,8 +1,8 @@
-"""The inventory: the real nodes of all clusters, and the resources charged to each node.
+"""The inventory: the real nodes of all clusters, and the resources in use on each node.
 
-Three things are charged to a node: pods that mcs does not manage, delegates, and reservations. When
-a delegate is bound, its charge on the actual node replaces its reservation. There can be millions
-of pods, so pods and node usage are stored in columns.
+Resources of a node are allocated to pods that mcs does not manage, to delegates, and to
+reservations. When a delegate is bound, its allocation on the actual node replaces its reservation.
+There can be millions of pods, so pods and node usage are stored in columns.
 
 Nodes that an autoscaler can still add are kept separately. A delegate that is reserved on such a
 node uses no capacity of real nodes until it is bound.
@@ -29,7 +29,7 @@ class Inventory:
 
     Attributes:
         nodes: The real nodes, by cluster and name.
-        placed: The charges of delegates and reservations, by placement id.
+        placed: The allocations of delegates and reservations, by placement id.
         usage: The usage of the nodes, by cluster.
         pods: The pods that mcs does not manage.
         prospects: The nodes that autoscalers can still add.
@@ -51,10 +51,13 @@ class Inventory:
 
     @property
     def charges(self) -> Mapping[str, Charge]:
-        """All charges, by placement id or by `<cluster>/<pod uid>`."""
+        """The resources that each pod or reservation uses on its node.
+
+        The key is a placement id, or `<cluster>/<pod uid>` for a pod that mcs does not manage.
+        """
         return ChargesView(self.placed, self.pods, self.usage)
 
-    def observe_node(self, cluster: str, event: NodeObserved, resync: int) -> None:
+    def observe_node(self, cluster: str, event: NodeObserved, resync_sequence: int) -> None:
         """Add or update a node."""
         self.nodes.setdefault(cluster, {})[event.name] = NodeState(
             cluster=cluster,
@@ -65,14 +68,14 @@ class Inventory:
             ready=event.ready,
             cordoned=event.cordoned,
             pool=event.pool,
-            resync=resync,
+            resync=resync_sequence,
         )
         self._nodes_digest.touch((cluster, event.name))
         self._ensure_usage(cluster).observe(event.name, exists=True)
         self._reservations.update(cluster, event.name)
 
     def drop_node(self, cluster: str, name: str) -> None:
-        """Remove a node. Its charges remain until their pods are gone."""
+        """Remove a node. The resources of its pods stay counted until those pods are gone."""
         if self.nodes.get(cluster, {}).pop(name, None) is None:
             return
         self._nodes_digest.touch((cluster, name))
@@ -85,50 +88,60 @@ class Inventory:
         uid: str,
         node: str,
         requests: Resources,
-        resync: int,
+        resync_sequence: int,
         *,
         priority: int = 0,
     ) -> None:
-        """Charge a pod that mcs does not manage to its node."""
+        """Count the requests of a pod that mcs does not manage as used on the pod's node."""
         before = self.pods.observe(
-            self._ensure_usage(cluster), uid, node, requests, resync, priority=priority
+            self._ensure_usage(cluster), uid, node, requests, resync_sequence, priority=priority
         )
         self._reservations.update(cluster, node)
         if before is not None:
             self._reservations.update(cluster, before)
 
-    def observe_pods(self, cluster: str, event: PodsObserved, resync: int) -> None:
-        """Charge many unmanaged pods to their nodes. The caller must check `event.fits` first."""
-        self.pods.observe_many(self._ensure_usage(cluster), event, resync)
+    def observe_pods(self, cluster: str, event: PodsObserved, resync_sequence: int) -> None:
+        """Count the requests of many pods that mcs does not manage as used on their nodes.
+
+        The caller must first check with `event.fits` that the event is well formed.
+        """
+        self.pods.observe_many(self._ensure_usage(cluster), event, resync_sequence)
         self._reservations.update_cluster(cluster)
 
     def drop_pod(self, cluster: str, uid: str) -> None:
-        """Free the resources of an unmanaged pod."""
+        """Free the resources of a pod that mcs does not manage."""
         before = self.pods.drop(self._ensure_usage(cluster), uid)
         if before is not None:
             self._reservations.update(cluster, before)
 
     def charge(
-        self, key: str, cluster: str, node: str, requests: Resources, *, booking: bool = False
+        self,
+        placement_id: str,
+        cluster: str,
+        node: str,
+        requests: Resources,
+        *,
+        booking: bool = False,
     ) -> None:
-        """Charge a placement to a node, replacing its previous charge.
+        """Count a placement's requests as used on a node, replacing its previous allocation.
 
         Args:
-            key: The id of the placement.
+            placement_id: The id of the placement.
             cluster: The cluster of the node.
             node: The name of the node.
-            requests: The resources to charge, in addition to one pod.
+            requests: The resources to allocate, in addition to one pod.
             booking: Whether this is a reservation for a delegate that is not bound yet.
         """
         charge = Charge(cluster, node, requests, booking=booking)
-        previous = self.placed.get(key)
+        previous = self.placed.get(placement_id)
         if previous is not None:
-            # A delegate is reported on every status change, which rarely changes its charge.
+            # A delegate is reported on every status change, but its node and requests rarely
+            # change, so there is usually nothing to update.
             if charge == previous:
                 return
-            self.discharge(key)
-        self._placed_digest.touch(key)
-        self.placed[key] = charge
+            self.discharge(placement_id)
+        self._placed_digest.touch(placement_id)
+        self.placed[placement_id] = charge
         usage = self._ensure_usage(cluster)
         usage.add(usage.ensure_row(node), requests)
         if booking and not is_prospective(node):
@@ -136,7 +149,7 @@ class Inventory:
         self._reservations.update(cluster, node)
 
     def discharge(self, key: str) -> None:
-        """Free the resources that are charged to a placement, if any."""
+        """Free the node resources that a placement uses or reserves, if any."""
         charge = self.placed.pop(key, None)
         if charge is None:
             return
@@ -154,31 +167,31 @@ class Inventory:
     def cancel_reservation(self, key: str) -> None:
         """Cancel a placement's reservation, unless its delegate is already bound.
 
-        If the delegate is bound later, it is charged then.
+        If the delegate is bound later, its requests are counted then.
         """
         charge = self.placed.get(key)
         if charge is not None and charge.booking:
             self.discharge(key)
 
-    def get_pool_to_scale_up(self, key: str) -> str:
+    def get_pool_to_scale_up(self, placement_id: str) -> str:
         """Return the node pool that must scale up for a placement.
 
         The result is empty if the delegate is bound, or is reserved on a real node.
         """
-        charge = self.placed.get(key)
+        charge = self.placed.get(placement_id)
         return get_prospective_pool(charge.node) if charge is not None else ""
 
-    def sweep(self, cluster: str, resync: int) -> None:
+    def sweep(self, cluster: str, resync_sequence: int) -> None:
         """Remove the nodes, node pools and pods of a cluster that a full resync did not list."""
         nodes = self.nodes.get(cluster, {})
-        for name in [name for name, node in nodes.items() if node.resync < resync]:
+        for name in [name for name, node in nodes.items() if node.resync < resync_sequence]:
             self.drop_node(cluster, name)
-        self.prospects.sweep(cluster, resync)
-        self.pods.sweep(self._ensure_usage(cluster), resync)
+        self.prospects.sweep(cluster, resync_sequence)
+        self.pods.sweep(self._ensure_usage(cluster), resync_sequence)
         self._reservations.update_cluster(cluster)
 
     def forget(self, cluster: str) -> None:
-        """Remove all nodes, node pools and charges of a cluster."""
+        """Remove all nodes, node pools, pods and reservations of a cluster."""
         for name in list(self.nodes.get(cluster, {})):
             self.drop_node(cluster, name)
         self.nodes.pop(cluster, None)
@@ -189,16 +202,19 @@ class Inventory:
             self.drop_pod(cluster, uid)
 
     def get_used(self, cluster: str, node: str) -> Resources:
-        """Return the non-zero amounts charged to a node, with the pod count under `pods`."""
+        """Return the resources in use on a node, including the number of pods as `pods`.
+
+        Resources with an amount of 0 are omitted.
+        """
         usage = self.usage.get(cluster)
         return usage.get_used(node) if usage is not None else {}
 
     def list_overcommitments(self, cluster: str) -> list[Resources]:
-        """Return the amounts by which reservations exceed the capacity of each affected node."""
+        """Return the excess of reserved resources on each overcommitted node of a cluster."""
         return self._reservations.list_overcommitments(cluster)
 
     def dump(self) -> InventoryDump:
-        """Return the content for a snapshot. The result shares its objects with the inventory."""
+        """Return the inventory's content for a snapshot, without copying the content."""
         return InventoryDump(
             nodes={cluster: list(nodes.values()) for cluster, nodes in self.nodes.items()},
             placed=self.placed,
@@ -220,8 +236,8 @@ class Inventory:
             self.pods.rows.setdefault(cluster, {})
             for resync, event in convert_to_events(pods):
                 self.pods.observe_many(self._ensure_usage(cluster), event, resync)
-        # Adding an entry rebuilds the indexes, but only from the fields that they need. The dumped
-        # entry then replaces the rebuilt one, so that every other field is restored too.
+        # The calls below rebuild the indexes, but they accept only some of the saved fields.
+        # So the objects they create are then replaced with the complete objects from the snapshot.
         for key, charge in dump.placed.items():
             self.charge(key, charge.cluster, charge.node, charge.requests, booking=charge.booking)
             self.placed[key] = charge

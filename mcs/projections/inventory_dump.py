@@ -13,11 +13,10 @@ from mcs.quantities import Resources
 
 
 class PodsDump(msgspec.Struct):
-    """The unmanaged pods of one cluster, in columns.
+    """The snapshot form of one cluster's pods that mcs does not manage, with a list per field.
 
     `node` and `request` are indexes into `nodes` and `requests`. `priorities` has one entry for
-    each
-    entry of `requests`, or is empty if all pods have priority 0.
+    each entry of `requests`, or is empty if all pods have priority 0.
     """
 
     uid: list[str] = []
@@ -30,7 +29,7 @@ class PodsDump(msgspec.Struct):
 
 
 class InventoryDump(msgspec.Struct):
-    """The content of an `Inventory`, without the node usage, which is recomputed from it."""
+    """The snapshot form of an `Inventory`. Node usage is left out and recomputed on load."""
 
     nodes: dict[str, list[NodeState]] = {}
     placed: dict[str, Charge] = {}
@@ -39,7 +38,11 @@ class InventoryDump(msgspec.Struct):
 
 
 def dump_pods(pods: Iterator[tuple[str, str, Resources, int, int]]) -> PodsDump:
-    """Convert pods to columns, given the UID, node, requests, resync and priority of each."""
+    """Convert a tuple for each pod into the column-oriented form that snapshots store.
+
+    Each tuple holds the pod's UID, node and requests, the sequence of the last full resync that
+    listed the pod, and its priority.
+    """
     dump = PodsDump()
     nodes: dict[str, int] = {}
     distinct: dict[tuple[int, tuple[tuple[str, int], ...]], int] = {}
@@ -57,7 +60,10 @@ def dump_pods(pods: Iterator[tuple[str, str, Resources, int, int]]) -> PodsDump:
 
 
 def convert_to_events(dump: PodsDump) -> Iterator[tuple[int, PodsObserved]]:
-    """Yield the dumped pods as events, each with the resync that last listed its pods."""
+    """Convert a snapshot's pods to `PodsObserved` events, so that they can be folded again.
+
+    Each event comes with the sequence of the full resync that last listed its pods.
+    """
     by_resync: dict[int, list[int]] = {}
     for index, resync in enumerate(dump.resync):
         by_resync.setdefault(resync, []).append(index)

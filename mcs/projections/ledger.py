@@ -95,7 +95,7 @@ class Ledger:
     def apply(
         self, event: LedgerEvent, *, sequence: int = 0, elapsed_ms: int = 0
     ) -> Placement | None:
-        """Fold one event into its placement.
+        """Update the placement that an event refers to, and return that placement.
 
         Args:
             event: A decision about a placement, or an observation of its delegate.
@@ -110,8 +110,8 @@ class Ledger:
             try:
                 placement = self._record(event.placement)
             except BadName:
-                # The event releases a proxy that was never placed, or describes a pod whose
-                # placement label mcs did not write.
+                # The placement id is invalid. Either the event releases a proxy that was never
+                # placed, or it describes a pod whose placement label mcs did not write.
                 return None
         match event:
             case DelegateObserved():
@@ -155,14 +155,17 @@ class Ledger:
             self._digest.touch(id)
 
     def forget_delays(self) -> None:
-        """Clear the messages of delayed delegates, which a scheduler before schema 2 ignores."""
+        """Clear the error messages of placements whose delegate could not be created yet.
+
+        A scheduler before schema 2 ignores the events that report these errors.
+        """
         for id in [id for id in self.attention if self.placements[id].stage is DECIDED]:
             self.placements[id].message = ""
             self._update_attention(self.placements[id])
             self._digest.touch(id)
 
     def orphan(self, target: str) -> None:
-        """Mark the live placements in a removed target cluster as releasable."""
+        """Mark the live placements in a removed target, so that their proxies will be released."""
         for id in self.living.get(target, ()):
             placement = self.placements[id]
             placement.orphaned = True
@@ -180,7 +183,10 @@ class Ledger:
         return attempts[max(attempts)] if attempts else None
 
     def get_live(self, uid: str) -> Placement | None:
-        """Return the live placement of a proxy, if any. Only its newest placement can be live."""
+        """Return the proxy's placement whose delegate exists or may still be created, if any.
+
+        Only the newest placement of a proxy can be live.
+        """
         attempts = self.by_proxy.get(uid)
         if not attempts:
             return None
@@ -188,7 +194,7 @@ class Ledger:
         return latest if latest.live else None
 
     def list_decided_before(self, sequence: int, *, after: str, limit: int) -> list[str]:
-        """Return a sorted page of the ids of placements that were decided before a sequence.
+        """Return up to `limit` sorted ids of placements that were decided before `sequence`.
 
         Args:
             sequence: A sequence of DECISIONS.
@@ -215,7 +221,7 @@ class Ledger:
             self._digest.remove(placement.id)
 
     def dump(self) -> LedgerDump:
-        """Return the content for a snapshot. The result shares its objects with the ledger."""
+        """Return the ledger's content for a snapshot, without copying the content."""
         names = [(*key, placement) for key, placement in self.names.items()]
         placements, attention = list(self.placements.values()), list(self.attention)
         return LedgerDump(placements=placements, names=names, attention=attention)
@@ -236,7 +242,7 @@ class Ledger:
         return self._digest.compute(self.placements.get)
 
     def _record(self, id: str) -> Placement:
-        """Add an empty record for a new placement id.
+        """Create an empty `Placement` for a new id, and add it to the ledger.
 
         Raises:
             BadName: The id is not valid.
@@ -284,12 +290,13 @@ def _withdraw(placement: Placement, event: PlacementWithdrawn) -> None:
         placement.grace_s = event.grace_s
     if event.node:
         placement.node = event.node
-    # An executor that starts late may read the withdrawal without the original decision.
+    # An agent that starts late may read the withdrawal without having read the `PodPlaced` event,
+    # so copy the cluster and pod names from the withdrawal too.
     _copy_names(placement, event)
 
 
 def _restate(placement: Placement, event: PlacementRestated) -> None:
-    """Merge a compaction's summary of trimmed events into a placement.
+    """Update a placement from the summary that a compaction wrote about it.
 
     Observations are read independently, so the placement may already have newer facts about its
     delegate. Those facts are kept.

@@ -1,4 +1,4 @@
-"""General-purpose listeners, which follow a state while the log is folded into it.
+"""General-purpose listeners, which are called as each frame is folded into a `State`.
 
 The base class `Listener` is in `mcs.projections.state`, because it and `State` refer to each other.
 """
@@ -13,7 +13,7 @@ from mcs.projections.state import DecodedDecision, DecodedObservation, Listener,
 
 
 class CycleListener(Listener):
-    """A listener that calls a function with the state in which each cycle was decided.
+    """A listener that calls a function with the current state before each cycle is folded.
 
     The function also receives the first frame of the cycle, which is not folded yet.
     """
@@ -22,7 +22,7 @@ class CycleListener(Listener):
         self._before_cycle = before_cycle
 
     def before_decision(self, state: State, message: DecodedDecision) -> None:
-        """Call the function if the frame begins a cycle."""
+        """Call the `before_cycle` callback if this frame is the first of its cycle."""
         if message.frame.index == 0:
             self._before_cycle(state, message.frame)
 
@@ -31,17 +31,20 @@ class PlacementListener(Listener):
     """A base class for listeners that track placements."""
 
     def after_placement_events(self, state: State, placements: Iterable[str]) -> None:
-        """Handle the ids of the placements that the frame just folded refers to."""
+        """Handle the placements that a frame mentions, after the frame was folded.
+
+        `placements` holds their ids.
+        """
 
     def after_observation(
         self, state: State, message: DecodedObservation, admission: FrameAdmission | None
     ) -> None:
-        """Report the placements in a frame of an agent."""
+        """Call `after_placement_events` with the placements that an agent's frame mentions."""
         if admission is not None:
             self._report_placements(state, message.frame)
 
     def after_decision(self, state: State, message: DecodedDecision) -> None:
-        """Report the placements in a frame of the scheduler."""
+        """Call `after_placement_events` with the placements that a decision frame mentions."""
         self._report_placements(state, message.frame)
 
     def _report_placements(self, state: State, frame: DecisionFrame | ObservationFrame) -> None:

@@ -1,4 +1,4 @@
-"""The clusters of the federation, with their epochs, heartbeats and accepted frames.
+"""The clusters of the federation, with their epochs, heartbeats and progress on each channel.
 
 A frame is accepted only if it has the next number of its channel and epoch, and the digest of the
 previous frame. A frame with a lower number was already folded.
@@ -28,7 +28,7 @@ from mcs.projections.digest import TableDigest
 
 
 class FrameAdmission(StrEnum):
-    """The result of checking an observation frame against its channel.
+    """Whether an observation frame is accepted for folding, or the reason why it is ignored.
 
     Attributes:
         ACCEPTED: The frame is folded.
@@ -47,7 +47,7 @@ class FrameAdmission(StrEnum):
 
 @always_hashed("number digest resync completed broken before_gap after_gap")
 class ChannelProgress(msgspec.Struct):
-    """The progress of one channel in the current epoch.
+    """The last accepted frame and the resync status of one channel in the current epoch.
 
     Attributes:
         number: The number of the last accepted frame.
@@ -122,7 +122,7 @@ class Membership:
     def admit(
         self, frame: ObservationFrame, sequence: int, digest: str, elapsed_ms: int
     ) -> FrameAdmission:
-        """Check a frame against its channel and record it.
+        """Accept an observation frame if it is the next one on its channel, and return the result.
 
         Args:
             frame: A frame from a cluster.
@@ -150,8 +150,9 @@ class Membership:
             return FrameAdmission.OLD
         follows = frame.number == channel.number + 1 and frame.previous == channel.digest
         if isinstance(first, ResyncStarted):
-            # A resync may skip numbers only after a gap. Otherwise, a forged high number would
-            # make the agent's later frames look old.
+            # A full resync may jump to a higher frame number only if the channel is missing frames.
+            # Otherwise, a forged frame with a high number would make the agent's real frames look
+            # outdated.
             counts = follows or channel.broken
         else:
             counts = follows and not channel.broken and channel.number >= 0
@@ -172,7 +173,7 @@ class Membership:
         self._digest.touch(source)
 
     def complete_resync(self, source: str, channel: str, started: int) -> bool:
-        """Record the end of a full resync, and return False if a newer one has started since.
+        """Record the end of a full resync, or return False if a newer resync has started.
 
         If the first frame of the resync was stored twice, `started` can be the sequence of either
         copy.
@@ -210,7 +211,7 @@ class Membership:
             case Verb.REMOVE:
                 member.removing = not member.removed
             case Verb.RELEASE | Verb.ERASE:
-                # These commands do not change a cluster.
+                # The release and erase commands do not change the status of a cluster.
                 pass
         self._digest.touch(event.cluster)
 

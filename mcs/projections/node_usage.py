@@ -1,7 +1,7 @@
 """The resource usage of one cluster's nodes, with a column per resource and a row per node.
 
 A row belongs to a node name, even before the node itself is observed. It is reused once the node
-and all of its charges are gone. No decision may depend on which row a node has.
+and all of its pods and reservations are gone. No decision may depend on which row a node has.
 
 Readers such as `mcs.decisions.capacity` use a list of changed rows to process only the changes
 since their last read.
@@ -29,7 +29,7 @@ _HALF: Final = 1 << 63
 
 
 class NodeRegistry:
-    """A numbering of the nodes of all clusters, with the hashes of their names.
+    """A registry that gives each node of the federation a number and caches its name's hash.
 
     The numbers of removed nodes are reused.
 
@@ -45,7 +45,7 @@ class NodeRegistry:
         self._pending: list[int] = []
 
     def allocate(self, name: str, row: int) -> int:
-        """Allocate a number for the node that has the given row in its cluster."""
+        """Assign a number to a node, and remember the node's row in its cluster's usage table."""
         if self._free:
             number = self._free.pop()
             self._names[number], self.rows[number] = name, row
@@ -61,7 +61,10 @@ class NodeRegistry:
         self._free.append(number)
 
     def get_hashes(self) -> HashArray:
-        """Return the hashes of the node names by number, after hashing new names in one batch."""
+        """Return the hash of each node's name, indexed by node number.
+
+        The names that were added since the last call are hashed first, in one batch.
+        """
         if len(self._lanes) < len(self._names):
             more = np.zeros((2 * len(self._names) - len(self._lanes), 2), np.uint64)
             self._lanes = np.concatenate((self._lanes, more))
@@ -93,7 +96,7 @@ class NodeUsageTable:
         self.used: dict[str, Column] = {}
         self.changes: list[int] = []
         self.since = 0
-        # The number of charges on each row.
+        # The number of pods and reservations on the node of each row.
         self._counts: list[int] = []
         self._observed: list[bool] = []
         self._free: list[int] = []
@@ -105,7 +108,7 @@ class NodeUsageTable:
 
     @property
     def position(self) -> int:
-        """The total number of changes so far."""
+        """The number of row changes so far, by which readers track what they have processed."""
         return self.since + len(self.changes)
 
     def ensure_row(self, name: str) -> int:
@@ -150,7 +153,7 @@ class NodeUsageTable:
             self._trim()
 
     def subtract(self, row: int, requests: Resources) -> None:
-        """Subtract the requests of one pod, and free the row if nothing else needs it."""
+        """Subtract a pod's requests from a row, and free the row if its node and pods are gone."""
         self.add(row, requests, -1)
         if not self._counts[row]:
             self._free_row_if_unused(row)
@@ -168,28 +171,33 @@ class NodeUsageTable:
             np.add.at(self._ensure_column(name), rows, np.array(amounts, np.int64)[request_indexes])
 
     def get_used(self, name: str) -> Resources:
-        """Return the non-zero amounts in use on a node, with the pod count under `pods`."""
+        """Return the resources in use on a node, including the number of pods as `pods`.
+
+        Resources with an amount of 0 are omitted.
+        """
         row = self.rows.get(name)
         if row is None:
             return {}
         return {name: view[row] for name, view in self._views.items() if view[row]}
 
-    def compute_shortfall(self, node: str, part: Resources, allocatable: Resources) -> Resources:
-        """Return the amounts by which a node's usage exceeds its capacity, up to `part`.
+    def compute_shortfall(
+        self, node: str, reserved: Resources, allocatable: Resources
+    ) -> Resources:
+        """Return how far a node's usage exceeds its capacity, capped at the reserved amounts.
 
         The pod count is considered only if the node declares a limit for it.
         """
         shortfall: Resources = {}
         row, views = self.rows.get(node), self._views
         if row is not None:
-            for name in part:
+            for name in reserved:
                 over = views[name][row] - allocatable.get(name, 0)
                 if over > 0 and (name != PODS or PODS in allocatable):
-                    shortfall[name] = min(part[name], over)
+                    shortfall[name] = min(reserved[name], over)
         return shortfall
 
     def touch(self, row: int) -> None:
-        """Append a row to the list of changes."""
+        """Mark a node's row as changed, so that readers of this table process the row again."""
         self.changes.append(row)
         if len(self.changes) > self._max_changes:
             self._trim()
@@ -237,5 +245,8 @@ class NodeUsageTable:
 
 
 def wrap_int64(amount: int) -> int:
-    """Wrap an amount to a signed 64-bit integer, so that subtraction undoes an overflow exactly."""
+    """Wrap an integer around to the signed 64-bit range, as two's complement overflow does.
+
+    Subtracting the same amount then undoes an overflow exactly.
+    """
     return amount if -_HALF <= amount < _HALF else (amount + _HALF) % _WORD - _HALF

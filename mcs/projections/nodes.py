@@ -1,4 +1,4 @@
-"""The entries of the inventory: nodes, and the charges against their capacity."""
+"""The data types of the inventory: nodes, and the resources that pods use on them."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ from mcs.quantities import Resources
 
 @always_hashed("resync")
 class NodeState(msgspec.Struct, gc=False):
-    """A node as last observed, with the sequence of the last `resync` that listed it."""
+    """A node as its agent last reported it.
+
+    `resync` is the sequence of the last full resync that listed the node.
+    """
 
     cluster: str
     name: str
@@ -30,7 +33,7 @@ class NodeState(msgspec.Struct, gc=False):
 
 
 class NodeTable(Protocol):
-    """The interface through which placement reads real or prospective nodes and their usage.
+    """The interface through which the scheduler reads real or prospective nodes and their usage.
 
     Attributes:
         packs: Whether placement fills one node before it uses the next.
@@ -45,11 +48,17 @@ class NodeTable(Protocol):
     cache: object | None
 
     def get_used(self, cluster: str, node: str) -> Resources:
-        """Return the non-zero amounts charged to a node, with the pod count under `pods`."""
+        """Return the resources in use on a node, including the number of pods as `pods`.
+
+        Resources with an amount of 0 are omitted.
+        """
         ...
 
     def list_overcommitments(self, cluster: str) -> list[Resources]:
-        """Return the reserved amounts that do not fit on their nodes and will use other nodes."""
+        """Return the excess of reserved resources on each overcommitted node of a cluster.
+
+        The affected delegates will use other nodes.
+        """
         ...
 
 
@@ -68,9 +77,10 @@ class Charge(msgspec.Struct, gc=False):
 
 
 class ChargesView(Mapping[str, Charge]):
-    """A read-only view of all charges, by placement id or by `<cluster>/<pod uid>`.
+    """A read-only mapping of the resources that each pod or reservation uses on its node.
 
-    It is meant for queries, and is too slow for scheduling.
+    The key is a placement id or `<cluster>/<pod uid>`. It is meant for queries, and is too slow for
+    scheduling.
     """
 
     def __init__(

@@ -1,4 +1,4 @@
-"""The objects in each target that delegates can refer to by name, as last observed."""
+"""The objects that delegates can use in each target, such as ServiceAccounts and PVCs."""
 
 from __future__ import annotations
 
@@ -23,7 +23,10 @@ _CLUSTER_SCOPE: Final = ""
 
 
 class ObjectState(msgspec.Struct, gc=False):
-    """The reported value of one object, with the sequence of the last `resync` that listed it."""
+    """The properties of one Kubernetes object, as its agent last reported them.
+
+    `resync` is the sequence of the last full resync that listed the object.
+    """
 
     value: str
     resync: int
@@ -63,7 +66,7 @@ class ReferencedObjects:
     def get(
         self, cluster: str, kind: str, name: str, namespace: str = _CLUSTER_SCOPE
     ) -> str | None:
-        """Return the undecoded value of an object, or None if the cluster has no such object."""
+        """Return an object's reported properties as raw text, or None if it does not exist."""
         scope = self.clusters.get(cluster, {}).get(namespace)
         item = scope.objects.get(_format_key(kind, name)) if scope is not None else None
         return item.value if item is not None else None
@@ -71,7 +74,10 @@ class ReferencedObjects:
     def get_allowed_sources(
         self, cluster: str, kind: str, name: str, namespace: str
     ) -> AllowedSources | None:
-        """Return the sources that may use a Namespace, ServiceAccount or claim, if it exists."""
+        """Return the source clusters that may use a Namespace, ServiceAccount or PVC.
+
+        The result is None if the object does not exist.
+        """
         value = self.get(cluster, kind, name, namespace)
         return None if value is None else parse_allowed_sources(value)
 
@@ -91,15 +97,18 @@ class ReferencedObjects:
         }
 
     def get_last_change(self, cluster: str, namespace: str) -> int:
-        """Return the sequence at which an object that a namespace can use was added or changed.
+        """Return the sequence of the last change to any object that a namespace's pods can use.
 
-        This is the latest such sequence for the namespace and for cluster-scoped objects.
+        Only additions and updates count. This is the latest such sequence for the namespace and for
+        cluster-scoped objects.
         """
         scopes = self.clusters.get(cluster, {})
         relevant = (scopes.get(name) for name in (namespace, _CLUSTER_SCOPE))
         return max((scope.changed for scope in relevant if scope is not None), default=0)
 
-    def observe(self, cluster: str, event: ObjectObserved, resync: int, sequence: int) -> None:
+    def observe(
+        self, cluster: str, event: ObjectObserved, resync_sequence: int, sequence: int
+    ) -> None:
         """Add or update an object that was observed at the given sequence."""
         scopes = self.clusters.setdefault(cluster, {})
         scope = scopes.setdefault(event.namespace, NamespaceObjects())
@@ -108,7 +117,7 @@ class ReferencedObjects:
         if previous is None or previous.value != event.value:
             scope.changed = sequence
             self.version += 1
-        scope.objects[key] = ObjectState(event.value, resync)
+        scope.objects[key] = ObjectState(event.value, resync_sequence)
         self._digest.touch((cluster, event.namespace))
 
     def drop(self, cluster: str, event: ObjectGone) -> None:
@@ -121,10 +130,10 @@ class ReferencedObjects:
         scope.objects.pop(_format_key(event.kind, event.name), None)
         self._record_removal(cluster, event.namespace)
 
-    def sweep(self, cluster: str, resync: int) -> None:
+    def sweep(self, cluster: str, resync_sequence: int) -> None:
         """Remove the objects of a cluster that a full resync did not list."""
         for namespace, scope in list(self.clusters.get(cluster, {}).items()):
-            old = [key for key, item in scope.objects.items() if item.resync < resync]
+            old = [key for key, item in scope.objects.items() if item.resync < resync_sequence]
             for key in old:
                 del scope.objects[key]
             if old:
@@ -137,7 +146,7 @@ class ReferencedObjects:
         self.version += 1
 
     def dump(self) -> ObjectsDump:
-        """Return the content for a snapshot. The result shares its objects with the table."""
+        """Return the table's content for a snapshot, without copying the content."""
         return ObjectsDump(self.clusters, self.version)
 
     def restore(self, dump: ObjectsDump) -> None:
@@ -152,7 +161,7 @@ class ReferencedObjects:
         return self._digest.compute(lambda key: self.clusters.get(key[0], {}).get(key[1]))
 
     def _record_removal(self, cluster: str, namespace: str) -> None:
-        """Record that objects were removed from a namespace, and drop it if it is empty."""
+        """Record that objects were removed from a namespace, and drop the namespace if empty."""
         if not self.clusters[cluster][namespace].objects:
             del self.clusters[cluster][namespace]
         self._digest.touch((cluster, namespace))
@@ -160,5 +169,5 @@ class ReferencedObjects:
 
 
 def _format_key(kind: str, name: str) -> str:
-    """Return the key of an object in `NamespaceObjects`, which is stored and hashed."""
+    """Return the `<kind>/<name>` key of an object. Snapshots and digests contain this key."""
     return f"{kind}/{name}"

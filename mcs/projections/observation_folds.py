@@ -155,7 +155,7 @@ def _fold_resync_completed(
 
 
 def _ignore(*_: object) -> None:
-    """Ignore an event that is folded elsewhere or only displayed.
+    """Do nothing, for event types that other code folds or that are only shown to users.
 
     `Membership` folds joins, and `State` folds ticks and commands.
     """
@@ -169,11 +169,13 @@ def _fold_proxy(
         return "another cluster's proxy"
     match event:
         case ProxyObserved():
-            # A pod that already runs locally is reported without a digest.
+            # An agent omits the pod's digest when it reports a pod that already runs in its source
+            # cluster.
             runs_locally = not (event.digest or event.problem or event.ended)
             if proxy is None and runs_locally and state.schema >= SCHEMA_WITH_LOCAL_PODS:
-                # The pod was dropped while an older agent, which does not report such pods, was
-                # the leader. It must not be placed again.
+                # This pod is already running locally, so it must not be placed again. It is unknown
+                # only because an older agent, which does not report such pods, was active for a
+                # while.
                 return None
             state.backlog.observe(frame.cluster, event, resync)
         case ProxyDeleting():
@@ -205,7 +207,8 @@ def _fold_delegate(
             state.back_off(TargetKey(target, known.source, known.namespace), event.message)
         case DelegateObserved():
             if placement.stage is ENDED:
-                # A placement without a charge has ended before, and its run is already recorded.
+                # Record the pod's duration only once. If the placement holds no resources, an
+                # earlier report already handled its end.
                 if placement.id in state.inventory.placed:
                     _record_run(state, placement)
                 state.inventory.discharge(placement.id)
@@ -224,7 +227,8 @@ def _fold_delegate(
         case DelegateRejected() | DelegateGone():
             state.inventory.discharge(placement.id)
             if _may_run_again(placement):
-                # This text enters decisions and the state digest, so it must not change.
+                # The reason becomes part of decisions and of the state digest, so the text "never
+                # created" must not be reworded.
                 reason = placement.problem or placement.reason or "never created"
                 objects = state.objects.get_last_change(target, event.namespace)
                 state.backlog.back_off(
@@ -242,25 +246,25 @@ def _fold_delegate(
 
 
 def _record_run(state: ProjectionTables, placement: Placement) -> None:
-    """Record the duration of a pod for forecasts, unless it ended because it was deleted."""
+    """Record how long a pod ran, for use in forecasts. Deleted pods are not recorded."""
     proxy = state.backlog.proxies.get(placement.uid)
     if proxy is not None and not (placement.deleting or proxy.deleting):
         state.history.record_run(proxy, placement, state.now_ns // 1_000_000_000)
 
 
 def _get_backoff_range_ms(state: ProjectionTables) -> tuple[int, int]:
-    """Return the first and the longest back-off for a cluster that failed a pod."""
+    """Return the initial and the maximum back-off for a cluster that failed to run a pod."""
     return state.policy.backoff_s * 1000, state.policy.backoff_max_s * 1000
 
 
 def _fold_unknown_delegate(
     state: ProjectionTables, target: str, event: DelegateEvent
 ) -> str | None:
-    """Fold a report about a placement that was never decided, or was dropped with its proxy.
+    """Fold a report about a delegate for which the ledger has no decided placement.
 
-    Such a delegate uses a node, but affects no proxy. A report about a dropped placement is normal,
-    so
-    it does not count as skipped.
+    The placement was never decided, or it was dropped with its proxy. Such a delegate uses a node,
+    but affects no proxy. A report about a dropped placement is normal, so it does not count as
+    skipped.
     """
     charge = state.inventory.placed.get(event.placement)
     if charge is not None and charge.cluster != target:
@@ -281,7 +285,7 @@ def _fold_unknown_delegate(
 
 
 def _may_run_again(placement: Placement) -> bool:
-    """Return whether a delegate that is gone never ran, so that its proxy can be placed again."""
+    """Return whether a proxy can be placed again, because its delegate ended without running."""
     if placement.stage is REJECTED or placement.end is End.NEVER_CREATED:
         return True
     withdrawn = placement.intent is Intent.WITHDRAWN_IF_UNSTARTED and not placement.started

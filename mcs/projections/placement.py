@@ -15,7 +15,7 @@ from mcs.projections.added_fields import always_hashed
 
 
 class PlacementStage(IntEnum):
-    """The observed progress of a placement's delegate, which never goes back.
+    """The lifecycle stage of a placement's delegate. The stage only moves forward.
 
     Attributes:
         DECIDED: The delegate has not been observed yet.
@@ -44,7 +44,7 @@ DECIDED, PENDING, STARTED, ENDED, REJECTED, GONE = PlacementStage
 
 
 class Intent(IntEnum):
-    """The scheduler's latest decision about a placement, which never goes back.
+    """Whether a placement is wanted, withdrawn or released. The value only moves forward.
 
     Attributes:
         WANTED: The delegate should run.
@@ -125,7 +125,10 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
 
     @property
     def live(self) -> bool:
-        """Whether the delegate may exist or be created (at most one per proxy, by invariant I1)."""
+        """Whether the delegate may exist or may still be created.
+
+        A proxy has at most one live placement (invariant I1).
+        """
         return self.stage < REJECTED and self.intent is not RELEASED
 
     @property
@@ -141,7 +144,10 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
 
     @property
     def releasable(self) -> bool:
-        """Whether the proxy must be released, because its target was removed at some point."""
+        """Whether the proxy must be released, because its target cluster was removed.
+
+        This stays true even if the target has joined again.
+        """
         return self.orphaned and self.live
 
     @property
@@ -151,7 +157,7 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
 
     @property
     def refused(self) -> bool:
-        """Whether a kubelet ended the delegate before any container ran, as with `OutOfcpu`."""
+        """Whether a kubelet rejected the delegate before any container ran, as with `OutOfcpu`."""
         return self.phase.ended and not self.started and not self.deleting
 
     @property

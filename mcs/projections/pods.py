@@ -55,7 +55,7 @@ class UnmanagedPods:
         return min((0, *self._request_table.priorities))
 
     def get(self, usage: NodeUsageTable, uid: str) -> tuple[str, Resources, int, int] | None:
-        """Return the node, requests, resync and priority of a pod, or None if it is unknown."""
+        """Return a pod's node, requests, last resync sequence and priority, or None if unknown."""
         row = self.rows.get(usage.cluster, {}).get(uid)
         if row is None:
             return None
@@ -70,7 +70,7 @@ class UnmanagedPods:
         )
 
     def iterate(self, usage: NodeUsageTable) -> Iterator[tuple[str, str, Resources, int, int]]:
-        """Yield the UID, node, requests, resync and priority of every pod in a cluster."""
+        """Yield the UID, node, requests, last resync sequence and priority of a cluster's pods."""
         for uid in self.rows.get(usage.cluster, {}):
             pod = self.get(usage, uid)
             assert pod is not None, "a listed pod must have a row"
@@ -82,7 +82,7 @@ class UnmanagedPods:
         uid: str,
         node: str,
         requests: Resources,
-        resync: int,
+        resync_sequence: int,
         *,
         priority: int = 0,
     ) -> str | None:
@@ -102,17 +102,24 @@ class UnmanagedPods:
             usage.places[node_row],
             self._request_table.acquire(requests, priority=priority),
         )
-        resyncs[row] = resync
+        resyncs[row] = resync_sequence
         self._marked.append(row)
         return before
 
-    def observe_many(self, usage: NodeUsageTable, event: PodsObserved, resync: int) -> None:
-        """Add or update many pods at once. The caller must check `event.fits` first."""
-        # The vectorized update cannot handle a pod that is listed twice. One by one, its last entry
-        # wins.
+    def observe_many(
+        self, usage: NodeUsageTable, event: PodsObserved, resync_sequence: int
+    ) -> None:
+        """Add or update all pods of a `PodsObserved` event at once.
+
+        The caller must first check with `event.fits` that the event is well formed.
+        """
+        # The vectorized update cannot handle a pod that is listed twice. In that case, apply the
+        # pods one by one, so that the last entry for a pod wins.
         if len(set(event.uid)) < len(event.uid):
             for pod in event.each():
-                self.observe(usage, pod.uid, pod.node, pod.requests, resync, priority=pod.priority)
+                self.observe(
+                    usage, pod.uid, pod.node, pod.requests, resync_sequence, priority=pod.priority
+                )
             return
         rows_by_uid = self.rows.setdefault(usage.cluster, {})
         rows: Rows = np.array([rows_by_uid.get(uid, _NO_NODE) for uid in event.uid], np.intp)
@@ -122,18 +129,19 @@ class UnmanagedPods:
             list(map(self._request_table.find, event.requests, event.priorities or repeat(0))),
             np.int32,
         )
-        # Most pods of a resync keep their node and requests, and only need their resync updated.
+        # In a full resync, most pods have the same node and requests as before. For those pods,
+        # only record that this resync listed them.
         same = rows != _NO_NODE
         same[same] = (self._node_column[rows[same]] == node_numbers[node[same]]) & (
             self._request_column[rows[same]] == request_numbers[request[same]]
         )
-        self._resync[rows[same]] = resync
+        self._resync[rows[same]] = resync_sequence
         moved = np.flatnonzero(~same)
         for index in moved.tolist():
             if rows[index] == _NO_NODE:
                 rows[index] = rows_by_uid[event.uid[index]] = self._allocate_row(event.uid[index])
         self._charge(usage, event, rows[moved], node[moved], request[moved])
-        self._resync[rows[moved]] = resync
+        self._resync[rows[moved]] = resync_sequence
         self._marked += rows.tolist()
 
     def drop(self, usage: NodeUsageTable, uid: str) -> str | None:
@@ -148,11 +156,11 @@ class UnmanagedPods:
         self._marked.append(row)
         return before
 
-    def sweep(self, usage: NodeUsageTable, resync: int) -> None:
+    def sweep(self, usage: NodeUsageTable, resync_sequence: int) -> None:
         """Remove the pods of a cluster that a full resync did not list."""
         rows_by_uid = self.rows.get(usage.cluster, {})
         rows = np.fromiter(rows_by_uid.values(), np.intp, len(rows_by_uid))
-        for row in rows[self._resync[rows] < resync].tolist():
+        for row in rows[self._resync[rows] < resync_sequence].tolist():
             self.drop(usage, self._uids[row])
 
     def digest(self) -> str:
@@ -170,7 +178,7 @@ class UnmanagedPods:
             self._request_table.lanes[self._request_column[rows]],
         )
         hashes = combine_hashes(uids, places, request_ids, self._resync[rows])
-        # A pod that is gone must contribute nothing to the sum.
+        # Zero the hashes of removed pods, so that they do not affect the table's digest.
         hashes *= (place != _NO_NODE)[:, None]
         self._total += (hashes - self._hashes[rows]).sum(0)
         self._hashes[rows] = hashes
@@ -178,7 +186,7 @@ class UnmanagedPods:
     def _charge(
         self, usage: NodeUsageTable, event: PodsObserved, rows: Rows, node: Rows, request: Rows
     ) -> None:
-        """Charge pods to their new nodes and requests, and free their previous charges."""
+        """Add the requests of pods to their nodes' usage, and subtract their previous requests."""
         before = rows[self._node_column[rows] != _NO_NODE]
         previous = zip(
             self._node_column[before].tolist(), self._request_column[before].tolist(), strict=True
@@ -220,7 +228,10 @@ class UnmanagedPods:
         return row
 
     def _grow(self, rows: int) -> None:
-        """Enlarge the columns in place, because copying millions of rows would stall the cycle."""
+        """Enlarge the pod columns in place, because copying millions of rows would be too slow.
+
+        A copy would stall the scheduling cycle.
+        """
         before = len(self._node_column)
         self._views = ()
         self._node_column.resize(rows, refcheck=False)

@@ -30,7 +30,10 @@ _DISK: Final = {EPHEMERAL_STORAGE: 1 << 50}
 
 @always_hashed("resync")
 class PoolState(msgspec.Struct, gc=False):
-    """A scalable node pool as last observed, with the last `resync` that listed it."""
+    """A node pool that can scale up, as its agent last reported it.
+
+    `resync` is the sequence of the last full resync that listed the pool.
+    """
 
     cluster: str
     seen: NodePoolObserved
@@ -79,12 +82,12 @@ class ProspectiveNodes:
         self._backed_off: AbstractSet[tuple[str, str]] = frozenset()
         self._digest: TableDigest[tuple[str, str]] = TableDigest()
 
-    def observe(self, cluster: str, event: NodePoolObserved, resync: int) -> None:
+    def observe(self, cluster: str, event: NodePoolObserved, resync_sequence: int) -> None:
         """Add or update a node pool, or drop it if it cannot scale up."""
         if not event.allocatable:
             self.drop(cluster, event.name)
             return
-        self.pools[cluster, event.name] = PoolState(cluster, event, resync)
+        self.pools[cluster, event.name] = PoolState(cluster, event, resync_sequence)
         self.update_nodes(cluster, event.name)
 
     def drop(self, cluster: str, name: str) -> None:
@@ -98,20 +101,26 @@ class ProspectiveNodes:
             if cluster in {"", key[0]}:
                 self.drop(*key)
 
-    def sweep(self, cluster: str, resync: int) -> None:
+    def sweep(self, cluster: str, resync_sequence: int) -> None:
         """Remove the node pools of a cluster that a full resync did not list."""
         for key, pool in list(self.pools.items()):
-            if key[0] == cluster and pool.resync < resync:
+            if key[0] == cluster and pool.resync < resync_sequence:
                 self.drop(*key)
 
     def set_backed_off(self, pools: AbstractSet[tuple[str, str]]) -> None:
-        """Set the pools that are backed off, as (cluster, name) pairs, and hide their nodes."""
+        """Set the node pools that are backing off, so that their nodes are not offered to pods.
+
+        Each pool is a (cluster, name) pair.
+        """
         changed, self._backed_off = pools ^ self._backed_off, pools
         for key in sorted(changed):
             self.update_nodes(*key)
 
     def get_used(self, cluster: str, node: str) -> Resources:
-        """Return the non-zero amounts reserved on a node, with the pod count under `pods`."""
+        """Return the resources reserved on a node, including the number of pods as `pods`.
+
+        Resources with an amount of 0 are omitted.
+        """
         return self.usage[cluster].get_used(node)
 
     def list_overcommitments(self, _cluster: str) -> list[Resources]:
@@ -121,11 +130,12 @@ class ProspectiveNodes:
     def digest(self) -> tuple[str, ...]:
         """Return the digest of the node pools as a tuple, which is empty if there are no pools."""
         digest = self._digest.compute(self.pools.get)
-        # Versions before schema 4 have no such digest, and their state digests must stay valid.
+        # Versions before event schema 4 did not hash node pools. Omit the digest while there are no
+        # pools, so that the state digests in their logs still match.
         return (digest,) if self.pools else ()
 
     def update_nodes(self, cluster: str, name: str) -> None:
-        """Recompute a pool's prospective nodes from its limit and its reservations."""
+        """Recompute a node pool's prospective nodes from its maximum size and its reservations."""
         self._digest.touch((cluster, name))
         nodes, usage = self.nodes.setdefault(cluster, {}), self._usage_of(cluster)
         offered = self._build_nodes(cluster, name, usage)

@@ -28,7 +28,7 @@ from mcs.quantities import Resources
 
 
 class ProxyPhase(IntEnum):
-    """The progress of a proxy's run.
+    """Whether a proxy is waiting for a placement, is placed, or has ended.
 
     Attributes:
         WAITING: The proxy has no live placement.
@@ -42,7 +42,7 @@ class ProxyPhase(IntEnum):
 
 
 class Presence(IntEnum):
-    """The existence of a proxy's pod object in its source cluster.
+    """Whether a proxy's Pod object still exists in its source cluster.
 
     Attributes:
         PRESENT: The pod exists.
@@ -82,7 +82,7 @@ _OPEN_GATES: Final = ((), (GATE,))
 
 
 def encode_gates(closed_gates: tuple[str, ...], *, may_stay: bool) -> tuple[str, ...]:
-    """Return the stored form of `Proxy.gates`.
+    """Encode a pod's scheduling gates, and whether it may run locally, as `Proxy.gates`.
 
     Recorded digests and snapshots represent `may_stay` as the gate of mcs, so it cannot become a
     field of its own. Read it through the properties of `Proxy`.
@@ -112,18 +112,18 @@ class Backoff(msgspec.Struct, gc=False):
     @classmethod
     def after(
         cls,
-        before: Backoff | None,
+        previous: Backoff | None,
         now_ms: int,
         reason: str,
-        waits_ms: tuple[int, int],
+        duration_range_ms: tuple[int, int],
         known_objects: int = 0,
     ) -> Backoff:
-        """Return the back-off that follows `before` and lasts twice as long.
+        """Return the next back-off, which lasts twice as long as the previous one, up to a limit.
 
-        `waits_ms` holds the duration of the first back-off and the longest duration.
+        `duration_range_ms` holds the duration of the first back-off and the longest duration.
         """
-        first_ms, max_ms = waits_ms
-        wait_ms = min(before.wait_ms * 2 if before else first_ms, max_ms)
+        first_ms, max_ms = duration_range_ms
+        wait_ms = min(previous.wait_ms * 2 if previous else first_ms, max_ms)
         return cls(now_ms + wait_ms, wait_ms, reason, known_objects)
 
 
@@ -219,7 +219,7 @@ class Proxy(msgspec.Struct, gc=False):
 
     @property
     def may_stay(self) -> bool:
-        """Whether the pod can run locally as it is, without a delegate."""
+        """Whether the pod itself can run in its source cluster, so that it needs no delegate."""
         return GATE in self.gates
 
     @property
@@ -229,7 +229,11 @@ class Proxy(msgspec.Struct, gc=False):
 
     @property
     def leaving(self) -> bool:
-        """Whether a withdrawal or a release may be due for this proxy."""
+        """Whether the proxy is being deleted or released, or its pod or source cluster is gone.
+
+        The scheduler may then have to decide a withdrawal or a release. This is also true if the
+        source was removed and has joined again.
+        """
         return self.deleting or self.presence is not PRESENT or self.release is REQUESTED
 
     @property

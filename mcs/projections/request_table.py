@@ -1,4 +1,4 @@
-"""Deduplicates resource requests and priorities, of which thousands of pods share a few."""
+"""Stores each distinct set of resource requests and priority once, for all pods that share it."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _encoder = msgspec.json.Encoder(order="sorted")
 
 
 class RequestTable:
-    """A numbered, reference-counted table of the distinct pairs of requests and priority.
+    """A reference-counted table that assigns an index to each distinct (requests, priority).
 
     A number is reused once no pod refers to it.
     """
@@ -26,11 +26,11 @@ class RequestTable:
         self._free: list[int] = []
 
     def find(self, requests: Resources, priority: int = 0) -> int:
-        """Return the number of these requests and priority, or -1 if no pod has them."""
+        """Return the table index of a (requests, priority) pair, or -1 if no pod uses the pair."""
         return self._numbers.get((priority, tuple(requests.items())), -1)
 
     def acquire(self, requests: Resources, count: int = 1, priority: int = 0) -> int:
-        """Add `count` references to these requests and priority, and return their number."""
+        """Add `count` references to a (requests, priority) pair, and return its table index."""
         key = priority, tuple(requests.items())
         number = self._numbers.get(key)
         if number is None:
@@ -39,7 +39,7 @@ class RequestTable:
         return number
 
     def release(self, number: int) -> Resources:
-        """Remove one reference to an entry, and return its requests."""
+        """Remove one reference to the pair at a table index, and return the pair's requests."""
         requests = self.requests[number]
         self._counts[number] -= 1
         if not self._counts[number]:
@@ -61,6 +61,7 @@ class RequestTable:
                 more = np.zeros((max(8, number), 2), np.uint64)
                 self.lanes = np.concatenate((self.lanes, more))
         text = _encoder.encode(requests).decode()
-        # Priority 0 is left out, so that digests from before schema 5 stay valid.
+        # A priority of 0 is not hashed, so that digests from versions without priorities (before
+        # event schema 5) stay valid.
         self.lanes[number : number + 1] = hash_text(f"{text}{priority}" if priority else text)
         return number

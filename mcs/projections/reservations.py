@@ -15,7 +15,7 @@ from mcs.quantities import PODS, Resources
 
 
 class Reservations:
-    """The reservations on each node, and the amount by which they overcommit it.
+    """The reservations on each node, and how far they exceed the node's free capacity.
 
     The constructor takes the inventory's tables of nodes and usage, both by cluster.
     """
@@ -45,12 +45,15 @@ class Reservations:
             del self._reserved[cluster][node]
 
     def list_overcommitments(self, cluster: str) -> list[Resources]:
-        """Return the shortfall of each overcommitted node, with the pod count under `pods`."""
+        """Return the resources that each overcommitted node lacks for its reservations.
+
+        The number of pods is included as `pods`.
+        """
         shortfalls = self._overcommitted.get(cluster)
         return [shortfalls[node] for node in sorted(shortfalls)] if shortfalls else []
 
     def update(self, cluster: str, node: str) -> None:
-        """Recompute the shortfall of a node after its capacity or usage changed."""
+        """Recompute how far a node is overcommitted, after its capacity or usage changed."""
         by_node, shortfalls = self._reserved.get(cluster), self._overcommitted.get(cluster)
         reserved = by_node.get(node) if by_node else None
         # This is the usual case: the node has no reservations and was not overcommitted.
@@ -69,6 +72,6 @@ class Reservations:
             usage.touch(usage.rows[node])
 
     def update_cluster(self, cluster: str) -> None:
-        """Recompute the shortfall of every node in a cluster that has or had reservations."""
+        """Recompute the overcommitment of every node in a cluster that has or had reservations."""
         for node in {**self._reserved.get(cluster, {}), **self._overcommitted.get(cluster, {})}:
             self.update(cluster, node)

@@ -1,4 +1,4 @@
-"""The creation times and durations of past pods by workload, on which forecasts are based.
+"""The creation times and durations of each workload's past pods, used to forecast waits.
 
 No decision depends on this history, so it is part of snapshots but not of the digest.
 """
@@ -52,20 +52,22 @@ def get_workload_key(pod: _Pod) -> WorkloadKey:
     return WorkloadKey(pod.source, pod.namespace, guess_owner_name(pod.name), requests)
 
 
-def guess_owner_name(pod: str) -> str:
+def guess_owner_name(pod_name: str) -> str:
     """Guess the name of a pod's controller by removing generated suffixes from the pod's name.
 
     For example, `train-x7k2p`, `train-3` and `train-28391820-x7k2p` all give `train`.
     """
-    rest, _, last = pod.rpartition("-")
+    rest, _, last = pod_name.rpartition("-")
     while rest and _GENERATED.fullmatch(last):
-        pod = rest
-        rest, _, last = pod.rpartition("-")
-    return pod
+        pod_name = rest
+        rest, _, last = pod_name.rpartition("-")
+    return pod_name
 
 
 class PastRuns(msgspec.Struct):
-    """The most recent runs of one workload, in the order in which they ended.
+    """The creation times and durations of the most recently finished pods of one workload.
+
+    The pods are in the order in which they ended.
 
     Attributes:
         kind: The workload.
@@ -90,13 +92,13 @@ _status = msgspec.json.Decoder(_Status)
 
 
 class RunHistory:
-    """The past runs of each workload, with the workload that ran most recently last."""
+    """The durations of finished pods by workload, least recently active workload first."""
 
     def __init__(self) -> None:
         self.kinds: dict[WorkloadKey, PastRuns] = {}
 
     def record_run(self, proxy: Proxy, placement: Placement, now_s: int) -> None:
-        """Record the run of a delegate that ended without being deleted."""
+        """Record the creation time and duration of a pod that finished without being deleted."""
         created_s, started_s = parse_timestamp(proxy.created), get_start_time(placement)
         if created_s is None or started_s is None:
             return
@@ -104,7 +106,8 @@ class RunHistory:
         runs = self.kinds.pop(kind, None) or PastRuns(kind, proxy.constraints)
         self.kinds[kind] = runs
         runs.constraints, runs.priority = proxy.constraints, proxy.priority
-        # The source cluster's clock may be ahead of the log's clock.
+        # Cap the creation time at the present, because the source cluster's clock may be ahead of
+        # the NATS server's clock.
         runs.created_s.append(min(created_s, now_s))
         runs.lengths_s.append(max(1, now_s - started_s))
         if len(runs.lengths_s) > MAX_RUNS:
@@ -113,16 +116,19 @@ class RunHistory:
             del self.kinds[next(iter(self.kinds))]
 
     def dump(self) -> list[PastRuns]:
-        """Return the content for a snapshot. The result shares its objects with the history."""
+        """Return the history's content for a snapshot, without copying the content."""
         return list(self.kinds.values())
 
     def restore(self, dumped: list[PastRuns]) -> None:
-        """Load the runs from a snapshot."""
+        """Load the history of finished pods from a snapshot."""
         self.kinds = {each.kind: each for each in dumped}
 
 
 def get_start_time(placement: Placement) -> int | None:
-    """Return the start time of a delegate in Unix seconds by its cluster's clock, or None."""
+    """Return a delegate's `status.startTime` in Unix seconds, or None if it is unknown.
+
+    The time comes from the clock of the target cluster.
+    """
     if placement.seen is None:
         return None
     try:

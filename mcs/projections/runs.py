@@ -1,4 +1,4 @@
-"""Tracks when and where pods ran while the log is folded.
+"""A listener that derives from the log when and on which node each pod ran.
 
 A run lasts as long as the pod holds capacity: from the decision that places it until its delegate
 has ended. If the pod needs a new node, the run begins when the pod is bound to that node. A
@@ -47,13 +47,13 @@ class PlacementRun(msgspec.Struct, kw_only=True):
 
     @property
     def length_ms(self) -> int | None:
-        """The duration, or None if the pod was deleted or its start or end is unknown."""
+        """How long the pod ran, or None if it was deleted or its start or end is unknown."""
         known = self.placed_ms and self.ended_ms and not self.deleted
         return self.ended_ms - self.placed_ms if known else None
 
 
 class RunTracker(PlacementListener):
-    """A listener that records the runs of pods.
+    """A listener that records when and on which node each pod ran.
 
     Attributes:
         ended: The runs that have ended, in the order of their end.
@@ -65,15 +65,21 @@ class RunTracker(PlacementListener):
         self.running: dict[str, PlacementRun] = {}
 
     def on_attach(self, state: State) -> None:
-        """Start tracking the runs that are in progress, whose start time is unknown."""
+        """Start tracking the pods that are already placed. Their start times are unknown."""
         self.update(state, state.ledger.placements, 0)
 
     def after_placement_events(self, state: State, placements: Iterable[str]) -> None:
-        """Update the runs of these placements at the time of the last observation."""
+        """Record which of the given placements started, changed or stopped using a node.
+
+        The time of the last observation serves as the current time.
+        """
         self.update(state, placements, state.now_ns // 1_000_000)
 
     def update(self, state: State, placements: Iterable[str], now_ms: int) -> None:
-        """Begin, update or end the runs of these placements at the Unix time `now_ms`."""
+        """Create, update or finish the `PlacementRun` of each given placement, as of `now_ms`.
+
+        `now_ms` is a Unix time.
+        """
         for id in placements:
             placement = state.ledger.placements.get(id)
             run = self.running.get(id)
@@ -88,7 +94,10 @@ class RunTracker(PlacementListener):
                 self._end(run, placement, now_ms)
 
     def _end(self, run: PlacementRun, placement: Placement | None, now_ms: int) -> None:
-        """Finish a run, and keep it if it had started. `placement` is None if the pod is gone."""
+        """Finish a `PlacementRun`, and add it to `ended` if a container of the pod had started.
+
+        `placement` is None if the pod is gone.
+        """
         run.deleted = placement is None or placement.deleting or not placement.phase.ended
         run.started = run.started or (placement is not None and placement.started)
         if run.started:

@@ -23,7 +23,7 @@ _encoder = msgspec.json.Encoder(order="sorted")
 
 
 class SchedulingQueue:
-    """The indexes of the waiting proxies.
+    """The waiting proxies, indexed by equivalence class and by pod group.
 
     Attributes:
         classes: The equivalence classes of the waiting proxies, by key.
@@ -64,7 +64,10 @@ class SchedulingQueue:
         return self.classes.get(key) or EquivalenceClass(key, proxy.requests, proxy.constraints)
 
     def advance(self, elapsed_ms: int) -> None:
-        """Advance log time, and reclassify the proxies whose back-offs have expired."""
+        """Set the current time, and requeue the proxies whose back-offs have expired.
+
+        `elapsed_ms` is the log time (see `State`).
+        """
         self.now_ms = elapsed_ms
         while self._backoffs and self._backoffs[0][0] <= elapsed_ms:
             _, uid = heapq.heappop(self._backoffs)
@@ -91,12 +94,13 @@ class SchedulingQueue:
                 heapq.heappush(self._backoffs, (proxy.backoff[cluster].until_ms, uid))
             reasons = pods.add(proxy.order, proxy.waiting_reasons)
             if reasons is not None:
-                # Use the shared copy of the reasons, which saves memory with many waiting pods.
+                # Pods that wait for the same reasons share one object that holds those reasons,
+                # which saves memory when many pods wait.
                 proxy.deferred = reasons.reasons
             self._queued[uid] = (pods, proxy.order, reasons)
 
     def _regroup(self, uid: str, proxy: Proxy | None) -> None:
-        """Update a proxy's membership of its group."""
+        """Add a proxy to its pod group, update it there, or remove it from the group."""
         before = self._group_by_uid.pop(uid, None)
         if before is not None:
             self.groups[before].remove(uid)

@@ -1,4 +1,4 @@
-"""The scheduler's state: all projections, the log time, and the position in both streams.
+"""The scheduler's state: all projections, the current time, and the position in both streams.
 
 Fold the cycles of decisions in order, and before each cycle the observations up to its `based_on`.
 Two states that fold the same log have the same digest at every cycle.
@@ -98,7 +98,7 @@ class Listener:
     """
 
     def on_attach(self, state: State) -> None:
-        """Initialize the listener from the existing contents of the state that it is added to."""
+        """Initialize the listener from the current state, when it is added to a `State`."""
 
     def before_observation(self, state: State, message: DecodedObservation) -> None:
         """Handle an observation frame whose events are not folded yet.
@@ -126,10 +126,11 @@ class Listener:
 
 
 class State(ProjectionTables):
-    """The state of a federation, folded from the log up to `observed` and `decided`.
+    """The state of a federation, which results from folding the log up to some position.
 
-    Timeouts use `elapsed_ms`, the log time. It is the sum of the gaps between observations, each
-    capped at `policy.max_gap_s`, so that an outage of the log does not make timeouts expire.
+    `observed` and `decided` hold that position. Timeouts use `elapsed_ms`, the log time. It is the
+    sum of the gaps between observations, each capped at `policy.max_gap_s`, so that an outage of
+    the log does not make timeouts expire.
 
     Attributes:
         cycle: The number of the last folded cycle.
@@ -141,8 +142,8 @@ class State(ProjectionTables):
         lasts: The position of the last decision frame on each subject.
     """
 
-    # The default is on the class, so that a state without listeners has no attribute but its data.
-    # Tests and the simulator compare states attribute by attribute.
+    # The empty default is a class attribute, so that it does not appear among the instance
+    # attributes. Tests and the simulator compare two states by their instance attributes.
     _listeners: tuple[Listener, ...] = ()
 
     def __init__(self, *listeners: Listener) -> None:
@@ -158,7 +159,7 @@ class State(ProjectionTables):
             self.add_listener(listener)
 
     def add_listener(self, listener: Listener) -> None:
-        """Call a listener for each frame from now on, after the listeners added before it."""
+        """Register a listener for all future frames. Listeners run in the order they were added."""
         self._listeners = (*self._listeners, listener)
         listener.on_attach(self)
 
@@ -174,7 +175,10 @@ class State(ProjectionTables):
             LogLost: The message does not have the next sequence.
         """
         if sequence != self.observed.sequence + 1:
-            raise LogLost(f"OBSERVATIONS {sequence} does not follow {self.observed.sequence}")
+            raise LogLost(
+                f"OBSERVATIONS has a gap or is out of order: expected message "
+                f"{self.observed.sequence + 1}, but got message {sequence}"
+            )
         seen = running_digest(self.observed.digest, sequence, subject, time_ns, data)
         self.observed = LogPosition(sequence=sequence, digest=seen)
         self._advance_time(time_ns)
@@ -186,7 +190,8 @@ class State(ProjectionTables):
         for event in unknown:
             self._skip(f"unreadable event {event.named}", sequence, subject)
         frame_digest = "" if frame.cluster in _NOT_AGENTS else digest(subject, data)
-        # This is the hottest path of the scheduler, so it builds no message without listeners.
+        # This is the scheduler's hottest code path, so the `DecodedObservation` is built only if
+        # there are listeners to receive it.
         listeners = self._listeners
         if listeners:
             message = DecodedObservation(sequence, subject, frame_digest, frame)
@@ -217,7 +222,10 @@ class State(ProjectionTables):
                 means that an earlier message was changed or lost.
         """
         if sequence != self.decided.sequence + 1:
-            raise LogLost(f"DECISIONS {sequence} does not follow {self.decided.sequence}")
+            raise LogLost(
+                f"DECISIONS has a gap or is out of order: expected message "
+                f"{self.decided.sequence + 1}, but got message {sequence}"
+            )
         try:
             frame, unknown = codec.decode_decision(subject, data)
         except BadFrame:
@@ -228,8 +236,8 @@ class State(ProjectionTables):
             return frame, unknown
         if frame is not None and frame.previous and frame.previous == self.foreign:
             raise LogLost(
-                f"DECISIONS {sequence} follows a message that does not belong there: the chain of "
-                f"digests is broken (expected {self.tip or 'none'}, found {frame.previous})"
+                f"the chain of digests is broken: decision {sequence} names an invalid message as "
+                f"its predecessor (expected digest {self.tip or 'none'}, found {frame.previous})"
             )
         self.foreign = digest(subject, data)
         self.decided = LogPosition(sequence=sequence, digest=self.foreign)
@@ -237,7 +245,10 @@ class State(ProjectionTables):
         return None
 
     def decide(self, sequence: int, subject: str, data: bytes, frame: DecisionFrame) -> None:
-        """Fold a decision frame that `open` returned. `data` is the stored message."""
+        """Fold a frame of DECISIONS, after `verify_next_decision` has accepted it.
+
+        `data` is the stored message.
+        """
         listeners = self._listeners
         if listeners:
             message = DecodedDecision(sequence, subject, data, frame)
@@ -262,8 +273,8 @@ class State(ProjectionTables):
             self.compaction,
             list(self.commands),
             sorted(self.skipped.items()),
-            # Versions before schema 2 lack these two values. They are omitted while they are
-            # empty, so that the digests in older logs still match.
+            # Versions before event schema 2 did not hash the back-offs or the `outdated` flag. Both
+            # are omitted while they are unset, so that the digests in older logs still match.
             *([self.rests.known] if self.rests.known else ()),
             *([self.outdated] if self.outdated else ()),
         )
@@ -277,18 +288,20 @@ class State(ProjectionTables):
         )
 
     def _advance_time(self, time_ns: int) -> None:
-        """Advance the log time to the timestamp of an observation."""
+        """Advance the state's clock to the time at which NATS stored an observation."""
         if self.now_ns:
             gap_ms = (time_ns - self.now_ns) // _NS_PER_MS
             if gap_ms <= 0:
-                # This is the common case in a busy log, which has many messages per millisecond.
+                # Less than a millisecond has passed since the previous observation, which is common
+                # in a busy log.
                 return
             self.longest_gap_ms = max(self.longest_gap_ms, gap_ms)
             self.elapsed_ms += min(gap_ms, self.policy.max_gap_s * 1000)
             self.backlog.queue.advance(self.elapsed_ms)
         else:
             self.compaction.since_ns = time_ns
-        # Round down to whole milliseconds, so that many shorter gaps still add up.
+        # Round the time down to whole milliseconds. The remainder then counts toward the next
+        # interval, so that intervals below a millisecond are not lost.
         self.now_ns = time_ns - time_ns % _NS_PER_MS
 
     def _skip(self, kind: str, sequence: int, subject: str) -> None:
@@ -321,7 +334,8 @@ class State(ProjectionTables):
         for event in frame.events:
             if not isinstance(event, OperatorCommanded) or event.id in self.commands:
                 continue
-            # NATS grants permissions by subject, so a command is only valid on its verb's subject.
+            # NATS grants permissions by subject, and each type of command has its own subject. A
+            # command on any other subject may be unauthorized.
             if event.verb != frame.channel:
                 self._skip("command on another verb's subject", sequence, subject)
                 continue

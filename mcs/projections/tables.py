@@ -1,4 +1,4 @@
-"""The container of all projections, because one event can change several of them."""
+"""A container that holds all projections together, because one event can change several."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ SCHEMA_WITH_PRIORITIES: Final = 5
 
 
 class ProjectionTables:
-    """The projections and scalar values that the folds read and change.
+    """All projections and single values of the state, which folding an event reads and changes.
 
     Attributes:
         rests: The back-offs of targets and node pools. Snapshots store them under this name.
@@ -62,8 +62,8 @@ class ProjectionTables:
 
     def back_off(self, key: TargetKey | PoolKey, reason: str) -> None:
         """Back off a target or node pool that failed to start a pod."""
-        # The back-off must outlast the time after which the failed pod is moved, or that pod could
-        # be placed there again at once.
+        # A pod that cannot start is moved after `stuck_after_s`. The back-off must last longer, or
+        # the pod could immediately return to the same target or node pool.
         first_ms = (self.policy.stuck_after_s + self.policy.backoff_s) * 1000
         longest_ms = max(first_ms, self.policy.backoff_max_s * 1000)
         self.rests.begin(key, reason, self.elapsed_ms, (first_ms, longest_ms))

@@ -12,7 +12,7 @@ from typing import Final
 
 import msgspec
 
-# These are the limits for one response to the web UI.
+# The maximum numbers of samples and of cluster events in one response to the web UI.
 MAX_SAMPLES: Final = 1000
 MAX_MARKS: Final = 2000
 
@@ -26,7 +26,10 @@ class TimelineSample(msgspec.Struct, frozen=True, array_like=True):
 
 
 class ClusterMark(msgspec.Struct, frozen=True, array_like=True):
-    """A cluster event on the timeline. `what` is a phrase such as `joined` or `is lost`."""
+    """A marker on the web UI's timeline for a change of a cluster, such as `joined`.
+
+    `what` is a phrase such as `joined` or `is lost`.
+    """
 
     time_ms: int
     cluster: str
@@ -51,7 +54,7 @@ class Timeline(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SampleSeries:
-    """The encoded timeline samples of one segment of the log, in chronological order.
+    """The JSON-encoded timeline samples for one period of the log, oldest first.
 
     Attributes:
         times: The Unix time of each sample, in milliseconds.
@@ -81,13 +84,16 @@ class SampleSeries:
         del self.times[:count], self._texts[:count]
 
     def get_between(self, from_ms: int, to_ms: int) -> list[bytes]:
-        """Return the samples of a period, starting with the one in effect at `from_ms`."""
+        """Return the samples from `from_ms` to `to_ms`, including the last sample before that.
+
+        If a sample has exactly the time `from_ms`, the result starts with that sample.
+        """
         first = max(0, bisect_right(self.times, from_ms) - 1)
         return self._texts[first : bisect_right(self.times, to_ms)]
 
 
-def downsample(texts: Sequence[bytes]) -> list[msgspec.Raw]:
+def downsample(samples: Sequence[bytes]) -> list[msgspec.Raw]:
     """Select at most `MAX_SAMPLES` evenly spaced samples, always including the newest."""
     # The double negation rounds the quotient up.
-    step = -(-len(texts) // MAX_SAMPLES) or 1
-    return [msgspec.Raw(text) for text in texts[(len(texts) - 1) % step :: step]]
+    step = -(-len(samples) // MAX_SAMPLES) or 1
+    return [msgspec.Raw(text) for text in samples[(len(samples) - 1) % step :: step]]

@@ -1,6 +1,6 @@
 """Accumulates resource usage over time for each source, namespace, user and target.
 
-A pod is charged for its requests from the decision that places it until its delegate has ended. The
+A pod's requests count as used from the decision that places it until its delegate has ended. The
 usage in a period is the difference between `UsageMeter.get_totals` at its end and its start.
 """
 
@@ -60,10 +60,11 @@ class UsageMeter(PlacementListener):
     """
 
     def __init__(self, sums: UsageTotals | None = None) -> None:
-        """Create a meter that continues from `sums`, the usage before it was attached."""
+        """Create a meter, optionally starting from the usage totals of an earlier period."""
         self.running: dict[str, int] = {}
         self._sums: UsageTotals = {holder: dict(held) for holder, held in (sums or {}).items()}
-        # The start time, the key and the requests of each metered placement, by placement id.
+        # The start time, the `UsageKey` and the requests of each placement that currently holds
+        # resources, by placement id.
         self._holding: dict[str, tuple[int, UsageKey, Resources]] = {}
 
     def on_attach(self, state: State) -> None:
@@ -109,16 +110,16 @@ def add_usage_totals(one: UsageTotals, other: UsageTotals, sign: int = 1) -> Usa
     return sums
 
 
-def group_usage(sums: UsageTotals, fields: Collection[str]) -> UsageTotals:
+def group_usage(totals: UsageTotals, fields: Collection[str]) -> UsageTotals:
     """Group usage totals by the given fields of `UsageKey`, and leave its other fields empty."""
     blanks = {name: "" for name in UsageKey.__struct_fields__ if name not in fields}
     grouped: UsageTotals = {}
-    for holder, held in sums.items():
+    for holder, held in totals.items():
         grouped = add_usage_totals(grouped, {msgspec.structs.replace(holder, **blanks): held})
     return grouped
 
 
-def to_usage_hours(sums: UsageTotals) -> list[UsageHours]:
+def to_usage_hours(totals: UsageTotals) -> list[UsageHours]:
     """Convert usage totals to resource-hours, sorted by descending CPU usage.
 
     Keys without any usage are omitted.
@@ -134,7 +135,7 @@ def to_usage_hours(sums: UsageTotals) -> list[UsageHours]:
             memory_gib_hours=held.get(MEMORY, 0) / 2**30 / _MS_PER_HOUR,
             gpu_hours=gpus(held) / _MS_PER_HOUR,
         )
-        for holder, held in sums.items()
+        for holder, held in totals.items()
         if any(held.values())
     ]
     return sorted(

@@ -29,7 +29,9 @@ _logger = logging.getLogger(__name__)
 
 
 class Rehearsal(Listener):
-    """A listener that computes where the policy `score` would have placed each pod.
+    """A listener that computes where an alternative policy would have placed each pod.
+
+    `score` is the name of that scoring policy.
 
     Attributes:
         choices: The number of pods, by their actual target and the target that the other policy
@@ -39,11 +41,11 @@ class Rehearsal(Listener):
     def __init__(self, score: str) -> None:
         self.choices: Counter[tuple[str, str]] = Counter()
         self._score = score
-        # The targets that the other policy chooses in the current cycle, by pod uid.
+        # The targets that the alternative policy chooses in the current cycle, by pod UID.
         self._chosen: dict[str, str] = {}
 
     def before_decision(self, state: State, message: DecodedDecision) -> None:
-        """Compare the placements in a frame with those of the other policy."""
+        """Compare a frame's actual placements with those that the alternative policy would make."""
         if message.frame.index == 0:
             self._chosen = self._rehearse(state) if state.backlog.queue.count else {}
         for event in message.frame.events:
@@ -51,14 +53,18 @@ class Rehearsal(Listener):
                 self.choices[event.target, self._chosen.get(event.uid, "")] += 1
 
     def _rehearse(self, state: State) -> dict[str, str]:
-        """Return where the other policy would place pods now, and leave the state unchanged."""
+        """Return the target that the alternative policy would choose for each waiting pod.
+
+        The state is left unchanged.
+        """
         real = state.policy
         state.policy = msgspec.structs.replace(real, score=self._score)
         try:
             events = schedule(state)
         finally:
             state.policy = real
-            # The caches contain the reservations of the rehearsed cycle.
+            # Clear the capacity caches, because they contain the reservations that the alternative
+            # policy made.
             state.inventory.cache = state.inventory.prospects.cache = None
         return {event.uid: event.target for event in events if isinstance(event, PodPlaced)}
 
@@ -79,18 +85,22 @@ class Rehearsal(Listener):
         return f"{self._score} would have placed {agreement}{differences}"
 
 
-async def rehearse(log: EventLog, snapshots: Snapshots | None, clock: Clock, score: str) -> None:
-    """Rehearse the policy `score` until cancelled, and log a report every hour and on exit.
+async def rehearse(
+    log: EventLog, snapshots: Snapshots | None, clock: Clock, policy_name: str
+) -> None:
+    """Compare an alternative policy with the live decisions until cancelled.
+
+    `policy_name` is the name of that scoring policy. A report is logged every hour and on exit.
 
     Raises:
         LogLost: The log has lost messages or was replaced.
     """
     ends = await StreamPositions.from_log(log)
     state = await load_starting_state(log, snapshots, ends, whole=False)
-    rehearsal = Rehearsal(score)
+    rehearsal = Rehearsal(policy_name)
     state.add_listener(rehearsal)
     reported_s = clock.monotonic()
-    _logger.info("rehearsing %s starting at decision %d", score, state.decided.sequence)
+    _logger.info("rehearsing %s starting at decision %d", policy_name, state.decided.sequence)
     try:
         while True:
             streams = MergedStreams(log, state)

@@ -62,15 +62,17 @@ class LogTrimmer:
         self._clock = clock
         self._settings = settings
         self._checked_s = clock.monotonic()
-        # The last decision in the base snapshot at the start of the log, or 0 until it is known.
+        # The decision sequence of the base snapshot to which the log was last trimmed, or 0 before
+        # this process has trimmed the log.
         self._base = 0
-        # The compaction of the last `mcs erase` for which a trim was attempted.
+        # The sequence of the newest compaction that `mcs erase` requested and for which a trim was
+        # already attempted.
         self._erased = 0
         self._full = False
         self._trimming: asyncio.Task[None] | None = None
 
     def trim_if_due(self, compaction: CompactionProgress, *, full: bool = False) -> None:
-        """Start a trim if one is due, or if an operator requested that earlier events be erased.
+        """Start trimming the log if the interval has passed or an operator ran `mcs erase`.
 
         Args:
             compaction: The current compaction state.
@@ -81,7 +83,8 @@ class LogTrimmer:
             return
         now_s = self._clock.monotonic()
         compacted = compaction.completed
-        # An erasure can only be carried out after its compaction has completed.
+        # `mcs erase` first triggers a compaction. The old events can be deleted only after that
+        # compaction has completed.
         erased = compaction.erased if compaction.erased <= compacted else 0
         every_s = min(self._settings.trim_every_s, _FULL_EVERY_S if full else math.inf)
         is_due = now_s - self._checked_s >= every_s or erased > self._erased
@@ -100,7 +103,10 @@ class LogTrimmer:
     async def _trim(
         self, storage: Storage, snapshots: Snapshots, fork: Fork, compacted: int
     ) -> None:
-        """Choose a base, trim the log to it, and delete older snapshots, logging any error."""
+        """Trim the log up to a suitable base snapshot, and delete older snapshots.
+
+        Errors are only logged.
+        """
         try:
             self.used = {stream: await storage.used(stream) for stream in Stream}
             names = await snapshots.names()
@@ -131,7 +137,10 @@ class LogTrimmer:
             self._trimming = None
 
     async def _choose_base(self, decided: list[int]) -> int | None:
-        """Return the sequence of the newest base that is old enough to trim to, or None."""
+        """Return the sequence of the newest base snapshot beyond the retention period, or None.
+
+        A newer base is chosen if storage is short or an erasure was requested.
+        """
         limit, used = self._settings.log_limit_bytes, sum(self.used.values())
         is_full = self._full or 0 < limit * _FULL_FRACTION < used
         if is_full:
@@ -150,7 +159,7 @@ class LogTrimmer:
         return None
 
     async def _validate_base(self, snapshots: Snapshots, fork: Fork, name: str) -> SnapshotHeader:
-        """Check that a base is intact and belongs to this log, and return its header.
+        """Check that a base snapshot is intact and belongs to this log, and return its header.
 
         An invalid base is deleted, because it cannot replace any events. A base that a newer
         version wrote is kept.
@@ -164,7 +173,7 @@ class LogTrimmer:
         try:
             data = await snapshots.load(name)
             head = decode_snapshot_header(data)
-            # Decoding a large state takes seconds, so do it in a fork.
+            # Decoding a large state takes seconds, so do it in a forked process.
             if problem := await fork.start(lambda: _find_snapshot_error(data)):
                 raise BadSnapshot(problem.decode())
             await check_snapshot_matches_log(head, self._log, infos)

@@ -1,7 +1,7 @@
-"""The scheduler process. Optimistic concurrency selects one active process among any standbys.
+"""The scheduler process. One process is active at a time, and the others are standbys.
 
-A standby folds the log, and claims the next term when an expected decision does not arrive. The
-active scheduler repeats this cycle:
+Optimistic concurrency selects the active process. A standby folds the log, and claims the next term
+when an expected decision does not arrive. The active scheduler repeats this cycle:
 
     1. Wait for observations, at most until its next heartbeat is due.
     2. Fold a bounded number of them.
@@ -58,7 +58,7 @@ from mcs.scheduler.retention import LogTrimmer
 from mcs.settings import SchedulerSettings
 
 _logger = logging.getLogger(__name__)
-# Timers may fire this much too early.
+# The tolerance for timers that fire slightly early.
 _TIMER_SLACK_S = 0.001
 # After this long with nothing but heartbeats, the active scheduler appends less often.
 _IDLE_AFTER_S = 60.0
@@ -122,14 +122,14 @@ class Scheduler:
         self._appended_s = 0.0
         self._ticked_s = 0.0
         self._checked_s = 0.0
-        # Whether the last cycle ran out of budget while there was still work to do.
+        # Whether the last cycle reached its size limit before all due decisions were made.
         self._has_more_work = False
         self._resync_requested_s: dict[tuple[str, str], float] = {}
         self._resync_tasks: set[asyncio.Task[None]] = set()
 
     @property
     def log_bytes(self) -> Mapping[Stream, int]:
-        """The size of each stream on disk, which is empty unless this scheduler is active."""
+        """The size of each stream on disk, or an empty mapping if this scheduler is a standby."""
         return self._retention.used if self.active else {}
 
     async def run(self) -> None:
@@ -147,15 +147,16 @@ class Scheduler:
             await self._forecaster.close()
 
     async def _run_term(self) -> None:
-        """Restore the state, wait as a standby, claim a term, and run cycles until it ends."""
+        """Restore the state, wait as a standby, become active, and schedule until the term ends."""
         self.state = State()
         self._streams = MergedStreams(self._log, self.state, strict=True)
         try:
             await self._restore()
             await self._stand_by()
             await self._streams.stop_reading_decisions()
-            # If the log lost a scheduler's last decision, our claim has reused its sequence. The
-            # last tick still refers to the lost decision and reveals this.
+            # If the log lost the previous scheduler's last decision, our takeover event has reused
+            # its sequence. The last clock tick still names the lost decision, which reveals the
+            # loss.
             await check_ticks(self._log)
             self._on_active()
             self.active = True
@@ -169,7 +170,8 @@ class Scheduler:
             await self._clock.sleep(self._settings.retry_s)
         finally:
             self.active = False
-            # Break a reference cycle, which the frozen garbage collector would never free.
+            # Break the reference cycle between the inventory and its cache. After `gc.freeze()`,
+            # the garbage collector would never free them.
             self.state.inventory.cache = None
             await self._streams.close()
 
@@ -197,7 +199,7 @@ class Scheduler:
             await self._append(events or (SchedulerHeartbeat(),))
 
     def _interval_s(self) -> float:
-        """Return the current maximum interval between two appends."""
+        """Return the longest time that may currently pass between two appends of decisions."""
         settings = self._settings
         if self._streams.idle_s < _IDLE_AFTER_S:
             return settings.mark_s
@@ -220,7 +222,7 @@ class Scheduler:
         _logger.info("folded %s messages in %.1f s%s", f"{count:,}", took_s, rate)
 
     async def _stand_by(self) -> None:
-        """Follow the log until an expected decision does not arrive, and then claim a term.
+        """Follow the log as a standby, and take over when the active scheduler stops writing.
 
         The active scheduler appends at least every second while there are observations other than
         heartbeats. After a minute without any, it appends less often, so a standby waits longer.
@@ -233,8 +235,9 @@ class Scheduler:
                 waited_s, decision_due = 0.0, False
                 continue
             waited_s += settings.silence_s
-            # Use half of the idle period as a margin, because the active scheduler has read further
-            # than its last decision shows.
+            # An idle scheduler appends less often. Assume that it is idle after half of
+            # `_IDLE_AFTER_S` already, because it has read newer observations than this standby has
+            # folded.
             is_idle = self.state.decided.sequence > 0 and self._streams.idle_s > _IDLE_AFTER_S / 2
             if is_idle and not decision_due and waited_s <= settings.rest_s:
                 decision_due = await self._streams.has_new_activity()
@@ -248,7 +251,8 @@ class Scheduler:
                     tags,
                 )
                 continue
-            # Check for loss first, because a claim would reuse the sequence of a lost decision.
+            # Check for lost messages before taking over, because the takeover event would reuse the
+            # sequence of a lost decision.
             if not await self._log.try_check():
                 await self._clock.sleep(settings.retry_s)
                 continue
@@ -258,12 +262,15 @@ class Scheduler:
             try:
                 await self._append((claim, *self._activation_events()))
             except AppendRejected:
-                # Another scheduler appended first, so keep following it.
+                # Another scheduler appended first, so remain a standby.
                 continue
             return
 
     def _activation_events(self) -> tuple[PolicyActivated, ...]:
-        """Return a `PolicyActivated` event if the rules, schema or policy differ from the log's."""
+        """Return a `PolicyActivated` event if this scheduler's setup is not yet active in the log.
+
+        The setup consists of the rules version, the schema version and the policy.
+        """
         policy, schema = self._settings.policy, self._schema
         state = self.state
         if (state.rules, state.schema, state.policy) == (RULES, schema, policy):
@@ -272,7 +279,7 @@ class Scheduler:
         return (event,)
 
     async def _append(self, events: tuple[Decision, ...]) -> None:
-        # A claim starts the next term.
+        # A `SchedulerClaimed` event, by which this scheduler takes over, starts the next term.
         term = self.state.term + isinstance(events[0], SchedulerClaimed)
         cycle = frame_cycle(self.state, term, events, schema=self._schema)
         await self._append_until_resolved(cycle)
@@ -288,7 +295,7 @@ class Scheduler:
         self._appended_s = self._clock.monotonic()
 
     async def _append_until_resolved(self, cycle: FramedCycle) -> None:
-        """Retry an append until it is known that either this cycle or another writer's is stored.
+        """Append a cycle, retrying until it is stored or another scheduler has appended first.
 
         Raises:
             AppendRejected: Another scheduler appended first.
@@ -308,8 +315,8 @@ class Scheduler:
             except AppendRejected as error:
                 if error.actual is not None and error.actual < cycle.after:
                     raise LogLost(
-                        f"DECISIONS ends at {error.actual}, but {cycle.after} was acknowledged: "
-                        f"the log lost acknowledged decisions; {REMEDY}"
+                        f"DECISIONS ends at message {error.actual}, but NATS had acknowledged "
+                        f"message {cycle.after}: the log lost acknowledged decisions; {REMEDY}"
                     ) from error
                 # The conflicting append may be our own earlier attempt, which got no response.
                 if uncertain and await self._was_stored(cycle):
@@ -322,7 +329,7 @@ class Scheduler:
         return stored is not None and (stored.subject, stored.data) == cycle.messages[0]
 
     async def _tick(self) -> None:
-        """Append a tick observation, which advances log time while nothing else happens.
+        """Append a clock tick, so that timeouts can expire even if no other events arrive.
 
         The tick also records the last decision, so that the next scheduler can detect its loss.
         """
@@ -333,11 +340,14 @@ class Scheduler:
         try:
             await self._log.append([message])
         except (Uncertain, Unavailable) as error:
-            # There is no retry, because the next tick serves the same purpose.
+            # A failed clock tick is not retried, because the next tick replaces it.
             _logger.warning("cannot append a clock tick: %s", error)
 
     def _request_resyncs(self) -> None:
-        """Request a full resync of each channel with a gap, at most every `resync_ask_s`."""
+        """Request a full resync of each channel that is missing frames.
+
+        A request is repeated at most every `resync_ask_s` seconds.
+        """
         now_s = self._clock.monotonic()
         for cluster, channel in self.state.membership.list_broken_channels():
             if (
@@ -352,7 +362,7 @@ class Scheduler:
 
 
 def _describe(event: Decision) -> str:
-    """Format a decision's tag, pod and clusters for a log line."""
+    """Format a decision's type, pod and clusters for a debug message."""
     fields = ("source", "namespace", "name", "target", "cluster")
     parts = [f"{field}={value}" for field in fields if (value := getattr(event, field, ""))]
     return " ".join([str(event.__struct_config__.tag), *parts])

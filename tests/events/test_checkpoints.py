@@ -25,7 +25,7 @@ def world():
     return made
 
 
-def test_a_checkpoint_holds_the_last_positions_of_the_state():
+def test_a_checkpoint_holds_the_positions_up_to_which_the_state_was_folded():
     made = world()
     assert checkpoint_of(made) == Checkpoint(
         decided=made.state.decided, observed=made.state.observed
@@ -38,12 +38,12 @@ def test_a_checkpoint_reads_back_as_it_was_printed():
     assert Checkpoint.parse(f" {checkpoint}\n") == checkpoint
 
 
-def test_the_checkpoint_of_an_empty_log_reads_back():
+def test_the_checkpoint_of_an_empty_log_can_be_printed_and_parsed():
     assert str(Checkpoint()) == "0::0:"
     assert Checkpoint.parse("0::0:") == Checkpoint()
 
 
-def test_another_server_time_gives_another_checkpoint():
+def test_changing_the_timestamp_of_an_observation_changes_the_checkpoint():
     made = world()
     sequence, subject, time_ns, data = made.observations[0]
     changed = [(sequence, subject, time_ns + 1, data), *made.observations[1:]]

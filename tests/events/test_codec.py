@@ -32,7 +32,7 @@ def with_events(raw):
     return b'{"schema":9,"cluster":"c1","channel":"capacity","events":[' + raw + b'],"new":true}'
 
 
-def test_a_frame_reads_as_it_was_written():
+def test_a_frame_is_unchanged_by_encoding_and_decoding():
     status = msgspec.Raw(b'{"phase":"Running"}')
     seen = DelegateObserved(
         placement="u.1", namespace="n", name="d", uid="x", phase=Phase.RUNNING, status=status
@@ -89,7 +89,7 @@ def test_an_unreadable_event_does_not_hide_the_others_of_its_frame_i8(raw, tag):
     assert [event.tag for event in unknown] == [tag]
 
 
-def test_a_new_field_is_ignored():
+def test_an_unknown_field_in_an_event_is_ignored():
     data = with_events(b'{"type":"pod.gone","uid":"1","why":"new"}')
 
     assert codec.decode_observation(SUBJECT, data)[0].events == (PodGone(uid="1"),)
@@ -105,7 +105,7 @@ def test_bytes_without_a_header_are_rejected_as_a_frame(data):
 
 @pytest.mark.parametrize("fields", [{"cluster": "c2"}, {"channel": "proxy"}])
 def test_a_frame_must_belong_to_its_subject_i9(fields):
-    with pytest.raises(BadFrame, match="on subject"):
+    with pytest.raises(BadFrame, match="do not match its NATS subject"):
         codec.decode_observation(SUBJECT, codec.encode(frame(**fields)))
 
 
@@ -128,7 +128,7 @@ def test_an_unknown_decision_is_returned_beside_its_frame():
 
 
 @given(st.binary(max_size=200))
-def test_any_bytes_give_a_frame_or_a_bad_frame(data):
+def test_decoding_arbitrary_bytes_returns_a_frame_or_raises_bad_frame(data):
     for decode, subject in (
         (codec.decode_observation, SUBJECT),
         (codec.decode_decision, "mcs.dec._._"),
@@ -139,7 +139,9 @@ def test_any_bytes_give_a_frame_or_a_bad_frame(data):
 
 @settings(deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow])
 @given(st.lists(OBSERVATIONS, max_size=4), st.lists(DECISIONS, max_size=4), st.data())
-def test_hostile_events_are_decoded_or_unknown_and_can_be_encoded_again(events, chosen, data):
+def test_malicious_events_are_decoded_or_marked_unknown_and_can_be_encoded_again(
+    events, chosen, data
+):
     head = {"schema": 1, "cluster": "c1", "channel": "capacity", "epoch": 1}
     cycle = {"schema": 1, "term": 1, "cycle": 1, "index": 0, "count": 1, "based_on": 0}
     digests = {"previous": "", "observations_digest": "", "state_digest": ""}
@@ -192,5 +194,5 @@ def test_a_command_belongs_to_its_verbs_subject_i9():
     data = codec.encode(ObservationFrame(cluster="_operator", channel="remove", events=()))
 
     assert codec.decode_observation("mcs.obs._operator.remove", data)
-    with pytest.raises(BadFrame, match="on subject"):
+    with pytest.raises(BadFrame, match="do not match its NATS subject"):
         codec.decode_observation("mcs.obs._operator.cordon", data)

@@ -32,7 +32,7 @@ def test_events_for_the_current_schema_are_not_converted():
 
 
 @pytest.mark.parametrize("schema", [SCHEMA, SCHEMA + 1])
-def test_a_new_tag_becomes_the_events_that_older_schedulers_know(newer, schema):
+def test_a_new_event_type_is_downgraded_to_events_that_older_schedulers_know(newer, schema):
     assert downgrade(MANY, schema) == tuple(MANY.each())
     assert downgrade(proxy(), schema) == (proxy(),)
 
@@ -41,25 +41,25 @@ def test_the_newest_schema_needs_no_downgrade(newer):
     assert downgrade(MANY, SCHEMA + 2) == (MANY,)
 
 
-def test_schema_2_has_no_local_pods():
+def test_downgrading_to_schema_2_removes_the_flag_for_local_pods():
     assert downgrade(proxy(may_stay=True), 2) == (proxy(),)
     assert downgrade(proxy(may_stay=True), 3) == (proxy(may_stay=True),)
 
 
-def test_schema_3_has_no_prospective_nodes():
+def test_downgrading_to_schema_3_removes_prospective_nodes():
     pool = NodePoolObserved(name="a100", nodes=1, limit=8, allocatable={"cpu": 1})
     assert downgrade(pool, 3) == (NodePoolObserved(name="a100", nodes=1),)
     assert downgrade(delegate("u.1", refused=True), 3) == (delegate("u.1"),)
     assert downgrade(pool, 4) == (pool,)
 
 
-def test_schema_1_has_no_delays():
+def test_downgrading_to_schema_1_drops_delegate_delayed_events():
     delayed = DelegateDelayed(placement="u.1", namespace="default", name="d", message="no webhook")
     assert downgrade(delayed, 1) == ()
     assert downgrade(delayed, 2) == (delayed,)
 
 
-def test_schema_3_has_no_preferences():
+def test_downgrading_to_schema_3_removes_preferred_node_affinity():
     term = Term(labels=(Requirement(key="zone", operator="Exists"),))
     choosy = Constraints(selector={"a": "b"}, preferred=(Preference(weight=1, term=term),))
     plain = proxy(constraints=Constraints(selector={"a": "b"}))
@@ -67,7 +67,7 @@ def test_schema_3_has_no_preferences():
     assert downgrade(proxy(constraints=choosy), 4) == (proxy(constraints=choosy),)
 
 
-def test_schema_4_has_no_priorities_of_pods_that_run():
+def test_downgrading_to_schema_4_removes_the_priorities_of_running_pods():
     high = ObjectObserved(kind="PriorityClass", name="high", value="1000")
     for now, before in (
         (high, ObjectObserved(kind="PriorityClass", name="high")),
@@ -80,7 +80,7 @@ def test_schema_4_has_no_priorities_of_pods_that_run():
 
 
 @pytest.mark.parametrize("sources", [";only=", ";only=c1,c3", ";except=c1"])
-def test_schema_5_has_no_sources_of_priority_classes(sources):
+def test_downgrading_to_schema_5_removes_the_allowed_sources_of_priority_classes(sources):
     plain = ObjectObserved(kind="PriorityClass", name="high", value="1000;default")
     closed = ObjectObserved(kind="PriorityClass", name="high", value=plain.value + sources)
 

@@ -42,7 +42,7 @@ def test_a_namespace_is_open_only_to_the_listed_sources(value, is_open):
     assert parse_allowed_sources(value).is_open_to("c1") is is_open
 
 
-def test_the_default_class_with_the_lowest_priority_applies():
+def test_among_several_default_priority_classes_the_lowest_priority_wins():
     values = {"a": "9;default", "b": "5;default", "c": "1", "d": "malformed;default"}
 
     assert find_default_class_name({k: parse_priority_class(v) for k, v in values.items()}) == "b"

@@ -23,13 +23,13 @@ def test_formatted_subjects_parse_back_to_their_parts():
 
 
 @pytest.mark.parametrize("subject", ["", "mcs.obs", "mcs.obs.c1", "mcs.dec.a.b", "mcs.obs.c1..x"])
-def test_other_subjects_do_not_parse_as_observations(subject):
+def test_subjects_outside_the_observations_stream_do_not_parse_as_observations(subject):
     with pytest.raises(BadSubject):
         subjects.parse_observation(subject)
 
 
 @pytest.mark.parametrize("subject", ["", "mcs.dec.a", "mcs.dec.a.b.c", "mcs.obs.a.b", "mcs.dec..a"])
-def test_other_subjects_do_not_parse_as_decisions(subject):
+def test_subjects_outside_the_decisions_stream_do_not_parse_as_decisions(subject):
     with pytest.raises(BadSubject):
         subjects.parse_decision(subject)
 
@@ -42,6 +42,6 @@ def test_other_subjects_do_not_parse_as_decisions(subject):
         *["mcs.obs._clock.x", "mcs.obs._operator", "mcs.obs._operator.a.b", "mcs.obs.é.proxy"],
     ],
 )
-def test_only_clusters_write_and_only_on_known_channels(subject):
+def test_an_observation_subject_needs_a_valid_cluster_name_and_a_known_channel(subject):
     with pytest.raises(BadSubject):
         subjects.parse_observation(subject)

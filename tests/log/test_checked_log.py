@@ -55,7 +55,7 @@ async def test_the_first_check_records_the_identity_and_end_of_each_stream():
     }
 
 
-async def test_a_longer_log_is_accepted():
+async def test_a_log_that_grew_since_the_last_check_is_accepted():
     bench = Bench()
     for _ in range(2):
         bench.decide(SchedulerHeartbeat())
@@ -65,7 +65,7 @@ async def test_a_longer_log_is_accepted():
 
 
 @pytest.mark.parametrize("stream", list(Stream))
-async def test_a_replaced_stream_is_rejected_with_a_remedy(stream):
+async def test_a_replaced_stream_is_rejected_with_advice_for_the_operator(stream):
     bench = Bench()
     await bench.logs.check()
     bench.broker.replace(stream, "another")
@@ -83,7 +83,7 @@ async def test_a_shorter_log_is_rejected():
     await bench.logs.check()
     bench.broker.lose_tail(Stream.DECISIONS, 2)
 
-    with pytest.raises(LogLost, match="ends at 2, but message 3 was seen earlier"):
+    with pytest.raises(LogLost, match="ends at message 2, but message 3 was seen earlier"):
         await bench.check()
 
 
@@ -212,7 +212,9 @@ async def test_a_log_without_the_observations_of_its_decisions_is_rejected():
     later = structs.replace(frame, based_on=7, previous_on_subject=last)
     bench.broker.store([(stored.subject, codec.encode(later))])
 
-    with pytest.raises(LogLost, match="OBSERVATIONS ends at 0, but decision 2 was based on 7"):
+    with pytest.raises(
+        LogLost, match="OBSERVATIONS ends at message 0, but decision 2 was based on observation 7"
+    ):
         await bench.check()
 
 
@@ -256,7 +258,7 @@ async def test_nothing_is_appended_to_a_log_that_lost_known_messages(stream):
 
     appending = asyncio.create_task(bench.logs.append([("mcs.obs.c1.cluster", b"after")]))
     await bench.hand.advance(RECHECK_DELAY_S)
-    with pytest.raises(LogLost, match=f"{stream} ends at 2"):
+    with pytest.raises(LogLost, match=f"{stream} ends at message 2"):
         await appending
     assert b"after" not in [m.data for m in bench.broker.streams[Stream.OBSERVATIONS].messages]
     assert bench.logs.known == known
@@ -314,7 +316,7 @@ class RestrictedConnection:
         return await self._connection.get(stream, sequence, subject)
 
 
-async def test_a_restricted_reader_detects_the_loss_of_its_own_messages():
+async def test_a_reader_limited_to_some_subjects_detects_lost_messages_on_those_subjects():
     bench = Bench()
     bench.logs = CheckedLog(
         RestrictedConnection(bench.connection), bench.hand, reset="", partial=True

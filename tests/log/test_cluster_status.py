@@ -74,7 +74,7 @@ async def test_an_agent_warns_if_the_scheduler_supports_only_an_older_schema(
     assert "upgrade the schedulers" not in caplog.text
 
 
-async def test_the_schema_is_set_once_the_log_was_read_and_at_each_change(monkeypatch):
+async def test_the_schema_version_is_reported_after_catching_up_and_at_each_change(monkeypatch):
     monkeypatch.setattr("mcs.log.cluster_status.SCHEMA", 2)
     log, schemas = Log(), []
     activated = PolicyActivated(rules=1, schema=1, version="old", policy=Policy())

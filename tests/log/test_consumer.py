@@ -190,7 +190,7 @@ async def test_frames_of_an_earlier_epoch_are_skipped():
     assert [sequence for sequence, _ in reading.frames] == [1, 2]
 
 
-async def test_missing_frames_are_counted():
+async def test_gaps_in_frame_numbers_are_counted():
     COUNTERS.clear()
     log = Log()
     log.observe("c1", "capacity", gone("a"))
@@ -204,7 +204,7 @@ async def test_missing_frames_are_counted():
     assert len(reading.frames) == 2
 
 
-async def test_decisions_have_a_chain_for_each_subject():
+async def test_decisions_have_a_separate_hash_chain_for_each_subject():
     log = Log()
     for source in "c1", "c3", "c1", "c3":
         log.decide(SchedulerHeartbeat(), target="c2", source=source)
@@ -225,7 +225,7 @@ async def test_a_changed_decision_stops_the_consumer():
     messages = log.broker.streams[Stream.DECISIONS].messages
     messages[1] = msgspec.structs.replace(messages[1], data=messages[1].data + b" ")
     async with decisions(log) as reading:
-        assert "decision 4 follows 3" in await reading.fails()
+        assert "decision 4 names decision 3 " in await reading.fails()
 
     assert [sequence for sequence, _ in reading.frames] == [1]
 
@@ -238,7 +238,7 @@ async def test_a_missing_first_decision_stops_the_consumer():
     log.decide(SchedulerHeartbeat(), target="c2", source="c1")
     log.decide(SchedulerHeartbeat(), target="c2", source="c1")
     async with decisions(log) as reading:
-        assert "decision 3 follows 2" in await reading.fails()
+        assert "decision 3 names decision 2 " in await reading.fails()
 
     assert reading.frames == []
 
@@ -255,7 +255,7 @@ async def test_decisions_before_the_start_position_are_not_reported_as_missing()
         assert (len(first.frames), len(second.frames)) == (3, 1)
 
 
-async def test_an_unreadable_decision_does_not_break_the_chain():
+async def test_an_unreadable_decision_does_not_break_the_hash_chain():
     log = Log()
     log.decide(SchedulerHeartbeat(), target="c2", source="c1")
     subject, data = "mcs.dec.c2.c1", b"garbage"
@@ -268,7 +268,7 @@ async def test_an_unreadable_decision_does_not_break_the_chain():
     assert [sequence for sequence, _ in reading.frames] == [1, 3]
 
 
-async def test_a_log_that_ends_before_the_position_stops_the_consumer():
+async def test_a_consumer_stops_if_the_log_ends_before_its_start_position():
     async with decisions(Log(), after=9) as reading:
         assert "9 was read earlier" in await reading.fails()
 
@@ -283,7 +283,7 @@ async def test_a_log_that_loses_its_end_stops_the_consumer():
         await reading.fails()
 
 
-async def test_an_error_in_the_handler_stops_the_consumer_at_its_position():
+async def test_a_handler_error_stops_the_consumer_without_advancing_its_position():
     log = Log()
     log.observe("c1", "capacity", gone("a"))
     consumer = StreamConsumer(log.broker.connect(), Stream.OBSERVATIONS, "mcs.obs.c1.capacity")
@@ -312,7 +312,7 @@ async def test_after_one_wrong_frame_number_later_frames_are_still_read_i8():
     assert reading.consumer.gaps == 1
 
 
-async def test_after_a_gap_numbers_continue_from_the_resync():
+async def test_after_a_gap_frame_numbers_continue_from_the_next_full_resync():
     log = Log()
     log.observe("c1", "capacity", gone("a"))
     log._numbers["c1", "capacity"] = 7

@@ -53,7 +53,7 @@ async def test_merged_streams_reproduce_the_schedulers_state():
     assert streams.state.observed == made.state.observed
 
 
-async def test_a_broken_chain_is_found_without_waiting_for_observations():
+async def test_a_broken_hash_chain_is_detected_without_waiting_for_observations():
     made = world()
     broker = served(made, observations=0)
     messages = broker.streams[Stream.DECISIONS].messages
@@ -63,15 +63,17 @@ async def test_a_broken_chain_is_found_without_waiting_for_observations():
         await folded(broker, made)
 
 
-async def test_a_decision_based_on_missing_observations_is_a_loss():
+async def test_a_decision_based_on_missing_observations_raises_log_lost():
     made = world()
     broker = served(made, observations=len(made.observations) - 1)
 
-    with pytest.raises(LogLost, match=r"OBSERVATIONS ends at \d+, but DECISIONS \d+ was based on"):
+    with pytest.raises(
+        LogLost, match=r"OBSERVATIONS ends at message \d+, but decision \d+ was based on"
+    ):
         await folded(broker, made)
 
 
-async def test_decisions_based_on_different_observations_are_rejected_only_in_strict_mode():
+async def test_an_observation_altered_after_its_decision_is_an_error_only_in_strict_mode():
     made = world()
     sequence, subject, time_ns, data = made.observations[0]
     made.observations[0] = (sequence, subject, time_ns + 1, data)
@@ -81,7 +83,7 @@ async def test_decisions_based_on_different_observations_are_rejected_only_in_st
     assert (await folded(served(made), made)).state.ledger.placements
 
 
-async def test_decisions_of_a_newer_version_are_counted():
+async def test_decisions_that_only_a_newer_version_can_read_are_counted_as_skipped():
     made = world()
     broker = served(
         made, change=lambda data: data.replace(b"scheduler.heartbeat", b"cycle.doubted")

@@ -36,7 +36,7 @@ async def test_a_target_follows_its_own_placements():
         assert ledger.placements[ID].phase is Phase.RUNNING
 
 
-async def test_a_placement_has_the_newest_digest_of_its_pod():
+async def test_updating_a_delegate_changes_the_pod_digest_of_its_placement():
     log = Log()
     log.decide(placed(), updated("d2"), target="c2", source="c1")
     async with read(PlacementLedger.for_target(log.broker.connect(), "c2")) as ledger:

@@ -75,7 +75,7 @@ def test_an_invalid_point_in_time_is_rejected_with_examples(text):
         parse_point_in_time(text, NOW_S)
 
 
-async def test_now_is_the_end_of_both_streams():
+async def test_the_present_resolves_to_the_end_of_both_streams():
     assert await place(history(), "") == (4, 16)
 
 
@@ -106,7 +106,7 @@ async def test_the_position_of_a_time_includes_all_messages_stored_before_it():
     assert await place(world, stored(world, 16, later_ns=-1000)) == (4, 15)
 
 
-async def test_a_point_in_time_has_a_reference_time_for_ages():
+async def test_a_resolved_point_in_time_has_the_timestamp_from_which_ages_are_computed():
     world = history()
 
     assert (await at(world, "10s")).time_ns == int((NOW_S - 10) * 1e9)
@@ -116,7 +116,7 @@ async def test_a_point_in_time_has_a_reference_time_for_ages():
     assert late.time_ns == late.decided_ns > world.observations[13][2]
 
 
-async def test_an_incomplete_cycle_is_not_included():
+async def test_a_point_in_time_excludes_a_partly_stored_cycle():
     world = history()
     log = WorldLog(world)
     stream = log.broker.streams[Stream.DECISIONS]
@@ -131,7 +131,7 @@ async def test_an_incomplete_cycle_is_not_included():
     assert (moment.ends.decisions, moment.ends.observations) == (1, 11)
 
 
-async def test_the_state_before_a_cycle_is_the_one_it_was_decided_in():
+async def test_the_state_just_before_a_cycle_equals_the_state_that_the_scheduler_decided_from():
     """The digest in each cycle's frames is that of the state just before it."""
     world = history()
     log = WorldLog(world)
@@ -195,12 +195,12 @@ async def test_no_past_point_in_time_can_be_resolved_in_an_empty_log():
         )
 
 
-async def test_an_unreadable_decision_means_a_damaged_log():
+async def test_resolving_a_point_in_time_at_an_unreadable_decision_raises_log_lost():
     log = WorldLog(history())
     log.broker.store([("mcs.dec._._", b"{")])
     ends = await StreamPositions.from_log(log.connection)
 
-    with pytest.raises(LogLost, match="DECISIONS 5 cannot be read"):
+    with pytest.raises(LogLost, match="decision 5 cannot be read"):
         await resolve_point_in_time(
             log.connection, PointInTimeQuery(PointInTimeKind.DECISION, 5), ends, NOW_S
         )

@@ -44,7 +44,7 @@ async def test_the_streams_are_merged_by_time():
     assert await log.read() == order
 
 
-async def test_at_the_same_time_observations_come_first():
+async def test_observations_come_before_decisions_with_the_same_timestamp():
     log = Log()
     log.broker.store([("mcs.dec._.a", b"{}")])
     log.broker.store([("mcs.obs.a.x", b"{}")])
@@ -78,7 +78,7 @@ async def test_a_read_starts_early_enough_to_learn_pod_names(monkeypatch):
 
 
 @pytest.mark.parametrize("second", [0, 3, 9, 100])
-async def test_a_read_since_a_time_has_all_later_messages(second, monkeypatch):
+async def test_reading_from_a_start_time_yields_all_later_messages(second, monkeypatch):
     monkeypatch.setattr("mcs.log.reader._LOOKBACK_MESSAGES", 0)
     log = Log()
     log.add(*[f"mcs.obs.a.{number}" for number in range(10)])
@@ -145,7 +145,7 @@ def stored(made):
     return log
 
 
-async def test_a_fold_reaches_the_end_of_both_logs():
+async def test_a_fold_reaches_the_end_of_both_streams():
     made = world()
     log = stored(made)
     state = State()
@@ -175,7 +175,7 @@ async def test_a_fold_ends_at_the_given_position():
     assert reports[-1] == (8, 8)
 
 
-async def test_a_tracing_state_shows_each_cycle_before_it_is_folded():
+async def test_a_cycle_listener_sees_the_state_before_each_cycle_is_folded():
     made = world()
     log = stored(made)
     seen = []
@@ -190,7 +190,7 @@ async def test_a_tracing_state_shows_each_cycle_before_it_is_folded():
     assert seen == [(1, 0), (2, 2)]
 
 
-async def test_messages_have_the_servers_time():
+async def test_the_timestamp_of_a_message_is_the_time_at_which_nats_stored_it():
     log = Log()
     log.add("mcs.obs.a.x")
 

@@ -89,7 +89,7 @@ async def test_the_startup_message_names_the_snapshot_and_its_age():
     assert origin.endswith(f"KiB) + {tail} messages")
 
 
-async def test_without_a_snapshot_the_log_is_folded_from_its_head(caplog):
+async def test_without_a_snapshot_the_log_is_folded_from_its_beginning(caplog):
     saved = Saved()
     start = await saved.start()
 
@@ -232,20 +232,20 @@ async def test_a_snapshot_beyond_the_end_of_the_log_is_skipped(stream, caplog):
 
     warning = await is_skipped(saved, caplog)
 
-    assert f"ahead of {stream}, which ends at {ends[stream]}: was the log's end lost?" in warning
+    assert f"ahead of {stream}, which ends at message {ends[stream]}: the log may have" in warning
 
 
-async def test_a_trimmed_log_without_its_snapshot_is_not_folded():
+async def test_a_trimmed_log_without_a_usable_snapshot_is_rejected():
     saved = Saved()
     saved.bucket = {"a": saved.packed[3]}
     head, _ = decode_snapshot(saved.packed[3])
     saved.broker.trim(Stream.OBSERVATIONS, head.observed.sequence + 2)
 
-    with pytest.raises(LogLost, match="a: OBSERVATIONS was trimmed past the snapshot, to "):
+    with pytest.raises(LogLost, match="a: the snapshot is too old: OBSERVATIONS was trimmed"):
         await saved.start()
 
 
-async def test_a_snapshot_that_reaches_the_head_of_the_log_is_used():
+async def test_a_snapshot_is_used_if_the_trimmed_log_begins_right_after_it():
     saved = Saved()
     saved.bucket = {"a": saved.packed[3]}
     head, _ = decode_snapshot(saved.packed[3])
@@ -261,10 +261,11 @@ async def test_a_snapshot_of_older_rules_is_skipped_if_the_log_is_complete_i3(ca
 
     warning = await is_skipped(saved, caplog)
 
-    assert f"with rules {RULES - 1}, and folding the complete log with rules {RULES}" in warning
+    assert f"with version {RULES - 1} of the folding rules" in warning
+    assert f"folding the complete log with the current version {RULES}" in warning
 
 
-async def test_a_snapshot_of_older_rules_is_used_if_the_log_was_trimmed():
+async def test_a_snapshot_computed_by_older_folding_rules_is_used_if_the_log_was_trimmed():
     saved = Saved()
     saved.bucket = {"a": forged(saved.packed[3], rules=RULES - 1)}
     head, _ = decode_snapshot(saved.packed[3])
@@ -288,7 +289,7 @@ async def test_a_snapshot_is_skipped_if_the_next_decision_has_a_different_state_
     infos = {stream: await saved.log.info(stream) for stream in STREAMS}
     saved.bucket = {"a": encode_snapshot(state, infos, 0.0)}
 
-    assert "was made in state" in await is_skipped(saved, caplog)
+    assert "was made in a state with digest" in await is_skipped(saved, caplog)
 
 
 async def test_a_snapshot_before_an_unreadable_decision_is_skipped(caplog):
@@ -395,7 +396,7 @@ class Forgetful(MemorySnapshots):
         (Dumb({}, "save"), "no save"),
         (Dumb({}, "load"), "no load"),
         (Dumb({}, "names"), "no names"),
-        (Forgetful(), "the data that was read back differs from the data written"),
+        (Forgetful(), "the snapshot that was read back differs from the one written"),
     ],
 )
 async def test_a_failed_save_is_a_warning_and_is_retried_later(store, warning, caplog):
@@ -410,7 +411,7 @@ async def test_a_failed_save_is_a_warning_and_is_retried_later(store, warning, c
     assert caplog.text.count(warning) == 2
 
 
-async def test_old_snapshots_are_kept_if_the_new_one_cannot_be_read_back():
+async def test_old_snapshots_are_kept_if_the_new_snapshot_cannot_be_read_back():
     store = Forgetful({f"old-{number}": b"" for number in range(3)})
     kept = Kept(store)
     await kept.show(kept.states[-1])

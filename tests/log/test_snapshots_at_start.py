@@ -108,7 +108,7 @@ async def test_a_scheduler_works_during_an_outage_of_the_snapshot_store(caplog):
 
         assert len(terms.placements) == 12
         assert terms.bucket == {}
-        assert "is tried later" in caplog.text
+        assert "retrying at the next interval" in caplog.text
         first.snapshots.mend()
         await eventually(lambda: terms.bucket, timeout_s=400)
 
@@ -120,7 +120,7 @@ async def test_a_snapshot_ahead_of_a_truncated_log_is_reported_and_not_used(capl
         second = terms.start("s2")
         await eventually(lambda: second.active)
 
-        assert caplog.text.count("was the log's end lost?") == 2
+        assert caplog.text.count("may have lost its newest messages") == 2
         terms.verify()
 
 

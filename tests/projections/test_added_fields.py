@@ -38,11 +38,11 @@ def test_stored_logs_pass_verification_after_a_field_is_added_to_every_struct(fi
     assert findings["verdicts"] == dict.fromkeys(EXPORTS, "clean")
 
 
-def test_an_added_field_at_its_default_changes_no_recorded_digest(findings):
+def test_a_new_struct_field_at_its_default_changes_no_recorded_digest(findings):
     assert set(findings["same_digests"].values()) == {True}
 
 
-def test_an_added_field_with_another_value_changes_the_digest(findings):
+def test_a_new_struct_field_with_a_non_default_value_changes_the_digest(findings):
     assert [name for name, is_hashed in findings["is_hashed"].items() if not is_hashed] == []
 
 
@@ -50,7 +50,7 @@ def test_an_added_field_survives_a_snapshot(findings):
     assert [name for name, is_restored in findings["is_restored"].items() if not is_restored] == []
 
 
-def test_the_stored_histories_contain_every_hashed_struct_of_the_projections(findings):
+def test_the_stored_test_logs_cover_every_struct_that_enters_the_state_digest(findings):
     modules = [name.rpartition(".")[0] for name in findings["is_hashed"]]
 
     assert all(modules.count(name) >= count for name, count in HASHED_PROJECTIONS.items()), modules

@@ -119,7 +119,7 @@ def test_the_creator_of_a_proxy_is_kept_with_it_but_is_not_hashed():
     assert again.users == {}
 
 
-def test_a_proxy_that_returns_with_its_cluster_is_not_placed_again():
+def test_a_proxy_is_not_placed_again_when_its_removed_cluster_rejoins():
     backlog = after(place, lose_delegate, remove_cluster, observe)
     known = backlog.proxies["u1"]
 
@@ -127,7 +127,7 @@ def test_a_proxy_that_returns_with_its_cluster_is_not_placed_again():
     assert not known.waits
 
 
-def test_a_release_that_was_decided_is_not_requested_again():
+def test_requesting_the_release_of_a_released_proxy_changes_nothing():
     assert after(release, request_release).proxies["u1"].release is ReleaseState.DECIDED
 
 

@@ -16,7 +16,7 @@ def settled(table, digest=None, touched=None):
 
 
 @given(TABLES, TABLES)
-def test_reaching_a_table_by_changes_gives_the_digest_of_building_it(before, after):
+def test_an_incrementally_updated_digest_equals_the_digest_computed_from_scratch(before, after):
     digest = TableDigest()
     settled(before, digest)
 
@@ -32,5 +32,5 @@ def test_the_order_of_fields_in_a_mapping_does_not_matter():
     assert settled({"k": {"a": 1, "b": 2}}) == settled({"k": {"b": 2, "a": 1}})
 
 
-def test_combined_digests_keep_their_order():
+def test_a_combined_digest_depends_on_the_order_of_its_inputs():
     assert combine_digests("a", "b") != combine_digests("b", "a")

@@ -25,7 +25,9 @@ def order(uid, priority=0, created="2026"):
 
 @settings(max_examples=60, deadline=None)
 @given(st.lists(st.tuples(st.sampled_from("abcdef"), REASONS), max_size=20), REASONS.filter(bool))
-def test_pods_with_other_reasons_or_none_are_outdated(changes, reasons):
+def test_pods_whose_waiting_reasons_changed_or_were_never_recorded_are_listed_as_stale(
+    changes, reasons
+):
     subject, latest = line(), {}
     for uid, reason in changes:
         if uid in latest:
@@ -39,7 +41,7 @@ def test_pods_with_other_reasons_or_none_are_outdated(changes, reasons):
     assert list(subject.orders) == sorted(order(uid) for uid in latest)
 
 
-def test_a_pod_with_these_reasons_is_not_outdated():
+def test_a_pod_whose_waiting_reasons_are_unchanged_is_not_listed_as_stale():
     subject = line()
     subject.add(order("a"), None)
     assert subject.list_outdated(FIRST) == ["a"]
@@ -50,14 +52,14 @@ def test_a_pod_with_these_reasons_is_not_outdated():
     assert subject.list_outdated(OTHER) == ["a"]
 
 
-def test_the_order_of_clusters_does_not_make_reasons_differ():
+def test_waiting_reasons_are_equal_regardless_of_the_order_of_clusters():
     subject = line()
     subject.add(order("a"), WaitingReasons(dict(reversed(FIRST.reasons.items()))))
 
     assert subject.list_outdated(FIRST) == []
 
 
-def test_equal_reasons_are_kept_once():
+def test_pods_with_equal_waiting_reasons_share_one_object():
     subject = line()
     first = subject.add(order("a"), WaitingReasons(dict(FIRST.reasons)))
     second = subject.add(order("b"), WaitingReasons(dict(FIRST.reasons)))
@@ -75,7 +77,7 @@ def test_pods_are_ordered_by_priority_and_then_by_age():
     assert [uid for *_, uid in subject.orders] == ["0", "c", "b", "a"]
 
 
-def test_keys_of_different_groups_are_equal_without_the_group_name():
+def test_equivalence_keys_of_two_pod_groups_are_equal_once_the_group_name_is_removed():
     kind = EquivalenceKey("c1", "default", "c2", b"shape", blocked=(("c3", "why", 0),))
 
     assert kind._replace(group="train").without_group == kind

@@ -40,27 +40,27 @@ def lineage():
     return made
 
 
-def test_the_join_is_number_0_of_its_channel(lineage):
+def test_a_join_counts_as_frame_number_0_of_its_channel(lineage):
     beat = frame(1, "j", channel="cluster", first=ClusterHeartbeat())
 
     assert lineage.classify(beat, 4, "b").origin is FrameOrigin.NEXT
 
 
-def test_equal_bytes_are_a_retry(lineage):
+def test_a_frame_stored_twice_is_classified_as_a_retry(lineage):
     assert lineage.classify(frame(1, "d0"), 4, "d1").origin is FrameOrigin.RETRIED
     assert lineage.classify(joined(), 5, "j").origin is FrameOrigin.RETRIED
 
 
-def test_a_missing_number_is_a_gap_and_what_follows_it_is_not(lineage):
+def test_only_the_first_frame_after_a_missing_frame_is_classified_as_a_gap(lineage):
     assert lineage.classify(frame(3, "d2"), 4, "d3").origin is FrameOrigin.GAP
     assert lineage.classify(frame(4, "d3"), 5, "d4").origin is FrameOrigin.NEXT
 
 
-def test_a_resync_may_begin_at_any_later_number(lineage):
+def test_a_full_resync_may_skip_frame_numbers(lineage):
     assert lineage.classify(started(9), 4, "d9").origin is FrameOrigin.NEXT
 
 
-def test_a_channel_that_does_not_begin_with_a_resync_is_a_gap(lineage):
+def test_a_gap_is_reported_if_the_first_frame_of_a_channel_does_not_start_a_resync(lineage):
     assert lineage.classify(frame(0, channel="proxy"), 4, "p0").origin is FrameOrigin.GAP
 
 
@@ -88,7 +88,7 @@ def test_a_frame_that_no_agent_can_have_written_is_foreign(lineage, foreign, pro
     assert judgement.problem == problem
 
 
-def test_a_foreign_frame_leaves_the_channel_as_it_was(lineage):
+def test_a_forged_frame_does_not_affect_how_later_frames_are_classified(lineage):
     lineage.classify(frame(2, "other"), 4, "foreign")
 
     assert lineage.classify(frame(2, "d1"), 5, "d2").origin is FrameOrigin.NEXT

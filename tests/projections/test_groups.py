@@ -10,7 +10,7 @@ def group(size, *, spread=False):
     return Group(name="train", size=size, spread=spread)
 
 
-def test_the_largest_size_among_present_members_counts():
+def test_the_size_of_a_pod_group_is_the_largest_size_that_a_current_member_declares():
     members = GroupMembers()
     for uid, size in (("a", 2), ("b", 5), ("c", 3)):
         members.set(uid, group(size), ORDERS[uid], served=False)
@@ -20,7 +20,7 @@ def test_the_largest_size_among_present_members_counts():
     assert members.size == 3
 
 
-def test_a_group_may_be_spread_if_all_members_allow_it():
+def test_a_pod_group_may_span_clusters_if_all_members_allow_it():
     members = GroupMembers()
     members.set("a", group(2, spread=True), ORDERS["a"], served=False)
     assert members.spread
@@ -29,7 +29,7 @@ def test_a_group_may_be_spread_if_all_members_allow_it():
     assert not members.spread
 
 
-def test_a_placed_member_does_not_wait_but_may_wait_again():
+def test_a_group_member_leaves_the_waiting_list_when_placed_and_can_return_to_it():
     members = GroupMembers()
     for uid in "cab":
         members.set(uid, group(3), ORDERS[uid], served=False)
@@ -41,7 +41,7 @@ def test_a_placed_member_does_not_wait_but_may_wait_again():
     assert (list(members.waiting), list(members.served)) == ([ORDERS[u] for u in "abc"], [])
 
 
-def test_a_member_with_a_changed_order_waits_once():
+def test_a_group_member_is_queued_only_once_after_its_sort_key_changes():
     members = GroupMembers()
     members.set("a", group(1), ORDERS["a"], served=False)
     members.set("a", group(1), (-5, "2026", "a"), served=False)
@@ -49,7 +49,7 @@ def test_a_member_with_a_changed_order_waits_once():
     assert list(members.waiting) == [(-5, "2026", "a")]
 
 
-def test_a_removed_member_leaves_no_entries():
+def test_removing_a_group_member_clears_it_from_all_indexes():
     members = GroupMembers()
     members.set("a", group(1), ORDERS["a"], served=True)
     members.remove("a")

@@ -12,14 +12,14 @@ NUMBERS = st.integers(-(1 << 63), (1 << 63) - 1)
 
 @settings(max_examples=60, deadline=None)
 @given(st.lists(WORDS, max_size=6))
-def test_a_texts_hash_does_not_depend_on_the_batch(texts):
+def test_the_hash_of_a_text_does_not_depend_on_the_other_texts_in_its_batch(texts):
     together = hash_texts(texts)
 
     assert together.shape == (len(texts), 2)
     assert all((hash_text(text) == row).all() for text, row in zip(texts, together, strict=True))
 
 
-def test_texts_of_all_lengths_have_different_hashes_in_both_lanes():
+def test_texts_of_different_lengths_differ_in_both_64_bit_halves_of_their_hashes():
     texts = [word * count for word in ("a", "b", "é", "語", "🙂") for count in range(1, 150)]
     lanes = hash_texts(["", *texts])
 
@@ -33,11 +33,11 @@ def test_long_texts_that_differ_at_their_end_have_different_hashes():
     assert (hash_text(same + "a") != hash_text(same + "b")).all()
 
 
-def test_swapped_words_give_another_hash():
+def test_swapping_two_parts_of_a_text_changes_its_hash():
     assert (hash_text("12345678abcdefgh") != hash_text("abcdefgh12345678")).all()
 
 
-def test_a_lone_surrogate_has_a_hash():
+def test_a_text_with_a_lone_unicode_surrogate_can_be_hashed():
     assert hash_text("\ud800").shape == (1, 2)  # JSON may spell one
 
 

@@ -62,13 +62,13 @@ def test_a_placement_is_live_from_its_decision_to_its_delegates_end():
         assert ledger.apply(event).live is live
 
 
-def test_a_stage_never_goes_back():
+def test_the_stage_of_a_placement_never_moves_backward():
     ledger = folded(PLACED, seen(started=True), seen())
 
     assert ledger.placements["u.1"].stage is PlacementStage.STARTED
 
 
-def test_a_conditional_withdrawal_that_comes_too_late_leaves_the_placement_wanted():
+def test_a_withdrawal_only_for_unstarted_delegates_has_no_effect_on_a_started_delegate():
     early = folded(PLACED, withdrawn(unstarted_only=True), seen()).placements["u.1"]
     late = folded(PLACED, withdrawn(unstarted_only=True), seen(started=True)).placements["u.1"]
 
@@ -97,7 +97,7 @@ def test_a_rejected_placement_frees_the_delegates_name():
     assert ledger.names == {}
 
 
-def test_a_delegate_deleted_by_others_is_evictable_until_its_proxy_is_evicted():
+def test_a_proxy_is_due_for_eviction_once_after_its_delegate_is_deleted_from_outside_mcs():
     ledger = folded(PLACED, seen(started=True, deleting=True))
     assert ledger.placements["u.1"].evictable
 
@@ -106,7 +106,7 @@ def test_a_delegate_deleted_by_others_is_evictable_until_its_proxy_is_evicted():
     assert not ledger.placements["u.1"].evictable
 
 
-def test_a_delegate_deleted_by_us_or_after_its_end_is_not_evictable():
+def test_a_proxy_is_not_evicted_if_mcs_deleted_its_delegate_or_the_delegate_had_ended():
     ours = folded(PLACED, withdrawn(), seen(started=True, deleting=True))
     ended = folded(
         PLACED, seen(started=True, phase=Phase.FAILED), seen(started=True, deleting=True)

@@ -32,7 +32,7 @@ def test_a_frame_stored_twice_is_folded_once():
     assert world.state.membership.list_broken_channels() == []
 
 
-def test_a_gap_breaks_the_channel_until_a_resync():
+def test_after_a_missing_frame_a_channel_accepts_nothing_until_a_full_resync():
     world = World()
     world.join("c1", node())
     world.observe("c1", subjects.CAPACITY, node("n2"), number=9)
@@ -66,7 +66,7 @@ def test_a_repeated_join_with_the_same_id_is_ignored():
     assert world.state.membership.members["c1"].epoch == epoch
 
 
-def test_a_join_with_the_name_of_another_cluster_is_skipped_until_that_is_removed():
+def test_a_join_that_reuses_a_cluster_name_is_skipped_until_the_first_cluster_is_removed():
     world = World()
     epoch = world.join("c1", node())
     world.join("c1", node("other"), id="x", uid="another-cluster")
@@ -122,7 +122,7 @@ def test_nodes_that_a_resync_does_not_list_are_gone():
     assert list(world.state.inventory.nodes["c1"]) == ["n2"]
 
 
-def test_a_resync_whose_start_was_stored_twice_is_completed_by_either_sequence():
+def test_a_resync_whose_first_frame_was_stored_twice_can_be_completed_with_either_sequence():
     """The first acknowledgement was lost, so the agent knows only the second sequence."""
     for acknowledged in ("first", "second"):
         world = World()
@@ -137,7 +137,7 @@ def test_a_resync_whose_start_was_stored_twice_is_completed_by_either_sequence()
         assert member.channels[subjects.CAPACITY].completed == sequences[acknowledged]
 
 
-def test_an_older_resync_does_not_complete_a_newer_one():
+def test_the_end_of_an_older_resync_does_not_complete_a_newer_resync():
     world = World()
     world.join("c1", node("n1"))
     older = world.observe("c1", subjects.CAPACITY, ResyncStarted())
@@ -148,7 +148,7 @@ def test_an_older_resync_does_not_complete_a_newer_one():
     assert world.state.membership.members["c1"].channels[subjects.CAPACITY].completed < older
 
 
-def test_a_forged_resync_is_a_gap_until_the_next_genuine_one():
+def test_a_forged_resync_marks_the_channel_as_broken_until_the_agent_resyncs():
     """If it were accepted, the agent's own next frames would be old (simulator seed 889)."""
     world = World()
     world.join("c1", node("n1"))

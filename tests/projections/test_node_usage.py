@@ -17,7 +17,7 @@ def loads():
     return NodeUsageTable("c1", NodeRegistry())
 
 
-def test_a_sum_beyond_64_bits_is_wrapped():
+def test_node_usage_wraps_around_when_it_exceeds_64_bits():
     assert [
         wrap_int64(each) for each in (MAX_AMOUNT, MAX_AMOUNT + 1, -MAX_AMOUNT - 2, 7 + (1 << 64))
     ] == [
@@ -30,7 +30,7 @@ def test_a_sum_beyond_64_bits_is_wrapped():
 
 @settings(max_examples=50, deadline=None)
 @given(CHARGES)
-def test_removing_all_charges_gives_zero(charges):
+def test_node_usage_returns_to_zero_when_all_pods_are_removed(charges):
     subject = loads()
     for name, requests in charges:
         subject.add(subject.ensure_row(name), requests)
@@ -43,7 +43,7 @@ def test_removing_all_charges_gives_zero(charges):
 
 @settings(max_examples=50, deadline=None)
 @given(CHARGES)
-def test_many_charges_at_once_equal_single_charges(charges):
+def test_adding_pods_in_a_batch_gives_the_same_usage_as_adding_them_one_by_one(charges):
     single, many = loads(), loads()
     for name, requests in charges:
         single.add(single.ensure_row(name), requests)
@@ -56,7 +56,7 @@ def test_many_charges_at_once_equal_single_charges(charges):
     assert many.rows == {}
 
 
-def test_a_row_is_reused_once_its_node_and_charges_are_gone():
+def test_a_row_is_reused_once_its_node_and_pods_are_gone():
     subject = loads()
     subject.observe("a", exists=True)
     row = subject.ensure_row("a")
@@ -70,7 +70,7 @@ def test_a_row_is_reused_once_its_node_and_charges_are_gone():
     assert subject.get_used("c") == {}
 
 
-def test_a_node_without_charges_keeps_its_row():
+def test_a_node_without_pods_keeps_its_row():
     subject = loads()
     subject.observe("a", exists=True)
     row = subject.ensure_row("a")
@@ -80,7 +80,7 @@ def test_a_node_without_charges_keeps_its_row():
     assert subject.rows == {"a": row}
 
 
-def test_every_change_has_a_number_and_old_ones_are_dropped():
+def test_the_usage_table_counts_every_row_change_but_keeps_only_recent_changes():
     subject = loads()
     row, other = subject.ensure_row("a"), subject.ensure_row("b")
     subject.add(other, {})
@@ -94,7 +94,7 @@ def test_every_change_has_a_number_and_old_ones_are_dropped():
     assert subject.changes[-1] == other
 
 
-def test_changes_by_charges_are_dropped_too():
+def test_the_list_of_row_changes_stays_bounded_when_pods_are_added():
     subject = loads()
     row = subject.ensure_row("a")
     for number in range(1, 20_001):
@@ -115,7 +115,7 @@ def test_growing_columns_keeps_their_values():
     )
 
 
-def test_a_reused_number_has_the_hash_of_its_new_name():
+def test_a_reused_node_number_has_the_hash_of_the_new_node_name():
     places = NodeRegistry()
     first, second = places.allocate("c1/a", 0), places.allocate("c1/b", 1)
     places.get_hashes()

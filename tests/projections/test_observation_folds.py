@@ -58,7 +58,7 @@ def test_a_released_delegate_observed_as_bound_uses_capacity_until_its_end():
     assert world.state.inventory.get_used("c2", "n1") == {}
 
 
-def test_pods_that_an_older_agent_does_not_see_are_not_gone():
+def test_proxies_are_kept_if_an_older_agent_cannot_report_them_in_its_resync():
     """An older agent lists no pods that could run locally, but a newer agent may return."""
     world = World()
     world.join("c2", node())
@@ -92,7 +92,7 @@ def test_a_local_pod_is_not_placed_again_after_an_older_agent_was_the_leader():
     assert schedule(world.state) == ()
 
 
-def test_pods_in_columns_equal_single_pods():
+def test_a_columnar_pods_event_gives_the_same_state_as_one_event_per_pod():
     one, many = World(), World()
     for world in (one, many):
         world.join("c1", node("n1"), node("n2"))
@@ -107,7 +107,7 @@ def test_pods_in_columns_equal_single_pods():
 
 
 @pytest.mark.parametrize("wrong", [{"node": (0, 1, 2)}, {"request": (0, 0)}, {"namespaces": ()}])
-def test_columns_of_different_lengths_are_skipped(wrong):
+def test_a_columnar_pods_event_is_skipped_if_its_columns_differ_in_length(wrong):
     world = World()
     world.join("c1", node("n1"), node("n2"))
     event = pods(("p1", "n1", 100), ("p2", "n2", 50), ("p3", "n1", 100))

@@ -73,7 +73,7 @@ class Kept:
 
 @settings(max_examples=60, deadline=None)
 @given(STEPS)
-def test_pods_in_columns_equal_single_pods(steps):
+def test_observing_pods_in_a_batch_gives_the_same_result_as_one_by_one(steps):
     many, single = Kept(together=True), Kept(together=False)
     for step in steps:
         many.do(*step)
@@ -111,7 +111,7 @@ def test_the_last_entry_counts_when_an_event_has_a_pod_twice():
 
 
 @pytest.mark.parametrize("step", [("many", [("u", "a", 1)]), ("one", ("u", "a", 1))])
-def test_a_pod_that_a_new_resync_lists_survives_its_sweep(step):
+def test_a_pod_that_a_full_resync_lists_is_kept_when_unlisted_pods_are_removed(step):
     kept = Kept(together=True)
     kept.do("many", [("u", "a", 1), ("v", "a", 1)])
     before = kept.pods.digest()
@@ -157,7 +157,7 @@ def test_different_pods_have_different_digests():
     assert len(set(digests)) == 6
 
 
-def test_the_digest_of_many_rows_is_computed_in_parts(monkeypatch):
+def test_the_digest_of_many_pods_is_computed_in_batches(monkeypatch):
     whole, parts = Kept(together=True), Kept(together=True)
     each = [(f"u{number}", f"n{number % 7}", number % 3) for number in range(200)]
     for kept in (whole, parts):

@@ -4,7 +4,7 @@ from mcs.projections.hashing import hash_text
 from mcs.projections.request_table import RequestTable
 
 
-def test_equal_requests_have_the_same_number():
+def test_equal_requests_share_one_table_index():
     asks = RequestTable()
     first = asks.acquire({"cpu": 1})
 
@@ -14,7 +14,7 @@ def test_equal_requests_have_the_same_number():
     assert asks.acquire({"cpu": 1}, priority=7) != first
 
 
-def test_a_number_is_reused_after_its_last_release():
+def test_a_table_index_is_reused_after_its_last_reference_is_released():
     asks = RequestTable()
     number = asks.acquire({"cpu": 1}, 2)
     assert asks.release(number) == {"cpu": 1}

@@ -39,7 +39,7 @@ def world():
     return made
 
 
-def test_a_run_is_recorded_once_with_the_time_from_its_start_to_its_end(world):
+def test_the_duration_of_a_finished_pod_is_recorded_once(world):
     placed, status = ran(world, "1", 60)
     world.delegates("c1", "c1", delegate(placed.placement, phase=Phase.SUCCEEDED, status=status))
     ran(world, "2", 90, end=Phase.FAILED)
@@ -57,13 +57,13 @@ def test_the_duration_of_a_deleted_pod_is_not_recorded(world):
     assert world.state.history.kinds == {}
 
 
-def test_a_status_without_a_time_is_left_out(world):
+def test_a_pod_without_a_valid_start_time_is_not_recorded_in_the_history(world):
     ran(world, "1", 60, start="yesterday")
     assert world.state.history.kinds == {}
     assert parse_timestamp("9999999999-01-01") is None
 
 
-def test_only_the_latest_runs_of_the_latest_workloads_are_kept(world):
+def test_the_history_keeps_only_the_latest_pods_of_the_most_recently_active_workloads(world):
     for number in range(MAX_RUNS + 3):
         ran(world, str(number), 10 + number)
     history = world.state.history

@@ -23,7 +23,7 @@ def world_of(*uids):
     return world
 
 
-async def test_a_run_lasts_from_its_placement_to_the_end_of_its_delegate():
+async def test_a_pods_run_time_is_measured_from_its_placement_to_the_end_of_its_delegate():
     world = world_of("7", "8")
     one, two = world.cycle()
     world.delegates("c1", "c1", delegate(one.placement, phase=Phase.RUNNING))
@@ -48,7 +48,7 @@ async def test_deleted_and_never_started_pods_have_no_run_duration():
     assert [(run.uid, run.length_ms) for run in runs.ended] == [("7", None)]
 
 
-async def test_a_run_that_began_before_tracking_started_has_no_duration():
+async def test_a_pod_placed_before_tracking_started_has_no_run_duration():
     world = world_of("7")
     (one,) = world.cycle()
     world.delegates("c1", "c1", delegate(one.placement, phase=Phase.RUNNING))

@@ -76,7 +76,7 @@ def test_a_snapshot_and_later_messages_give_the_state_of_the_whole_log(seed):
         assert picture(settled(fold_tail(state, world))) == whole, "I3"
 
 
-def test_the_random_histories_have_all_kinds_of_events():
+def test_the_randomly_generated_logs_contain_all_kinds_of_events():
     """Otherwise the properties above would prove little."""
     kinds, stages, skipped, unstarted_only, overcommitted = set(), set(), set(), set(), set()
     for seed in SEEDS:

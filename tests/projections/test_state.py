@@ -131,7 +131,7 @@ def test_deeply_nested_values_are_folded(place, depth):
     assert world.state.observed.sequence == len(world.observations)
 
 
-def test_only_a_gap_in_the_sequences_raises():
+def test_folding_raises_log_lost_if_a_stream_sequence_is_skipped():
     state = State()
 
     with pytest.raises(LogLost):
@@ -181,7 +181,7 @@ def test_duplicates_of_old_frames_do_not_change_the_state():
     assert sorted(world.state.backlog.proxies) == ["u1", "u2"]
 
 
-def test_a_foreign_decision_is_counted_and_has_no_effect():
+def test_a_decision_that_no_scheduler_wrote_is_counted_and_has_no_effect():
     world = inhabited()
     cycle = frame_cycle(State(), 9, (SchedulerHeartbeat(),))
     before, sequence = world.state.ledger.digest(), world.state.decided.sequence + 1
@@ -192,7 +192,7 @@ def test_a_foreign_decision_is_counted_and_has_no_effect():
     assert frame_cycle(world.state, 1, (SchedulerHeartbeat(),)).after == sequence
 
 
-def test_deciding_twice_gives_the_same_bytes():
+def test_encoding_the_same_cycle_twice_gives_the_same_bytes():
     world = inhabited()
     events = schedule(world.state) or (SchedulerHeartbeat(),)
 

@@ -65,7 +65,9 @@ async def test_the_log_is_trimmed_and_a_new_scheduler_starts_from_what_is_left(c
 
 
 @pytest.mark.parametrize(("name", "by"), [("RULES", 2), ("SCHEMA", 2)])
-async def test_a_scheduler_that_skipped_versions_starts_from_a_trimmed_log(name, by, monkeypatch):
+async def test_a_scheduler_upgraded_across_several_versions_starts_from_a_trimmed_log(
+    name, by, monkeypatch
+):
     async with Terms(**BRIEF) as terms:
         (await long_history(terms)).kill()
         raise_number(monkeypatch, name, by)
@@ -76,7 +78,7 @@ async def test_a_scheduler_that_skipped_versions_starts_from_a_trimmed_log(name,
         assert second.scheduler.state.ledger.placements["old.1"].started
 
 
-async def test_a_scheduler_names_the_version_that_a_trimmed_log_needs():
+async def test_a_scheduler_too_old_for_a_trimmed_log_reports_the_required_version():
     async with Terms(**BRIEF) as terms:
         (await long_history(terms)).kill()
         for name, packed in terms.bucket.items():

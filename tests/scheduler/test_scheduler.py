@@ -78,7 +78,7 @@ def of(broker, kind):
     return [event for _, event in decided(broker) if isinstance(event, kind)]
 
 
-async def test_a_scheduler_claims_an_idle_log_and_sends_heartbeats():
+async def test_a_scheduler_becomes_active_on_an_idle_log_and_sends_heartbeats():
     broker = MemoryBroker(SystemClock())
     subject, _ = scheduler(broker)
     async with running(subject):
@@ -102,7 +102,7 @@ async def test_an_observed_proxy_is_placed(caplog):
     assert "decided: pod.placed source=c1 namespace=default name=pod-u1 target=c1" in caplog.text
 
 
-async def test_decisions_that_exceed_a_cycles_budget_follow_immediately():
+async def test_decisions_that_do_not_fit_into_one_cycle_follow_immediately_in_the_next():
     broker = MemoryBroker(SystemClock())
     patient = SchedulerSettings(
         silence_s=0.05, mark_s=600, retry_s=0.01, policy=Policy(cycle_bytes=2000)
@@ -241,7 +241,7 @@ async def test_losing_a_tick_that_was_appended_but_not_read_is_detected():
         broker.lose_tail(Stream.OBSERVATIONS, read)
         connection.mend()
         await eventually(task.done)
-        with pytest.raises(LogLost, match=f"OBSERVATIONS ends at {read}, but"):
+        with pytest.raises(LogLost, match=f"OBSERVATIONS ends at message {read}, but"):
             await task
     assert observations.last == read
 
@@ -277,7 +277,7 @@ async def test_periodic_checks_detect_damage_even_if_no_append_fails():
             await task
 
 
-async def test_a_standby_does_not_claim_after_a_loss_of_observations():
+async def test_a_standby_does_not_take_over_after_the_log_lost_observations():
     broker = MemoryBroker(SystemClock())
     agents = Agents(broker)
     first, _ = scheduler(broker, "s1")
@@ -339,5 +339,5 @@ async def test_a_decision_based_on_missing_observations_stops_the_scheduler():
     broker.lose_tail(Stream.OBSERVATIONS, 1)
     again, _ = scheduler(broker, "s2")
 
-    with pytest.raises(LogLost, match="OBSERVATIONS ends at 1, but"):
+    with pytest.raises(LogLost, match="OBSERVATIONS ends at message 1, but"):
         await again.run()

@@ -114,7 +114,7 @@ async def verified(log):
     return state
 
 
-async def test_a_killed_scheduler_is_replaced_and_a_paused_one_steps_down(tmp_path, capsys):
+async def test_a_killed_scheduler_is_replaced_and_a_paused_scheduler_steps_down(tmp_path, capsys):
     server = NatsServer(tmp_path / "nats")
     schedulers = Schedulers(tmp_path, server.url, "--snapshot-every", "1")
     try:

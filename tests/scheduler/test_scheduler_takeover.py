@@ -83,7 +83,7 @@ async def test_after_two_kills_the_third_scheduler_is_active():
         terms.verify()
 
 
-async def test_of_two_simultaneous_claims_one_is_rejected():
+async def test_only_one_of_two_simultaneous_takeovers_succeeds():
     async with Terms() as terms:
         both = [terms.start("s1"), terms.start("s2")]
         await eventually(lambda: any(each.active for each in both))
@@ -139,7 +139,7 @@ async def test_a_paused_standby_does_not_take_over_from_an_active_scheduler():
 
 
 @pytest.mark.parametrize("fate", [Fate.LOST, Fate.ANSWER_LOST, Fate.UNSENT])
-async def test_a_claim_without_a_response_is_resolved_and_counts_once(fate):
+async def test_a_takeover_whose_append_got_no_response_starts_exactly_one_term(fate):
     async with Terms() as terms:
         first = terms.start("s1")
         fates = [fate] * 3
@@ -151,7 +151,7 @@ async def test_a_claim_without_a_response_is_resolved_and_counts_once(fate):
         terms.verify()
 
 
-async def test_an_append_stored_before_an_outage_counts_once_and_its_scheduler_steps_down():
+async def test_decisions_stored_just_before_an_outage_apply_once_and_their_scheduler_steps_down():
     """The append is stored, its answer is lost in an outage, and another scheduler takes over."""
     async with Terms() as terms:
         first, _ = await three(terms)
@@ -198,7 +198,7 @@ async def test_an_append_lost_in_an_outage_is_not_sent_again_after_a_takeover():
         terms.verify()
 
 
-async def test_an_append_stored_after_its_timeout_counts_once():
+async def test_decisions_that_nats_stores_after_the_append_timed_out_apply_once():
     async with Terms() as terms:
         first, _ = await three(terms)
         late = []
@@ -222,7 +222,7 @@ async def test_an_append_stored_after_its_timeout_counts_once():
         terms.verify()
 
 
-async def test_nothing_else_is_decided_while_an_append_is_unresolved():
+async def test_no_new_cycle_starts_while_the_outcome_of_an_append_is_unknown():
     async with Terms() as terms:
         first = terms.start("s1")
         await eventually(lambda: first.active)
