@@ -11,9 +11,8 @@ from mcs.projections.equivalence import EquivalenceClass, QueueOrder
 class ActiveQueue:
     """An iterator that merges the pods of several equivalence classes by priority and age.
 
-    A class yields its next pod only after a call of `advance`. A class whose pod does not fit
-    therefore
-    drops out.
+    A class yields its next pod only after a call of `enqueue_next_pod`. A class whose pod does not
+    fit therefore drops out.
     """
 
     def __init__(self, classes: list[EquivalenceClass]) -> None:
@@ -23,17 +22,17 @@ class ActiveQueue:
         heapq.heapify(self._heads)
 
     def __iter__(self) -> Iterator[tuple[int, EquivalenceClass, QueueOrder]]:
-        """Yield the class index, the class and the sort key of each next pod."""
+        """Yield the waiting pods in queue order, as (class index, equivalence class, sort key)."""
         while self._heads:
             order, number = heapq.heappop(self._heads)
             yield number, self._classes[number], order
 
-    def advance(self, number: int) -> None:
-        """Queue the next pod of the class with this index."""
-        order = next(self._iterators[number], None)
+    def advance(self, class_index: int) -> None:
+        """Add the next waiting pod of the equivalence class with this index to the queue."""
+        order = next(self._iterators[class_index], None)
         if order is not None:
-            heapq.heappush(self._heads, (order, number))
+            heapq.heappush(self._heads, (order, class_index))
 
-    def requeue(self, order: QueueOrder, number: int) -> None:
-        """Queue a pod again that was yielded but not tried."""
-        heapq.heappush(self._heads, (order, number))
+    def requeue(self, order: QueueOrder, class_index: int) -> None:
+        """Put a pod back into the queue because the cycle postponed it without trying it."""
+        heapq.heappush(self._heads, (order, class_index))

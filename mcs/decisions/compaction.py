@@ -1,4 +1,4 @@
-"""Log compaction, which restates what is still needed of old events so that they can be trimmed.
+"""Log compaction, which writes the facts that are still needed again so old events can be trimmed.
 
 A compaction writes these events:
 
@@ -105,7 +105,8 @@ def _restate(placement: Placement) -> PlacementRestated:
         name=placement.name,
         delegate=placement.delegate,
         decided=placement.decided,
-        # Plain integers make the event equal to the one that is decoded from the log.
+        # Convert the enums to plain integers, so that this event equals its decoded copy from the
+        # log.
         stage=int(placement.stage),
         intent=int(placement.intent),
         digest=placement.digest,

@@ -41,7 +41,7 @@ class CycleResult(NamedTuple):
 
 
 def decide(state: State) -> CycleResult:
-    """Return all decisions that are due, up to the budget that the policy sets."""
+    """Return all decisions that are due, up to the policy's size limit for one cycle."""
     budget = CycleBudget(state.policy)
     for name in sorted(state.membership.members):
         event = _decide_cluster(state, state.membership.members[name])

@@ -20,7 +20,7 @@ _encoder = msgspec.json.Encoder()
 
 
 def get_decision_subject(event: Decision) -> str:
-    """Return the subject on which a decision is stored."""
+    """Return the NATS subject on which a decision is stored."""
     match event:
         case PlacementDecision() | ProxyReleased():
             return subjects.decision(event.target, event.source)
@@ -69,7 +69,7 @@ class CycleBudget:
         return CycleBudget(self._policy).take_all(events)
 
     def _add(self, event: Decision, *, first: bool = False) -> bool:
-        """Add a decision if it fits or `first` is true, and return whether it was added."""
+        """Add a decision if it fits or is the cycle's first, and return whether it was added."""
         subject, size = get_decision_subject(event), len(_encoder.encode(event)) + 1
         before = self._by_subject.get(subject, 0)
         frames = self._frames + _estimate_frames(before + size) - _estimate_frames(before)

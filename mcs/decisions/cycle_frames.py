@@ -72,7 +72,7 @@ def frame_cycle(
 
 
 def _split(events: list[Decision]) -> list[list[Decision]]:
-    """Split events into lists of at most `FRAME_BYTES`, which only a single event may exceed."""
+    """Split events into lists of at most `FRAME_BYTES`. An oversized event gets its own list."""
     if len(_encoder.encode(events)) <= FRAME_BYTES:
         return [events]
     chunks: list[list[Decision]] = [[]]

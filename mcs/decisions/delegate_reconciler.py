@@ -42,7 +42,7 @@ from mcs.projections.placement import Intent, Placement, PlacementStage
 
 
 class CreationState(Enum):
-    """The state of this process's create request for a delegate.
+    """The progress of the API request with which this agent creates a delegate.
 
     Attributes:
         NONE: No request was sent.
@@ -58,7 +58,7 @@ class CreationState(Enum):
 
 
 class DelegateView(msgspec.Struct, frozen=True, kw_only=True):
-    """The facts about a delegate that this process has in addition to the ledger.
+    """The agent's own knowledge about a delegate, which is not in the log.
 
     Attributes:
         pod: The delegate as last read from the cluster, or None if it is absent.
@@ -112,7 +112,7 @@ class WaitForChange(msgspec.Struct, frozen=True):
 
 
 class NoStep(msgspec.Struct, frozen=True):
-    """The result when the cluster already matches the decisions."""
+    """The result of a reconciliation that has nothing to do, because the delegate is as decided."""
 
 
 DelegateStep = (
@@ -213,7 +213,8 @@ def _reconcile_absent(placement: Placement, view: DelegateView, removed: int) ->
     if view.creation is CreationState.OPEN:
         return WaitForChange("the outcome of the create request is not known yet")
     if placement.stage is not PlacementStage.DECIDED or view.left or view.reported:
-        # The executor uses the same text after it has sent its own report.
+        # The executor reports the same waiting reason after it has sent its own report of the
+        # delegate's end. Keep the two texts equal.
         return WaitForChange("its end is not in the log yet")
     if view.creation is CreationState.LOST:
         return _report_gone(placement, End.UNKNOWN)
@@ -224,7 +225,8 @@ def _reconcile_absent(placement: Placement, view: DelegateView, removed: int) ->
 
 def _reconcile_unseen(placement: Placement, removed: int) -> DelegateStep:
     if not placement.wanted:
-        # If the log begins after the decision, the delegate may have existed.
+        # If the decision to place the pod was trimmed from the log, the delegate may have existed,
+        # so its end is reported as unknown.
         return _report_gone(placement, End.NEVER_CREATED if placement.decided else End.UNKNOWN)
     if not placement.decided:
         # Only a decision in the log can justify creating a delegate.

@@ -9,7 +9,7 @@ from mcs.projections.state import State
 
 
 def update_delegates(state: State, budget: CycleBudget) -> bool:
-    """Add all due delegate updates to the budget, and return False if the budget runs out."""
+    """Add an update for each delegate whose proxy changed. Return False if the cycle is full."""
     updates = (
         _build_update(state, state.backlog.proxies[uid]) for uid in sorted(state.backlog.changed)
     )

@@ -28,7 +28,7 @@ class GangCapacity(Protocol[S_contra]):
     """
 
     def count_replicas(self, shape: S_contra, cluster: str) -> int:
-        """Return the number of additional pods of this shape that fit in a cluster.
+        """Return how many more pods with these requests and constraints fit in a cluster.
 
         A result of 0 or less means that none fits. Each reservation there lowers the result by one.
         """
@@ -48,7 +48,7 @@ class GangCapacity(Protocol[S_contra]):
 
 
 class GangMember(msgspec.Struct, Generic[S], frozen=True):
-    """A waiting member of a pod group, with the sorted `clusters` that pass the filters for it."""
+    """A waiting member of a pod group, with the sorted names of the clusters where it may run."""
 
     shape: S
     clusters: tuple[str, ...]
@@ -65,16 +65,18 @@ def count_needed_members(size: int, *, placed: int, waiting: int) -> int | None:
     """Return the number of waiting members that must be placed together.
 
     The result is 0 if `size` members are already placed, so that further members are placed one by
-    one.
-    It is None if the group does not have enough members yet.
+    one. It is None if the group does not have enough members yet.
     """
     short = max(size - placed, 0)
     return short if short <= waiting else None
 
 
-def choose_group_cluster(placed: Mapping[str, int]) -> str:
-    """Return the cluster that runs the most members, which later members follow, or "" if none."""
-    return min(placed, key=lambda name: (-placed[name], name), default="")
+def choose_group_cluster(members_by_cluster: Mapping[str, int]) -> str:
+    """Return the cluster that runs the most members of a pod group, or "" if none is placed.
+
+    Later members are placed in the same cluster.
+    """
+    return min(members_by_cluster, key=lambda name: (-members_by_cluster[name], name), default="")
 
 
 def place_gang(
@@ -96,7 +98,10 @@ def place_gang(
 def _place_in_one_cluster(
     members: Sequence[GangMember[S]], capacity: GangCapacity[S]
 ) -> tuple[MemberPlacement, ...] | None:
-    """Place all members in one cluster, trying clusters in the policy's order for the first one."""
+    """Place all members of a pod group in the best cluster in which they fit together.
+
+    Clusters are tried in the order in which the policy ranks them for the first member.
+    """
     shapes = Counter(member.shape for member in members)
     clusters = _list_common_clusters(members)
     while cluster := capacity.choose_cluster(members[0].shape, clusters):
@@ -105,8 +110,8 @@ def _place_in_one_cluster(
         if any(replicas[shape] < count for shape, count in shapes.items()):
             continue
         order = sorted(range(len(members)), key=lambda index: replicas[members[index].shape])
-        # The number of pods of the current shape that still fit. Counting is expensive, so it is
-        # done only when the shape changes.
+        # `left` caches how many more pods like the current member fit in the cluster. Counting is
+        # expensive, so it is repeated only when the next member is a different kind of pod.
         left: dict[S, int] = {}
 
         def choose(member: GangMember[S], cluster: str = cluster, left: dict[S, int] = left) -> str:

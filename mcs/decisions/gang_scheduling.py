@@ -48,7 +48,7 @@ class GangOutcome(NamedTuple):
 
 
 class FreeGangCapacity:
-    """The free capacity of clusters, as a `GangCapacity` for equivalence classes.
+    """The capacity that a pod group can reserve without preempting other pods.
 
     Real nodes come first. If `grows` is true, prospective nodes are used as well.
     """
@@ -59,7 +59,7 @@ class FreeGangCapacity:
         self._selectors = [selection] if growth is None else [selection, growth]
 
     def count_replicas(self, shape: EquivalenceClass, cluster: str) -> int:
-        """Return the number of additional pods of this class that fit in a cluster."""
+        """Return how many more pods of an equivalence class fit in a cluster."""
         return sum(each.count_replicas(shape, cluster) for each in self._selectors)
 
     def choose_cluster(self, shape: EquivalenceClass, clusters: Sequence[str]) -> str:
@@ -141,7 +141,7 @@ def reserve_in_other_cluster(
 
 
 def pin_to_group_cluster(pods: EquivalenceClass, cluster: str) -> EquivalenceClass:
-    """Return the class of the pods when they are pinned to the cluster where their group runs."""
+    """Return a copy of the equivalence class that is pinned to the cluster of its pod group."""
     if not cluster or pods.key.pin:
         return pods
     return EquivalenceClass(

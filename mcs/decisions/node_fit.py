@@ -45,7 +45,7 @@ def find_node_exclusion(constraints: Constraints, node: NodeState) -> Excluded |
 def count_replicas(
     requests: Resources, node: NodeState, used: Mapping[str, int]
 ) -> tuple[int, str]:
-    """Return the number of such pods that fit on a node, and the resource that limits it.
+    """Return how many pods with these requests fit on a node, and the limiting resource.
 
     A node that does not list an extended resource has none of it. A request of 0 imposes no limit.
     """

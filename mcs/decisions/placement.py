@@ -63,8 +63,9 @@ def place_pods(state: State, budget: CycleBudget) -> bool:
     cycle = PlacementCycle(state, budget)
     if not cycle.run():
         return False
-    # Relocation gets its own preemption search. `run` returns early if nothing changed, so sharing
-    # its search limits would make the result depend on cached state.
+    # Relocation gets a new preemption planner, which has its own limit of nodes to examine. If it
+    # shared the limit with placement, its result would depend on whether a cache let placement
+    # return early.
     return relocate(state, cycle.selection, PreemptionPlanner(state, cycle.selection), budget)
 
 
@@ -83,7 +84,7 @@ class UnplacedClass(NamedTuple):
 
 
 class PlacementCycle:
-    """The placement step of one cycle."""
+    """The part of a scheduling cycle that places or defers the waiting pods."""
 
     def __init__(self, state: State, budget: CycleBudget) -> None:
         self._state = state
@@ -109,7 +110,8 @@ class PlacementCycle:
         ):
             return False
         if self._budget.bytes == before:
-            # Read the versions again, because reservations that were undone have changed them.
+            # Compute the state's versions again, because making and canceling reservations has
+            # changed them.
             version, partial_version = self._get_versions()
             scores.settled = (
                 version if has_all_classes and self.preemption.is_complete else partial_version
@@ -117,11 +119,12 @@ class PlacementCycle:
         return True
 
     def _get_versions(self) -> tuple[object, object]:
-        """Return the state's version for a complete cycle and for a partial cycle.
+        """Return the two keys under which a cycle without decisions can be remembered.
 
-        A partial cycle evaluates only some classes or clusters. Its version includes the cycle
-        number,
-        because the next cycle evaluates others.
+        The first key is for a complete cycle, and the second for a partial cycle.
+
+        A partial cycle evaluates only some classes or clusters. Its key includes the cycle
+        number, because the next cycle evaluates others.
         """
         version = self.selection.version(self._state)
         return version, (version, self._state.cycle)
@@ -131,7 +134,7 @@ class PlacementCycle:
         return self._place(self._select_classes()[0])
 
     def _select_classes(self) -> tuple[list[EquivalenceClass], bool]:
-        """Return the equivalence classes for this cycle, and whether none was left out."""
+        """Return the equivalence classes for this cycle, and whether no class was omitted."""
         by_namespace: dict[tuple[str, str], list[EquivalenceClass]] = {}
         for key, pods in self._state.backlog.queue.classes.items():
             if self.selection.filter.is_reachable(key.source):
@@ -180,13 +183,14 @@ class PlacementCycle:
     def _place_next(
         self, queue: ActiveQueue, number: int, pods: EquivalenceClass, uid: str
     ) -> bool:
-        """Try to place the next pod of a class. Return False if the budget runs out."""
+        """Try to place the next pod of an equivalence class. Return False if the cycle is full."""
         followed = pods
         if pods.key.group and not pods.key.problem:
             outcome = self._evaluate_group(self._state.backlog.proxies[uid].gang)
             if outcome is None:
                 return False
-            # The group was placed together. Its further members follow in the next cycle.
+            # The required members of the pod group were just placed together. Any additional
+            # members are placed in the next cycle.
             if outcome.places:
                 return True
             followed = pin_to_group_cluster(pods, outcome.group_cluster)
@@ -212,13 +216,13 @@ class PlacementCycle:
         return True
 
     def _pin_group(self, proxy: Proxy, target: str) -> None:
-        """Make the group follow this member to its target, if no other member is running."""
+        """Pin a pod group to this member's target, unless the group is pinned or may spread."""
         members = self._state.backlog.queue.groups[proxy.gang]
         if not self._groups[proxy.gang].group_cluster and not members.spread:
             self._groups[proxy.gang] = GangOutcome(group_cluster=target)
 
     def _evaluate_group(self, gang: GroupKey) -> GangOutcome | None:
-        """Return a group's result in this cycle, or None if it must wait for the next budget."""
+        """Place a pod group once per cycle and return the result, or None if the cycle is full."""
         cached = self._groups.get(gang)
         if cached is not None:
             return cached
@@ -238,13 +242,13 @@ class PlacementCycle:
         return outcome
 
     def _build_decision(self, proxy: Proxy, choice: NodeChoice) -> PodPlaced:
-        """Build the placement event for a pod, and claim its delegate name for this cycle."""
+        """Build the decision to place a pod, and mark its delegate's name as used in this cycle."""
         name = self._choose_delegate_name(proxy, choice.target)
         self._names.add((choice.target, proxy.namespace, name))
         return build_pod_placed(proxy, choice, name, self.preemption.pop_victims(choice))
 
     def _defer(self, unplaced: UnplacedClass) -> bool:
-        """Record changed waiting reasons for a class. Return False if the budget runs out."""
+        """Defer each unplaced pod whose reasons changed. Return False if the cycle is full."""
         reasons, proxies = unplaced.reasons, self._state.backlog.proxies
         if reasons is None:
             verdicts = self.selection.reasons(unplaced.judged_as)

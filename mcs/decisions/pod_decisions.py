@@ -10,9 +10,9 @@ from mcs.projections.proxy import Proxy
 
 
 def build_pod_placed(
-    proxy: Proxy, choice: NodeChoice, name: str, victims: tuple[str, ...] = ()
+    proxy: Proxy, choice: NodeChoice, delegate_name: str, victims: tuple[str, ...] = ()
 ) -> PodPlaced:
-    """Build the decision to run a pod as the delegate `name`, preempting any `victims`."""
+    """Build the decision to run a pod as the delegate `delegate_name`, preempting any `victims`."""
     return PodPlaced(
         placement=format_placement_id(proxy.uid, proxy.attempts + 1),
         uid=proxy.uid,
@@ -20,7 +20,7 @@ def build_pod_placed(
         target=choice.target,
         namespace=proxy.namespace,
         name=proxy.name,
-        delegate=name,
+        delegate=delegate_name,
         digest=proxy.digest,
         node=choice.node,
         requests=proxy.requests,

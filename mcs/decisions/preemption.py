@@ -77,7 +77,9 @@ class PreemptionOption(NamedTuple):
 
 
 class PreemptionPlanner:
-    """The capacity that preemption can free during one cycle, as a `GangCapacity`.
+    """The search for nodes on which pods fit after preemption, during one cycle.
+
+    It implements `GangCapacity`, so pod groups can use it too.
 
     Reservations are kept in the cluster selector that is passed to the constructor.
     """
@@ -92,16 +94,17 @@ class PreemptionPlanner:
         # The lowest priority of any pod, by cluster.
         self._lowest: dict[str, int] = {}
         self._examined_nodes = 0
-        # Whether a class was left to the next cycle.
+        # Whether the preemption search for some waiting pods was postponed to the next cycle.
         self._postponed = False
-        # The nodes whose options changed because of a reservation, by cluster.
+        # For each cluster, the nodes whose reservations changed, so that their preemption victims
+        # must be computed again.
         self._reserved_nodes: dict[str, list[str]] = defaultdict(list)
         self._options: dict[tuple[EquivalenceClass, str], tuple[list[PreemptionOption], int]] = {}
         self._victims: dict[NodeChoice, list[tuple[str, ...]]] = {}
 
     @property
     def is_complete(self) -> bool:
-        """Whether the search left out no cluster and no class of pods in this cycle."""
+        """Whether this cycle's preemption search covered all clusters and all waiting pods."""
         clusters = self._selection.filter.clusters
         has_all_clusters = not self._candidates or len(self._examined_clusters) == len(clusters)
         return has_all_clusters and not (self.is_exhausted or self._postponed)
@@ -112,7 +115,7 @@ class PreemptionPlanner:
         return self._examined_nodes > MAX_NODES
 
     def may_preempt(self, pods: EquivalenceClass) -> bool:
-        """Return whether a class of pods can preempt others and is searched in this cycle."""
+        """Return whether these pods can preempt others and this cycle seeks victims for them."""
         if not self._get_priorities(pods) or self.is_exhausted:
             return False
         later = pods in self._skipped_classes
@@ -120,7 +123,7 @@ class PreemptionPlanner:
         return not later
 
     def choose(self, pods: EquivalenceClass) -> NodeChoice | None:
-        """Return the cluster and node for the next pod of a class, or None if it cannot preempt."""
+        """Return the best cluster and node where one of these pods fits by preemption, or None."""
         if not self.may_preempt(pods):
             return None
         option = self._find_option(pods, self._selection.list_allowed_clusters(pods))
@@ -130,7 +133,7 @@ class PreemptionPlanner:
         return option.choice
 
     def pop_victims(self, choice: NodeChoice) -> tuple[str, ...]:
-        """Return and clear the ids of the victims for the pods that were assigned to a node."""
+        """Return the ids of the pods to preempt on the chosen node, and forget them."""
         victim_lists = self._victims.pop(choice, None)
         return tuple(dict.fromkeys(chain.from_iterable(victim_lists))) if victim_lists else ()
 
@@ -170,7 +173,7 @@ class PreemptionPlanner:
         return option.choice.node
 
     def cancel_reservation(self, shape: EquivalenceClass, cluster: str, node: str) -> None:
-        """Cancel the reservation for one pod on a node, and drop its victims."""
+        """Cancel the reservation for one pod on a node, and the preemptions planned for it."""
         self._victims[NodeChoice(cluster, node)].pop()
         self._selection.cancel_reservation(NodeChoice(cluster, node), shape.requests)
         self._reserved_nodes[cluster].append(node)
@@ -191,7 +194,7 @@ class PreemptionPlanner:
     def _find_option_in_cluster(
         self, pods: EquivalenceClass, cluster: str
     ) -> PreemptionOption | None:
-        """Return the best option in a cluster, or None.
+        """Return the best node and victims for preemption in a cluster, or None.
 
         The first call examines every node. Later calls examine only the nodes with changed
         reservations.
@@ -217,20 +220,21 @@ class PreemptionPlanner:
             if current is None:
                 heappop(heap)
             else:
-                # Other pods have reserved this node since its option was computed.
+                # The node's reservations changed after its victims were computed, so replace the
+                # outdated heap entry.
                 heapreplace(heap, current)
         return None
 
     def _find_option_on_node(
         self, pods: EquivalenceClass, cluster: str, node: str
     ) -> PreemptionOption | None:
-        """Return the preemption option on one node for the next pod of a class, or None."""
+        """Return the victims whose preemption makes one of these pods fit on a node, or None."""
         node_capacity = self._inspect_node(pods, cluster, node)
         if node_capacity is None:
             return None
         (free, lower), required = node_capacity, _get_required(pods.requests)
-        # Earlier reservations may already overcommit the node. Their victims are preempted anyway,
-        # so they do not count against this option.
+        # Earlier reservations may already need preemption on this node. Those victims are preempted
+        # anyway, so they do not count as a cost of placing this pod.
         earlier = _select_victims(free, lower)
         if earlier is None:
             return None
@@ -266,7 +270,7 @@ class PreemptionPlanner:
         return free, [each for each in on_node if each.priority < priority]
 
     def _has_lower(self, pods: EquivalenceClass, cluster: str) -> bool:
-        """Return whether any pod in a cluster has a lower priority than this class of pods."""
+        """Return whether any pod in a cluster has a lower priority than the waiting `pods`."""
         if cluster not in self._lowest:
             candidates = self._get_candidates(cluster).values()
             self._lowest[cluster] = min(
@@ -275,7 +279,7 @@ class PreemptionPlanner:
         return self._lowest[cluster] < self._get_priorities(pods)[cluster]
 
     def _get_priorities(self, pods: EquivalenceClass) -> dict[str, int]:
-        """Return the priority of a class of pods in each cluster where it may preempt."""
+        """Return the priority of these pods in each cluster where they may preempt others."""
         key = source, class_name = pods.key.source, _get_class_name(pods.key.needs)
         if key not in self._priorities:
             resolved_by_cluster = {
@@ -288,7 +292,8 @@ class PreemptionPlanner:
                 for cluster in self._examined_clusters
                 if (resolved := resolved_by_cluster[cluster]) is not None
                 and resolved.preempts
-                # A class that never preempts in the source cluster must not preempt in any other.
+                # A PriorityClass that never preempts in the source cluster must not preempt in any
+                # other cluster.
                 and (in_source is None or in_source.preempts)
                 and resolved.priority > self._priority_floors[cluster]
             }
@@ -298,8 +303,9 @@ class PreemptionPlanner:
         """Resolve a PriorityClass in a cluster, or return None if its priority is not known."""
         if (cluster, class_name) not in self._resolved:
             classes = self._get_priority_classes(cluster)
-            # Of several default classes, this takes the one that was reported first. Kubernetes
-            # takes the lowest, but recorded decisions depend on this order.
+            # If a cluster has several default PriorityClasses, use the first that was reported.
+            # Kubernetes uses the lowest priority, but changing this rule would make recorded
+            # decisions irreproducible.
             default = next((each for each in classes.values() if each.is_default), _NO_CLASS)
             reported = classes.get(class_name) if class_name else default
             self._resolved[cluster, class_name] = (
@@ -317,11 +323,10 @@ class PreemptionPlanner:
 
     @cached_property
     def _skipped_classes(self) -> Collection[EquivalenceClass]:
-        """The previously deferred classes that this cycle skips.
+        """The equivalence classes of deferred pods that get no preemption search in this cycle.
 
         Classes are skipped only if there are more than one cycle can examine. About every second
-        cycle then
-        starts at the head of the queue, and the others start at evenly spread positions.
+        cycle then starts at the head of the queue, and the others start at evenly spread positions.
         """
         backlog = self._state.backlog
         nodes = sum(
@@ -345,7 +350,8 @@ class PreemptionPlanner:
     def _priority_floors(self) -> dict[str, int]:
         """A lower bound on the priorities of the pods in each cluster."""
         lowest = self._state.inventory.pods.lowest_priority
-        # `lowest` is at most 0, so a class without a priority can count as 0.
+        # A PriorityClass with an unknown priority can count as 0 without changing the minimum,
+        # because `lowest` is never above 0.
         return {
             name: min(
                 [
@@ -358,7 +364,7 @@ class PreemptionPlanner:
 
     @cached_property
     def _examined_clusters(self) -> Collection[str]:
-        """The clusters that this cycle examines."""
+        """The clusters in which this cycle searches for pods to preempt."""
         living, pods = self._state.ledger.living, self._state.inventory.pods.rows
         names = self._selection.filter.clusters
         begin, seen = self._state.cycle % max(1, len(names)), 0
@@ -404,7 +410,7 @@ def _get_required(requests: Resources) -> Resources:
 
 
 def _compute_free(free: Resources, pods: Iterable[VictimCandidate], sign: int = 1) -> Resources:
-    """Return the free amounts after the pods are removed, or added back if `sign` is -1."""
+    """Return a node's free resources without `pods`, or with them added if `sign` is -1."""
     left = dict(free)
     for each in pods:
         for name in left:
@@ -418,8 +424,7 @@ def _select_victims(
     """Return the pods to preempt so that no resource is overcommitted, or None if that fails.
 
     As in kube-scheduler, all lower-priority pods are removed first. They are then added back in
-    order
-    of descending priority, as long as they fit.
+    order of descending priority, as long as they fit.
     """
     left, victims = _compute_free(free, lower), []
     if min(left.values()) < 0:

@@ -1,4 +1,4 @@
-"""Computes the feedback controller's next steps for a proxy, from the proxy and the log.
+"""Computes the source agent's next steps for a proxy, from the proxy and the log.
 
 A proxy shows the state of its delegate, with a delay. It is bound to a virtual node only once the
 delegate has started, because another cluster can be tried until then. It is also bound when the
@@ -46,7 +46,7 @@ RESULTS_LOST = "ResultsLost"
 
 
 class ResultsState(msgspec.Struct, frozen=True):
-    """The state of the workflow results that a delegate wrote in its target.
+    """The progress of copying a delegate's workflow results from the target to the source.
 
     Attributes:
         due: Whether the results still have to be copied to the source cluster.
@@ -111,7 +111,7 @@ class ExplainWaiting(msgspec.Struct, frozen=True):
 
 
 class FinishProxy(msgspec.Struct, frozen=True):
-    """The step that sets a terminal phase which no status of the delegate shows."""
+    """The step that marks the proxy as Succeeded or Failed without a final delegate status."""
 
     phase: Phase
     reason: str
@@ -130,8 +130,7 @@ class ReleaseProxy(msgspec.Struct, frozen=True):
     """The step that removes the finalizer and sets a terminal phase, in one patch.
 
     The phase is taken from `delegate` or from `end`, and is Failed otherwise. If `delete` is true,
-    the
-    proxy is then deleted with a grace period of 0.
+    the proxy is then deleted with a grace period of 0.
     """
 
     delegate: DelegateObserved | None
@@ -204,16 +203,18 @@ def _release(view: ProxyView, released: ProxyReleased, keys: Keys) -> tuple[Prox
     finalizers = meta.finalizers or ()
     has_finalizer = keys.finalizer in finalizers
     deleting = meta.deletion_timestamp is not None
-    # Like any finished pod, a finished proxy remains until it is deleted. A proxy whose grace
-    # period is over disappears when its last finalizer is removed. If it has no finalizer and still
-    # exists, the API server stopped between those two steps, and the proxy must be deleted again.
+    # Decide whether the released proxy must also be deleted. A finished proxy is kept, like any
+    # finished pod, unless its deletion has begun. The API server normally removes a proxy whose
+    # grace period is over together with its last finalizer. If such a proxy still exists without
+    # finalizers, the API server was interrupted, and the deletion must be repeated.
     delete = not _has_ended(proxy) or deleting
     if deleting and not meta.deletion_grace_period_seconds and finalizers:
         delete = False
     if not has_finalizer and not delete:
         return ()
     if view.results.due and not deleting and not _has_ended(proxy):
-        # The proxy must not be reported as succeeded without its results.
+        # Ignore the delegate's status, because the proxy must not show Succeeded before the
+        # workflow results have arrived.
         latest = None
     return (
         ReleaseProxy(
@@ -286,7 +287,7 @@ def _show(view: ProxyView, latest: Placement | None) -> tuple[ProxyStep, ...]:
 
 
 def _show_unstarted(latest: Placement, seen: DelegateObserved) -> tuple[ProxyStep, ...]:
-    """Return the step that shows an unstarted delegate, unless that delegate is about to go."""
+    """Return the step that copies a pending delegate's status, unless the delegate is ending."""
     if seen.phase.ended or seen.deleting or latest.stage is not PlacementStage.PENDING:
         return ()
     where = f"{latest.target} as pod {latest.namespace}/{latest.delegate}"

@@ -44,7 +44,7 @@ _REMEDIES: Final = {
 
 
 def format_reason(reason: Exclusion | Cause) -> str:
-    """Return a reason code as words."""
+    """Return a reason code for display, with spaces instead of hyphens."""
     return reason.replace("-", " ")
 
 
@@ -65,7 +65,7 @@ def format_forecast(forecast: Forecast) -> str:
 
 
 def _format_rounded_up(seconds: int) -> str:
-    """Format a duration such as `50 min` or `2 h`, rounded up so that it promises no less."""
+    """Format a duration such as `50 min` or `2 h`, rounded up so as not to understate a wait."""
     if seconds <= 60:
         return f"{max(10, -(-seconds // 10) * 10)} s"
     if seconds <= 90 * 60:
@@ -103,7 +103,7 @@ def format_group_verdict(verdict: GroupVerdict) -> str:
 
 
 def sort_by_relevance(reasons: Mapping[str, Verdict]) -> list[str]:
-    """Return the cluster names sorted, with the clusters that the pod's pin excludes last."""
+    """Sort cluster names alphabetically, but put clusters last if the pod is pinned elsewhere."""
 
     def is_excluded_by_pin(name: str) -> bool:
         verdict = reasons[name]
@@ -113,7 +113,9 @@ def sort_by_relevance(reasons: Mapping[str, Verdict]) -> list[str]:
 
 
 def format_deferral(event: PodDeferred) -> str:
-    """Describe why a pod waits, with the verdict on its group or that of each cluster.
+    """Describe why a pod waits, by listing each cluster's verdict.
+
+    If the pod's whole group waits, the reason for that is given instead.
 
     Clusters that the pod's pin excludes come last, because long messages are truncated.
     """

@@ -43,46 +43,49 @@ class Reproducibility(StrEnum):
     FOREIGN_RULES = "foreign rules"
 
 
-def get_reproducibility(state: State, first: DecisionFrame) -> Reproducibility:
+def get_reproducibility(state: State, first_frame: DecisionFrame) -> Reproducibility:
     """Return how much of a cycle can be recomputed, given its first frame and the prior state."""
-    rules, schema = get_cycle_versions(state, first)
+    rules, schema = get_cycle_versions(state, first_frame)
     if state.is_schema_outdated(schema):
         return Reproducibility.FOREIGN_RULES
-    if rules != RULES or schema > SCHEMA or not known(_get_policy(state, first).score):
+    if rules != RULES or schema > SCHEMA or not known(_get_policy(state, first_frame).score):
         return Reproducibility.FOREIGN_RULES
-    if any(isinstance(event, SchedulerClaimed) for event in first.events):
+    if any(isinstance(event, SchedulerClaimed) for event in first_frame.events):
         return Reproducibility.CLAIMED
     return Reproducibility.DECIDED
 
 
-def get_cycle_versions(state: State, first: DecisionFrame) -> tuple[int, int]:
-    """Return the rules and schema versions of a cycle, which a claim may itself activate."""
-    for event in first.events:
+def get_cycle_versions(state: State, first_frame: DecisionFrame) -> tuple[int, int]:
+    """Return the versions of the scheduling rules and the event schema that a cycle used.
+
+    The cycle in which a scheduler claims leadership may itself activate new versions.
+    """
+    for event in first_frame.events:
         if isinstance(event, PolicyActivated):
             return event.rules, event.schema
     return state.rules, state.schema
 
 
-def _get_policy(state: State, first: DecisionFrame) -> Policy:
-    for event in first.events:
+def _get_policy(state: State, first_frame: DecisionFrame) -> Policy:
+    for event in first_frame.events:
         if isinstance(event, PolicyActivated):
             return event.policy
     return state.policy
 
 
-def recompute_cycle(state: State, first: DecisionFrame) -> FramedCycle:
+def recompute_cycle(state: State, first_frame: DecisionFrame) -> FramedCycle:
     """Return the frames that the scheduler must have appended for a cycle in this state."""
-    events: tuple[Decision, ...] = first.events
-    claimed = get_reproducibility(state, first) is Reproducibility.CLAIMED
+    events: tuple[Decision, ...] = first_frame.events
+    claimed = get_reproducibility(state, first_frame) is Reproducibility.CLAIMED
     if not claimed:
         events = schedule(state) or (SchedulerHeartbeat(),)
-    _, schema = get_cycle_versions(state, first)
+    _, schema = get_cycle_versions(state, first_frame)
     return frame_cycle(state, state.term + claimed, events, schema=schema)
 
 
-def find_claim_problem(state: State, first: DecisionFrame) -> str:
-    """Return the reason why a scheduler's claim is invalid, or an empty string if it is valid."""
-    claim, *rest = first.events
+def find_claim_problem(state: State, first_frame: DecisionFrame) -> str:
+    """Return why a scheduler's claim of leadership is invalid, or "" if the claim is valid."""
+    claim, *rest = first_frame.events
     if not isinstance(claim, SchedulerClaimed):
         return "a claim follows another decision in its cycle"
     if claim.term != state.term + 1:

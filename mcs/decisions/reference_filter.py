@@ -25,7 +25,7 @@ from mcs.projections.objects import NAMESPACE, ReferencedObjects
 def find_unmet_reference(
     objects: ReferencedObjects, pods: EquivalenceKey, target: str
 ) -> Excluded | None:
-    """Return the reason why a target cannot provide the objects for a class of pods, or None."""
+    """Return an exclusion if the pods cannot use a referenced object in the target, or None."""
     namespace = objects.get_allowed_sources(target, NAMESPACE, pods.namespace, pods.namespace)
     if namespace is None:
         return Excluded(reason=Exclusion.NAMESPACE_NOT_ENABLED, detail=pods.namespace)
@@ -33,7 +33,8 @@ def find_unmet_reference(
     if not is_local and not namespace.is_open_to(pods.source):
         return _exclude_as_closed(NAMESPACE, pods.namespace, pods)
     for absent in pods.missing:
-        # A claim that is missing in the source can still be provided by a remote target.
+        # A PersistentVolumeClaim that is missing in the source can still be provided by a remote
+        # target.
         if is_local or absent.kind != CLAIM:
             return _build_exclusion(Exclusion.MISSING_AT_HOME, absent, pods)
     for needed in pods.needs:
@@ -47,7 +48,9 @@ def find_unmet_reference(
 def check_default_class(
     pods: EquivalenceKey, name: str, default: ReportedPriorityClass
 ) -> Excluded | None:
-    """Exclude a remote target whose default PriorityClass the pods would get but may not use.
+    """Return an exclusion if the pods would get a default PriorityClass that they may not use.
+
+    The check applies only to remote targets.
 
     Args:
         pods: The pods to place.
@@ -62,7 +65,7 @@ def check_default_class(
 
 
 def requires_source_cluster(pods: EquivalenceKey) -> bool:
-    """Return whether a class of pods refers to an object that exists only in its source."""
+    """Return whether the pods refer to an object that exists only in their source cluster."""
     return any(not _is_portable(needed) for needed in pods.needs)
 
 
@@ -94,14 +97,15 @@ def _check_reference(
 def _check_portable_object(
     objects: ReferencedObjects, needed: Dependency, pods: EquivalenceKey, target: str
 ) -> Exclusion | None:
-    """Return why the pods cannot use a ServiceAccount or a class in the target, or None."""
+    """Return why the pods cannot use an object such as a ServiceAccount in the target, or None."""
     if needed.kind == PRIORITY_CLASS:
         access: ReportedPriorityClass | AllowedSources | None
         access = objects.get_priority_class(target, needed.name)
     elif needed.kind == SERVICE_ACCOUNT:
         access = objects.get_allowed_sources(target, needed.kind, needed.name, pods.namespace)
     else:
-        # Every other class is open to all sources.
+        # Other cluster-wide classes, such as a RuntimeClass, only have to exist. Pods from any
+        # source may use them.
         exists = objects.get(target, needed.kind, needed.name) is not None
         return None if exists else Exclusion.MISSING_OBJECT
     if access is None:

@@ -29,8 +29,9 @@ DEPENDENCY_MISSING: Final = "DependencyMissing"
 NOT_SENT: Final = "NotSent"
 ONLY_ELSEWHERE: Final = "OnlyElsewhere"
 
-# The API server returns 403 Forbidden in both cases, so only the message distinguishes them (see
-# its plugins resourcequota and namespace/lifecycle). No decision depends on the distinction.
+# The API server returns 403 Forbidden both for an exceeded quota and for a terminating namespace,
+# so only the message distinguishes them (see its plugins resourcequota and namespace/lifecycle). No
+# decision depends on the distinction.
 _FORBIDDEN_REASONS: Final = (
     ("exceeded quota", QUOTA_EXCEEDED),
     ("because it is being terminated", NAMESPACE_TERMINATING),
@@ -38,7 +39,7 @@ _FORBIDDEN_REASONS: Final = (
 
 
 def check_namespace(placement: Placement, namespace: Namespace | None) -> DelegateRejected | None:
-    """Return a rejection if the namespace is missing, not enabled or closed to the source."""
+    """Return a rejection unless the target's namespace exists and accepts pods from the source."""
     if namespace is None:
         return _build_rejection(
             placement, NAMESPACE_MISSING, f'namespaces "{placement.namespace}" not found'
@@ -54,7 +55,7 @@ def check_namespace(placement: Placement, namespace: Namespace | None) -> Delega
 def check_object_access(
     placement: Placement, kind: str, name: str, item: Object | None
 ) -> DelegateRejected | None:
-    """Return a rejection if an object of the target is missing or closed to a remote source."""
+    """Return a rejection if a remote pod needs an object that is missing or that it may not use."""
     labels = item.metadata.labels or {} if item is not None else {}
     allowed = AllowedSources(frozenset(list_allowed_sources(labels)))
     if placement.source == placement.target or allowed.is_open_to(placement.source):
@@ -81,7 +82,7 @@ def reject_for_error(placement: Placement, error: ClusterError) -> DelegateRejec
     """Return the rejection for a failed create request, or None if a retry may succeed."""
     match error:
         case NotFound():
-            # For a create request, the object that was not found is the namespace.
+            # If creating a pod fails with NotFound, the missing object is the pod's namespace.
             return _build_rejection(placement, NAMESPACE_MISSING, error.message)
         case Forbidden():
             reasons = (reason for text, reason in _FORBIDDEN_REASONS if text in error.message)
@@ -104,8 +105,7 @@ def is_definite_failure(error: ClusterError) -> bool:
 
     That is not certain if the response is missing or unreadable, or for most 5xx responses. For
     example, etcd reports that it is full after the write that filled it (`quotaApplierV3`). A
-    failed
-    webhook call is certain, because the API server calls webhooks before it stores anything.
+    failed webhook call is certain, because the API server calls webhooks before it stores anything.
     """
     if type(error) in {Unreachable, ClusterError}:
         return error.code == 500 and "failed calling webhook" in error.message
@@ -117,9 +117,9 @@ def reject_bad_manifest(placement: Placement, error: BadManifest) -> DelegateRej
     return _build_rejection(placement, INVALID, str(error))
 
 
-def reject_not_sent(placement: Placement, why: str) -> DelegateRejected:
+def reject_not_sent(placement: Placement, message: str) -> DelegateRejected:
     """Return the rejection for a delegate whose source did not send the pod's manifest."""
-    return _build_rejection(placement, NOT_SENT, why)
+    return _build_rejection(placement, NOT_SENT, message)
 
 
 def reject_name_taken(placement: Placement) -> DelegateRejected:
@@ -128,17 +128,16 @@ def reject_name_taken(placement: Placement) -> DelegateRejected:
     return _build_rejection(placement, NAME_TAKEN, text)
 
 
-def reject_missing_dependency(placement: Placement, problem: str) -> DelegateRejected:
+def reject_missing_dependency(placement: Placement, message: str) -> DelegateRejected:
     """Return the rejection for a delegate that lacks a required ConfigMap or Secret."""
-    return _build_rejection(placement, DEPENDENCY_MISSING, problem)
+    return _build_rejection(placement, DEPENDENCY_MISSING, message)
 
 
 def reject_local_run(placement: Placement) -> DelegateRejected:
     """Return the rejection for a pod that can no longer run locally.
 
     Its scheduling gate was removed for a remote placement, and Kubernetes does not allow adding a
-    gate
-    again.
+    gate again.
     """
     text = f"it was to run elsewhere already; create it again to run it in {placement.source}"
     return _build_rejection(placement, ONLY_ELSEWHERE, text)
@@ -150,6 +149,7 @@ def _build_rejection(placement: Placement, reason: str, message: str) -> Delegat
         namespace=placement.namespace,
         name=placement.delegate,
         reason=reason,
-        # The message can quote whole fields of the pod, and is logged for every attempt.
+        # Truncate the message, because it can quote whole fields of the pod and is written to the
+        # event log for every attempt.
         message=message[:MAX_MESSAGE],
     )

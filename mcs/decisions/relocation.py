@@ -43,10 +43,11 @@ _MAX_DOUBLINGS: Final = 20
 def relocate(
     state: State, selection: ClusterSelector, preemption: PreemptionPlanner, budget: CycleBudget
 ) -> bool:
-    """Withdraw stuck delegates that fit in another cluster. Return False if the budget runs out."""
+    """Withdraw stuck delegates that fit in another cluster. Return False if the cycle is full."""
     proxies, queue = state.backlog.proxies, state.backlog.queue
     done: set[str] = set()
-    # The classes of pods that were found to fit in no other cluster.
+    # The equivalence classes (with their targets) for which no other cluster had capacity, so that
+    # identical pods are not checked again.
     unmovable: set[object] = set()
     for placement in _find_candidates(state):
         grows = bool(state.inventory.get_pool_to_scale_up(placement.id))
@@ -72,8 +73,8 @@ def relocate(
         if not destination:
             unmovable.add(key)
             continue
-        # An older scheduler withdraws a local pod without naming a virtual node. Such a pod is
-        # withdrawn again, this time with the node.
+        # Older versions of the scheduler withdrew a local pod without naming the virtual node to
+        # bind it to. Such a pod is withdrawn again, this time with the virtual node.
         events = [
             build_withdrawal(
                 *(each, Cause.CANNOT_START),
@@ -126,7 +127,7 @@ def _is_late(state: State, placement: Placement) -> bool:
 
 
 def _is_leaving(state: State, proxy: Proxy, placement: Placement) -> bool:
-    """Return whether the placement is already ending, or its target is unable to end it."""
+    """Return whether a pod is not worth moving because it is ending or its target is lost."""
     target = state.membership.members.get(placement.target)
     if target is None or target.lost:
         return True
@@ -134,7 +135,10 @@ def _is_leaving(state: State, proxy: Proxy, placement: Placement) -> bool:
 
 
 def _list_moving_together(state: State, placement: Placement) -> list[Placement]:
-    """Return the placements that must move together, or none if a group member cannot move."""
+    """Return the placements to move with this one, including itself.
+
+    The list is empty if a member of the pod's group cannot move.
+    """
     proxy = state.backlog.proxies[placement.uid]
     if proxy.group is None or state.backlog.queue.groups[proxy.gang].spread:
         return [placement]

@@ -20,16 +20,18 @@ def get_unix_seconds(state: State) -> int:
 
 
 def may_scale_up(state: State, proxy: Proxy) -> bool:
-    """Return whether a cluster may scale up for a pod, because it is older than `grow_after_s`."""
+    """Return whether a pod is old enough (`grow_after_s`) to trigger a scale-up."""
     after_s = state.policy.grow_after_s
-    # Check for a digit first, because numpy would parse "now" by reading the clock.
+    # Parse the creation time only if it starts with a digit. numpy would resolve the text "now"
+    # from the system clock, which is not deterministic.
     if not after_s or not proxy.created[:1].isdigit():
         return True
     try:
         # Kubernetes always writes timestamps in UTC (`metav1.Time`).
         created = np.datetime64(proxy.created[:_TIMESTAMP_LENGTH], "s")
     except ValueError:
-        # The source's agent can report any text, and an invalid time must not block the pod.
+        # The creation time comes unvalidated from the source's agent. If it is invalid, allow the
+        # scale-up, so that the pod does not wait forever.
         return True
     return get_unix_seconds(state) - int(created.astype(np.int64)) >= after_s
 

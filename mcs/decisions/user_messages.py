@@ -58,7 +58,10 @@ def relay_event(event: KubernetesEvent, placement: Placement) -> ProxyNotice:
 
 
 def build_announcement(event: AnnouncedEvent, placement: Placement | None = None) -> ProxyNotice:
-    """Return the Event for a decision or observation, with details from its placement if known."""
+    """Build the Kubernetes Event that shows a decision or observation on the proxy.
+
+    The Event includes details of the placement, if that is known.
+    """
     match event:
         case PodPlaced():
             where = f"{event.target}, as {event.namespace}/{event.delegate}"

@@ -47,7 +47,10 @@ class VerdictBasis(msgspec.Struct, frozen=True):
 def find_verdict_basis(
     state: State, selection: ClusterSelector, proxy: Proxy, cluster: str, verdict: Verdict
 ) -> VerdictBasis:
-    """Return the basis of a cluster's verdict on a proxy, without this cycle's reservations."""
+    """Return the facts and earlier reservations that explain a cluster's verdict on a pod.
+
+    The reservations of the current cycle are not included.
+    """
     match verdict:
         case Excluded():
             return VerdictBasis(_list_exclusion_facts(state, proxy, cluster, verdict), ())
@@ -78,7 +81,7 @@ def build_upcoming_reservation(proxy: Proxy, node: str) -> Reservation:
 def find_freest_node(
     state: State, selection: ClusterSelector, proxy: Proxy, cluster: str, resource: str
 ) -> str:
-    """Return the eligible node with the most of a resource free, or "" if no node is eligible.
+    """Return the eligible node that has the largest free amount of a resource, or "" if none.
 
     Ties go to the first name.
     """

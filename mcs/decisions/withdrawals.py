@@ -58,7 +58,7 @@ def _decide_proxy_end(state: State, proxy: Proxy) -> Decision | None:
 
 
 def _is_grace_shortened(proxy: Proxy, live: Placement) -> bool:
-    """Return whether a pending deletion got a shorter grace period, as by `delete --force`."""
+    """Return whether a deleted proxy's grace period was shortened, such as by a forced deletion."""
     if proxy.gone or proxy.grace_s is None:
         return False
     return live.grace_s is None or proxy.grace_s < live.grace_s
@@ -113,21 +113,21 @@ def build_withdrawal(
 
 
 def build_release(
-    named: Proxy | Placement, placement: Placement | None, reason: Cause
+    pod: Proxy | Placement, placement: Placement | None, reason: Cause
 ) -> ProxyReleased:
     """Build the decision to release a proxy.
 
     Args:
-        named: The proxy, or its placement if the proxy is not known. It provides the pod's
+        pod: The proxy, or its placement if the proxy is not known. It provides the pod's
             identity.
         placement: The last placement of the proxy, if any.
         reason: The cause of the release.
     """
     return ProxyReleased(
-        uid=named.uid,
-        source=named.source,
-        namespace=named.namespace,
-        name=named.name,
+        uid=pod.uid,
+        source=pod.source,
+        namespace=pod.namespace,
+        name=pod.name,
         placement=placement.id if placement else "",
         target=placement.target if placement else "",
         reason=reason,

@@ -54,7 +54,7 @@ ProgressCallback = Callable[[int], None]
 Time = TypeVar("Time", int, float)
 _Input = TypeVar("_Input")
 
-# Events with the same time are handled in the order of these ranks.
+# Events with the same time are handled in ascending order of the following three ranks.
 _EARLY_INPUT: Final = 0
 _SCHEDULED: Final = 1
 _LATE_INPUT: Final = 2
@@ -87,7 +87,7 @@ def create_state(clusters: Sequence[ClusterDefinition], policy: Policy) -> State
 
 
 def remove_limits(policy: Policy) -> Policy:
-    """Return the policy without cycle budgets, log compaction and heartbeat timeout.
+    """Return the policy with cycle size limits, compaction and the heartbeat timeout turned off.
 
     A simulation has no log to protect, and its clusters send no heartbeats.
     """
@@ -141,7 +141,7 @@ class SimulatedRun(msgspec.Struct, Generic[Time], gc=False):
 
 
 class Engine(ABC, Generic[Time]):
-    """Event queue and pod lifecycle that estimates, what-if simulations and forecasts share.
+    """The base class of simulations, with a queue of timed events and the lifecycle of pods.
 
     A subclass supplies arrivals through `add_inputs` and durations through `get_duration`, and
     then calls `run`. A pod starts as soon as it is placed, on the node that was reserved for it.
@@ -178,11 +178,17 @@ class Engine(ABC, Generic[Time]):
         """Return how long a starting pod will run, or None if it does not finish by itself."""
 
     def get_step_size(self) -> int | None:
-        """Return how many events the next step handles, or None for all events of one instant."""
+        """Return how many events to handle before the scheduler runs again.
+
+        None means all events that have the same time.
+        """
         return None
 
     def get_tie_breaker(self, placement_id: str) -> str:  # noqa: ARG002 (for subclasses)
-        """Return the sort key among pods that finish at the same time (default: start order)."""
+        """Return the key that orders pods which finish at the same time.
+
+        By default, they finish in the order in which they started.
+        """
         return ""
 
     def is_finished(self) -> bool:
@@ -201,7 +207,10 @@ class Engine(ABC, Generic[Time]):
         """Handle a pod that has run for its full duration and has freed its capacity."""
 
     def call_at(self, time: Time, action: Callable[[], object], tie_breaker: str = "") -> None:
-        """Schedule an action. Simultaneous actions run by `tie_breaker`, then oldest first."""
+        """Schedule an action at a simulated time.
+
+        Simultaneous actions are ordered by `tie_breaker`, and then by when they were scheduled.
+        """
         self._push(time, _SCHEDULED, tie_breaker, action)
 
     def add_inputs(
@@ -211,7 +220,7 @@ class Engine(ABC, Generic[Time]):
         *,
         first: bool = False,
     ) -> None:
-        """Schedule a stream of external events, such as pod arrivals.
+        """Schedule a series of external events, such as pod arrivals.
 
         Args:
             inputs: Pairs of a time and an input, sorted by time. The stream may be endless,
@@ -224,7 +233,7 @@ class Engine(ABC, Generic[Time]):
 
     @property
     def queued_events(self) -> int:
-        """The number of events in the queue, including the next input of each stream."""
+        """The number of queued events. Each series of external inputs counts as one event."""
         return len(self._events)
 
     def run(self, until: float = math.inf, progress: ProgressCallback | None = None) -> None:
@@ -245,8 +254,8 @@ class Engine(ABC, Generic[Time]):
             self.schedule_pods()
             if progress is not None:
                 progress(len(self.runs) - runs_before)
-        # The remaining actions refer to the engine. Dropping them lets its state be freed without
-        # waiting for the garbage collector.
+        # The unhandled events hold references to the simulation. Clearing them breaks the reference
+        # cycle, so memory is freed without waiting for the garbage collector.
         events.clear()
 
     def schedule_pods(self) -> None:
@@ -276,7 +285,8 @@ class Engine(ABC, Generic[Time]):
         # A delegate cannot be bound to a prospective node, so such a pod keeps its reservation.
         if self.reports_delegates and not get_prospective_pool(node):
             if self.ms_per_time_unit is not None:
-                # With a start time, the state adds the run to the history that forecasts use.
+                # The state adds a finished pod to the run history for forecasts only if its status
+                # has a start time.
                 start_time = format_meta_time(self.state.now_ns // 1_000_000_000)
                 run.status = msgspec.Raw(b'{"startTime":"%s"}' % start_time.encode())
             self._report_phase(self.state.ledger.placements[placement_id], run, Phase.RUNNING)
@@ -303,7 +313,10 @@ class Engine(ABC, Generic[Time]):
             self.end_pod(uid, End.DELETED)
 
     def remove_delegate(self, placement: Placement, cause: End) -> None:
-        """Stop a delegate but keep its proxy. With `End.NEVER_CREATED`, the pod waits again."""
+        """Stop a delegate but keep its proxy.
+
+        If `cause` is `End.NEVER_CREATED`, the pod returns to the scheduler's queue.
+        """
         self._stop(placement.uid)
         gone = _build_gone_event(placement, cause)
         channel = subjects.delegate_channel(placement.source)
@@ -336,7 +349,7 @@ class Engine(ABC, Generic[Time]):
         self._push(upcoming[0], rank, "", deliver)
 
     def _advance(self, time: Time) -> None:
-        """Set the simulated time, and the wall clock and log time of the state."""
+        """Advance the simulation and the clocks in the scheduler's state to a simulated time."""
         self.now = time
         if self.ms_per_time_unit is not None:
             state, passed_ms = self.state, int(time * self.ms_per_time_unit)
@@ -345,7 +358,8 @@ class Engine(ABC, Generic[Time]):
             state.backlog.queue.advance(state.elapsed_ms)
 
     def _finish(self, run: SimulatedRun[Time]) -> None:
-        # The event stays in the queue when a pod is preempted or deleted before it is due.
+        # The pod may have been preempted or deleted since its end was scheduled. In that case,
+        # ignore the scheduled end.
         if self.running.get(run.uid) is run:
             self.end_pod(run.uid, End.SUCCEEDED)
             self.on_finished(run)

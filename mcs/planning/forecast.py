@@ -51,18 +51,23 @@ _UPPER_QUANTILE: Final = 0.9
 _DRAWS_BEFORE_GIVING_UP: Final = 2
 """A pod that is placed in none of this many samples gets no forecast."""
 
-# For speed, the scheduler runs only once per batch of events. A batch has 1/50 as many events as
-# there are running pods, or 1/25 as many as have been handled so far, whichever is more.
+# For speed, the simulated scheduler runs only once per batch of events. The batch size is the
+# number of running pods divided by 50, or the number of events handled so far divided by 25,
+# whichever is larger.
 _RUNNING_PODS_PER_EVENT: Final = 50
 _HANDLED_EVENTS_PER_EVENT: Final = 25
 
-# A sample ends after ten events for each pod that was running at its start, but at least 1000.
+# One simulated future is limited to ten events per initially running pod, or to 1000 events if that
+# is more.
 _EVENT_LIMIT_PER_POD: Final = 10
 _MIN_EVENT_LIMIT: Final = 1000
 
 
 def forecast_if_quick(state: State, uids: Collection[str]) -> dict[str, Forecast]:
-    """Forecast these pods, or return no forecasts if the federation is too large to be quick."""
+    """Forecast when these pods start, or return nothing if the federation is too large for that.
+
+    With many placements, a forecast would take seconds.
+    """
     return (
         forecast(state, uids)
         if len(state.ledger.placements) <= MAX_PLACEMENTS_FOR_QUICK_FORECAST
@@ -89,7 +94,8 @@ def forecast(
         for uid, samples in waits.items():
             samples.append(future.placed_at.get(uid, math.inf))
         if draw == _DRAWS_BEFORE_GIVING_UP:
-            # A sample takes about ten times as long if one of the pods never fits.
+            # Give up on pods that were never placed so far, because waiting for such a pod makes
+            # each simulation about ten times slower.
             waits = {uid: samples for uid, samples in waits.items() if min(samples) < math.inf}
         if not waits:
             break
@@ -120,7 +126,7 @@ def _list_running_pods(state: State) -> list[_RunningPod]:
 
 
 class _ArrivalPattern(NamedTuple):
-    """The ages of all pods of one kind that were created in the last `span_s` seconds."""
+    """The recent arrivals of similar pods, as their ages within the last `span_s` seconds."""
 
     runs: PastRuns
     ages_s: list[int]
@@ -128,12 +134,13 @@ class _ArrivalPattern(NamedTuple):
 
 
 def _collect_arrival_patterns(state: State) -> list[_ArrivalPattern]:
-    """Return the recent arrivals of each kind of pod, both finished and unfinished."""
+    """Return the recent arrival times of each workload's pods, whether finished or not."""
     now_s, kinds = state.now_ns // 1_000_000_000, state.history.kinds
     first_s = min(min(runs.created_s) for runs in kinds.values())
     patterns = {}
     for kind, runs in kinds.items():
-        # A full history has dropped its oldest runs, so it covers a shorter time.
+        # A run history that has reached `MAX_RUNS` has dropped its oldest runs, so it covers only
+        # the time since its oldest remaining run.
         since_s = min(runs.created_s) if len(runs.created_s) == MAX_RUNS else first_s
         ages_s = [now_s - created_s for created_s in runs.created_s]
         patterns[kind] = _ArrivalPattern(runs, ages_s, now_s - since_s + 1)
@@ -158,7 +165,7 @@ def _list_remaining_durations(state: State, proxy: Proxy, ran_s: int = 0) -> Seq
 
 
 def _dump_without_pods(state: State, uids: Collection[str]) -> bytes:
-    """Serialize the state, keeping nothing of these pods but the capacity that they use.
+    """Serialize the state without these pods, but keep their capacity marked as used.
 
     Every sample restores the result, which is several times faster without the pods.
     """
@@ -173,9 +180,10 @@ def _dump_without_pods(state: State, uids: Collection[str]) -> bytes:
 
 
 def _summarize_samples(waits_s: list[float]) -> Forecast:
-    """Return the median and the 90 % prediction bound of the sampled waits."""
+    """Return a forecast with the median and the 90th percentile of the simulated waits."""
     waits_s.sort()
-    # The real wait counts as one more sample, so the rank is computed from n + 1 values.
+    # Compute each quantile's rank from n + 1 values, because a prediction bound treats the real
+    # future wait as one more sample.
     likely, upper = (
         waits_s[min(len(waits_s), math.ceil(quantile * (len(waits_s) + 1))) - 1]
         for quantile in (_LIKELY_QUANTILE, _UPPER_QUANTILE)
@@ -187,7 +195,7 @@ def _summarize_samples(waits_s: list[float]) -> Forecast:
 
 
 class _Arrival(NamedTuple):
-    """A future pod, with a unique number and the earlier runs of its kind."""
+    """A simulated future pod, with a unique number and the run history of similar pods."""
 
     number: int
     runs: PastRuns
@@ -196,7 +204,7 @@ class _Arrival(NamedTuple):
 def _generate_arrivals(
     patterns: Sequence[_ArrivalPattern], random: Random
 ) -> Iterator[tuple[float, _Arrival]]:
-    """Return an endless stream that repeats the past arrivals, starting from a random point."""
+    """Return an endless iterator that repeats past pod arrivals, starting from a random point."""
     offset_s = random.uniform(0, max(pattern.span_s for pattern in patterns))
     # The numbers are large so that the pod names differ from those of existing pods.
     numbers = count(10**9)
@@ -236,7 +244,8 @@ class _FutureSimulation(Engine[float]):
         self._random = random
         for pod in running:
             if pod.remaining_s:
-                # The state contains only the capacity that this pod uses.
+                # The pod itself was removed from the simulated state, so finishing it only means
+                # freeing its capacity.
                 free_capacity = partial(state.inventory.discharge, pod.placement)
                 self.call_at(random.choice(pod.remaining_s), free_capacity, pod.placement)
         self._handled_events = 0
@@ -244,7 +253,7 @@ class _FutureSimulation(Engine[float]):
         self.add_inputs(_generate_arrivals(patterns, random), self._submit)
 
     def get_duration(self, uid: str) -> float | None:
-        """Draw a duration from the earlier runs of the pod's kind, if there are enough."""
+        """Draw a duration from earlier runs of similar pods, or return None if too few ran."""
         durations_s = _list_remaining_durations(self.state, self.state.backlog.proxies[uid])
         return self._random.choice(durations_s) if durations_s else None
 
@@ -264,7 +273,7 @@ class _FutureSimulation(Engine[float]):
         return placement_id
 
     def is_finished(self) -> bool:
-        """Return whether all requested pods are placed or the event limit is reached."""
+        """Return whether all pods to forecast are placed, or the event limit is reached."""
         return self._handled_events >= self._event_limit or len(self.placed_at) >= len(self._uids)
 
     def run_scheduler(self) -> Sequence[Decision]:

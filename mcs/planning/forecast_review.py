@@ -43,20 +43,23 @@ class ForecastReview(msgspec.Struct, kw_only=True):
 
 
 class ForecastScore(msgspec.Struct, frozen=True, kw_only=True):
-    """The number of correct forecasts (`held`), out of all with a known outcome (`of`)."""
+    """The accuracy of forecasts: `held` were correct, and `of` have a known outcome."""
 
     held: int
     of: int
 
 
 def score_forecasts(reviews: list[ForecastReview], field: str) -> ForecastScore:
-    """Count the correct forecasts for one `Forecast` field, either `likely_s` or `within_s`."""
+    """Count how many pods were placed within their forecast time.
+
+    `field` selects the time, and is either `likely_s` or `within_s`.
+    """
     outcomes = [review.was_placed_within(getattr(review.forecast, field)) for review in reviews]
     return ForecastScore(held=outcomes.count(True), of=outcomes.count(True) + outcomes.count(False))
 
 
 class ForecastReviewer(Listener):
-    """A listener that makes a forecast when a pod is deferred, at most one in `every_s`."""
+    """A log listener that forecasts a deferred pod's wait, at most once per `every_s` seconds."""
 
     def __init__(self, every_s: float) -> None:
         self._reviews: dict[str, ForecastReview] = {}
@@ -65,7 +68,7 @@ class ForecastReviewer(Listener):
         self._due_ns = 0
 
     def collect_reviews(self, state: State) -> list[ForecastReview]:
-        """Return all reviews, oldest first, with the waits up to the time of `state`."""
+        """Return all forecasts, oldest first, each with the pod's actual wait so far."""
         for uid, review in self._reviews.items():
             if not review.placed and uid in state.backlog.proxies:
                 review.waited_s = (state.now_ns - review.made_ns) / 1e9

@@ -51,16 +51,16 @@ def summarize_waits(waits_s: Iterable[int]) -> WaitStatistics:
     )
 
 
-def compute_percentile(ordered: Sequence[int], percent: int) -> int:
+def compute_percentile(sorted_values: Sequence[int], percent: int) -> int:
     """Return the nearest-rank percentile of sorted values.
 
     This is the smallest value that at least `percent` percent of the values do not exceed.
     """
-    return ordered[max(0, math.ceil(len(ordered) * percent / 100) - 1)]
+    return sorted_values[max(0, math.ceil(len(sorted_values) * percent / 100) - 1)]
 
 
 def sum_resource_time(intervals: Iterable[tuple[Mapping[str, int], int]]) -> Resources:
-    """Return the exact sum of amount times duration for each resource, over (amounts, duration)."""
+    """Sum amount times duration for each resource, given (amounts, duration) pairs."""
     totals: Counter[str] = Counter()
     for amounts, duration in intervals:
         for name, amount in amounts.items():

@@ -79,7 +79,7 @@ class PodShape:
 def create_shape(
     requests: Mapping[str, int], selector: Mapping[str, tuple[str, ...]] | None = None
 ) -> PodShape:
-    """Create a pod shape from requests and a node selector, ignoring requests of zero."""
+    """Create a hashable `PodShape` from requests and a node selector, ignoring requests of zero."""
     amounts = tuple(sorted((name, amount) for name, amount in requests.items() if amount > 0))
     return PodShape(amounts, tuple(sorted((selector or {}).items())))
 

@@ -155,7 +155,7 @@ def test_a_cordoned_lost_stopped_or_unsynced_cluster_gets_no_pods():
     assert placed(world.cycle())["pod-u1"][0] == "c1"
 
 
-def test_a_repeated_command_counts_once():
+def test_operator_commands_with_the_same_id_are_applied_only_once():
     world = World()
     world.join("c1", node())
     for verb in (Verb.CORDON, Verb.UNCORDON, Verb.CORDON):
@@ -164,7 +164,7 @@ def test_a_repeated_command_counts_once():
     assert world.state.membership.members["c1"].cordoned
 
 
-def test_a_cordon_of_a_virtual_node_counts_for_its_source_only():
+def test_cordoning_a_virtual_node_affects_only_pods_of_that_source():
     world = two_clusters()
     world.proxies("c1", VirtualNodeObserved(target="c2", cordoned=True), proxy("u1"))
     world.proxies("c2", proxy("u2"))
@@ -258,7 +258,7 @@ def test_a_deleted_proxys_placement_is_withdrawn_then_the_proxy_released():
     assert world.state.inventory.get_used("c2", "n1")["cpu"] == 480
 
 
-def test_a_shorter_grace_period_is_passed_on_once():
+def test_a_shortened_grace_period_is_passed_to_the_delegate_once():
     world = two_clusters()
     running(world)
     world.proxies("c1", deleted(grace_s=30))
@@ -321,7 +321,7 @@ def test_a_delegate_deleted_by_others_evicts_its_proxy_once():
     assert [type(e) for e in world.cycle()] == [ProxyReleased]
 
 
-def test_a_delegate_gone_by_deletion_evicts_its_proxy():
+def test_a_proxy_is_evicted_when_its_delegate_is_reported_gone_after_a_deletion():
     world = two_clusters()
     running(world)
     world.delegates("c2", "c1", gone("u1.1"))

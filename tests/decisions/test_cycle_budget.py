@@ -36,7 +36,7 @@ def test_decisions_of_a_gang_count_against_the_budget():
     assert not budget.take(placed())
 
 
-def test_a_gang_needs_frames_for_all_its_clusters():
+def test_a_gang_counts_one_frame_per_target_against_the_cycle_budget():
     gang = [msgspec.structs.replace(placed(), target=f"c{number}") for number in range(3)]
 
     assert not CycleBudget(Policy(cycle_frames=2)).take_all(gang)

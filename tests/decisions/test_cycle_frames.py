@@ -41,7 +41,7 @@ def test_frames_of_a_cycle_are_sorted_by_subject_and_chained():
     assert [(frame.index, frame.count) for frame in cycle.frames] == [(i, 4) for i in range(4)]
 
 
-def test_a_frame_names_the_previous_one_on_its_subject():
+def test_a_frame_refers_to_the_previous_frame_on_its_nats_subject():
     world = World()
     world.join("c1", node())
     world.proxies("c1", proxy("u1"), proxy("u2"))

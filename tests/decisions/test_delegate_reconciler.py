@@ -50,14 +50,14 @@ def test_a_wanted_delegate_that_was_never_seen_is_created():
     assert step == CreateDelegatePod()
 
 
-def test_a_create_with_an_unknown_outcome_is_awaited_even_after_a_withdrawal():
+def test_a_create_request_with_an_unknown_outcome_is_awaited_even_after_a_withdrawal():
     sight = DelegateView(creation=CreationState.OPEN)
 
     assert isinstance(reconcile(folded(placed()), sight), WaitForChange)
     assert isinstance(reconcile(folded(placed(), withdrawn()), sight), WaitForChange)
 
 
-def test_a_placement_withdrawn_before_its_delegate_existed_is_reported():
+def test_a_delegate_withdrawn_before_its_creation_is_reported_as_never_created():
     for event in withdrawn(), withdrawn(unstarted_only=True), released():
         step = reconcile(folded(placed(), event), UNSEEN)
 
@@ -82,7 +82,7 @@ def test_the_observer_reports_the_end_of_an_observed_delegate():
     assert isinstance(reconcile(folded(placed()), DelegateView(reported=True)), WaitForChange)
 
 
-def test_a_created_delegate_not_yet_in_view_is_not_created_again():
+def test_a_created_delegate_that_the_watch_has_not_shown_yet_is_not_created_again():
     assert isinstance(
         reconcile(folded(placed()), DelegateView(creation=CreationState.MADE)), WaitForChange
     )
@@ -209,7 +209,7 @@ def test_a_delegate_is_deleted_only_by_a_decision_that_names_it(history, sight, 
 
 
 @given(histories, sights, st.integers(0, 8))
-def test_an_end_is_reported_once_and_never_for_an_existing_delegate(history, sight, removed):
+def test_a_delegate_is_reported_gone_only_once_and_never_while_it_exists(history, sight, removed):
     step = reconcile(folded(*history), sight, removed=removed)
 
     if isinstance(step, ReportDelegateGone):

@@ -80,7 +80,7 @@ def gangs(shapes):
 
 
 @given(gangs(st.integers(1, 4)), st.booleans())
-def test_a_gang_is_placed_completely_or_not_and_within_free_capacity(case, spread):
+def test_a_gang_is_placed_completely_or_not_at_all_and_never_exceeds_free_capacity(case, spread):
     clusters, members = case
     room = Nodes(clusters)
 
@@ -193,12 +193,12 @@ def test_only_the_members_missing_from_the_group_size_are_placed_together(
     assert count_needed_members(size, placed=placed, waiting=waiting) == expected
 
 
-def test_later_members_follow_the_majority():
+def test_later_members_go_to_the_cluster_that_runs_most_of_the_group():
     assert choose_group_cluster({}) == ""
     assert choose_group_cluster({"c1": 1, "c3": 2, "c2": 2}) == "c2"
 
 
-def test_a_cluster_is_counted_for_each_shape_not_for_each_member():
+def test_capacity_is_counted_once_for_identical_members_of_a_gang():
     """With preemption, each count examines every node and pod of the cluster."""
 
     class Counted(Nodes):

@@ -99,14 +99,14 @@ def test_a_member_that_fits_in_no_cluster_shows_its_own_reasons():
     assert deferrals(events)["m0"] == {"c1": GroupTooLarge(), "c2": GroupTooLarge()}
 
 
-def test_a_group_that_allows_it_is_spread():
+def test_a_group_that_allows_spreading_is_placed_across_clusters():
     world = two_clusters(first=400, second=500)
     world.proxies("c1", *[member(number, spread=True) for number in range(3)])
 
     assert sorted(target for _, target in targets(world.cycle())) == ["c1", "c1", "c2"]
 
 
-def test_a_late_member_follows_the_others():
+def test_a_late_member_goes_to_the_cluster_of_its_group():
     world = two_clusters(first=5000, second=700)
     world.proxies("c1", *[member(number, pinned_to="c2") for number in range(3)])
     events = world.cycle()
@@ -124,7 +124,7 @@ def test_a_late_member_follows_the_others():
 
 
 @pytest.mark.parametrize("group", [3, 30])
-def test_a_group_beyond_the_budget_delays_no_other_pod(group):
+def test_a_group_too_large_for_one_cycle_delays_no_other_pod(group):
     world = two_clusters(first=9000, second=9000, cycle_bytes=500)
     world.proxies("c1", *[member(number, size=group) for number in range(group)], proxy("u9"))
     events = world.cycle()
@@ -133,7 +133,7 @@ def test_a_group_beyond_the_budget_delays_no_other_pod(group):
     assert set(deferrals(events).values()) <= {BeyondBudget()}
 
 
-def test_a_group_that_exceeds_the_rest_of_a_budget_is_placed_in_the_next_cycle():
+def test_a_group_that_does_not_fit_into_the_rest_of_a_cycle_is_placed_in_the_next():
     world = two_clusters(first=9000, second=9000, cycle_bytes=1500)
     world.proxies("c1", *[proxy(f"a{number}") for number in range(5)])
     world.proxies("c1", *[member(number, size=4) for number in range(4)])
@@ -147,7 +147,7 @@ def test_a_group_that_exceeds_the_rest_of_a_budget_is_placed_in_the_next_cycle()
     assert world.replay().digest() == world.state.digest()
 
 
-def test_a_group_may_exceed_the_limit_for_single_pods_in_a_cycle(monkeypatch):
+def test_a_group_may_exceed_a_cycles_size_limit_for_ungrouped_pods(monkeypatch):
     monkeypatch.setattr("mcs.decisions.placement.PLACING_BYTES", 500)
     world = two_clusters(first=9000, second=9000)
     world.proxies("c1", *[proxy(f"a{number}") for number in range(5)])
@@ -170,7 +170,7 @@ def test_capacity_used_by_others_is_not_free_for_a_group():
     assert world.state.inventory.get_used("c2", "n1") == {"cpu": 200, "pods": 1}
 
 
-def test_a_release_before_the_deletion_does_not_remove_a_member():
+def test_releasing_a_pod_that_is_not_being_deleted_keeps_it_in_its_group():
     """A release applies only to a pod being deleted (simulator seed 78)."""
     world = two_clusters()
     world.proxies("c1", member(0), member(1))
@@ -182,7 +182,7 @@ def test_a_release_before_the_deletion_does_not_remove_a_member():
     assert len(targets(world.cycle())) == 3
 
 
-def test_a_release_before_the_deletion_does_not_stop_the_cycle():
+def test_releasing_a_group_member_that_is_not_being_deleted_does_not_stop_the_cycle():
     world = two_clusters()
     world.proxies("c1", member(0))
     name = {"namespace": "default", "name": "pod-m0"}
@@ -201,7 +201,7 @@ def rejected(uid):
     return DelegateRejected(placement=f"{uid}.1", namespace="default", name="d", reason="Forbidden")
 
 
-def test_a_member_that_is_placed_again_follows_the_running_ones():
+def test_a_member_that_is_placed_again_goes_to_the_cluster_of_the_running_members():
     world = two_clusters()
     world.proxies("c1", *[member(number) for number in range(3)])
     assert {target for _, target in targets(world.cycle())} == {"c2"}
@@ -226,7 +226,7 @@ def test_members_created_after_all_others_ended_run_in_one_cluster():
     assert placed == [("m1", "c2"), ("m2", "c2")]
 
 
-def test_finished_members_count_after_their_removed_cluster_returns():
+def test_finished_members_count_toward_the_group_size_after_their_source_rejoins():
     """This is a regression test for simulator seed 1381."""
     world = two_clusters()
     world.proxies("c1", member(0, size=2), member(1, size=2), member(2, size=2, cpu=9000))

@@ -93,7 +93,7 @@ def test_each_affinity_operator_matches_the_right_nodes(operator, values, key, h
     assert find_node_exclusion(constraints, node()) == (None if holds else AFFINITY)
 
 
-def test_one_term_is_enough_and_an_empty_one_matches_nothing():
+def test_a_node_must_match_one_affinity_term_and_an_empty_term_matches_nothing():
     name = Term(fields=(Requirement(key="metadata.name", operator="In", values=("n1",)),))
 
     assert find_node_exclusion(Constraints(affinity=(Term(), name)), node()) is None

@@ -261,7 +261,7 @@ def test_a_cycle_places_single_pods_only_up_to_a_limit_of_bytes(monkeypatch):
     assert len(deferred) == len(set(deferred)) == 40
 
 
-def test_an_unused_share_goes_to_the_other_namespaces():
+def test_a_namespaces_unused_share_of_a_cycle_goes_to_the_other_namespaces():
     world = World(Policy(cycle_bytes=20_000))
     world.join("c1", node(cpu=1_000_000, pods=10_000), *HOMES)
     world.proxies("c1", *in_namespace("a", 400))

@@ -83,7 +83,7 @@ def row(old, number):
 
 
 @given(texts(), candidates(), requests())
-def test_a_clusters_score_comes_from_that_cluster_alone(text, seen, asked):
+def test_a_clusters_score_does_not_depend_on_other_clusters(text, seen, asked):
     whole = scoring(text).score(seen, asked)
 
     alone = [scoring(text).score(row(seen, number), asked) for number in range(len(seen.names))]
@@ -103,7 +103,7 @@ def test_scores_are_integers_and_inputs_stay_unchanged(text, seen, asked):
 
 
 @given(texts(), candidates(), candidates(), requests())
-def test_the_common_scale_keeps_the_order_and_its_bounds(text, some, others, asked):
+def test_scaled_scores_keep_their_order_and_stay_between_0_and_1000(text, some, others, asked):
     policy = scoring(text)
     scores = np.sort(np.concatenate([policy.score(each, asked) for each in (some, others)]))
 
@@ -115,7 +115,7 @@ def test_the_common_scale_keeps_the_order_and_its_bounds(text, some, others, ask
     assert scaled.tolist() == [int(policy.scale(scores[i : i + 1])[0]) for i in range(len(scores))]
 
 
-def test_every_policy_is_among_the_tested_ones():
+def test_these_tests_cover_every_registered_policy():
     assert set(ARGUMENTS) == set(ARGUED)
 
 
@@ -165,7 +165,7 @@ def test_each_policy_ranks_the_clusters_as_documented(text, expected):
     assert order(text, FEDERATION, {"cpu": 100}) == expected
 
 
-def test_of_empty_clusters_binpack_takes_the_smallest_and_spread_the_largest():
+def test_among_empty_clusters_binpack_chooses_the_smallest_and_spread_the_largest():
     seen = federation(c1=(9, 4000, 4000), c2=(9, 1000, 1000), c3=(9, 2000, 2000))
 
     assert order("binpack", seen, {"cpu": 100}) == ["c2", "c3", "c1"]
@@ -186,7 +186,7 @@ def test_only_requested_resources_count_as_utilization():
     assert Binpack().score(seen, {"cpu": 100, "x.io/gpu": 1}).tolist() == [600, 625]
 
 
-def test_a_pod_without_requests_counts_in_the_number_of_pods():
+def test_utilization_for_a_pod_without_requests_is_measured_in_pod_slots():
     seen = Candidates(
         names=("c1", "c2"),
         source="c1",
@@ -205,7 +205,7 @@ def test_utilization_is_exact_until_amounts_would_overflow():
     assert thousandths(parts, wholes).tolist() == [0, 333, 666, 1000, 1000, 999, 1000, 1000, 1000]
 
 
-def test_each_doubling_of_replicas_adds_the_same_to_the_scale():
+def test_each_doubling_of_replicas_raises_the_scaled_score_by_the_same_amount():
     replicas = column(0, 1, 2, 3, 7, 1023, 2**20 - 1, 2**40)
 
     scaled = MostReplicas().scale(replicas)
@@ -213,7 +213,7 @@ def test_each_doubling_of_replicas_adds_the_same_to_the_scale():
     assert scaled.tolist() == [0, 50, 75, 100, 150, 500, 1000, 1000]
 
 
-def test_preferred_clusters_have_the_upper_half_of_the_scale():
+def test_clusters_listed_in_the_prefer_policy_get_scaled_scores_above_500():
     policy = Prefer(tuple(f"p{number}" for number in range(MAX_CLUSTERS)))
     seen = federation(
         other=(MAX_AMOUNT, 1, 1), p0=(1, 1, 1), p1=(1, 1, 1), **{f"p{MAX_CLUSTERS - 1}": (1, 1, 1)}
@@ -225,7 +225,7 @@ def test_preferred_clusters_have_the_upper_half_of_the_scale():
 # -- texts ---------------------------------------------------------------------------------------
 
 
-def test_a_text_names_a_policy_or_a_blend():
+def test_policy_names_and_weighted_sums_of_policies_are_parsed():
     assert scoring("spread") == Spread()
     assert scoring(" 3 * spread ") == Spread()  # alone, a weight changes nothing
     assert scoring("prefer:c1, c2") == Prefer(("c1", "c2"))
@@ -274,6 +274,6 @@ def test_an_invalid_policy_is_rejected_with_its_invalid_part(text, message):
     assert not known(text)
 
 
-def test_a_newer_versions_policy_reads_as_most_replicas():
+def test_an_unknown_policy_in_the_log_falls_back_to_most_replicas():
     assert recorded("greenest") == MostReplicas()
     assert recorded("binpack") == Binpack()

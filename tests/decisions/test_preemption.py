@@ -83,31 +83,31 @@ def test_delegates_are_preempted_by_their_priority_in_the_target():
 
 
 @pytest.mark.parametrize("name", ["", "polite", "batch"])
-def test_a_pod_preempts_only_lower_priorities_and_only_if_its_class_allows_it(name):
+def test_a_pod_preempts_only_lower_priorities_and_only_if_its_priority_class_allows_it(name):
     world = federation(full(0, 0, 0, 0))
     assert placed(world, urgent(name=name)) == {}
 
 
-def test_a_class_that_never_preempts_in_the_source_does_not_preempt_remotely():
+def test_a_priority_class_that_never_preempts_in_the_source_does_not_preempt_remotely():
     world = federation((), full(0, 0, 0, 0))
     world.capacity("c1", *classes(urgent="1000;Never"), pod("p", "n1", 4000))
     assert placed(world, urgent()) == {}
 
 
-def test_a_pod_without_a_class_has_the_default_of_each_cluster():
+def test_a_pod_without_a_priority_class_gets_the_default_class_of_each_cluster():
     world = federation(full(0, 0, 0, 0), full(0, 0, 0, 0))
     world.capacity("c2", *classes(usual="50;default"))
     assert placed(world, urgent(name="")) == {"u": ("c2", ("p2", "p3"))}
 
 
 @pytest.mark.parametrize("value", ["", "much", "9" * 30])
-def test_nothing_is_preempted_where_the_priority_of_a_class_is_unknown(value):
+def test_nothing_is_preempted_where_the_value_of_the_priority_class_is_unknown(value):
     world = federation(full(0, 0, 0, 0))
     world.capacity("c1", *classes(urgent=value))
     assert placed(world, urgent()) == {}
 
 
-def test_pods_of_the_same_and_later_cycles_share_the_capacity_of_victims():
+def test_capacity_freed_by_preemption_is_shared_by_pods_of_the_same_and_later_cycles():
     world = federation([pod("big", "n1", 4000)], [pod("other", "n1", 4000, priority=1)])
     assert placed(world, urgent("a", 1000), urgent("b", 1000)) == {
         "a": ("c1", ("big",)),
@@ -138,7 +138,7 @@ def test_a_group_preempts_for_all_members_or_for_none():
     assert placed(world, *members) == {}
 
 
-def test_a_pod_for_which_none_was_preempted_goes_on_to_another_cluster():
+def test_a_pod_moves_to_another_cluster_if_its_target_preempts_nothing_for_it():
     world = federation(full(0, 0, 0, 0), full(0, 0, 0, 0))
     assert placed(world, urgent()) == {"u": ("c1", ("p2", "p3"))}
     world.delegates("c1", "c1", delegate("u.1", problem="No preemption victims found"))

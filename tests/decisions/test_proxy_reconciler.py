@@ -74,14 +74,14 @@ def test_a_proxy_is_unchanged_until_its_delegate_exists():
     assert steps(proxy(), placed()) == ()
 
 
-def test_a_proxy_is_bound_and_shown_once_its_delegate_has_started():
+def test_a_proxy_is_bound_and_mirrors_the_status_once_its_delegate_has_started():
     assert steps(proxy(), placed(), RUNNING) == (
         BindProxy(NODE),
         ShowDelegateStatus(RUNNING, urgent=True),
     )
 
 
-def test_a_proxy_stays_unbound_and_shows_its_delegate_before_that_has_started():
+def test_a_proxy_stays_unbound_but_mirrors_the_status_until_its_delegate_starts():
     (step,) = steps(proxy(), placed(), observed(node="n1"))
 
     assert (step.delegate, step.urgent) == (observed(node="n1"), False)
@@ -113,7 +113,7 @@ def test_a_conditional_withdrawal_that_came_too_late_changes_nothing():
     assert steps(proxy(), *events) == (BindProxy(NODE), ShowDelegateStatus(RUNNING, urgent=True))
 
 
-def test_a_withdrawn_placements_proxy_is_not_bound():
+def test_a_proxy_is_not_bound_after_its_placement_was_withdrawn():
     assert BindProxy(NODE) not in steps(proxy(), placed(), observed(node="n1"), withdrawn())
 
 
@@ -156,7 +156,7 @@ def test_an_eviction_deletes_the_proxy_once():
     )
 
 
-def test_a_proxy_being_deleted_shows_its_delegates_last_status_unless_released_soon():
+def test_a_proxy_being_deleted_shows_its_delegates_last_status_without_urgency():
     ended = observed(phase=Phase.FAILED, node="n1", deleting=True)
 
     assert steps(proxy(NODE, "Running", deleting=30), placed(), withdrawn(), ended) == (
@@ -191,7 +191,7 @@ def test_a_delegate_that_ended_without_an_observed_status_ends_its_proxy():
     assert (type(step), step.phase) == (FinishProxy, Phase.SUCCEEDED)
 
 
-def test_an_end_observed_before_the_delegates_deletion_is_shown():
+def test_a_proxy_shows_the_final_status_of_a_delegate_that_was_deleted_after_it_ended():
     assert steps(proxy(), placed(), SUCCEEDED, gone(End.SUCCEEDED)) == (
         BindProxy(NODE),
         ShowDelegateStatus(SUCCEEDED, urgent=True),
@@ -211,7 +211,7 @@ def test_a_proxy_does_not_end_before_its_results_reach_the_source(ended):
     )
 
 
-def test_a_success_without_its_results_is_a_failure():
+def test_a_proxy_fails_if_its_delegate_succeeded_but_the_workflow_results_are_lost():
     lost = ResultsState(lost="the cluster is lost")
     failed = observed(phase=Phase.FAILED, node="n1")
 
@@ -224,7 +224,7 @@ def test_a_success_without_its_results_is_a_failure():
     )
 
 
-def test_a_proxy_released_before_its_results_arrived_did_not_succeed():
+def test_a_proxy_released_before_its_workflow_results_arrive_is_not_marked_succeeded():
     due = ResultsState(due=True)
 
     (step,) = steps(proxy(NODE, "Running"), placed(), SUCCEEDED, released=released(), results=due)
@@ -241,13 +241,13 @@ def test_a_phase_never_returns_to_an_earlier_one():
     )
 
 
-def test_a_lost_clusters_waiting_proxies_are_bound_so_that_eviction_reaches_them():
+def test_proxies_placed_in_a_lost_cluster_are_bound_so_that_kubernetes_can_evict_them():
     for events in (placed(),), (placed(), observed()), (placed(), withdrawn(unstarted_only=True)):
         assert steps(proxy(), *events, lost={"c2"}) == (BindProxy(NODE),)
     assert steps(proxy(), placed(), lost={"c3"}) == ()
 
 
-def test_a_lost_clusters_proxies_show_what_was_last_seen():
+def test_proxies_placed_in_a_lost_cluster_show_the_last_observed_status():
     for seen in RUNNING, SUCCEEDED:
         assert steps(proxy(NODE, "Running"), placed(), seen, lost={"c2"}) == (
             ShowDelegateStatus(seen, urgent=True),
@@ -314,7 +314,9 @@ views = {
 
 
 @given(pods, histories, st.fixed_dictionaries(views))
-def test_a_proxy_is_bound_only_to_a_delegate_that_started_or_is_unseen(pod, history, view):
+def test_a_proxy_is_bound_only_if_its_delegate_has_started_or_its_target_is_lost(
+    pod, history, view
+):
     found = steps(pod, placed(), *history, **view)
     record = latest(placed(), *history)
 

@@ -79,5 +79,5 @@ def test_a_deferral_gives_the_reason_of_each_cluster_in_order_of_names():
         (BeyondBudget(), "its group is too large to be placed at once"),
     ],
 )
-def test_a_deferral_because_of_the_group_gives_that_reason_alone(group, words):
+def test_a_pod_deferred_because_of_its_group_shows_only_the_groups_reason(group, words):
     assert format_deferral(deferred(group=group)) == words

@@ -77,7 +77,7 @@ def test_a_cycle_without_decisions_is_recomputed_as_a_heartbeat():
     assert message == made.decisions[-1][1:3]
 
 
-def test_the_frame_of_a_claim_is_recomputed_except_for_the_claim():
+def test_a_leadership_claim_is_copied_and_the_rest_of_its_frame_is_recomputed():
     _, subject, data, frame = World().decisions[0]
 
     assert get_reproducibility(State(), frame) is Reproducibility.CLAIMED
@@ -95,7 +95,7 @@ def test_decisions_by_newer_rules_cannot_be_recomputed(newer):
     assert get_reproducibility(state, mark) is Reproducibility.FOREIGN_RULES
 
 
-def test_decisions_under_a_newer_versions_policy_cannot_be_recomputed():
+def test_decisions_made_under_an_unknown_policy_cannot_be_recomputed():
     state, greenest = world().state, Policy(score="greenest")
     frame = claim(activated(policy=greenest))
     assert get_reproducibility(state, frame) is Reproducibility.FOREIGN_RULES
@@ -106,7 +106,7 @@ def test_decisions_under_a_newer_versions_policy_cannot_be_recomputed():
     assert get_reproducibility(state, claim(activated())) is Reproducibility.CLAIMED
 
 
-def test_a_claim_that_reactivates_the_current_rules_is_recomputed():
+def test_a_leadership_claim_that_reactivates_the_current_rules_is_recomputed():
     state = world().state
     state.rules = RULES + 1
 
@@ -132,9 +132,9 @@ def test_a_claim_that_reactivates_the_current_rules_is_recomputed():
         ),
     ],
 )
-def test_invalid_claims_are_reported(frame, problem):
+def test_invalid_leadership_claims_are_reported(frame, problem):
     assert find_claim_problem(world().state, frame) == problem
 
 
-def test_the_first_claim_must_activate_a_policy():
+def test_the_first_leadership_claim_must_activate_a_policy():
     assert find_claim_problem(State(), claim(term=1)) == "the first claim activates no policy"

@@ -39,7 +39,7 @@ class Federation(World):
 
 
 @pytest.mark.parametrize("kind", ["PriorityClass", "RuntimeClass", "StorageClass", "CSIDriver"])
-def test_a_pod_waits_for_its_class_and_is_placed_when_that_appears(kind):
+def test_a_pod_waits_until_a_referenced_object_such_as_its_priority_class_is_created(kind):
     made = Federation().create(needed(kind))
     assert made.result() == dict.fromkeys(TARGETS, excluded("missing-object", f"{kind} x"))
 
@@ -54,7 +54,7 @@ def test_a_pod_waits_for_its_service_account():
     assert made.result() == "c1"
 
 
-def test_a_step_with_results_goes_only_where_they_are_accepted():
+def test_a_workflow_step_with_results_goes_only_to_clusters_that_accept_results():
     made = Federation().create(needed("Role", "mcs-results"), pinned_to="c2")
     why = {
         "c1": excluded("pinned-elsewhere", "c2"),
@@ -102,7 +102,7 @@ def test_a_target_takes_only_pods_of_the_clusters_that_its_namespace_names(opene
     assert made.result() == "c2"
 
 
-def test_a_clusters_own_pods_need_no_permission():
+def test_local_pods_need_no_permission_to_use_their_namespace():
     made = Federation().create(needed("ServiceAccount", "build"))
     made.capacity("c1", namespace(value=""), there("ServiceAccount", "build"))
     made.capacity("c2", namespace(value=""))
@@ -122,28 +122,28 @@ def test_a_service_account_must_be_open_to_the_pods_cluster():
     assert made.result() == "c2"
 
 
-def test_a_pod_with_a_claim_stays_in_its_own_cluster():
+def test_a_pod_with_a_pvc_stays_in_its_source_cluster():
     assert Federation().create(needed("PersistentVolumeClaim", "data")).result() == "c1"
 
 
 @pytest.mark.parametrize(
     ("shared", "target"), [("c1", "c2"), ("a,c1", "c2"), ("ALL", "c2"), ("c3", "c1")]
 )
-def test_a_pod_with_a_claim_goes_where_the_claim_has_the_same_data(shared, target):
+def test_a_pod_with_a_pvc_may_go_to_a_cluster_whose_pvc_has_the_same_data(shared, target):
     made = Federation().create(needed("PersistentVolumeClaim", "data"))
     made.capacity("c2", there("PersistentVolumeClaim", "data", value=shared))
 
     assert made.result() == target
 
 
-def test_a_pod_that_is_pinned_away_from_its_claim_waits_and_names_it():
+def test_a_pod_pinned_to_a_cluster_without_its_pvc_waits_with_a_reason_naming_the_pvc():
     made = Federation().create(needed("PersistentVolumeClaim", "data"), pinned_to="c2")
 
     why = excluded("claim-of-another-cluster", "PersistentVolumeClaim default/data of c1")
     assert made.result() == {"c1": excluded("pinned-elsewhere", "c2"), "c2": why}
 
 
-def test_a_pod_with_a_claim_waits_with_a_reason_if_its_source_is_not_a_target():
+def test_a_pod_with_a_pvc_waits_with_a_reason_if_its_source_is_not_a_target():
     made = Federation(roles=("source",)).create(needed("PersistentVolumeClaim", "data"))
 
     reasons = made.result()
@@ -153,7 +153,7 @@ def test_a_pod_with_a_claim_waits_with_a_reason_if_its_source_is_not_a_target():
 
 
 @pytest.mark.parametrize("kind", ["ResourceClaim", "ResourceClaimTemplate", "VolumeSnapshot"])
-def test_other_objects_that_are_not_copied_keep_a_pod_local(kind):
+def test_referring_to_an_object_that_mcs_does_not_copy_keeps_a_pod_local(kind):
     assert Federation().create(needed(kind)).result() == "c1"
     why = excluded("object-of-another-cluster", f"{kind} default/x of c1")
     assert Federation().create(needed(kind), pinned_to="c2").result()["c2"] == why
@@ -174,7 +174,7 @@ def test_a_pod_waits_for_objects_that_its_source_lacks():
     assert made.create(lacking).result() == "c2"
 
 
-def test_a_claim_that_exists_only_in_a_remote_target_is_enough():
+def test_a_pod_can_use_a_pvc_that_exists_only_in_a_remote_target():
     lacking = needed("PersistentVolumeClaim", "data")
     made = Federation().create(lacking, missing=(lacking,))
     assert made.result()["c1"].reason == "missing-in-its-own-cluster"
@@ -200,7 +200,7 @@ def rejected(made):
         namespace(value="ALL;privileged"),
     ],
 )
-def test_a_change_of_a_namespace_ends_the_back_offs_there(mended):
+def test_a_targets_back_off_ends_when_objects_for_the_pods_namespace_change(mended):
     made = Federation().create(pinned_to="c2")
     assert rejected(made)["c2"] == excluded("backing-off", "Forbidden")
     made.capacity("c2", namespace())  # as before

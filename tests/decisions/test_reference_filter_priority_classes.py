@@ -40,7 +40,7 @@ def create_full_clusters(priority_class):
         (SYSTEM, {"ALL": "enabled"}),
     ],
 )
-def test_a_pod_preempts_in_a_target_where_its_class_is_open(value, sources):
+def test_a_pod_preempts_in_a_target_that_lets_it_use_its_priority_class(value, sources):
     world = create_full_clusters(observe_class(value, sources))
     world.proxies("c1", proxy(cpu=1000, dependencies=NEEDS_CLASS, pinned_to="c2"))
 
@@ -62,7 +62,7 @@ def test_a_pod_preempts_in_a_target_where_its_class_is_open(value, sources):
         (1000, {"c1": "disabled"} | {f"a{number}": "disabled" for number in range(100)}),
     ],
 )
-def test_a_pod_waits_for_a_target_where_its_class_is_closed(value, sources):
+def test_a_pod_waits_if_the_target_does_not_let_it_use_its_priority_class(value, sources):
     world = create_full_clusters(observe_class(value, sources))
     world.proxies("c1", proxy(cpu=1000, dependencies=NEEDS_CLASS, pinned_to="c2"))
 
@@ -73,7 +73,7 @@ def test_a_pod_waits_for_a_target_where_its_class_is_closed(value, sources):
     assert [event.target for event in world.cycle()] == ["c2"]
 
 
-def test_a_local_pod_preempts_with_a_class_that_is_closed_to_other_clusters():
+def test_a_local_pod_preempts_with_a_priority_class_that_remote_pods_may_not_use():
     world = create_full_clusters(observe_class(SYSTEM, {"ALL": "disabled"}))
     world.proxies("c1", proxy(cpu=1000, dependencies=NEEDS_CLASS, may_stay=True))
 
@@ -82,7 +82,7 @@ def test_a_local_pod_preempts_with_a_class_that_is_closed_to_other_clusters():
     assert (placed.target, placed.victims) == ("c1", ("in-c1",))
 
 
-def test_a_group_does_not_preempt_with_a_closed_class():
+def test_a_group_does_not_preempt_with_a_priority_class_that_it_may_not_use():
     world = create_full_clusters(observe_class(SYSTEM, {}))
     group = Group(name="g", size=2, spread=True)
     world.proxies(
@@ -95,7 +95,7 @@ def test_a_group_does_not_preempt_with_a_closed_class():
     assert events[0].reasons["c2"] == CLOSED
 
 
-def test_a_pod_without_a_class_does_not_get_a_closed_default_class():
+def test_a_pod_does_not_get_a_default_priority_class_that_it_may_not_use():
     world = create_full_clusters(observe_class(1000, {"ALL": "disabled"}, global_default=True))
     world.proxies("c1", proxy(cpu=1000, pinned_to="c2"))
 

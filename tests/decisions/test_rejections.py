@@ -61,7 +61,7 @@ def test_a_namespace_accepts_delegates_only_with_the_label():
     assert check_namespace(PLACEMENT, None).reason == "NamespaceMissing"
 
 
-def test_a_namespace_accepts_pods_of_its_own_cluster_and_of_those_that_it_names():
+def test_a_namespace_accepts_local_pods_and_pods_from_the_clusters_in_its_labels():
     closed = Namespace(
         metadata=Metadata(name="default", labels={"multicluster-scheduler": "enabled"})
     )

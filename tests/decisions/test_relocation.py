@@ -45,7 +45,7 @@ def world():
     return world
 
 
-def test_a_delegate_on_a_node_that_cannot_start_is_withdrawn(world):
+def test_a_bound_delegate_that_cannot_start_is_withdrawn(world):
     placed(world, proxy())
 
     (withdrawal,) = stuck(world, "u1.1")
@@ -97,7 +97,7 @@ def test_only_as_many_pods_move_as_fit_elsewhere(world):
     assert world.cycle() == ()
 
 
-def test_the_cluster_that_failed_is_named_with_its_reason(world):
+def test_a_deferral_shows_why_the_pod_could_not_start_in_its_previous_target(world):
     placed(world, proxy())
     stuck(world, "u1.1")
     world.observe("c1", "capacity", node("n1", cpu=0))
@@ -108,7 +108,7 @@ def test_the_cluster_that_failed_is_named_with_its_reason(world):
     assert deferral.reasons["c2"].detail == NOT_FOUND
 
 
-def test_each_attempt_has_twice_the_time_of_the_one_before(world):
+def test_the_relocation_timeout_doubles_with_each_attempt(world):
     placed(world, proxy())
     stuck(world, "u1.1")
     world.delegates("c2", "c1", gone("u1.1", End.DELETED))
@@ -153,7 +153,7 @@ def test_a_group_that_shares_a_cluster_moves_as_a_whole_or_not_at_all(world):
     assert {event.uid for event in stuck(world, "u1.1")} == {"u1", "u2"}
 
 
-def test_a_member_stays_where_another_one_has_started(world):
+def test_a_stuck_group_member_is_not_moved_if_another_member_has_started(world):
     group = Group(name="g", size=2)
     placed(world, proxy(group=group), proxy("u2", group=group))
     world.delegates("c2", "c1", delegate("u2.1", node="n1", phase=Phase.RUNNING))
@@ -233,7 +233,7 @@ def test_a_pod_that_waits_for_a_backed_off_cluster_shows_the_reason(world):
     assert deferred.reasons["c2"].detail == REFUSED
 
 
-def test_a_scheduler_of_an_older_schema_decides_without_delays(world):
+def test_a_scheduler_with_an_older_schema_ignores_reports_of_delayed_creation(world):
     placed(world, proxy("u1"))
     delayed(world, "u1.1")
     activate(world, 1)
@@ -279,7 +279,7 @@ def test_a_local_pod_withdrawn_by_an_older_scheduler_moves_after_the_upgrade(wor
     assert world.cycle() == ()
 
 
-def test_an_agent_that_reads_a_trimmed_log_knows_where_a_pod_goes(world):
+def test_compaction_preserves_the_virtual_node_of_a_local_pod_that_is_moving(world):
     at_home(world)
     world.tick(100, times=900)
     while not world.state.compaction.completed:

@@ -123,7 +123,7 @@ def test_a_pool_that_can_no_longer_scale_up_gets_no_pod(gone):
     assert placed(world, gpus("u1")) == {}
 
 
-def test_a_group_takes_real_nodes_and_new_ones_together():
+def test_a_group_can_use_existing_and_prospective_nodes_together():
     world = federation(c2=[pool()])
     world.capacity("c2", node("gpu", cpu=9000, more={GPU: 2}))
     group = Group(name="train", size=4)
@@ -141,7 +141,7 @@ def test_a_delegate_that_waits_for_a_new_node_uses_no_existing_capacity():
     assert placed(world, proxy("u2", cpu=3900, pinned_to="c2")) == {"u2": ("c2", "n1")}
 
 
-def test_a_delegate_on_its_new_node_leaves_the_prospective_one():
+def test_binding_a_delegate_to_its_new_node_moves_its_usage_off_the_prospective_node():
     world = federation(c2=[pool()])
     placed(world, gpus("u1", 8), gpus("u2", 8))
     new = node("real", cpu=96_000, more={GPU: 8})
@@ -154,7 +154,7 @@ def test_a_delegate_on_its_new_node_leaves_the_prospective_one():
     assert world.state.inventory.get_used("c2", "real")[GPU] == 8
 
 
-def test_a_delegate_on_its_new_node_changes_no_other_prospective_one():
+def test_binding_a_delegate_to_its_new_node_does_not_update_other_prospective_nodes():
     world = federation(c2=[pool(limit=100)])
     placed(world, gpus("u1"), gpus("u2"))
     usage = world.state.inventory.usage["c2"]
@@ -189,14 +189,14 @@ def refused(world):
     return withdrawals
 
 
-def test_a_pod_goes_on_to_the_next_pool_soon_after_a_refusal():
+def test_a_pod_moves_to_the_next_node_pool_soon_after_the_autoscaler_refuses_a_node():
     world = federation(c2=[pool()], c3=[pool()])
 
     assert [type(event) for event in refused(world)] == [PlacementWithdrawn]
     assert places(world.cycle()) == {"u1": ("c3", "+a100/1")}
 
 
-def test_a_refused_pod_stays_where_no_other_cluster_takes_it():
+def test_a_pod_whose_scale_up_was_refused_stays_if_it_fits_in_no_other_cluster():
     world = federation(c2=[pool()])
 
     assert refused(world) == ()
@@ -279,7 +279,7 @@ def test_the_time_of_a_scale_up_does_not_depend_on_cached_results_i4():
     assert world.state.ledger.get_live("u1") is not None
 
 
-def test_a_snapshot_has_the_pools():
+def test_a_snapshot_preserves_the_node_pools():
     world = federation(c2=[pool()])
     again = restore(dump(world.state))
 

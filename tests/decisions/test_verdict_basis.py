@@ -92,13 +92,13 @@ def test_the_verdict_about_an_excluded_cluster_is_based_on_its_cause(happens, fi
     assert row.basis.bookings == ()
 
 
-def test_the_verdict_about_a_pin_is_based_on_the_pod():
+def test_the_verdict_for_a_pinned_pod_is_explained_by_the_pods_observation():
     world = world_of_two()
 
     assert verdict(world, "c1").basis.facts == (("proxy", "u1"),)
 
 
-def test_the_verdict_about_a_pin_to_an_unknown_cluster_is_based_on_pod_and_join():
+def test_the_verdict_on_an_unknown_pinned_cluster_is_explained_by_the_pod_and_the_join():
     world = world_of_two(proxy("u1", pinned_to="c9"))
 
     assert verdict(world, "c9").basis.facts == (("proxy", "u1"), ("joined", "c9"))
@@ -112,7 +112,7 @@ def test_the_verdict_about_a_cluster_without_nodes_is_based_on_its_resync():
     assert verdict(world, "c1").basis.facts == (("capacity", "c1"),)
 
 
-def test_the_verdict_about_a_selector_is_based_on_pod_and_node():
+def test_a_node_selector_verdict_is_explained_by_the_pod_and_the_node():
     world = world_of_two(proxy("u1", constraints=Constraints(selector={"gpu": "yes"})))
 
     assert verdict(world, "c2").basis.facts == (("proxy", "u1"), ("node", "c2", "n9"))

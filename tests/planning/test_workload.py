@@ -5,12 +5,12 @@ from mcs.planning.workload import create_random, create_shape
 from tests.planning.workloads import GPU, cluster, node, pod, workload
 
 
-def test_shapes_with_the_same_requests_are_equal():
+def test_pod_shapes_with_the_same_requests_are_equal():
     assert create_shape({"memory": 2, "cpu": 1, GPU: 0}) == create_shape({"cpu": 1, "memory": 2})
     assert create_shape({"cpu": 1}).requests == {"cpu": 1}
 
 
-def test_a_shape_without_a_selector_has_no_constraints():
+def test_a_pod_shape_without_a_node_selector_has_no_constraints():
     assert create_shape({"cpu": 1}).constraints == Constraints()
     assert create_shape({"cpu": 1}).matches(node())
 
@@ -23,7 +23,7 @@ def test_a_selector_matches_nodes_with_one_of_its_values():
     assert not selective.matches(node())
 
 
-def test_a_shape_fits_only_if_its_requests_and_a_pod_slot_are_free():
+def test_a_pod_fits_only_if_its_requests_and_a_pod_slot_are_free():
     shape = create_shape({"cpu": 2, GPU: 1})
 
     assert shape.fits({"cpu": 2, GPU: 1, "pods": 1})

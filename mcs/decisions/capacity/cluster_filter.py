@@ -19,7 +19,7 @@ from mcs.projections.state import State
 
 
 class ClusterFilter:
-    """The cluster filters for one cycle.
+    """The filters that decide to which targets a pod may go, evaluated for one cycle.
 
     Attributes:
         members: The target clusters, sorted by name.
@@ -58,8 +58,8 @@ class ClusterFilter:
         return member is not None and not (member.lost or member.removed or member.removing)
 
     def passes(self, pods: EquivalenceKey) -> PassFlags:
-        """Return one flag per target that says whether a class of pods may run there."""
-        # This cache key must contain every field of the class key that can exclude a cluster.
+        """Return one flag per target that says whether an equivalence class may run there."""
+        # The cache key must contain every property of the pods that can exclude a cluster.
         key = (
             *(pods.source, pods.pin, pods.namespace, pods.blocked),
             *(pods.needs, pods.missing, pods.problem),
@@ -73,15 +73,15 @@ class ClusterFilter:
             passing = self.passing[key] = np.array(flags, np.bool_)
         return passing
 
-    def find_exclusion(self, pods: EquivalenceKey, number: int) -> Excluded | None:
-        """Return the reason why the target at an index is excluded for a class of pods, or None."""
-        name = self.clusters[number]
+    def find_exclusion(self, pods: EquivalenceKey, target_index: int) -> Excluded | None:
+        """Return why the target with this index is excluded for these pods, or None."""
+        name = self.clusters[target_index]
         if pods.problem:
             return Excluded(reason=Exclusion.INVALID_POD, detail=pods.problem)
         if pods.pin and pods.pin != name:
             reason = Exclusion.GROUP_ELSEWHERE if pods.led else Exclusion.PINNED_ELSEWHERE
             return Excluded(reason=reason, detail=pods.pin)
-        if excluded := self._exclusions[number]:
+        if excluded := self._exclusions[target_index]:
             return excluded
         if self._members[pods.source].cordons.get(name):
             return Excluded(reason=Exclusion.VIRTUAL_NODE_CORDONED)
@@ -116,7 +116,10 @@ class ClusterFilter:
         return check_default_class(pods, *default) if default and target != pods.source else None
 
     def get_non_target_verdicts(self, pods: EquivalenceKey) -> dict[str, Excluded]:
-        """Return verdicts for clusters that a class of pods requires, but that are not targets."""
+        """Return an exclusion for each cluster that these pods need but that is not a target.
+
+        Pods need a cluster if they are pinned to it, or use an object that exists only there.
+        """
         verdicts = {}
         if requires_source_cluster(pods) and pods.source not in self.clusters:
             verdicts[pods.source] = Excluded(reason=Exclusion.NOT_A_TARGET)
@@ -124,10 +127,11 @@ class ClusterFilter:
             verdicts[pods.pin] = Excluded(reason=Exclusion.NO_SUCH_TARGET)
         return verdicts
 
-    def verdict(self, number: int, capacity_verdict: Verdict) -> Verdict:
-        """Return the final verdict for a target that passes, given the verdict on its capacity."""
-        # The removal of this cluster is decided in the same cycle.
-        removing = self.members[number].removing
+    def verdict(self, target_index: int, capacity_verdict: Verdict) -> Verdict:
+        """Return the capacity verdict, but exclude a target that fits and is being removed."""
+        # A cluster that is being removed must get no pods, because this same cycle decides its
+        # removal.
+        removing = self.members[target_index].removing
         if removing and capacity_verdict == Fits():
             return Excluded(reason=Exclusion.CLUSTER_REMOVED)
         return capacity_verdict

@@ -1,4 +1,4 @@
-"""Counts how many pods of one shape fit on nodes.
+"""Counts how many pods with the same requests and constraints fit on each node.
 
 The work is done in C (`kernel.c`), or in numpy with the same result if that file was not compiled.
 
@@ -33,7 +33,7 @@ Matrix = npt.NDArray[np.int64]
 
 
 def load(path: str) -> ctypes.CDLL:
-    """Load the compiled kernel and declare the signatures of its functions.
+    """Load the C library that counts fitting pods, and declare its function signatures.
 
     Raises:
         OSError: The file is missing, or was built for another platform.
@@ -64,7 +64,7 @@ library: ctypes.CDLL | None = _load_installed()
 
 
 class KernelTable(NamedTuple):
-    """The arrays on which the kernel works. The field order must match `KernelTable` in `kernel.c`.
+    """The arrays from which `kernel.c` counts fitting pods, in the field order of its C struct.
 
     Attributes:
         changes: The node row of each change.
@@ -94,16 +94,19 @@ class KernelTable(NamedTuple):
 
 
 class ReplicaCounter:
-    """The numpy implementation of the kernel."""
+    """A counter of how many identical pods fit on each node and cluster, written in numpy."""
 
     def __init__(self, table: KernelTable) -> None:
         self._table = table
 
     def follow(self, begin: int, end: int) -> None:
-        """Update the replicas of each cluster for the changes from index `begin` to `end`."""
+        """Update the number of pods that fit in each cluster after nodes have changed.
+
+        `begin` and `end` select a range in the list of changes to the nodes' free capacity.
+        """
         table = self._table
-        # Only a node's first change in the range counts, because its old amounts are compared with
-        # the current ones.
+        # If a node changed several times, use only its first change. That change has the node's old
+        # free resources, which are compared with the current ones.
         first = np.flatnonzero(table.previous[begin:end] < begin) + begin
         first = first[table.passes[table.changes[first]]]
         rows = table.changes[first]
@@ -112,18 +115,20 @@ class ReplicaCounter:
         np.add.at(table.rooms, table.place[rows], np.maximum(after, 0) - np.maximum(before, 0))
 
     def keys(self, rows: slice) -> Column:
-        """Return the keys of the nodes in a range of rows."""
+        """Return a sort key for each node in `rows`, which is higher if more pods fit there."""
         table = self._table
         count, limiting = self._count_fitting(table.free, rows)
         keys = np.where(count > 0, count << RANK_BITS | table.rank[rows], -1 - limiting)
         return keys * table.passes[rows]
 
     def best(self, rows: slice) -> int:
-        """Return the row with the highest key in a range, where at least one pod must fit."""
+        """Return the row of the node on which the most pods fit. At least one pod must fit."""
         return int(rows.start) + int(self.keys(rows).argmax())
 
     def choose(self, begin: int, end: int, among: bytes, owed: bytes | None, score: Sum) -> int:
-        """Apply pending changes, and return the best row in the cluster with the highest score.
+        """Return the row of the best node in the cluster with the highest score.
+
+        The counts are first updated for the pending changes to the nodes' free capacity.
 
         Args:
             begin: The index of the first pending change.
@@ -146,13 +151,13 @@ class ReplicaCounter:
         return self.best(slice(*self._table.ranges[scores.argmax()].tolist()))
 
     def _count_fitting(self, free: Matrix, at: Rows | slice) -> tuple[Column, Column]:
-        """Return how many pods fit into the free amounts, and the resource that limits them."""
+        """Return how many pods fit on each selected node, and which resource limits that number."""
         each = free[:, at][self._table.resources] // self._table.amounts[:, None]
         return np.minimum(each.min(0), MAX_REPLICAS), each.argmin(0)
 
 
 class CompiledReplicaCounter(ReplicaCounter):
-    """The C implementation of the kernel."""
+    """A counter of how many identical pods fit on each node and cluster, which calls C code."""
 
     def __init__(self, table: KernelTable, library: ctypes.CDLL) -> None:
         super().__init__(table)
@@ -163,39 +168,39 @@ class CompiledReplicaCounter(ReplicaCounter):
         self._library = library
 
     def follow(self, begin: int, end: int) -> None:
-        """Update the replicas of each cluster for the changes from index `begin` to `end`."""
+        """Update the number of pods that fit in each cluster after nodes have changed."""
         self._library.follow(self._address, begin, end)
 
     def keys(self, rows: slice) -> Column:
-        """Return the keys of the nodes in a range of rows."""
+        """Return a sort key for each node in `rows`, which is higher if more pods fit there."""
         keys = np.empty(rows.stop - rows.start, np.int64)
         self._library.keys(self._address, rows.start, rows.stop, keys.ctypes.data)
         return keys
 
     def best(self, rows: slice) -> int:
-        """Return the row with the highest key in a range, where at least one pod must fit."""
+        """Return the row of the node on which the most pods fit. At least one pod must fit."""
         row: int = self._library.best(self._address, rows.start, rows.stop)
         return row
 
     def choose(self, begin: int, end: int, among: bytes, owed: bytes | None, score: Sum) -> int:
-        """Apply pending changes, and return the best row in the cluster with the highest score."""
+        """Update the counts, and return the row of the best node in the highest-scoring cluster."""
         row: int = self._library.choose(self._address, begin, end, among, owed, *score)
         return row
 
 
 def extract_replicas(keys: Column) -> Column:
-    """Return the number of pods that fit on each node, given the nodes' keys."""
+    """Return the number of pods that fit on each node, which is encoded in the node's sort key."""
     return np.maximum(keys, 0) >> RANK_BITS
 
 
-def subtract_owed(rooms: Column, owed: bytes | None) -> Column:
-    """Return each cluster's replicas minus those that earlier reservations will take.
+def subtract_owed(replicas: Column, owed: bytes | None) -> Column:
+    """Return how many pods fit in each cluster after making up for its overcommitted nodes.
 
     `owed` holds one int64 per cluster, or is None if no cluster is overcommitted.
     """
-    return rooms if owed is None else np.maximum(rooms - np.frombuffer(owed, np.int64), 0)
+    return replicas if owed is None else np.maximum(replicas - np.frombuffer(owed, np.int64), 0)
 
 
 def create_counter(table: KernelTable) -> ReplicaCounter:
-    """Return the C implementation of the kernel if it is available, or else the numpy one."""
+    """Create a counter of fitting pods, which uses the C library if available, or else numpy."""
     return ReplicaCounter(table) if library is None else CompiledReplicaCounter(table, library)

@@ -30,7 +30,7 @@ _TOLERATES_ALL: Final = Constraints(tolerations=(Toleration(operator="Exists"),)
 
 
 class CapacityColumns:
-    """The capacity of the nodes of several clusters, each of which has a range of rows.
+    """The allocatable and free resources of all clusters' nodes, as arrays with a row per node.
 
     When the list of changes is full or the arrays grow, a new list starts, and readers must
     recount.
@@ -77,17 +77,22 @@ class CapacityColumns:
         self.end = 0
         self._inventory = inventory
         self._schedulable = NodeFilter(_TOLERATES_ALL, self.kinds)
-        # The position up to which each cluster's usage table was read.
+        # For each cluster, the position in the inventory's list of node changes up to which these
+        # arrays are up to date.
         self._seen = [-1] * len(clusters)
-        # The rows of each cluster that were reserved since they were last read.
+        # For each cluster, the rows of the nodes that got a reservation since the last refresh.
         self._reserved_rows: list[list[int]] = [[] for _ in clusters]
-        # The `position` of each cluster when its totals were last computed.
+        # For each cluster, the value of its change counter (`position`) when its resource totals
+        # were last computed.
         self._added = np.full(len(clusters), -1)
         self._extend()
         self.refresh()
 
     def refresh(self) -> None:
-        """Read the changes from the inventory, and drop the reservations that were not folded."""
+        """Reload changed nodes from the inventory, and drop earlier tentative reservations.
+
+        A reservation whose decision was folded is in the inventory, and so stays in effect.
+        """
         changed: list[tuple[int, NodeUsageTable]] = []
         rows = len(self.nodes)
         for number, name in enumerate(self.clusters):
@@ -97,7 +102,8 @@ class CapacityColumns:
             ):
                 continue
             changed.append((number, usage))
-            # The cluster has outgrown its range of rows, so it moves to a larger range at the end.
+            # If a cluster has more nodes than rows in the arrays, give it a larger range of rows at
+            # the end of the arrays.
             if len(usage.names) > self.rows[number].stop - self.rows[number].start:
                 self.nodes[self.rows[number]] = [None] * len(self.nodes[self.rows[number]])
                 self.rows[number] = slice(rows, rows := rows + len(usage.used[PODS]))
@@ -108,7 +114,7 @@ class CapacityColumns:
             self._read([(usage, *self._reload_nodes(number, usage)) for number, usage in changed])
 
     def reserve(self, cluster: str, node: str, requests: Resources, sign: int = 1) -> None:
-        """Reserve a pod's requests on a node until the next `refresh`. Sign -1 undoes that."""
+        """Reserve a pod's requests on a node until `refresh`, or free them if `sign` is -1."""
         number = self.numbers[cluster]
         row = self._inventory.usage[cluster].rows[node]
         self._reserved_rows[number].append(row)
@@ -127,7 +133,10 @@ class CapacityColumns:
         self.position[number] += 1
 
     def get_used(self, cluster: str, name: str) -> Resources:
-        """Return the non-zero amounts charged to a node, including this cycle's reservations."""
+        """Return the resources in use on a node, including this cycle's reservations.
+
+        Resources with an amount of zero are omitted.
+        """
         node = self._inventory.nodes.get(cluster, {}).get(name)
         number = self.numbers.get(cluster)
         if node is None or number is None:
@@ -137,7 +146,7 @@ class CapacityColumns:
         return {each: amount for each, amount in zip(self.resources, taken, strict=True) if amount}
 
     def add_up(self) -> None:
-        """Recompute `totals` and `left` for the clusters that changed."""
+        """Recompute the total allocatable and free resources of each cluster that changed."""
         for number in np.flatnonzero(self._added != self.position).tolist():
             rows = self.rows[number]
             schedulable = self._schedulable.passes(self.nodes, self.kind, rows)
@@ -173,7 +182,7 @@ class CapacityColumns:
         return begin, np.array([*rows], np.intp)
 
     def _read(self, changed: list[tuple[NodeUsageTable, int, Rows]]) -> None:
-        """Recompute the free amounts in the given rows of several clusters."""
+        """Recompute the free resources of the changed nodes from their usage in the inventory."""
         rows = np.concatenate([begin + each for _, begin, each in changed])
         used, end = np.zeros((len(self.resources), len(rows)), np.int64), 0
         for usage, _, each in changed:
@@ -188,7 +197,7 @@ class CapacityColumns:
         self.position[self.place[rows]] += 1
 
     def _observe(self, number: int, rows: list[int], nodes: list[NodeState | None]) -> None:
-        """Store the current node of each row, and update the cluster's layout if it changed."""
+        """Store new or changed nodes of a cluster, and recompute the data that depends on them."""
         begin, at = self.rows[number].start, np.array(rows, np.intp) + self.rows[number].start
         self._add_resources(name for node in nodes if node for name in node.allocatable)
         self.position[number] += 1
@@ -213,7 +222,7 @@ class CapacityColumns:
         self.layouts += 1
 
     def _add_resources(self, names: Iterable[str]) -> None:
-        """Add the resources that are not tracked yet."""
+        """Extend the arrays for each resource name that they do not contain yet."""
         for name in names:
             if name not in self.resources:
                 self.resources[name] = len(self.resources)
@@ -221,7 +230,7 @@ class CapacityColumns:
             self._extend()
 
     def _extend(self, rows: int = 0) -> None:
-        """Enlarge the arrays by a number of rows, and to the current number of resources."""
+        """Enlarge the arrays to hold `rows` more nodes and all known resources."""
         more = ((0, len(self.resources) - len(self.free)), (0, rows))
         self.offered, self.free = np.pad(self.offered, more), np.pad(self.free, more)
         self.kind, self.rank = np.pad(self.kind, (0, rows)), np.pad(self.rank, (0, rows))
@@ -237,7 +246,7 @@ class CapacityColumns:
         self._restart()
 
     def _record_changes(self, rows: Rows) -> None:
-        """Append rows to the list of changes, before their free amounts are overwritten."""
+        """Record which nodes are about to change, and their free resources before the change."""
         if self.end + len(rows) > len(self.changes):
             self._restart()
         at = np.arange(self.end, self.end + len(rows))
@@ -247,7 +256,7 @@ class CapacityColumns:
         self.end += len(rows)
 
     def _restart(self) -> None:
-        """Start a new, empty list of changes."""
+        """Discard the recorded node changes, so that every counter of fitting pods must recount."""
         count = max(_MIN_CHANGES, len(self.nodes))
         self.changes, self.previous = np.zeros(count, np.int64), np.zeros(count, np.int64)
         self.before = np.zeros((count, len(self.resources)), np.int64)

@@ -1,4 +1,4 @@
-"""Evaluates the node filters once for each kind of node instead of once for each node.
+"""Evaluates node filters once per node kind, which is a set of nodes with equal labels and taints.
 
 Nodes of one kind have the same taints, readiness, cordon and labels, apart from the hostname label.
 A cluster with thousands of nodes has only a few kinds. If a pod's constraints refer to node names,
@@ -33,7 +33,10 @@ _NO_NODE: Final = Excluded(reason=Exclusion.NO_NODES)
 
 
 class NodeKinds:
-    """A numbering of the kinds of nodes in all clusters, with an example and the price of each."""
+    """A registry that gives nodes with the same labels, taints and status the same kind number.
+
+    It also stores an example node and the price of each kind.
+    """
 
     def __init__(self) -> None:
         self.examples: list[NodeState | None] = [None]
@@ -41,7 +44,10 @@ class NodeKinds:
         self._numbers: dict[_Key, int] = {}
 
     def get_number(self, node: NodeState | None) -> int:
-        """Return the number of a node's kind, and register the kind if it is new."""
+        """Return the number shared by nodes with this node's labels, taints and status.
+
+        A node that resembles no earlier node gets a new kind number.
+        """
         if node is None:
             return NO_NODE
         labels = tuple(item for item in node.labels.items() if item != (HOSTNAME, node.name))
@@ -63,7 +69,7 @@ def _parse_price(node: NodeState) -> int:
 
 
 class NodeFilter:
-    """The node filters for one set of pod constraints."""
+    """The check of which nodes satisfy a pod's node selector, affinity and tolerations."""
 
     def __init__(self, constraints: Constraints, kinds: NodeKinds) -> None:
         self._constraints = constraints
@@ -74,7 +80,7 @@ class NodeFilter:
         self._open = np.zeros(0, np.bool_)
 
     def reason(self, node: NodeState | None, kind: int) -> Excluded | None:
-        """Return the reason why a node of the given kind is excluded, or None if it passes."""
+        """Return why the pod may not run on a node, or None if the node passes the filters."""
         if node is None:
             return _NO_NODE
         if self._by_name:
@@ -82,20 +88,20 @@ class NodeFilter:
         return self.reason_for_kind(kind)
 
     def reason_for_kind(self, kind: int) -> Excluded | None:
-        """Return the reason why all nodes of a kind are excluded, or None if they pass."""
+        """Return why the pod may not run on the identical nodes numbered `kind`, or None."""
         self._evaluate_new_kinds(kind)
         return self._reasons[kind]
 
     @property
     def by_kind(self) -> npt.NDArray[np.bool_] | None:
-        """One flag per kind that says whether it passes, or None if each node must be checked."""
+        """Whether each set of identical nodes passes, or None if the pod selects nodes by name."""
         if self._by_name:
             return None
         self._evaluate_new_kinds(len(self._kinds.examples) - 1)
         return self._open
 
     def has_passing_node(self, nodes: list[NodeState | None], present: Iterable[int]) -> bool:
-        """Return whether any of the nodes passes. `present` holds the kinds of those nodes."""
+        """Return whether the pod may run on any of the nodes, whose kind numbers are `present`."""
         by_kind = self.by_kind
         if by_kind is not None:
             return any(by_kind[kind] for kind in present)
@@ -107,7 +113,7 @@ class NodeFilter:
     def passes(
         self, nodes: list[NodeState | None], kinds: Column, rows: Rows | slice
     ) -> npt.NDArray[np.bool_]:
-        """Return one flag for each of the rows that says whether its node passes the filters."""
+        """Return one flag for each selected node that says whether the pod may run on it."""
         by_kind = self.by_kind
         if by_kind is not None:
             return by_kind[kinds[rows]]
@@ -129,7 +135,7 @@ class NodeFilter:
 
 
 def require_term(constraints: Constraints, term: Term) -> Constraints:
-    """Return the constraints with one more required term, and without preferences."""
+    """Return the constraints with one more required node affinity term, and no preferred terms."""
     required = (
         (Term(),) if constraints.affinity is None else filter(_can_match, constraints.affinity)
     )
@@ -141,7 +147,7 @@ def require_term(constraints: Constraints, term: Term) -> Constraints:
 
 
 def _can_match(term: Term) -> bool:
-    """Return whether a term can match a node, which an empty term cannot."""
+    """Return whether a node selector term is non-empty, since an empty term matches no node."""
     return term != Term()
 
 

@@ -41,7 +41,7 @@ _encoder = msgspec.json.Encoder(order="sorted")
 
 
 class ClusterFit(NamedTuple):
-    """The result of fitting a pod shape into a cluster.
+    """How many identical pods fit in a cluster, with the verdict and node for the next pod.
 
     Attributes:
         total: The number of such pods that fit.
@@ -55,7 +55,9 @@ class ClusterFit(NamedTuple):
 
 
 class Ranking:
-    """The cached scoring data for pods with the same shape, source and cluster filter results.
+    """The cached cluster verdicts and filter results for one kind of waiting pod.
+
+    The pods have the same shape, source and cluster filter results.
 
     Attributes:
         open: For each cluster, whether it passes the cluster filters.
@@ -80,17 +82,17 @@ class Ranking:
 
 
 class PreferenceWeights:
-    """The total weight of a pod's node preferences in each cluster.
+    """The summed weights of the preferred node affinity terms that each cluster satisfies.
 
     A preference counts if it matches a node that the pod may use. The nodes of a cluster are read
-    once,
-    when the pod first fits there.
+    once, when the pod first fits there.
     """
 
     def __init__(
         self, columns: CapacityColumns, preferences: Sequence[tuple[int, NodeFilter]]
     ) -> None:
-        # The weights are valid as long as this version equals that of the columns.
+        # The cached weights become invalid when nodes are added, removed or relabeled, which
+        # increases `columns.layouts`.
         self.layouts = columns.layouts
         self._columns = columns
         self._preferences = preferences
@@ -98,13 +100,13 @@ class PreferenceWeights:
         self._unread = np.ones(len(columns.clusters), np.int64)
 
     def get_weights(self, replicas: Column) -> Column:
-        """Return the weights by cluster. They are valid for the clusters in which the pod fits."""
+        """Return each cluster's sum of node affinity weights, valid only where the pod fits."""
         for number in np.flatnonzero(replicas * self._unread).tolist():
             self._weights_by_cluster[number], self._unread[number] = self._compute_weight(number), 0
         return self._weights_by_cluster
 
     def get_weight(self, cluster: str) -> int:
-        """Return the total weight in one cluster."""
+        """Sum the weights of the preferred node affinity terms that a cluster satisfies."""
         number = self._columns.numbers.get(cluster)
         return 0 if number is None else self._compute_weight(number)
 
@@ -116,7 +118,7 @@ class PreferenceWeights:
 
 
 class ClusterScores:
-    """The cached capacity and scores of clusters for each pod shape.
+    """The cached capacity and scores of clusters, for each set of pod requests and constraints.
 
     Attributes:
         clusters: The names of the clusters, sorted.
@@ -154,22 +156,22 @@ class ClusterScores:
 
     @property
     def position(self) -> Column:
-        """A version for each cluster, which changes whenever its results can change."""
+        """A counter per cluster, which increases whenever its nodes or free capacity change."""
         return self._columns.position
 
     @property
     def version(self) -> int:
-        """A version that changes whenever the version of any cluster does."""
+        """A counter that increases whenever the nodes or free capacity of any cluster change."""
         return int(self.position.sum())
 
     @property
     def is_oversized(self) -> bool:
-        """Whether the cache should be rebuilt, because it holds far more node kinds than nodes."""
+        """Whether the cache should be rebuilt, because most of its node kinds are obsolete."""
         columns = self._columns
         return len(columns.kinds.examples) > 2 * len(columns.nodes) + _SPARE_KINDS
 
     def refresh(self) -> None:
-        """Read the changes from the inventory, and drop the reservations that were not folded."""
+        """Reload changed nodes from the inventory, and drop earlier tentative reservations."""
         self._columns.refresh()
 
     def shape(
@@ -205,7 +207,7 @@ class ClusterScores:
         return node_filter
 
     def weights(self, constraints: Constraints) -> PreferenceWeights:
-        """Return the total weights of a pod's node preferences in each cluster."""
+        """Return each cluster's summed weights for the pod's preferred node affinity terms."""
         rules = _encoder.encode(constraints)
         weights = self._weights.get(rules)
         if weights is None or weights.layouts != self._columns.layouts:
@@ -217,7 +219,7 @@ class ClusterScores:
         return weights
 
     def ranking(self, key: object, shape: ShapeCapacity, source: str, where: PassFlags) -> Ranking:
-        """Return the cached ranking for a key, restricted to the clusters flagged in `where`.
+        """Return the cached scoring data for `key`, limited to the clusters flagged in `where`.
 
         The key must include the source cluster.
         """
@@ -235,8 +237,7 @@ class ClusterScores:
         """Return the cluster with the highest score and its best node, or None if nothing fits.
 
         Ties go to the first name. If the policy can be expressed as the sum `score`, the kernel
-        evaluates
-        it directly, which is faster.
+        evaluates it directly, which is faster.
         """
         columns, shape = self._columns, ranking.shape
         if score is not None and ranking.layouts == columns.layouts and not columns.packs:
@@ -257,7 +258,7 @@ class ClusterScores:
         return np.where(replicas > 0, scores, EXCLUDED)
 
     def candidates(self, source: str = "", replicas: Column | None = None) -> Candidates:
-        """Return the clusters as a policy sees them, by default with 0 replicas each."""
+        """Return the input for a scoring policy. Without `replicas`, no pod fits in any cluster."""
         return Candidates(
             names=self.clusters,
             source=source,
@@ -268,12 +269,12 @@ class ClusterScores:
         )
 
     def verdict(self, shape: ShapeCapacity, cluster: int) -> Verdict:
-        """Return whether a shape currently fits in the cluster with this index, or why not."""
+        """Return the verdict on whether one more pod fits in the cluster with this index."""
         shape.update((cluster,))
         return shape.verdict(cluster)
 
     def fit(self, requests: Resources, constraints: Constraints, cluster: str) -> ClusterFit:
-        """Return how a pod fits into a cluster, taking this cycle's reservations into account."""
+        """Return how many such pods fit in a cluster after this cycle's reservations, and where."""
         number = self._columns.numbers.get(cluster)
         if number is None:
             return ClusterFit(0, Excluded(reason=Exclusion.NO_NODES), "")
@@ -282,15 +283,15 @@ class ClusterScores:
         return ClusterFit(total, verdict, shape.best(number) if isinstance(verdict, Fits) else "")
 
     def reserve(self, cluster: str, node: str, requests: Resources, sign: int = 1) -> None:
-        """Reserve a pod's requests on a node until the next `refresh`. Sign -1 undoes that."""
+        """Reserve a pod's requests on a node until `refresh`, or free them if `sign` is -1."""
         self._columns.reserve(cluster, node, requests, sign)
 
     def get_used(self, cluster: str, node: str) -> Resources:
-        """Return the amounts charged to a node, including this cycle's reservations."""
+        """Return the resources in use on a node, including this cycle's reservations."""
         return self._columns.get_used(cluster, node)
 
     def replicas(self, ranking: Ranking) -> Column:
-        """Return the number of pods that fit in each cluster, or 0 where the filters exclude it."""
+        """Return the number of pods that fit in each cluster, with 0 for excluded clusters."""
         if ranking.layouts != self._columns.layouts:
             ranking.shape.update(np.flatnonzero(ranking.open).tolist())
             ranking.layouts = self._columns.layouts

@@ -46,7 +46,7 @@ class NodeChoice(NamedTuple):
 
 
 class ClusterSelector:
-    """A chooser of clusters and nodes, based on a state and the reservations made since."""
+    """The chooser of a cluster and node for each pod, which tracks its own reservations."""
 
     def __init__(
         self, state: State, *, apart: bool = False, nodes: NodeTable | None = None
@@ -85,7 +85,7 @@ class ClusterSelector:
         return ClusterSelector(self._state, apart=self._apart, nodes=prospects)
 
     def version(self, state: State) -> object:
-        """Return a value that stays equal as long as all choices and verdicts do."""
+        """Return a value that changes whenever a pod's placement or verdicts could change."""
         growing = bool(state.inventory.prospects.pools)
         return (
             self.scores.version,
@@ -101,7 +101,7 @@ class ClusterSelector:
     def choose(
         self, pods: EquivalenceClass, among: Sequence[str] | None = None
     ) -> NodeChoice | None:
-        """Return the best cluster and node for the next pod of a class, or None if none fits.
+        """Return the best cluster and node for one of these pods, or None if it fits nowhere.
 
         If `among` is given, only those clusters are considered.
         """
@@ -112,11 +112,11 @@ class ClusterSelector:
         return NodeChoice(*best) if best is not None else None
 
     def count_replicas(self, pods: EquivalenceClass, cluster: str) -> int:
-        """Return the number of additional pods of a class that fit in a cluster."""
+        """Return how many more pods of an equivalence class fit in a cluster."""
         return self.scores.fit(pods.requests, pods.constraints, cluster).total
 
     def list_allowed_clusters(self, pods: EquivalenceClass) -> tuple[str, ...]:
-        """Return the names of the clusters that pass the filters for a class of pods."""
+        """Return the names of the clusters that pass the filters for an equivalence class."""
         flags = self.filter.passes(pods.key).tolist()
         return tuple(n for n, flag in zip(self.filter.clusters, flags, strict=True) if flag)
 
@@ -125,25 +125,25 @@ class ClusterSelector:
         self._get_selector(choice).scores.reserve(choice.target, choice.node, requests)
 
     def fit(self, proxy: Proxy, cluster: str) -> ClusterFit:
-        """Return how a pod fits into a cluster, regardless of the cluster filters."""
+        """Return how many such pods fit in a cluster and where, ignoring the cluster filters."""
         return self.scores.fit(proxy.requests, proxy.constraints, cluster)
 
     def cancel_reservation(self, choice: NodeChoice, requests: Resources) -> None:
         """Cancel the reservation of a pod's requests on a node."""
         selector = self._get_selector(choice)
         selector.scores.reserve(choice.target, choice.node, requests, -1)
-        # Preference weights were computed only for clusters in which the pod fit, and that set may
-        # have grown.
+        # Node affinity weights were computed only for the clusters in which the pod fit. The freed
+        # capacity may make it fit in more clusters, so drop the cached weights.
         selector.prepared.clear()
 
     def ranking(self, pods: EquivalenceClass) -> dict[str, int]:
-        """Return the score of each cluster that can run the next pod of a class."""
+        """Return the score of each cluster that can run one more pod of an equivalence class."""
         scores = self.scores.compute_scores(*self._prepare_scoring(pods)[:2])
         pairs = zip(self.filter.clusters, scores.tolist(), strict=True)
         return {name: score for name, score in pairs if score >= 0}
 
     def reasons(self, pods: EquivalenceClass) -> VerdictsByCluster:
-        """Return each cluster's verdict on the pods of a class."""
+        """Return each cluster's verdict on the pods of an equivalence class."""
         reasons = self._get_real_node_verdicts(pods)
         backed_off = self._get_pool_backoff_verdicts(pods) if self._state.rests.known else {}
         if not backed_off:
@@ -172,7 +172,7 @@ class ClusterSelector:
         return reasons
 
     def _get_pool_backoff_verdicts(self, pods: EquivalenceClass) -> VerdictsByCluster:
-        """Return verdicts for the clusters that only a pool's back-off keeps from scaling up."""
+        """Return a verdict for each cluster with a backed-off node pool that would fit the pod."""
         verdicts: VerdictsByCluster = {}
         pools, open_to = self._state.inventory.prospects.pools, self.list_allowed_clusters(pods)
         for key, backoff in self._state.rests.get_active_pools(self._state.elapsed_ms).items():
@@ -185,7 +185,7 @@ class ClusterSelector:
         return verdicts
 
     def _get_selector(self, choice: NodeChoice) -> ClusterSelector:
-        """Return the selector that holds the chosen node, which is either real or prospective."""
+        """Return this selector for a real node, or the scale-up selector for a prospective node."""
         if is_prospective(choice.node) and self.scale_up_selector is not None:
             return self.scale_up_selector
         return self
@@ -193,7 +193,11 @@ class ClusterSelector:
     def _prepare_scoring(
         self, pods: EquivalenceClass, among: Sequence[str] | None = None
     ) -> tuple[Ranking, Scoring, Sum | None]:
-        """Return the ranking of a class, its policy with preferences, and that policy as a sum."""
+        """Return the cached data and the policy that are needed to score clusters for these pods.
+
+        The policy includes the pods' preferred node affinity. The third value is the same policy as
+        a `Sum`, if it has that form.
+        """
         ranking = self._get_ranking(pods, among)
         if not pods.constraints.preferred:
             return ranking, self._policy, self._sum

@@ -1,4 +1,4 @@
-"""Tracks how many pods of one shape fit on each node and in each cluster, incrementally."""
+"""Keeps count of how many identical pods fit on each node and in each cluster as nodes change."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ PassFlags = npt.NDArray[np.bool_]
 
 
 class EligibleNodes:
-    """The nodes that pass one node filter, as a flag for each row of the capacity columns."""
+    """One flag per node that says whether a pod with certain constraints may run on it."""
 
     def __init__(self, columns: CapacityColumns, node_filter: NodeFilter) -> None:
         self.node_filter = node_filter
@@ -38,7 +38,7 @@ class EligibleNodes:
         self._layout = np.full(len(columns.clusters), -1)
 
     def update(self, clusters: Sequence[int] = ()) -> None:
-        """Evaluate the filter again in those of the clusters whose nodes have changed."""
+        """Evaluate the node filter again for each given cluster whose nodes have changed."""
         columns = self._columns
         if len(self.rows) != len(columns.nodes):
             self.rows, self._layout[:] = np.zeros(len(columns.nodes), np.bool_), -1
@@ -48,7 +48,7 @@ class EligibleNodes:
 
 
 class ShapeCapacity:
-    """The number of pods of one shape that fit in each cluster.
+    """The number of pods with certain requests and constraints that fit in each cluster.
 
     Attributes:
         requests: The resource requests of the shape.
@@ -71,7 +71,11 @@ class ShapeCapacity:
         self._owed = b""
 
     def update(self, clusters: Sequence[int] = ()) -> None:
-        """Apply pending changes, and recount those of the given clusters whose layout changed."""
+        """Update the number of pods that fit in each cluster.
+
+        Changes of free capacity are applied incrementally. A cluster in `clusters` is recounted
+        from scratch if the names or kinds of its nodes have changed.
+        """
         columns = self._columns
         if self._changes is not columns.changes:
             self._begin()
@@ -87,14 +91,14 @@ class ShapeCapacity:
 
     @property
     def replicas(self) -> Column:
-        """The replicas in each cluster, minus those that overcommitted reservations will take."""
+        """The number of pods that fit in each cluster after making up for overcommitted nodes."""
         return subtract_owed(self.rooms, self.owed)
 
     @property
     def owed(self) -> bytes | None:
-        """The replicas that overcommitted reservations will take, as one int64 per cluster.
+        """The number of pods by which overcommitted nodes reduce each cluster's capacity.
 
-        It is None if no cluster is overcommitted.
+        The bytes hold one int64 per cluster. The value is None if no cluster is overcommitted.
         """
         debts = self._columns.overcommitments
         if debts and self._debts is not debts:
@@ -105,7 +109,9 @@ class ShapeCapacity:
         return self._owed if debts else None
 
     def choose(self, among: bytes, score: Sum) -> int:
-        """Apply pending changes, and return the best row in the best cluster, or -1 if none fits.
+        """Return the row of the best node in the best cluster, or -1 if the pod fits nowhere.
+
+        The counts are first updated for the pending changes to the nodes' free capacity.
 
         `among` has one flag per cluster. All flagged clusters must have been counted by `update`.
         """
@@ -116,10 +122,8 @@ class ShapeCapacity:
         """Return the name of the node to reserve in a cluster where the pod fits.
 
         This is the node with the most replicas, and ties go to the first name. The default strategy
-        of
-        kube-scheduler (LeastAllocated) tends to choose the same node. Prospective nodes are packed
-        instead,
-        so the fullest one is chosen.
+        of kube-scheduler (LeastAllocated) tends to choose the same node. Prospective nodes are
+        packed instead, so the fullest one is chosen.
         """
         rows = self._columns.rows[cluster]
         if self._columns.packs:
@@ -133,7 +137,7 @@ class ShapeCapacity:
         return node.name
 
     def verdict(self, cluster: int) -> Verdict:
-        """Return whether the shape fits in a cluster, or why not."""
+        """Return the verdict on whether one more pod fits in a cluster."""
         if self.replicas[cluster] > 0:
             return Fits()
         lacking = self._count_lacking(cluster)
@@ -143,7 +147,7 @@ class ShapeCapacity:
         return Insufficient(resource=resource)
 
     def _begin(self) -> None:
-        """Start counting from scratch, because the columns have a new list of changes."""
+        """Reset the pod counts, because the node changes needed to update them were discarded."""
         columns = self._columns
         self._changes, self._layout[:] = columns.changes, -1
         self._eligible.update()
@@ -167,7 +171,7 @@ class ShapeCapacity:
         )
 
     def _count_lacking(self, cluster: int) -> Counter[str]:
-        """Return, for each resource, the number of nodes on which it is the one that is lacking."""
+        """Count, for each resource, the nodes where it is the main reason the pod does not fit."""
         rows = self._columns.rows[cluster]
         keys = self._counter.keys(rows)
         counts = np.bincount(-1 - keys[keys < 0], minlength=len(self._requested)).tolist()
@@ -188,7 +192,7 @@ class ShapeCapacity:
         return _find_most_common(reasons) if reasons else Excluded(reason=Exclusion.NO_NODES)
 
     def _count_overcommitted(self, cluster: int) -> tuple[int, str]:
-        """Return the replicas lost to overcommitment, and the resource that causes most of it."""
+        """Return how many fewer pods fit because of overcommitted nodes, and the main resource."""
         requested = dict(self._requested)
         pods, most = 0, (0, "")
         for debt in self._columns.overcommitments.get(cluster, ()):
@@ -202,7 +206,7 @@ class ShapeCapacity:
 
 
 def _take_stale(seen: Column, layout: Column, clusters: Sequence[int]) -> list[int]:
-    """Return the clusters whose layout differs from `seen`, and update `seen` for them."""
+    """Return the clusters whose nodes changed since the versions in `seen`, and update `seen`."""
     stale = [number for number in clusters if seen[number] != layout[number]]
     seen[stale] = layout[stale]
     return stale

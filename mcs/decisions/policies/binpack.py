@@ -21,5 +21,5 @@ class Binpack(msgspec.Struct, frozen=True):
         return fullness(candidates, requests)
 
     def scale(self, scores: Column) -> Column:
-        """Return the scores unchanged, because they are already on the common scale."""
+        """Return the scores unchanged, because they already range from 0 to 1000."""
         return scores

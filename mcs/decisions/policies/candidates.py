@@ -71,7 +71,7 @@ class Scoring(Protocol):
         ...
 
     def scale(self, scores: Column) -> Column:
-        """Map scores to the common scale from 0 to `SCALE`, preserving their order.
+        """Map scores to the range from 0 to `SCALE` that all policies share, keeping their order.
 
         Each score must be mapped independently of the others.
         """

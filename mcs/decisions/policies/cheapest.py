@@ -29,11 +29,14 @@ class Cheapest(msgspec.Struct, frozen=True):
     """The policy that prefers the cluster with the lowest price."""
 
     def score(self, candidates: Candidates, requests: Resources) -> Column:
-        """Return scores that order the clusters by lowest price, and then by most replicas."""
+        """Return scores that rank clusters by lowest price, and then by how many such pods fit."""
         prices = np.fromiter(map(candidates.price, candidates.names), np.int64)
         replicas = np.minimum(_most_replicas.score(candidates, requests), COUNTED - 1)
         return np.asarray((DEAREST - prices) * COUNTED + replicas, np.int64)
 
     def scale(self, scores: Column) -> Column:
-        """Map scores to the common scale by price alone, with 1000 for a price of 0."""
+        """Convert scores to the range 0 to 1000, where a free cluster gets 1000.
+
+        Only the price counts, and not the number of pods that fit.
+        """
         return SCALE - _most_replicas.scale(DEAREST - scores // COUNTED)

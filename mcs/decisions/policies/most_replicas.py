@@ -1,4 +1,4 @@
-"""The `most-replicas` policy, which chooses the cluster in which the most such pods fit.
+"""The `most-replicas` policy, which chooses the cluster that fits the most replicas of the pod.
 
 It counts node by node, so it avoids clusters whose free capacity is too fragmented.
 
@@ -23,20 +23,23 @@ _MOST: Final = 2**_DOUBLINGS - 1
 
 
 class MostReplicas(msgspec.Struct, frozen=True):
-    """The policy that prefers the cluster in which the most copies of the pod fit."""
+    """The policy that prefers the cluster in which the most replicas of the pod fit."""
 
     def score(self, candidates: Candidates, requests: Resources) -> Column:  # noqa: ARG002 # replicas reflect the requests
-        """Return the number of such pods that fit in each cluster."""
+        """Return the number of replicas of the pod that fit in each cluster."""
         return candidates.replicas
 
     def scale(self, scores: Column) -> Column:
-        """Map replicas to a logarithmic scale: 0 to 0, 1 to 50, 3 to 100, and linearly between."""
+        """Convert replica counts to the range 0 to 1000, adding 50 for each doubling.
+
+        0 replicas give 0, 1 gives 50 and 3 give 100. Values in between are interpolated linearly.
+        """
         return _build_scale_table().take(scores, mode="clip")
 
 
 @cache
 def _build_scale_table() -> Column:
-    """Return the scaled value for every number of replicas.
+    """Build the lookup table that maps a number of replicas to a score from 0 to 1000.
 
     A lookup takes a fifth of the time of the computation. Floats represent every step exactly.
     """

@@ -52,7 +52,7 @@ class Prefer(msgspec.Struct, frozen=True):
         return cls(clusters)
 
     def score(self, candidates: Candidates, requests: Resources) -> Column:
-        """Return scores that rank the listed clusters in order, and then the others by replicas."""
+        """Score the listed clusters in list order, and then the others by how many pods fit."""
         scores = np.minimum(_most_replicas.score(candidates, requests), _FIRST - MAX_CLUSTERS)
         for place, name in enumerate(self.clusters):
             row = candidates.row(name)
@@ -61,6 +61,6 @@ class Prefer(msgspec.Struct, frozen=True):
         return scores
 
     def scale(self, scores: Column) -> Column:
-        """Map the listed clusters to 1000, 999 and so on, and all others to at most 500."""
+        """Convert scores to 1000, 999, … for the listed clusters, and at most 500 for others."""
         listed = SCALE - (_FIRST - scores)
         return np.where(scores > _FIRST - MAX_CLUSTERS, listed, _most_replicas.scale(scores) // 2)

@@ -17,7 +17,7 @@ class PreferHome(msgspec.Struct, frozen=True):
     """The policy that prefers to run a pod locally, in its source cluster."""
 
     def score(self, candidates: Candidates, requests: Resources) -> Column:  # noqa: ARG002 # replicas reflect the requests
-        """Return the highest score for the source cluster, and the replicas for the others."""
+        """Give the source cluster the highest score, and score others by how many such pods fit."""
         scores = np.minimum(candidates.replicas, MAX_AMOUNT - 1)
         home = candidates.row(candidates.source)
         if home is not None:
@@ -25,5 +25,5 @@ class PreferHome(msgspec.Struct, frozen=True):
         return scores
 
     def scale(self, scores: Column) -> Column:
-        """Map the source cluster to 1000, and every other cluster to 0."""
+        """Convert the scores to 1000 for the source cluster, and 0 for every other cluster."""
         return np.where(scores == MAX_AMOUNT, SCALE, 0)

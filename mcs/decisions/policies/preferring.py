@@ -19,15 +19,18 @@ POINTS: Final = SCALE // 100
 
 
 class Preferring(msgspec.Struct, frozen=True):
-    """A `policy` plus the `points` that a pod's node preferences add in each cluster."""
+    """A scoring policy that adds bonus points for a pod's preferred node affinity to a policy."""
 
     policy: Scoring
     points: Column
 
     def score(self, candidates: Candidates, requests: Resources) -> Column:
-        """Return the policy's scaled score plus the preference points, for each cluster."""
+        """Return each cluster's score from 0 to 1000, plus its node affinity bonus."""
         return self.policy.scale(self.policy.score(candidates, requests)) + self.points
 
     def scale(self, scores: Column) -> Column:
-        """Cap the scores at `SCALE`. This policy is never part of a blend."""
+        """Cap the scores at `SCALE`.
+
+        The method only completes the interface, because this policy is never part of a blend.
+        """
         return np.minimum(scores, SCALE)

@@ -49,7 +49,7 @@ _PART: Final = re.compile(r"(?:([0-9]{1,4})\s*\*\s*)?([a-z][a-z-]*)(?::(.*))?")
 
 @lru_cache(maxsize=64)
 def scoring(text: str) -> Scoring:
-    """Parse a policy or a blend of policies.
+    """Parse the name of a scoring policy, or a weighted sum such as `2*most-replicas+spread`.
 
     Raises:
         BadSettings: The text is invalid. The message names the invalid part.
@@ -61,7 +61,7 @@ def scoring(text: str) -> Scoring:
 
 
 def known(text: str) -> bool:
-    """Return whether this version of mcs supports a policy that the log names."""
+    """Return whether this version of mcs supports the scoring policy named by `text`."""
     try:
         scoring(text)
     except BadSettings:
@@ -70,12 +70,11 @@ def known(text: str) -> bool:
 
 
 def recorded(text: str) -> Scoring:
-    """Return the policy that the log names, or `most-replicas` if this version lacks it.
+    """Parse a policy name from the log, and fall back to `most-replicas` if it is unknown.
 
     No decision depends on the substitute. A scheduler activates its own policy first, and `mcs
-    verify`
-    skips cycles under an unknown policy. Only readers such as `mcs why` show the substitute's
-    scores.
+    verify` skips cycles under an unknown policy. Only readers such as `mcs why` show the
+    substitute's scores.
     """
     return scoring(text) if known(text) else PLAIN["most-replicas"]
 

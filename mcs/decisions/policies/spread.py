@@ -17,9 +17,9 @@ class Spread(msgspec.Struct, frozen=True):
     """The policy that prefers the cluster with the lowest utilization."""
 
     def score(self, candidates: Candidates, requests: Resources) -> Column:
-        """Return each cluster's free share with this pod added, in thousandths."""
+        """Return the fraction of each cluster that is free after adding the pod, in thousandths."""
         return SCALE - fullness(candidates, requests)
 
     def scale(self, scores: Column) -> Column:
-        """Return the scores unchanged, because they are already on the common scale."""
+        """Return the scores unchanged, because they already range from 0 to 1000."""
         return scores

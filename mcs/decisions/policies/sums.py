@@ -1,4 +1,4 @@
-"""Expresses a policy as fixed points per cluster plus a term for the cluster's replicas.
+"""Expresses a policy's score as a constant per cluster plus points for the pods that fit.
 
 The C kernel (`capacity/kernel.c`) evaluates a policy of this form much faster than numpy does.
 """
@@ -16,7 +16,7 @@ from mcs.quantities import MAX_AMOUNT
 
 
 class Sum(NamedTuple):
-    """A policy in the form that the kernel evaluates.
+    """A scoring policy as a constant per cluster plus points for the number of pods that fit.
 
     Attributes:
         points: The fixed points of each cluster, as one int64 each.
@@ -30,7 +30,7 @@ class Sum(NamedTuple):
 
 
 def as_sum(policy: Scoring, empty: Candidates) -> Sum | None:
-    """Return a policy as a `Sum`, or None if it does not have that form.
+    """Convert a policy to the `Sum` form that the C code evaluates, or return None if impossible.
 
     Args:
         policy: The policy to convert.

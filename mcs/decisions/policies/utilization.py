@@ -9,14 +9,14 @@ import numpy as np
 from mcs.decisions.policies.candidates import SCALE, Candidates, Column
 from mcs.quantities import PODS, Resources
 
-# Up to this amount, multiplying by 1000 stays within 64 bits.
+# Resource amounts up to this value can be multiplied by 1000 without overflowing 64 bits.
 _EXACT: Final = 2**53
-# This shift brings the largest amount, 2**63 - 1, below `_EXACT`.
+# Shifting right by this many bits brings the largest resource amount, 2**63 - 1, below `_EXACT`.
 _SHIFT: Final = 11
 
 
 def fullness(candidates: Candidates, requests: Resources) -> Column:
-    """Return each cluster's utilization with one more such pod, in thousandths.
+    """Return each cluster's utilization after adding a pod with these requests, in thousandths.
 
     This is the mean over the requested resources, or the share of pod slots if the pod requests
     nothing. The MostAllocated strategy of kube-scheduler scores nodes in the same way.

@@ -1,4 +1,4 @@
-"""Blends of policies, such as `2*most-replicas+spread`.
+"""Weighted sums of scoring policies, such as `2*most-replicas+spread`.
 
 The scores of each policy are first mapped to the common scale. That mapping is fixed, so a
 cluster's score does not depend on other clusters.
@@ -14,17 +14,17 @@ from mcs.quantities import Resources
 
 
 class Blend(msgspec.Struct, frozen=True):
-    """A weighted sum of policies, given as `parts` of a positive weight and a policy."""
+    """A weighted sum of scoring policies. `parts` holds pairs of a positive weight and a policy."""
 
     parts: tuple[tuple[int, Scoring], ...]
 
     def score(self, candidates: Candidates, requests: Resources) -> Column:
-        """Return the weighted sum of the scaled scores, up to 1000 times the total weight."""
+        """Return the weighted sum of the policies' scores, each first scaled to 0 to 1000."""
         total = np.zeros(len(candidates.names), np.int64)
         for weight, part in self.parts:
             total += weight * part.scale(part.score(candidates, requests))
         return total
 
     def scale(self, scores: Column) -> Column:
-        """Map scores to the common scale by dividing them by the total weight."""
+        """Convert scores to the range 0 to 1000 by dividing them by the sum of the weights."""
         return scores // sum(weight for weight, _ in self.parts)

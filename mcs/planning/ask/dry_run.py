@@ -135,8 +135,8 @@ def create_service_accounts(
             state.objects.observe(source, account, 0, state.observed.sequence)
 
 
-def resolve_source_cluster(state: State, asked: str) -> str:
-    """Validate the source cluster `asked`, or choose the first source cluster if it is empty.
+def resolve_source_cluster(state: State, requested: str) -> str:
+    """Return the requested source cluster after validating it, or by default the first source.
 
     Raises:
         BadSettings: There is no such source cluster.
@@ -148,9 +148,9 @@ def resolve_source_cluster(state: State, asked: str) -> str:
     )
     if not sources:
         raise BadSettings("no cluster has joined the federation: see `mcs status`")
-    if asked and asked not in sources:
-        raise BadSettings(f"{asked!r} is not a source cluster: use one of {', '.join(sources)}")
-    return asked or sources[0]
+    if requested and requested not in sources:
+        raise BadSettings(f"{requested!r} is not a source cluster: use one of {', '.join(sources)}")
+    return requested or sources[0]
 
 
 def _build_result(
@@ -183,7 +183,8 @@ def _build_result(
         # Each member may fit on its own, so the group as a whole can lack any resource.
         lacking |= proxy.requests.keys()
     open_to = selection.list_allowed_clusters(state.backlog.queue.classify(proxy))
-    # The suggestion is for all pods of the template, so release the pods that were placed.
+    # The suggested requests must let all pods of the template fit, so first cancel the reservations
+    # of the pods that the dry run placed.
     for event in started:
         selection.cancel_reservation(NodeChoice(event.target, event.node), proxy.requests)
     return msgspec.structs.replace(
@@ -202,7 +203,7 @@ def _build_result(
 def _find_last_waiting_pod(
     state: State, answer: DryRunResult, pods: Sequence[ProxyObserved]
 ) -> str:
-    """Return the uid of the pod that would be placed last, or "" if no forecast applies."""
+    """Return the uid of the template's last waiting pod, or "" if its start cannot be forecast."""
     waiting = [proxy for pod in pods if (proxy := state.backlog.proxies[pod.uid]).waits]
     if not waiting or not answer.could_ever_run or answer.group is not None:
         return ""

@@ -28,23 +28,23 @@ from mcs.text.styled_text import (
 from mcs.text.tables import create_table
 
 
-def render_dry_run(answers: Sequence[DryRunResult], source: str, keys: Keys) -> RenderableType:
+def render_dry_run(results: Sequence[DryRunResult], source: str, keys: Keys) -> RenderableType:
     """Render the dry-run results for pods that would be created in cluster `source`."""
     parts: list[RenderableType] = []
-    for answer in answers:
-        count = answer.template.pods
+    for result in results:
+        count = result.template.pods
         pods = f"  {count} pods of " if count > 1 else "  "
         parts += [
             Text(),
             to_rich_text(
-                build_text(answer.template.name, quiet(pods), format_amounts(answer.requests))
+                build_text(result.template.name, quiet(pods), format_amounts(result.requests))
             ),
         ]
-        first, *others = _build_sentences(answer, source, keys)
+        first, *others = _build_sentences(result, source, keys)
         parts.append(to_rich_text(build_text("  ", *first)))
-        if answer.verdicts:
+        if result.verdicts:
             table = create_table("cluster", "verdict")
-            for row in answer.verdicts:
+            for row in result.verdicts:
                 table.add_row(
                     to_rich_text(build_text(cluster(row.cluster))), to_rich_text(row.words)
                 )
@@ -54,82 +54,82 @@ def render_dry_run(answers: Sequence[DryRunResult], source: str, keys: Keys) -> 
 
 
 def convert_dry_run_to_json(
-    answers: Sequence[DryRunResult], source: str, keys: Keys
+    results: Sequence[DryRunResult], source: str, keys: Keys
 ) -> list[dict[str, object]]:
     """Convert dry-run results to JSON data, with the printed sentences under the key `text`."""
     return [
         {
-            "name": answer.template.name,
-            "namespace": answer.template.metadata["namespace"],
-            "pods": answer.template.pods,
-            "requests": _render_requests(answer.requests),
-            "text": "\n".join(map(to_plain_text, _build_sentences(answer, source, keys))),
+            "name": result.template.name,
+            "namespace": result.template.metadata["namespace"],
+            "pods": result.template.pods,
+            "requests": _render_requests(result.requests),
+            "text": "\n".join(map(to_plain_text, _build_sentences(result, source, keys))),
             "answer": "starts"
-            if not answer.waiting
+            if not result.waiting
             else "waits"
-            if answer.could_ever_run
+            if result.could_ever_run
             else "never",
-            "starts": dict(answer.starts),
-            "preempts": dict(sorted(answer.preempts.items())),
+            "starts": dict(result.starts),
+            "preempts": dict(sorted(result.preempts.items())),
             "grows": [
                 {"cluster": name, "pool": pool, "pods": pods}
-                for (name, pool), pods in sorted(answer.scale_ups.items())
+                for (name, pool), pods in sorted(result.scale_ups.items())
             ],
-            "waiting": answer.waiting,
+            "waiting": result.waiting,
             "verdicts": [
                 {"cluster": row.cluster, "verdict": row.verdict, "text": to_plain_text(row.words)}
-                for row in answer.verdicts
+                for row in result.verdicts
             ],
-            "group": None if answer.group is None else msgspec.to_builtins(answer.group),
-            "forecast": None if answer.forecast is None else msgspec.to_builtins(answer.forecast),
+            "group": None if result.group is None else msgspec.to_builtins(result.group),
+            "forecast": None if result.forecast is None else msgspec.to_builtins(result.forecast),
             "smaller": None
-            if answer.suggested_requests is None
-            else _render_requests(answer.suggested_requests),
+            if result.suggested_requests is None
+            else _render_requests(result.suggested_requests),
         }
-        for answer in answers
+        for result in results
     ]
 
 
-def _build_sentences(answer: DryRunResult, source: str, keys: Keys) -> list[StyledText]:
+def _build_sentences(result: DryRunResult, source: str, keys: Keys) -> list[StyledText]:
     """Return the predicted outcome, followed by any forecast, suggestion and note."""
-    sentences = [_describe_outcome(answer)]
-    if answer.forecast is not None:
-        when = format_forecast(answer.forecast) or NO_FORECAST
-        sentences.append(build_text("the last pod " if answer.waiting > 1 else "", wait(when)))
-    if answer.suggested_requests is not None:
+    sentences = [_describe_outcome(result)]
+    if result.forecast is not None:
+        when = format_forecast(result.forecast) or NO_FORECAST
+        sentences.append(build_text("the last pod " if result.waiting > 1 else "", wait(when)))
+    if result.suggested_requests is not None:
         sentences.append(
-            build_text(good("all would start now"), _describe_smaller_requests(answer))
+            build_text(good("all would start now"), _describe_smaller_requests(result))
         )
-    if not answer.template.is_elected(keys):
+    if not result.template.is_elected(keys):
         note = f"this assumes the annotation {keys.elect}; without it, the pod stays in {source}"
         sentences.append(build_text(quiet(note)))
     return sentences
 
 
-def _describe_outcome(answer: DryRunResult) -> StyledText:
+def _describe_outcome(result: DryRunResult) -> StyledText:
     """Describe how many pods would start, preempt others, wait for new nodes, or keep waiting."""
     parts = []
-    if answer.starts:
+    if result.starts:
         where = [
-            build_text(_format_count_prefix(answer, n), cluster(at))
-            for at, n in sorted(answer.starts.items())
+            build_text(_format_count_prefix(result, n), cluster(at))
+            for at, n in sorted(result.starts.items())
         ]
         parts.append(build_text(good("would start now"), ": ", join_texts(where)))
-    if answer.preempts:
-        less = [build_text(f"{n} in ", cluster(at)) for at, n in sorted(answer.preempts.items())]
+    if result.preempts:
+        less = [build_text(f"{n} in ", cluster(at)) for at, n in sorted(result.preempts.items())]
         parts.append(build_text(wait("would preempt lower-priority pods"), ": ", join_texts(less)))
-    if answer.scale_ups:
+    if result.scale_ups:
         new = [
-            build_text(_format_count_prefix(answer, pods), cluster(name), f" (pool {pool})")
-            for (name, pool), pods in sorted(answer.scale_ups.items())
+            build_text(_format_count_prefix(result, pods), cluster(name), f" (pool {pool})")
+            for (name, pool), pods in sorted(result.scale_ups.items())
         ]
         parts.append(build_text(wait("would wait for new nodes"), ": ", join_texts(new)))
-    if left := answer.waiting - sum(answer.scale_ups.values()):
-        many = f"{left} " if answer.template.pods > 1 else ""
-        why = f": {format_group_verdict(answer.group)}" if answer.group is not None else ""
+    if left := result.waiting - sum(result.scale_ups.values()):
+        many = f"{left} " if result.template.pods > 1 else ""
+        why = f": {format_group_verdict(result.group)}" if result.group is not None else ""
         words = (
             wait(f"{many}would wait")
-            if answer.could_ever_run
+            if result.could_ever_run
             else bad("no cluster could ever run it")
         )
         parts.append(build_text(words, why))
@@ -137,17 +137,17 @@ def _describe_outcome(answer: DryRunResult) -> StyledText:
     return tuple(span for part in parts for span in (*build_text("; "), *part))[1:]
 
 
-def _format_count_prefix(answer: DryRunResult, pods: int) -> str:
-    return f"{pods} in " if answer.template.pods > 1 else ""
+def _format_count_prefix(result: DryRunResult, pods: int) -> str:
+    return f"{pods} in " if result.template.pods > 1 else ""
 
 
-def _describe_smaller_requests(answer: DryRunResult) -> str:
-    assert answer.suggested_requests is not None
+def _describe_smaller_requests(result: DryRunResult) -> str:
+    assert result.suggested_requests is not None
     less = [
-        name for name, value in answer.suggested_requests.items() if value < answer.requests[name]
+        name for name, value in result.suggested_requests.items() if value < result.requests[name]
     ]
     return " with " + ", ".join(
-        f"{format_amount(name, answer.suggested_requests[name])} {name}" for name in less
+        f"{format_amount(name, result.suggested_requests[name])} {name}" for name in less
     )
 
 

@@ -170,7 +170,7 @@ class _PodRecord:
             )
 
     def to_pod(self, source: str, begin_s: int) -> WorkloadPod:
-        """Convert the row to a pod of a workload that starts at `begin_s` in the trace."""
+        """Convert the row to a workload pod, whose arrival time is relative to `begin_s`."""
         return WorkloadPod(
             name=self.name,
             source=source,
@@ -196,7 +196,7 @@ def _parse_node(line: CsvRow) -> Node:
 
 
 def _get_node_sort_key(node: Node) -> tuple[str | int, ...]:
-    """Return a key that sorts identical nodes together, so that every cluster gets its share."""
+    """Return a key that sorts identical nodes together, so they spread evenly over the clusters."""
     size = (node.allocatable[name] for name in (GPU_RESOURCE, CPU, MEMORY))
     return (node.labels.get(GPU_MODEL_LABEL, ""), *size, node.name)
 

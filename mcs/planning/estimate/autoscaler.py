@@ -73,7 +73,7 @@ class SimulatedAutoscaler:
                 self._resize_pool(cluster, name, 0)
 
     def provision(self, cluster: str, prospective: str, on_ready: Callable[[str], None]) -> None:
-        """Request a real node for a prospective node, unless it is already booting.
+        """Start booting a real node for a prospective node, unless one is already booting for it.
 
         When the node is ready, `on_ready` is called with its name.
         """

@@ -33,7 +33,7 @@ class WorkloadSummary(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SimulationSummary(msgspec.Struct, frozen=True, kw_only=True):
-    """The setup and the metrics of one simulation of the workload.
+    """The settings (federated or separate, policy, autoscaling) and metrics of one simulation.
 
     Attributes:
         clusters: Either `FEDERATION` or `SEPARATE`.
@@ -66,19 +66,21 @@ class EstimateReport(msgspec.Struct, frozen=True, kw_only=True):
 def compare_setups(
     workload: SimulatedWorkload,
     policies: Sequence[str],
-    growth: AutoscalerSettings,
+    autoscaler_settings: AutoscalerSettings,
     *,
     separate: bool,
     trials: int,
     seed: int,
 ) -> EstimateReport:
-    """Simulate a workload in several setups, and show the progress on standard error.
+    """Simulate a workload under each policy, and compare the federation with separate clusters.
+
+    Progress is shown on standard error.
 
     Args:
         workload: The clusters and pods to simulate.
         policies: The placement policies. The federation is simulated once under each.
-        growth: The autoscaler settings. If they include node pools, every setup is simulated both
-            with and without the autoscaler.
+        autoscaler_settings: If these include node pools, every setup is simulated both with and
+            without the autoscaler.
         separate: Whether to also simulate separate clusters, under the first policy.
         trials: The number of random node orders to try when searching for the minimum number of
             nodes, or 0 to skip that search.
@@ -88,7 +90,9 @@ def compare_setups(
     if separate:
         setups.insert(0, (SEPARATE, policies[0]))
     autoscaling_variants = (
-        (AutoscalerSettings(), growth) if growth.pools else (AutoscalerSettings(),)
+        (AutoscalerSettings(), autoscaler_settings)
+        if autoscaler_settings.pools
+        else (AutoscalerSettings(),)
     )
     variants = [(*setup, autoscaling) for setup in setups for autoscaling in autoscaling_variants]
     simulations, needed = [], []

@@ -61,7 +61,7 @@ class CsvRow(NamedTuple):
         """Return the text of a cell, or raise `BadSettings` if it is empty."""
         text = self.cells[column]
         if not text:
-            raise self.build_error(f"{column} is empty")
+            raise self.build_error(f"{column} is empty, but this column needs a value")
         return text
 
     def build_error(self, problem: str) -> BadSettings:
@@ -84,7 +84,7 @@ class CsvTable(NamedTuple):
 
 
 def read_table(path: Path, kinds: Mapping[str, Sequence[str]]) -> CsvTable:
-    """Read a CSV file that contains one of several kinds of table.
+    """Read a CSV file, and detect from its header which of the expected tables it contains.
 
     Args:
         path: The file to read.
@@ -143,8 +143,9 @@ def parse_whole_number(text: str) -> int:
 def _list_header_candidates(
     rows: Iterator[tuple[int, list[str]]],
 ) -> Iterator[tuple[int, list[str]]]:
-    """Yield the first rows with normalized cells, so that `CPU milli` becomes `cpu_milli`."""
-    # If the delimiter is the wrong one, valid quotes can look like a syntax error.
+    """Yield the rows that could be the header, normalized so `CPU milli` becomes `cpu_milli`."""
+    # Ignore CSV syntax errors here, because valid quoting can look invalid while the wrong
+    # delimiter is being tried.
     with contextlib.suppress(BadSettings):
         for number, cells in islice(rows, _MAX_HEADER_ROWS):
             yield number, [re.sub(r"[\s_-]+", "_", cell.casefold()) for cell in cells]
@@ -166,7 +167,7 @@ def _read_body(
             )
         name = row.get_text(key)
         if name in seen:
-            raise row.build_error(f"duplicate name {name}")
+            raise row.build_error(f"duplicate name {name}: each row needs a unique {key}")
         seen.add(name)
         body.append(row)
     return tuple(body), tuple(total_lines)
@@ -203,7 +204,7 @@ def _read_text(path: Path) -> str:
     except UnicodeDecodeError as error:
         raise BadSettings(f"{path} is not a text file: {error.reason}") from error
     if "\0" in text:
-        raise BadSettings(f"{path} is not a text file: it has zero bytes")
+        raise BadSettings(f"{path} is not a text file: it has zero bytes (NUL characters) in it")
     return text.replace("\r\n", "\n").replace("\r", "\n")
 
 
@@ -213,5 +214,6 @@ def _decode(data: bytes, encoding: str) -> str:
     except UnicodeDecodeError:
         if encoding:
             raise
-        # Spreadsheets on Windows use this encoding. A wrong guess affects only names.
+        # The file is not UTF-8, so assume the encoding of Windows spreadsheets. A wrong guess can
+        # garble only names, not numbers.
         return data.decode("cp1252")

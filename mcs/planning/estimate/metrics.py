@@ -95,7 +95,8 @@ def compute_metrics(result: WorkloadResult) -> WorkloadMetrics:
     begin_s = min((pod.arrival_s for pod in result.workload.pods), default=0)
     last_start_s = max((run.begin_s for run in runs), default=begin_s)
     last_end_s = max((run.end_s for run in runs), default=begin_s)
-    # If all pods start in the first second, average over the time in which they run instead.
+    # Utilization is averaged until the last pod starts. If all pods start in the first second, that
+    # window is empty, so it is extended until the last pod ends.
     window_end_s = last_start_s if last_start_s > begin_s else last_end_s
     return WorkloadMetrics(
         pods=len(result.workload.pods),
@@ -113,7 +114,8 @@ def _measure_node_time(result: WorkloadResult, makespan_s: int) -> NodeTime:
     paid_s = result.workload.node_count * makespan_s
     paid_s += sum(node.removed_s - node.requested_s for node in result.provisioned)
     busy_s, busy_until_s = 0, dict[tuple[str, str], int]()
-    # The runs are sorted by their start, so one pass counts overlapping runs on a node only once.
+    # Add up the time in which each node runs at least one pod. The runs are sorted by start time,
+    # so a single pass can skip the overlaps.
     for run in result.runs:
         key = run.target, run.node
         since_s = max(run.begin_s, busy_until_s.get(key, 0))
@@ -180,7 +182,7 @@ def _group_changes_by_second(result: WorkloadResult) -> list[tuple[int, _Capacit
 
 
 class _CommonShapes(NamedTuple):
-    """The most common pod shapes of a workload.
+    """The most common combinations of requests and node selector among a workload's pods.
 
     Attributes:
         weights: For each resource, every shape's fraction of the pods that request the resource.
@@ -214,7 +216,7 @@ class _CapacityTracker:
                 self._add_node(cluster.name, node)
 
     def apply(self, changes: _CapacityChanges) -> None:
-        """Update the totals with the changes of one second."""
+        """Update the resource totals for the pods and nodes that came or went in one second."""
         for provisioned in changes.added:
             self._add_node(provisioned.cluster, provisioned.node)
         changed = set()
@@ -253,7 +255,7 @@ class _CapacityTracker:
         self._fragmented_by_node[key] = after
 
     def _compute_fragmentation(self, key: tuple[str, str]) -> tuple[float, ...]:
-        """Return the fragmented amount of each resource on a node."""
+        """Return the free amount of each resource on a node that typical pods cannot use."""
         node, free = self._nodes[key], self._free[key]
         common = self._common_shapes[key[0]]
         # Many nodes have the same labels and free capacity, so the result is cached.
@@ -273,7 +275,7 @@ class _CapacityTracker:
 
 
 def _find_common_shapes(pods: Iterable[WorkloadPod], resources: Sequence[str]) -> _CommonShapes:
-    """Return the most common shapes, which together cover `_COMMON_SHAPES_COVERAGE` of the pods."""
+    """Return the most common combinations of requests and selector, covering 95 % of the pods."""
     counts = Counter(pod.shape for pod in pods)
     total, covered, shapes = counts.total(), 0, []
     for shape, count in sorted(counts.items(), key=lambda item: (-item[1], item[0].amounts)):

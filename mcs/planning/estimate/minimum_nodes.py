@@ -130,7 +130,9 @@ def bisect_node_count(
     *,
     max_copies: int,
 ) -> list[int]:
-    """Shuffle the nodes `trials` times, and return the shortest sufficient prefix length of each.
+    """Return, for each of `trials` random node orders, how many nodes are needed to fit the pods.
+
+    The number is the length of the shortest prefix that `fits` accepts.
 
     If all nodes together are too few, their number is doubled until `fits` accepts them. The caller
     guarantees that `max_copies` copies of each node are enough.

@@ -74,7 +74,8 @@ def _build_wait_table(simulations: list[SimulationSummary]) -> Table:
 
 def _format_label(simulation: SimulationSummary) -> tuple[str, str]:
     """Return the cells for the columns `clusters` and `policy`."""
-    # A row with autoscaling is indented below the row for the same clusters without it.
+    # In the table, a simulation with autoscaling is indented below the same simulation without
+    # autoscaling.
     return "  autoscaled" if simulation.growing else simulation.clusters, simulation.policy
 
 

@@ -52,14 +52,14 @@ class WorkloadSize:
 
 
 class _PodTemplate(NamedTuple):
-    """The shape and duration of a pod that has no source cluster or arrival time yet."""
+    """The requests and duration of a pod that has no source cluster or arrival time yet."""
 
     shape: PodShape
     duration_s: int
 
 
 def generate_workload(name: str, size: WorkloadSize, seed: int) -> SimulatedWorkload:
-    """Generate a workload from the model `name`, which is a key of `MODELS`."""
+    """Generate a synthetic workload from the named model in `MODELS`, such as `bursts`."""
     description, generate_arrivals = MODELS[name]
     clusters = tuple(_create_cluster(number, size.nodes) for number in range(1, size.clusters + 1))
     sources = [cluster.name for cluster in clusters]
@@ -189,6 +189,6 @@ def _draw_duration(random: Random) -> int:
 
 
 def _compute_arrival_span(templates: Iterable[_PodTemplate], size: WorkloadSize) -> float:
-    """Return the seconds over which the pods must arrive to need the fraction `LOAD` of the cpu."""
+    """Return the time span over which the pods must arrive for an average CPU load of `LOAD`."""
     work = sum(template.shape.requests[CPU] * template.duration_s for template in templates)
     return work / (LOAD * size.clusters * size.nodes * _NODE_CPU)

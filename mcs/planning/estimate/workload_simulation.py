@@ -103,11 +103,11 @@ def simulate_workload(
 
 
 def submit_pods(
-    state: State, pods: Iterable[WorkloadPod], second: int = 0, *, pinned: bool = False
+    state: State, pods: Iterable[WorkloadPod], created_s: int = 0, *, pinned: bool = False
 ) -> None:
     """Add new pods to the state. With `pinned`, each pod can run only in its source cluster."""
     for pod in pods:
-        observe(state, pod.source, subjects.PROXY, pod.to_observation(second, pinned=pinned))
+        observe(state, pod.source, subjects.PROXY, pod.to_observation(created_s, pinned=pinned))
 
 
 class WorkloadSimulation(Engine[int]):
@@ -166,8 +166,8 @@ class WorkloadSimulation(Engine[int]):
         submit_pods(self.state, pods, self.now, pinned=self._separate)
         self._arrived.update({pod.name: pod for pod in pods})
         if delay_s := self.state.policy.grow_after_s:
-            # The scheduler runs only after an event, so add one for the time at which these pods
-            # may trigger a scale-up.
+            # The simulated scheduler runs only after an event. Schedule an empty event for the time
+            # when these pods have waited long enough to trigger a scale-up.
             self.call_at(self.now + delay_s, lambda: None)
 
     def _start(self, event: PodPlaced, node: str) -> None:

@@ -1,4 +1,4 @@
-"""Where and when the pods of a recording ran, and the statistics of such an outcome.
+"""The outcome of a what-if recording, which is where and when its pods ran, and its statistics.
 
 Unless noted otherwise, times are milliseconds since the start of the recording.
 """
@@ -87,7 +87,7 @@ class SchedulingOutcome(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ClusterStatistics(msgspec.Struct, frozen=True, kw_only=True):
-    """The number of pods that ran in a cluster, of its nodes, and of nodes that ran no pod."""
+    """The counts of a cluster's pods that ran, its nodes, and its nodes that stayed unused."""
 
     pods: int
     nodes: int
@@ -95,7 +95,7 @@ class ClusterStatistics(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class OutcomeStatistics(msgspec.Struct, frozen=True, kw_only=True):
-    """Pod counts, waiting times, utilization and cost of one outcome.
+    """Pod counts, waiting times, utilization and cost of a recorded or simulated period.
 
     Attributes:
         remote: The number of pods that ran outside their source cluster.
@@ -114,7 +114,7 @@ class OutcomeStatistics(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class OutcomeDifference(msgspec.Struct, frozen=True, kw_only=True):
-    """Comparison of the pods that ran in both of two outcomes.
+    """The differences in clusters and waits between two scheduling outcomes for the same pods.
 
     Attributes:
         both: The number of pods that ran in both outcomes.
@@ -172,13 +172,13 @@ def compare_outcomes(before: SchedulingOutcome, after: SchedulingOutcome) -> Out
 
 
 def build_timeline(
-    outcome: SchedulingOutcome, left: Mapping[str, int], begin_ms: int
+    outcome: SchedulingOutcome, deleted_at_ms: Mapping[str, int], begin_ms: int
 ) -> list[TimelineSample]:
     """Return the numbers of running and waiting pods over time, for the chart in the web UI.
 
     Args:
         outcome: The outcome to chart.
-        left: The deletion time of each pod that was deleted before it finished, by uid.
+        deleted_at_ms: The deletion time of each pod that was deleted before it finished, by uid.
         begin_ms: The start of the recording, in Unix milliseconds.
     """
     # Each change is (time, cluster or _WAITING, change in the number of pods).
@@ -193,9 +193,12 @@ def build_timeline(
     ran = {run.uid for run in outcome.runs}
     for uid, since_ms in waiting_since.items():
         if uid in outcome.waiting or uid not in ran:
-            changes += [(since_ms, _WAITING, 1), (left.get(uid, outcome.length_ms), _WAITING, -1)]
+            changes += [
+                (since_ms, _WAITING, 1),
+                (deleted_at_ms.get(uid, outcome.length_ms), _WAITING, -1),
+            ]
     step_ms = max(1, outcome.length_ms // _TIMELINE_SAMPLES)
-    # Round each time up to a whole step.
+    # Round each time up to a multiple of the chart's resolution, `step_ms`.
     steps = sorted((-(-at_ms // step_ms), cluster, delta) for at_ms, cluster, delta in changes)
     samples, counts = [], Counter[str]()
     for step, group in groupby(steps, key=itemgetter(0)):

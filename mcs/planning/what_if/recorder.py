@@ -46,8 +46,8 @@ from mcs.projections.runs import PlacementRun, RunTracker
 from mcs.projections.serialization import dump
 from mcs.projections.state import DecodedDecision, DecodedObservation, State
 
-# Events within this interval count as one burst. The scheduler may never see capacity that is free
-# for a shorter time.
+# Changes within this many milliseconds count as simultaneous, because the real scheduler may never
+# have seen capacity that was free so briefly.
 _BURST_MS: Final = 100
 
 
@@ -68,20 +68,23 @@ class WhatIfRecorder(PlacementListener):
         self._facts: list[RecordedFact] = []
         self._arrivals: dict[str, _Arrival] = {}
         self._deleted_at_ms: dict[str, int] = {}
-        # These pods were deleted while their target cluster was lost.
+        # The uids of the pods that were deleted while their target cluster was lost.
         self._stranded: set[str] = set()
-        # These are the periods in which the scheduler had not reacted yet, as start: end.
+        # The periods in which the scheduler had not yet reacted to a change, as a map from start
+        # time to end time.
         self._lags: dict[int, int] = {}
-        # For the first event since the last cycle that may unblock a pending pod, this holds the
-        # number of that cycle and the time of the event.
+        # The number of the last cycle, and the time of the first event after that cycle which may
+        # allow a waiting pod to be placed.
         self._pending_trigger = (-1, 0)
-        # This is the start time of the latest burst of such events.
+        # The start time of the latest burst of events that may allow a waiting pod to be placed.
         self._burst_ms = 0
-        # This is the sequence and the time of the last observation before a cycle that placed pods.
+        # The sequence and the time of the last observation that preceded the latest cycle in which
+        # pods were placed.
         self._placing = (0, 0)
         self._nodes: list[NodeLifetime] = []
         self._live_nodes: dict[tuple[str, str], NodeLifetime] = {}
-        # These two describe the state before the observation frame that is being folded.
+        # The cluster's pod uids and the number of operator commands, as they were before the
+        # current observation frame was folded.
         self._pods_before: set[str] = set()
         self._commands_before = 0
 
@@ -153,7 +156,7 @@ class WhatIfRecorder(PlacementListener):
                 self._update_nodes(event.cluster)
 
     def after_placement_events(self, state: State, placements: Iterable[str]) -> None:
-        """Record delegates that were not bound as reserved, and runs that have ended."""
+        """Record pods that ended, and delegates that were bound differently than reserved."""
         runs, ended = self._runs, len(self._runs.ended)
         for id in placements:
             run, charge = runs.running.get(id), state.inventory.placed.get(id)
@@ -168,10 +171,11 @@ class WhatIfRecorder(PlacementListener):
             self._record_trigger()
 
     def before_observation(self, state: State, message: DecodedObservation) -> None:
-        """Save the parts of the state that are needed to detect what the frame changes."""
+        """Remember the pods and operator commands before a frame is folded, to detect changes."""
         frame = message.frame
         self._commands_before = len(state.commands)
-        # A completed resync removes the pods that it did not list, without an event for each.
+        # The end of a full resync removes unlisted pods without an event for each. Remember the
+        # current pods, so that those removals can be detected.
         self._pods_before = (
             self._list_pod_uids(frame.cluster) if _completes_resync(frame) else set()
         )
@@ -192,7 +196,8 @@ class WhatIfRecorder(PlacementListener):
         frame = message.frame
         member = self._state.membership.members.get(frame.cluster)
         channel = member.channels.get(frame.channel) if member is not None else None
-        # The channel stores the digest of its last accepted frame. Any other frame was ignored.
+        # Skip a frame that the fold ignored. An accepted frame is recognized by its digest, which
+        # is stored as the channel's latest digest.
         if channel is None or channel.digest != message.digest:
             return
         if _completes_resync(frame):
@@ -213,7 +218,8 @@ class WhatIfRecorder(PlacementListener):
             case ProxyObserved():
                 proxy = self._state.backlog.proxies.get(event.uid)
                 if proxy is None or not (proxy.waits or proxy.gated):
-                    # The pod's status results from a decision, or the pod is being deleted.
+                    # The pod is not waiting, so the event reflects a scheduling decision or a
+                    # deletion, and must not be replayed.
                     return False
                 if proxy.waits and event.uid not in self._arrivals:
                     self._arrivals[event.uid] = _Arrival(self._elapsed_ms, proxy)
@@ -251,7 +257,7 @@ class WhatIfRecorder(PlacementListener):
         self._facts.append(RecordedFact(self._elapsed_ms, self._state.observed.sequence, event))
 
     def _record_trigger(self) -> None:
-        """Record an event that may allow a pending pod to be placed.
+        """Note that something just happened that may allow a waiting pod to be placed.
 
         The log shows when the scheduler processed such an event only if it then placed a pod. These
         times are used to reproduce the scheduler's lag in the simulation.
@@ -335,12 +341,12 @@ class WhatIfRecorder(PlacementListener):
         return pods
 
     def _to_interval(self, run: PlacementRun, length_ms: int) -> RunInterval:
-        """Convert a run to an interval that is relative to the start of the recording."""
+        """Convert a pod's run to an interval whose times count from the start of the recording."""
         end_ms = run.ended_ms - self._begin_ms if run.ended_ms else length_ms
         return RunInterval(run.uid, run.target, run.node, self._placed_ms(run), end_ms)
 
     def _placed_ms(self, run: PlacementRun) -> int:
-        """Return the start of a run, relative to the start of the recording."""
+        """Return when a pod was placed, in milliseconds since the start of the recording."""
         return max(0, run.placed_ms - self._begin_ms)
 
 

@@ -25,7 +25,7 @@ UNTIL_DONE: Final = 1 << 62
 
 
 class RecordedBinding(NamedTuple):
-    """A delegate that was bound to another node, or with other requests, than mcs had reserved.
+    """The actual node and requests of a bound delegate, where they differ from its reservation.
 
     Attributes:
         reservation: The time, cluster and node of the reservation.
@@ -51,7 +51,7 @@ RecordableEvent = (
 
 
 class RecordedFact(NamedTuple):
-    """An event in a recording.
+    """An external event that a what-if simulation replays, with the time at which it occurred.
 
     Attributes:
         at_ms: The time since the start of the recording.
@@ -96,7 +96,8 @@ def speed_up_recording(recording: Recording, factor: float) -> Recording:
         facts=[
             fact._replace(at_ms=scale(fact.at_ms))
             for fact in recording.facts
-            # Recorded bindings do not apply, because different pods share a node at this speed.
+            # Drop the recorded node bindings, because other pods run side by side when arrivals are
+            # sped up.
             if not isinstance(fact.event, RecordedBinding)
         ],
         deleted_at_ms={uid: scale(at_ms) for uid, at_ms in recording.deleted_at_ms.items()},

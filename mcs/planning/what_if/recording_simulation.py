@@ -58,7 +58,10 @@ def simulate_recording(
 
 
 def _clone_nodes(nodes: list[NodeLifetime], counts: Mapping[str, int]) -> list[NodeLifetime]:
-    """Return copies of each cluster's nodes, which exist for as long as it has any node."""
+    """Return the nodes that a what-if simulation adds, as clones of each cluster's own nodes.
+
+    A clone exists from the time when the cluster's first node appears until its last node is gone.
+    """
     clones = []
     for cluster, count in counts.items():
         originals = [lifetime for lifetime in nodes if lifetime.cluster == cluster]
@@ -95,7 +98,8 @@ class _RecordingSimulation(Engine[int]):
         self._added_nodes = _clone_nodes(self._recorded.nodes, change.added)
         self._apply_change()
         self._adopt_running_pods()
-        # Facts come first, because a pod can be bound in the millisecond in which it finishes.
+        # Handle recorded events before simulated events with the same time, because a pod can be
+        # bound and finish in the same millisecond.
         self.add_inputs(_list_inputs(recording), self._apply_input, first=True)
 
     def build_outcome(self) -> SchedulingOutcome:
@@ -137,7 +141,7 @@ class _RecordingSimulation(Engine[int]):
             super().schedule_pods()
 
     def _apply_change(self) -> None:
-        """Set the policy, and remove and add nodes in the initial state."""
+        """Apply the what-if scenario's policy and node changes to the initial state."""
         state = self.state
         self._activate_policy(state.policy)
         for member in state.membership.members.values():
@@ -151,7 +155,7 @@ class _RecordingSimulation(Engine[int]):
             state.inventory.observe_node(added.cluster, added.node, _AFTER_ALL_RESYNCS)
 
     def _adopt_running_pods(self) -> None:
-        """Start the pods that hold capacity in the initial state."""
+        """Register the pods that were already running when the recording began."""
         state, without = self.state, self._change.without
         holding = [
             placement for placement in state.ledger.placements.values() if placement.holds_capacity
@@ -159,7 +163,7 @@ class _RecordingSimulation(Engine[int]):
         for placement in holding:
             charge = state.inventory.placed.get(placement.id)
             if placement.uid not in self._recorded.pods:
-                # The pod was already leaving when the recording began.
+                # The pod was already finished or being deleted when the recording began.
                 self.end_pod(placement.uid, End.DELETED)
             elif charge is None or get_prospective_pool(charge.node) or placement.target in without:
                 # The pod's node does not exist in this simulation, so the pod waits again.
@@ -205,12 +209,13 @@ class _RecordingSimulation(Engine[int]):
         self.state.policy = remove_limits(msgspec.structs.replace(recorded, score=score))
 
     def _set_last_heartbeat(self, member: ClusterMember, *, lost: bool) -> None:
-        """Set a cluster's last heartbeat so that the scheduler agrees on whether it is lost."""
-        # The timeout is UNLIMITED seconds, so a lost cluster gets a heartbeat twice that old.
+        """Fake a cluster's last heartbeat so that the scheduler sees it as lost or as alive."""
+        # The heartbeat timeout is UNLIMITED seconds. To appear lost, a cluster needs a last
+        # heartbeat older than that, so use twice the timeout (in milliseconds).
         member.last_seen_ms = -2000 * UNLIMITED if lost else self.state.elapsed_ms
 
     def _apply_binding(self, binding: RecordedBinding) -> None:
-        """Move a pod to the node that kube-scheduler chose, if it was placed as recorded."""
+        """Move a pod to the node where it really ran, if the simulation placed it as recorded."""
         run, placement = self.running.get(binding.uid), self.state.ledger.get_live(binding.uid)
         if run is None or placement is None:
             return

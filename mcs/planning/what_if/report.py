@@ -22,7 +22,7 @@ _EMPTY_CLUSTER: Final = ClusterStatistics(pods=0, nodes=0, unused=0)
 
 
 class OutcomeColumn(msgspec.Struct, frozen=True, kw_only=True):
-    """One outcome in the report of `mcs what-if`.
+    """A column in the report of `mcs what-if`, which shows the recorded run or one simulation.
 
     Attributes:
         name: The column title, which describes what was changed.
@@ -48,15 +48,15 @@ class WhatIfReport(msgspec.Struct, frozen=True, kw_only=True):
     outcomes: list[OutcomeColumn]
 
 
-def render_what_if_report(answer: WhatIfReport) -> RenderableType:
+def render_what_if_report(report: WhatIfReport) -> RenderableType:
     """Render the result of `mcs what-if` for the terminal."""
     return Group(
-        *(to_rich_text(build_text(quiet(note))) for note in answer.notes),
-        _build_statistics_table(answer.outcomes),
-        _build_cluster_table(answer.outcomes),
+        *(to_rich_text(build_text(quiet(note))) for note in report.notes),
+        _build_statistics_table(report.outcomes),
+        _build_cluster_table(report.outcomes),
         *(
             to_rich_text(_describe_difference(column.name, column.compared))
-            for column in answer.outcomes
+            for column in report.outcomes
             if column.compared is not None
         ),
     )
@@ -99,7 +99,7 @@ def _build_cluster_table(columns: Sequence[OutcomeColumn]) -> Table:
 
 
 def _describe_difference(name: str, difference: OutcomeDifference) -> StyledText:
-    """Describe how many pods changed their cluster compared with the baseline, and their waits."""
+    """Describe how many pods ran in another cluster than in the baseline, and how waits differ."""
     same = f"{difference.same:,} of {difference.both:,} pods run in the same cluster"
     waits = f"waits differ by {format_wait(difference.waits_differ_s)} on average"
     moves = [

@@ -26,11 +26,11 @@ def reasons(filter, **fields):
     }
 
 
-def test_targets_are_in_the_order_of_their_names():
+def test_targets_are_sorted_by_name():
     assert ClusterFilter(world(c2=("source",)).state).clusters == ("c1", "c3")
 
 
-def test_a_pinned_pod_passes_for_one_cluster_only():
+def test_only_the_named_cluster_passes_the_filters_for_a_pinned_pod():
     filter = ClusterFilter(world().state)
 
     assert filter.passes(kind(pin="c2")).tolist() == [False, True, False]
@@ -39,7 +39,7 @@ def test_a_pinned_pod_passes_for_one_cluster_only():
     assert not filter.passes(kind(pin="nowhere")).any()
 
 
-def test_a_cluster_that_backs_off_is_excluded_only_for_that_class_of_pods():
+def test_a_back_off_excludes_a_cluster_only_for_the_pods_that_failed_there():
     filter = ClusterFilter(world().state)
     blocked = (("c3", "full", 99),)
 
@@ -52,7 +52,7 @@ def test_a_cluster_that_backs_off_is_excluded_only_for_that_class_of_pods():
     assert filter.passes(kind()).tolist() == [True, True, True]
 
 
-def test_a_lost_cordoned_or_left_cluster_is_excluded_for_all():
+def test_a_cluster_that_is_lost_cordoned_or_stopped_is_excluded_for_all_pods():
     made = world()
     members = made.state.membership.members
     before = ClusterFilter(made.state).key
@@ -109,5 +109,5 @@ def test_a_lost_source_is_not_reachable():
     assert [filter.is_reachable(name) for name in ("c1", "c2", "stranger")] == [True, False, False]
 
 
-def test_equal_states_have_equal_keys():
+def test_cluster_filters_of_equal_states_have_equal_cache_keys():
     assert ClusterFilter(world().state).key == ClusterFilter(world().state).key

@@ -65,9 +65,7 @@ def test_the_kernel_scales_replicas_like_the_most_replicas_policy(room, name, mo
 
 
 @pytest.mark.parametrize("name", KERNELS)
-def test_the_score_is_points_plus_replicas_in_allowed_clusters_where_the_pod_fits(
-    name, monkeypatch
-):
+def test_a_clusters_score_is_its_fixed_points_plus_the_number_of_pods_that_fit(name, monkeypatch):
     use(monkeypatch, name)
 
     assert choice((9, 3, 4), (0, 0, 0), most=100) == 0
@@ -113,7 +111,7 @@ def extreme(chance):
 
 @NEEDS_COMPILER
 @pytest.mark.parametrize("seed", range(20))
-def test_both_kernels_agree_on_amounts_at_their_limits(seed):
+def test_the_c_and_numpy_counters_agree_on_extreme_resource_amounts(seed):
     chance = random.Random(seed)
     for _ in range(50):
         table = extreme(chance)

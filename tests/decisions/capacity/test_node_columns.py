@@ -50,7 +50,7 @@ def picture(subject, number):
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_updated_columns_equal_rebuilt_ones(seed):
+def test_incrementally_updated_capacity_arrays_equal_rebuilt_arrays(seed):
     stock = RandomInventory(seed)
     subject = CapacityColumns(stock.inventory, CLUSTERS)
     for _ in range(25):
@@ -61,7 +61,7 @@ def test_updated_columns_equal_rebuilt_ones(seed):
             assert picture(subject, number) == picture(fresh, number)
 
 
-def test_a_changed_amount_changes_one_row_and_no_layout():
+def test_a_change_in_a_nodes_resources_updates_only_that_nodes_row():
     stock = RandomInventory(0)
     subject = CapacityColumns(stock.inventory, CLUSTERS)
     layouts, end, positions = subject.layouts, subject.end, subject.position.tolist()
@@ -83,7 +83,7 @@ def test_reservations_beyond_64_bits_are_undone_exactly():
     assert subject.get_used("c1", "n1") == before == {}
 
 
-def test_columns_that_missed_changes_are_read_again():
+def test_capacity_arrays_are_reloaded_if_the_inventory_dropped_unread_changes():
     stock = RandomInventory(0)
     subject = CapacityColumns(stock.inventory, CLUSTERS)
     stock.inventory.observe_pod("c1", "p", "n7", {"odd": 7}, 1)
@@ -96,7 +96,7 @@ def test_columns_that_missed_changes_are_read_again():
     assert subject.get_used("c1", "n7")["odd"] == 7
 
 
-def test_nodes_are_ranked_by_name_in_any_row():
+def test_nodes_are_ranked_by_name_regardless_of_their_row_order():
     inventory = small(*[node(f"n{number:02d}") for number in range(NODES)])
     subject = CapacityColumns(inventory, ["c1"])
     for gone, new in (("n03", "z"), ("n50", "a"), ("z", "n03")):
@@ -120,7 +120,7 @@ def test_a_reservation_counts_at_once_until_the_next_refresh():
     assert sums(subject) == before
 
 
-def test_undoing_a_reservation_restores_the_columns():
+def test_undoing_a_reservation_restores_the_free_capacity():
     subject = columns(node("n1", cpu=1000))
     for sign in (1, -1):
         subject.reserve("c1", "n1", {"cpu": 300, "odd": 0}, sign)
@@ -128,7 +128,7 @@ def test_undoing_a_reservation_restores_the_columns():
     assert subject.get_used("c1", "n1") == {}
 
 
-def test_only_a_reservation_that_was_not_folded_is_a_change_at_the_next_refresh():
+def test_a_refresh_undoes_only_reservations_whose_decision_was_not_folded():
     inventory = small(node("n1", cpu=1000), node("n2", cpu=1000))
     subject = CapacityColumns(inventory, ["c1"])
     for name in ("n1", "n2"):
@@ -161,7 +161,7 @@ def test_totals_of_a_cluster_are_limited_to_64_bits():
     assert totals["cpu"] == free["cpu"] == MAX_AMOUNT
 
 
-def test_an_unknown_cluster_has_no_columns():
+def test_an_unknown_cluster_has_no_nodes_in_the_capacity_arrays():
     inventory = Inventory()
     subject = CapacityColumns(inventory, ["c1"])
     assert not any(sums(subject)[0].values())

@@ -18,7 +18,7 @@ def nodes(seed):
 
 
 @pytest.mark.parametrize("constraints", CONSTRAINTS)
-def test_filters_give_the_same_result_for_a_kind_and_each_of_its_nodes(constraints):
+def test_filtering_one_example_node_gives_the_same_result_as_filtering_each_node(constraints):
     kinds, node_filter, each = NodeKinds(), None, [None, *nodes(1)]
     numbers = np.array([kinds.get_number(node) for node in each[:40]], np.int64)
     node_filter = NodeFilter(constraints, kinds)
@@ -38,14 +38,14 @@ def test_constraints_on_node_names_are_evaluated_for_each_node():
     assert by_kind == [True, True, True, False, False, False]
 
 
-def test_nodes_that_differ_only_in_their_name_are_of_one_kind():
+def test_nodes_that_differ_only_in_their_name_share_a_kind_number():
     kinds, each = NodeKinds(), nodes(2)
     numbers = {kinds.get_number(node) for node in each}
 
     assert len(numbers) == len(kinds.examples) - 1 < len(each) / 5
 
 
-def test_a_node_whose_hostname_is_not_its_name_is_of_another_kind():
+def test_a_hostname_label_that_differs_from_the_node_name_gives_a_new_kind_number():
     kinds, node = NodeKinds(), nodes(2)[0]
     before = kinds.get_number(node)
     node.labels = {**node.labels, "kubernetes.io/hostname": "elsewhere"}
@@ -53,7 +53,7 @@ def test_a_node_whose_hostname_is_not_its_name_is_of_another_kind():
     assert kinds.get_number(node) != before
 
 
-def test_a_row_without_a_node_passes_no_filter():
+def test_an_unused_row_of_the_node_arrays_passes_no_filter():
     kinds = NodeKinds()
     node_filter = NodeFilter(CONSTRAINTS[0], kinds)
 

@@ -35,7 +35,7 @@ def test_the_shortfall_of_an_overcommitted_node_is_subtracted_from_other_nodes()
     assert world.cycle() == ()
 
 
-def test_overcommitment_is_counted_in_replicas_of_the_shape():
+def test_overcommitment_is_measured_in_pods_of_the_size_being_placed():
     world = World()
     world.join("c1", node("n1", cpu=400), node("n2", cpu=400), node("n3", cpu=400))
     booked = burst(world, first=1, count=3, cpu=400)
@@ -63,7 +63,7 @@ ROOM = 4  # replicas on each of three nodes
 
 @settings(max_examples=80, deadline=None)
 @given(st.data())
-def test_bursts_of_equal_pods_never_exceed_the_cluster(data):
+def test_bursts_of_identical_pods_never_exceed_the_clusters_capacity(data):
     world = World()
     names = ["n1", "n2", "n3"]
     world.join("c1", *[node(name, cpu=200 * ROOM) for name in names])

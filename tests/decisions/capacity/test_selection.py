@@ -35,7 +35,7 @@ def places(choosing, pods, count):
     return found
 
 
-def test_pods_are_placed_where_most_fit_until_none_fits():
+def test_each_pod_goes_to_the_cluster_that_fits_most_replicas_until_all_are_full():
     made = world()
     one, n1, n2 = NodeChoice("c1", "n1"), NodeChoice("c2", "n1"), NodeChoice("c2", "n2")
 
@@ -65,7 +65,7 @@ def test_undone_reservations_free_their_capacity():
 
 
 @pytest.mark.parametrize("score", ["most-replicas", "cheapest"])
-def test_a_preferred_cluster_counts_again_once_its_reservations_are_undone(score):
+def test_a_preferred_cluster_is_chosen_again_once_its_reservations_are_canceled(score):
     there = Requirement(key="zone", operator="In", values=("a",))
     preferred = (Preference(weight=100, term=Term(labels=(there,))),)
     made = world(proxy(requests=BIG, constraints=Constraints(preferred=preferred)), score=score)
@@ -79,7 +79,7 @@ def test_a_preferred_cluster_counts_again_once_its_reservations_are_undone(score
 
 
 @pytest.mark.parametrize("kernel", KERNELS)
-def test_a_preference_of_any_weight_counts(kernel, monkeypatch):
+def test_a_preferred_node_affinity_of_any_weight_affects_the_choice(kernel, monkeypatch):
     use(monkeypatch, kernel)
     there = Term(labels=(Requirement(key="zone", operator="In", values=("a",)),))
     preferred = (Preference(weight=MAX_AMOUNT, term=there),) * 2
@@ -108,7 +108,7 @@ def test_reservations_are_dropped_after_their_cycle():
 
 
 @pytest.mark.parametrize("score", ["most-replicas", "binpack", "prefer:c1"])
-def test_the_ranking_has_the_clusters_that_take_the_pod_and_its_best_is_chosen(score):
+def test_the_chosen_cluster_has_the_best_score_among_those_where_the_pod_fits(score):
     made = world(score=score)
     choosing = ClusterSelector(made.state)
     ranking = choosing.ranking(line(made))
@@ -119,7 +119,7 @@ def test_the_ranking_has_the_clusters_that_take_the_pod_and_its_best_is_chosen(s
     assert choosing.ranking(line(made)) == {}
 
 
-def test_reasons_take_reservations_into_account():
+def test_verdicts_take_reservations_into_account():
     made = world()
     choosing = ClusterSelector(made.state)
     assert choosing.reasons(line(made)) == {"c1": Fits(), "c2": Fits()}
@@ -130,7 +130,7 @@ def test_reasons_take_reservations_into_account():
     assert choosing.reasons(line(made)) is reasons  # no change, so no cluster is evaluated
 
 
-def test_reasons_reflect_changes_between_cycles():
+def test_verdicts_reflect_changes_between_cycles():
     made = world(proxy(requests={"cpu": 5000}))
     assert ClusterSelector(made.state).reasons(line(made))["c2"] == Insufficient(resource="cpu")
     made.capacity("c2", node(cpu=9000))

@@ -70,7 +70,7 @@ class Counted:
 
 @pytest.mark.parametrize("listed", [node_columns._MIN_CHANGES, 11])
 @pytest.mark.parametrize("seed", range(3))
-def test_updated_counts_equal_fresh_ones(seed, listed, monkeypatch):
+def test_incrementally_updated_replica_counts_equal_a_full_recount(seed, listed, monkeypatch):
     monkeypatch.setattr(node_columns, "_MIN_CHANGES", listed)
     stock = RandomInventory(seed)
     counted = Counted(stock.inventory)
@@ -100,14 +100,14 @@ def single(requests, *nodes, constraints=CONSTRAINTS[0]):
     return counted.kept[0]
 
 
-def test_of_equal_nodes_the_first_by_name_is_best():
+def test_a_tie_between_nodes_goes_to_the_first_name():
     names = [*[f"n{number}" for number in range(10, 50)], "a", "n00", "Z"]
     for count in range(1, len(names)):
         there = names[:count]
         assert single({"cpu": 100}, *map(node, there)).best(0) == min(there)
 
 
-def test_a_verdict_has_the_reason_of_most_nodes():
+def test_a_verdict_gives_the_reason_that_applies_to_the_most_nodes():
     def verdict(*args):
         return single(*args).verdict(0)
 
@@ -121,7 +121,7 @@ def test_a_verdict_has_the_reason_of_most_nodes():
     assert verdict({}) == excluded("no-nodes")
 
 
-def test_of_several_scarce_resources_the_one_with_least_free_is_reported():
+def test_if_several_resources_are_insufficient_the_scarcest_is_reported():
     inventory = Inventory()
     inventory.observe_node("c1", node("n1", cpu=8, more={"gpu": 8}), 1)
     inventory.observe_pod("c1", "p", "n1", {"gpu": 10}, 1)
@@ -131,7 +131,7 @@ def test_of_several_scarce_resources_the_one_with_least_free_is_reported():
     assert shape.verdict(0) == Insufficient(resource="gpu")
 
 
-def test_replicas_without_requests_are_bounded_on_each_node():
+def test_the_number_of_pods_without_requests_that_fit_on_a_node_is_bounded():
     nodes = [node(name, cpu=MAX_AMOUNT, pods=MAX_AMOUNT) for name in ("n1", "n2")]
 
     for requests in ({}, {"cpu": 1}):

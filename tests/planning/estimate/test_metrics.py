@@ -43,7 +43,7 @@ def test_utilization_is_averaged_while_pods_run_if_none_waited():
     assert measures.makespan_s == 20
 
 
-def test_free_capacity_is_fragmented_by_the_share_of_pods_that_do_not_fit():
+def test_fragmentation_is_proportional_to_the_share_of_pods_that_do_not_fit():
     small, large = pod("s", cpu=1000), pod("l", cpu=4000)
     runs = [pod("r", lasts=10, cpu=1000), pod("q", lasts=10, cpu=4000)]
     simulated = workload(
@@ -93,7 +93,7 @@ def test_nodes_that_no_pod_may_use_are_fragmented():
     assert level.fragmented == 0.5
 
 
-def test_a_separate_cluster_is_fragmented_by_its_own_pods_only():
+def test_fragmentation_of_a_separate_cluster_considers_only_its_own_pods():
     clusters = [cluster("c1", node(cpu=2000)), cluster("c2", node(cpu=2000))]
     simulated = workload(
         pod("a", "c1", lasts=10, cpu=1000), pod("b", "c2", lasts=10, cpu=2000), clusters=clusters
@@ -108,7 +108,7 @@ def test_a_separate_cluster_is_fragmented_by_its_own_pods_only():
     assert apart.fragmented == 0.0
 
 
-def test_rare_shapes_do_not_count_as_fragmentation():
+def test_rare_pod_sizes_are_ignored_when_measuring_fragmentation():
     many = [pod(f"s{number}", cpu=40) for number in range(99)]
     simulated = workload(pod("huge", cpu=4000), *many)
 

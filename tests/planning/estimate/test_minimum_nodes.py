@@ -127,7 +127,7 @@ def test_bisection_finds_the_smallest_number_that_is_enough(count, needed, seed)
 
 
 @given(st.sets(st.integers(0, 19), min_size=1), st.integers(0, 5))
-def test_each_trial_shuffles_the_nodes(needed, seed):
+def test_each_trial_of_the_minimum_node_search_shuffles_the_nodes(needed, seed):
     places = [ClusterNode("c1", node(f"n{number}")) for number in range(20)]
     names = {f"n{number}" for number in needed}
 

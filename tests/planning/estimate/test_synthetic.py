@@ -62,7 +62,7 @@ def test_diurnal_clusters_peak_at_different_times():
     assert by_day("cluster2") < 0.3
 
 
-def test_a_heavy_tail_has_few_pods_with_most_of_the_work():
+def test_in_the_heavy_tail_workload_a_few_pods_make_up_most_of_the_demand():
     workload = generate_workload("heavy-tail", SIZE, 1)
 
     work = sorted(

@@ -58,7 +58,9 @@ async def test_an_unchanged_simulation_reproduces_the_recorded_outcome(at):
 # With seed 18, a pod finishes in the millisecond in which it is bound.
 @pytest.mark.parametrize("seed", [*range(5), 18])
 @pytest.mark.e2e
-async def test_the_recorded_outcome_is_reproduced_despite_lags_and_other_bindings(seed, at):
+async def test_the_recorded_outcome_is_reproduced_despite_scheduler_lag_and_unexpected_nodes(
+    seed, at
+):
     recording = await record(LaggingWorld(seed, pods=120), at)
     again = simulate_recording(recording, WhatIfChange())
     assert len(again.runs) > 60
