@@ -48,7 +48,7 @@ from mcs.runtime.retry import retry
 from mcs.settings import AgentSettings
 
 T = TypeVar("T")
-# The longest pause between two terms as leader, in heartbeat intervals.
+# The longest back-off before an agent tries to lead again, in heartbeat intervals.
 _MAX_BACKOFF_HEARTBEATS: Final = 2
 _logger = logging.getLogger(__name__)
 
@@ -161,7 +161,7 @@ class Agent:
         )
 
     async def _run_term(self) -> None:
-        """Acquire the Lease, lead until the term ends, then back off before the next attempt."""
+        """Acquire the Lease, act as the leader until leadership ends, and then back off."""
         settings, started_s = self.settings, self._clock.monotonic()
         try:
             await self._await_unless_stopped(self._lease.acquire())
@@ -172,20 +172,23 @@ class Agent:
             for error in dict.fromkeys(map(str, _flatten_errors(group))):
                 _logger.warning("%s is no longer the leader: %s", self._lease.identity, error)
         except* LogLost:
-            # Save the known log positions, or the next leader could not detect the loss.
+            # Save the known event log positions in the Lease, so that the next leader also detects
+            # that the log has lost messages.
             await self._lease.save()
             raise
         finally:
             self.context = None
-        # This line is not reached after a cancellation or a fatal error. The Lease then expires.
+        # Release the Lease so that a standby can take over at once. After a cancellation or a fatal
+        # error, this line is not reached and the Lease expires instead.
         await self._lease.release()
-        # The back-off keeps growing only while terms end quickly.
+        # Reset the back-off if this attempt to lead lasted long. It grows only while attempts fail
+        # quickly.
         if self._clock.monotonic() - started_s > settings.retry_max_s:
             self._backoff_s = settings.retry_s
         with contextlib.suppress(_StoppedError):
             await self._await_unless_stopped(self._clock.sleep(self._backoff_s))
-        # The cluster sends no heartbeats between two terms. After a longer pause, the scheduler
-        # could declare it lost.
+        # Keep the back-off short. The cluster sends no heartbeats while it has no leader, so the
+        # scheduler could declare it lost after a long pause.
         longest_s = min(settings.retry_max_s, _MAX_BACKOFF_HEARTBEATS * settings.heartbeat_s)
         self._backoff_s = min(2 * self._backoff_s, max(settings.retry_s, longest_s))
 
@@ -197,7 +200,8 @@ class Agent:
             checked_log = CheckedLog(
                 self._log, self._clock, reset=reset, partial=True, known=self._lease.known
             )
-            # Verify the log before joining, so that nothing is appended to a wrong one.
+            # Verify that this is the expected event log before joining, so that the agent appends
+            # nothing to a replaced or damaged log.
             await checked_log.check()
             epoch = await self._await_unless_stopped(self._join(checked_log))
             publisher = Publisher(
@@ -242,7 +246,8 @@ class Agent:
             with contextlib.suppress(TimeoutError, Unavailable):
                 async with asyncio.timeout(self.settings.leave_s):
                     await leave(publisher, "stopped")
-                    # This records the position of the last event, which is then saved in the Lease.
+                    # Checking the log records the position of the agent's last event, which is
+                    # saved when the Lease is released.
                     await checked_log.check()
             publishing.cancel()
             renewing.cancel()

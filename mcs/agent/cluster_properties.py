@@ -31,7 +31,7 @@ async def read_property_labels(cluster: Cluster, clock: Clock) -> dict[str, str]
             )
             return convert_properties_to_labels(listed.items)
         except NotFound:
-            # The cluster may serve another version of the API.
+            # The cluster may serve another version of the ClusterProperty API, so try the next one.
             continue
         except Forbidden:
             break

@@ -1,4 +1,4 @@
-"""The controllers that a leading agent runs, by role.
+"""The controllers that a leading agent runs, depending on its roles as source and target.
 
 Each controller subscribes to events before its first `await`. The observer starts the informers
 after that, so no controller misses a change.
@@ -61,7 +61,7 @@ async def run_proxy_controllers(context: AgentContext) -> None:
 
 
 async def run_virtual_node_controllers(context: AgentContext) -> None:
-    """Run the controllers that represent each target in this source.
+    """Run the controllers that maintain a virtual node and related objects for each target.
 
     They maintain a virtual node and a ClusterProfile for each target, and adjust Kueue quotas to
     the capacity of the targets. If API servers can reach this agent, they also serve the kubelet

@@ -33,7 +33,9 @@ class FencedCluster:
     ) -> Callable[P, Coroutine[Any, Any, T]]:
         async def fenced(*arguments: P.args, **options: P.kwargs) -> T:
             if not self._is_leader():
-                raise LeadershipLost("the Lease was not renewed in time")
+                raise LeadershipLost(
+                    "cannot write to the API server: the leader Lease was not renewed in time"
+                )
             return await write(*arguments, **options)
 
         return fenced

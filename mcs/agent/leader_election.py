@@ -55,7 +55,8 @@ class LeaderElector:
         # The last Lease spec of another holder, and the monotonic time when it was first seen.
         self._observed: tuple[LeaseSpec, float] | None = None
         self._holder = ""
-        # Positions in streams that only a newer version knows. They are written back unchanged.
+        # The Lease's log positions for JetStream streams that only a newer mcs version knows. They
+        # are written back unchanged.
         self._unknown_streams: dict[str, StreamFingerprint] = {}
 
     @property
@@ -84,8 +85,9 @@ class LeaderElector:
         """
         while True:
             await self._clock.sleep(self._settings.retry_s)
-            # If the deadline passed during the sleep, another process may have led in between.
-            # `known` is then stale, so the term must end even if this renewal succeeds.
+            # If the renewal deadline passed during the sleep, another process may have been the
+            # leader in between. The log positions in `known` are then stale, so leadership must end
+            # even if this renewal succeeds.
             expired = not self.is_leader()
             renewed = await self._try_acquire_or_renew(load_known=False)
             if not renewed and self._holder not in {"", self.identity}:
@@ -96,7 +98,10 @@ class LeaderElector:
                 raise LeadershipLost(f"the Lease was not renewed for {self._settings.renew_s} s")
 
     async def save(self) -> None:
-        """Write `known` to the Lease immediately, for the next leader. Failures are only logged."""
+        """Save the known event log positions in the Lease immediately, for the next leader.
+
+        Failures are only logged.
+        """
         if self.is_leader():
             await self._try_acquire_or_renew(load_known=False)
 
@@ -129,8 +134,9 @@ class LeaderElector:
         except (ClusterError, TimeoutError) as error:
             _logger.warning("cannot update Lease %s: %s", self.name, str(error) or "timed out")
             return False
-        # Count from before the request. Other candidates start counting only after the write, so
-        # this process always gives up before one of them takes over.
+        # Measure the Lease's validity from before the request was sent. Other candidates measure it
+        # from after the write, so this process always gives up leadership before another candidate
+        # takes over.
         self._renewed_s = sent_s
         self._holder = self.identity
         return True
@@ -140,7 +146,8 @@ class LeaderElector:
             lease = await self._read()
         except NotFound:
             if load_known:
-                # An operator deletes the Lease to make the agent accept a different log.
+                # The Lease does not exist, so forget the known log positions. Operators delete the
+                # Lease to make the agent accept a new event log.
                 self.known = {}
             await self._create()
             return True
@@ -162,7 +169,7 @@ class LeaderElector:
         return now_s >= self._observed[1] + duration_s
 
     def _load_positions(self, lease: Lease) -> None:
-        """Load `known` from the annotation of the Lease.
+        """Load the last known event log positions from the Lease's annotation into `known`.
 
         If this process remembers a later position from an earlier term, that position is kept,
         unless an operator has deleted the Lease since then.

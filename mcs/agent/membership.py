@@ -116,12 +116,14 @@ async def watch_for_newer_agent(log: EventLog, cluster: str, epoch: Epoch) -> No
 
     def check_frame(stored: Stored, frame: ObservationFrame) -> None:
         for event in frame.events:
-            # A join with this agent's own id is a retry that was stored late.
+            # Skip this agent's own join, which can appear again if a retried append was stored
+            # late.
             if not isinstance(event, ClusterJoined) or event.id == epoch.join.id:
                 continue
             if event.uid == epoch.join.uid:
                 raise LeadershipLost(
-                    f"a newer agent joined as {cluster} at sequence {stored.sequence}"
+                    f"a newer agent joined as {cluster} at sequence {stored.sequence} "
+                    "and has replaced this agent"
                 )
             _logger.error(
                 "another cluster (uid %s) is trying to join as %s: check its agent's kubeconfig",
@@ -134,14 +136,17 @@ async def watch_for_newer_agent(log: EventLog, cluster: str, epoch: Epoch) -> No
 
 
 def end_epoch_on_removal(cluster_status: ClusterStatus, cluster: str, epoch: Epoch) -> None:
-    """Make `cluster_status.run` raise `LeadershipLost` if an operator removes this cluster.
+    """End the epoch with `LeadershipLost` when an operator removes this cluster.
+
+    The error is raised from `cluster_status.run`.
 
     A removal declares the cluster dead. This agent is evidently alive, so it has to join again.
     """
 
     def check_removal(changed: str) -> None:
         removal = cluster_status.removed.get(cluster)
-        # A removal that was decided before the scheduler read this join applies to an older epoch.
+        # Ignore a removal that the scheduler decided before it read this agent's join, because that
+        # removal applies to an older epoch.
         if changed == cluster and removal is not None and removal.based_on >= epoch.number:
             raise LeadershipLost(f"{cluster} was removed from the federation")
 
@@ -164,11 +169,11 @@ async def _find_first_sequence(log: EventLog, subject: str, after: int, data: by
         async for stored in messages:
             if stored.data == data:
                 return stored.sequence
-    raise AssertionError("the join was appended but is not in the log")
+    raise AssertionError("the agent's join event was appended but cannot be found in the log")
 
 
 async def _was_removed(log: EventLog, cluster: str, since: int) -> bool:
-    """Return whether a decision based on observation `since` or later removed the cluster."""
+    """Return whether the scheduler removed the cluster after it had read observation `since`."""
     info, subject = await log.info(Stream.DECISIONS), subjects.GLOBAL_DECISIONS
     before = max(info.first - 1, 0)
     decisions = read_range(log, Stream.DECISIONS, after=before, upto=info.last, subject=subject)

@@ -13,19 +13,19 @@ from mcs.log.placement_ledger import PlacementLedger
 from mcs.runtime.workqueue import QUEUES
 
 
-def describe_wait_reasons(context: AgentContext | None, lacks: str = "") -> Json:
+def describe_wait_reasons(context: AgentContext | None, unready_reason: str = "") -> Json:
     """Return why the agent and its placements are waiting, and the state of its work queues.
 
     Args:
         context: The context of the agent, or None if it is not the leader.
-        lacks: Why the process itself is not ready, such as a missing connection to NATS.
+        unready_reason: Why the process itself is not ready, such as a missing connection to NATS.
     """
     queues: Json = {}
     for name, queue in sorted(QUEUES.items()):
         oldest, waited_s = queue.oldest or ("", 0.0)
         queues[name] = {"depth": queue.depth, "oldest": oldest, "waited_s": round(waited_s, 1)}
     return {
-        "waits_for": lacks or _describe_startup_wait(context),
+        "waits_for": unready_reason or _describe_startup_wait(context),
         "placements": _describe_placements(context.placements)
         if context and context.placements
         else {},

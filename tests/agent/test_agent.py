@@ -129,7 +129,7 @@ async def test_an_agent_joins_observes_and_sends_heartbeats():
     assert beat.decision == LogPosition(sequence=2, digest=digest(decision.subject, decision.data))
 
 
-async def test_frames_of_the_cluster_channel_are_chained_to_the_join():
+async def test_the_first_frame_after_the_join_contains_the_digest_of_the_join_frame():
     async with World() as world:
         await world.leading(world.agent())
         await world.beats(2)
@@ -146,7 +146,7 @@ async def test_frames_of_the_cluster_channel_are_chained_to_the_join():
         assert after[1].previous == digest(before[0].subject, before[0].data)
 
 
-async def test_the_first_heartbeat_waits_for_the_first_lists_up_to_a_limit():
+async def test_the_first_heartbeat_waits_a_limited_time_for_the_informers_to_sync():
     async with World() as world:
         slow = asyncio.Event()
 
@@ -165,7 +165,7 @@ async def test_the_first_heartbeat_waits_for_the_first_lists_up_to_a_limit():
         slow.set()
 
 
-async def test_controllers_run_by_role_only_while_the_agent_leads():
+async def test_the_controllers_of_the_agents_roles_run_only_while_it_is_the_leader():
     async with World() as world:
         ran = []
 
@@ -542,7 +542,7 @@ async def test_a_resync_request_triggers_a_resync():
         await eventually(lambda: member.observer.resyncs["capacity"] > before["capacity"])
 
 
-async def test_a_full_backlog_in_a_long_outage_ends_in_a_new_epoch():
+async def test_an_agent_starts_a_new_epoch_if_its_event_queue_overflows_in_a_log_outage():
     async with World() as world:
         settings = msgspec.structs.replace(SETTINGS, backlog_bytes=1000)
         agent = world.agent(settings=settings)

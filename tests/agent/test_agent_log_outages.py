@@ -70,7 +70,7 @@ class Federation(Terms):
 
 
 @pytest.mark.parametrize("outage_s", [10.6, 11.6, 12.6, 13.6, 14.6])
-def test_a_cluster_is_not_lost_wherever_in_the_back_off_an_outage_ends(outage_s):
+def test_a_cluster_is_not_lost_after_a_log_outage_regardless_of_retry_timing(outage_s):
     async def run():
         async with Federation() as federation:
             # The outage begins just before a heartbeat is due.
@@ -82,7 +82,7 @@ def test_a_cluster_is_not_lost_wherever_in_the_back_off_an_outage_ends(outage_s)
 
 
 @pytest.mark.parametrize("outage_s", [35, 45])
-def test_a_cluster_is_not_lost_if_its_agents_term_ends_during_an_outage(outage_s):
+def test_a_cluster_is_not_lost_if_its_agent_loses_leadership_during_a_log_outage(outage_s):
     async def run():
         async with Federation() as federation:
             outage = asyncio.create_task(federation.interrupt_log(outage_s))
@@ -105,7 +105,7 @@ def test_a_cluster_is_not_lost_if_its_agent_loses_the_lease_repeatedly():
     assert run_virtually(run()) == []
 
 
-def test_a_cluster_is_lost_if_only_its_agent_stays_disconnected():
+def test_a_cluster_is_lost_if_its_agent_stays_disconnected_while_the_log_is_available():
     async def run():
         async with Federation() as federation:
             federation.connection.cut()

@@ -278,7 +278,7 @@ def test_memory_stays_flat_over_many_local_and_remote_pods():
     _assert_flat(*run_virtually(scenario()), leak=rounds * copies)
 
 
-def test_memory_stays_flat_over_many_leader_terms():
+def test_memory_stays_flat_over_many_changes_of_leadership():
     terms = 8
 
     async def scenario():

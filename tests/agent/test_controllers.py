@@ -161,7 +161,7 @@ async def _named(cluster, name):
     return listed.items[0] if listed.items else None
 
 
-async def test_an_agent_with_both_roles_reads_each_subject_once():
+async def test_an_agent_that_is_source_and_target_reads_each_nats_subject_only_once():
     world = Federation()
     agent = world.agent(world.source, SOURCE, TARGET)
     running = asyncio.create_task(agent.run())
@@ -279,7 +279,7 @@ async def test_an_executor_killed_in_the_middle_of_a_create_leaves_one_delegate(
         assert (await world.delegate()).metadata.uid == first.metadata.uid
 
 
-async def test_a_restarted_source_agent_shows_the_end_of_its_pods():
+async def test_a_restarted_source_agent_updates_proxies_whose_delegates_have_finished():
     async with Federation().running() as world:
         await world.submit(**{RUN_FOR: AWHILE})
         await world.shows("Running")

@@ -82,7 +82,7 @@ async def test_delegate_annotations_are_copied_to_the_proxy_without_an_update_lo
         assert len(world.updates()) == before
 
 
-async def test_a_change_survives_restarts_of_both_agents():
+async def test_a_change_to_a_proxy_reaches_its_delegate_despite_restarts_of_both_agents():
     async with Changing().running() as world:
         await world.runs()
         await world.kill("c2")

@@ -239,7 +239,7 @@ async def test_unreadable_log_positions_in_the_lease_are_kept_and_end_the_agent(
         assert (await world.lease()).metadata.annotations == before.metadata.annotations
 
 
-async def test_log_positions_of_a_newer_version_are_kept():
+async def test_log_positions_that_a_newer_mcs_version_wrote_to_the_lease_are_kept():
     async with World() as world:
         first = world.candidate("first")
         await first.acquire()

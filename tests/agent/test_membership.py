@@ -61,7 +61,7 @@ async def stopped(task):
     await asyncio.gather(task, return_exceptions=True)
 
 
-async def test_the_sequence_of_the_join_is_the_epoch():
+async def test_the_epoch_number_is_the_sequence_of_the_join_event():
     bench = Bench()
     bench.observe("c2", "capacity")
     epoch = await bench.join()
@@ -117,7 +117,7 @@ async def test_a_newer_join_ends_leadership():
         await watching
 
 
-async def test_older_joins_and_own_retries_do_not_end_leadership():
+async def test_older_joins_and_retries_of_the_agents_own_join_do_not_end_leadership():
     bench = Bench()
     bench.store_join(id="before", uid="home")
     epoch = await bench.join()
@@ -164,7 +164,7 @@ async def test_a_name_is_free_after_its_cluster_was_removed():
     assert (await bench.join(id="two", uid="elsewhere")).number == 2
 
 
-async def test_a_removal_before_the_last_join_does_not_free_the_name():
+async def test_a_cluster_that_rejoined_after_its_removal_keeps_its_name():
     bench = Bench()
     bench.decide(ClusterRemoved(cluster="c1"), based_on=0)
     await bench.join(uid="home")
@@ -196,7 +196,7 @@ async def test_the_agent_of_a_removed_cluster_loses_leadership_and_may_join_agai
     await stopped(watching)
 
 
-async def test_a_removal_decided_before_the_join_was_read_does_not_end_leadership():
+async def test_a_removal_decided_before_the_scheduler_read_the_join_does_not_end_leadership():
     bench = Bench()
     epoch = await bench.join()
     bench.decide(ClusterRemoved(cluster="c1"), based_on=epoch.number - 1)

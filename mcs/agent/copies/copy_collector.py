@@ -20,7 +20,7 @@ from mcs.kubernetes.objects.copies import COPY_KINDS_BY_NAME
 
 # The interval between two garbage collection passes.
 PASS_INTERVAL_S: Final = 10.0
-# One in this many passes checks all namespaces, starting with the first pass.
+# Every Nth garbage collection pass checks all namespaces, starting with the first pass.
 FULL_PASS_EVERY: Final = 30
 
 _logger = logging.getLogger(__name__)
@@ -64,7 +64,8 @@ class CopyCollector:
                 if not self._table.is_used(key)
             }
             for key, uid in unused.items():
-                # Comparing uids gives a copy that was recreated in between two passes of its own.
+                # A copy is deleted only if two consecutive passes find it unused. A recreated copy
+                # has a new uid, so the count starts again for it.
                 if previously_unused.get(key) == uid:
                     self._unused.setdefault(key.source, {})[key] = uid
                     self._on_unused(key.source)
@@ -74,7 +75,7 @@ class CopyCollector:
             previously_unused = unused
 
     async def delete_unused(self, source: str) -> None:
-        """Delete the unused copies from a source, except those that are in use again.
+        """Delete the copies that were found unused for one source, unless they are in use again.
 
         The caller must ensure that no other write to this source's copies runs concurrently.
         Otherwise a delegate could start with a copy that is just being deleted.

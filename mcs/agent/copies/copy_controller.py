@@ -78,7 +78,10 @@ class CopyController:
         context.pods.add_event_handler(self._on_pod)
 
     def subscribe(self, notify: Callable[[str], None]) -> None:
-        """Register a callback that receives the id of a waiting placement to `prepare` again."""
+        """Register a callback for placements that wait for copies and should be checked again.
+
+        The callback receives the placement id, and should cause another call of `prepare`.
+        """
         self._notify = notify
 
     async def run(self) -> None:
@@ -116,8 +119,8 @@ class CopyController:
             if is_new:
                 self._queue.add(placement.source)
             else:
-                # Every attempt, even a failed one, prepares the waiting placements again. Adding
-                # the source at once would therefore repeat a failing attempt without any pause.
+                # After every attempt to fetch the copies, even a failed one, this method is called
+                # again. Without a delay, a failing fetch would be retried in a busy loop.
                 self._queue.add_after(placement.source, RETRY_S)
             return False
         for copy, dependency in zip(copies, dependencies, strict=True):
@@ -131,7 +134,7 @@ class CopyController:
         return self._source_errors.get(placement.source) or next(filter(None, failures), "")
 
     def forget(self, placement: str) -> None:
-        """Release the copies of a placement that has ended."""
+        """Stop counting an ended placement as a user of its copies."""
         self._waiting_since_s.pop(placement, None)
         self._table.release(placement)
 
@@ -145,7 +148,7 @@ class CopyController:
             self._mark_used(event.after, source, placement)
 
     def _mark_used(self, pod: Pod, source: str, placement: str) -> None:
-        """Mark the copies that a delegate's annotation lists as used.
+        """Mark the copies that are listed in a delegate's annotation as being in use.
 
         If the annotation cannot be parsed, all copies from that source in the namespace are kept.
         """
@@ -160,7 +163,8 @@ class CopyController:
         elif dependencies is None:
             self._table.add_user_of_all(placement, source, metadata.namespace)
             _logger.warning(
-                "cannot parse annotation %s of pod %s/%s: keeping the namespace's copies from %s",
+                "cannot parse annotation %s of pod %s/%s: keeping all ConfigMaps and Secrets "
+                "that were copied from cluster %s into the pod's namespace",
                 self._keys.copies,
                 metadata.namespace,
                 metadata.name,
@@ -168,9 +172,9 @@ class CopyController:
             )
 
     async def _sync_source(self, source: str) -> float | None:
-        """Delete the unused copies from one source, and refresh a batch of the others."""
-        # The queue never runs two workers for one source, so these deletions cannot race with the
-        # writes below.
+        """Delete one source's unused copies, and refresh a batch of its copies that are in use."""
+        # The work queue runs only one worker for each source, so deleting unused copies here cannot
+        # race with writing copies below.
         await self._collector.delete_unused(source)
         requested_s, copies = self._clock.monotonic(), self._table.get_source_copies(source)
         since_s = requested_s - POLL_S
@@ -215,7 +219,8 @@ class CopyController:
             try:
                 present |= await self._writer.list(*scope, source)
             except ClusterError:
-                # Without a list, assume that these copies are unchanged.
+                # The existing copies cannot be listed, so assume that no other client has changed
+                # them.
                 listed.discard(scope)
         for key, copy in copies.items():
             copy.requested_s = self._clock.monotonic()
@@ -263,9 +268,10 @@ class CopyController:
                 case ObjectStatus.LATER:
                     return
                 case ObjectStatus.UNKNOWN:
-                    # The source may not have read the placement yet, or the proxy may be gone. The
-                    # next request names another proxy. A waiting delegate keeps waiting, and
-                    # running delegates keep the copy as it is.
+                    # The source does not know the proxy that the request named. It may not have
+                    # read the placement yet, or the proxy may be gone, so the next request names
+                    # another proxy. Until then, waiting delegates keep waiting and running
+                    # delegates keep the current copy.
                     copy.unknown_count += 1
                     if copy.confirmed_s < copy.needed_s:
                         return
@@ -279,7 +285,8 @@ class CopyController:
             return
         copy.failure = ""
         if problem and not absent:
-            # Do not reject the delegate yet, because the permission may still be propagating.
+            # Do not reject the delegate yet, because a new RoleBinding may need a few seconds to
+            # take effect.
             copy.refused_s = requested_s if copy.refused_s is None else copy.refused_s
             if requested_s < copy.refused_s + PERMISSION_WAIT_S:
                 return
@@ -289,7 +296,8 @@ class CopyController:
             _logger.info("%s", problem)
         copy.problem, copy.absent, copy.confirmed_s = problem, absent, requested_s
         if not copy.users:
-            # The last user ended during the request, so the collector must check this namespace.
+            # The last delegate that used this copy ended during the request, so the garbage
+            # collector must check the namespace.
             self._table.namespaces_to_collect.add(key.namespace)
 
 

@@ -15,7 +15,7 @@ _NEVER: Final = float("-inf")
 
 
 class CopyKey(NamedTuple):
-    """The identity of a copy, given as the cluster, namespace, kind and name of its original.
+    """The key of a copy: the source cluster, namespace, kind and name of the original object.
 
     The copy is in the target's namespace of the same name.
     """
@@ -64,7 +64,7 @@ class CopyRecord:
 
     @property
     def proxy(self) -> str:
-        """The uid of a proxy that references the original, or "" if the copy has no users.
+        """The uid of a proxy that references the original object, or "" if no pod uses the copy.
 
         This is the newest user at first. Each time the source does not recognize the proxy, the
         next older user is tried.
@@ -74,9 +74,12 @@ class CopyRecord:
             return ""
         return split_placement(users[-1 - self.unknown_count % len(users)])[0]
 
-    def is_due(self, since_s: float) -> bool:
-        """Return whether to request the object again, if content before `since_s` is stale."""
-        return bool(self.users) and self.confirmed_s < max(since_s, self.needed_s)
+    def is_due(self, stale_before_s: float) -> bool:
+        """Return whether the copy must be refreshed from its source.
+
+        Content that the source last confirmed before `stale_before_s` counts as stale.
+        """
+        return bool(self.users) and self.confirmed_s < max(stale_before_s, self.needed_s)
 
 
 class CopyTable:
@@ -96,7 +99,10 @@ class CopyTable:
     def add_user(
         self, placement: str, source: str, namespace: str, dependencies: Iterable[Dependency]
     ) -> tuple[CopyRecord, ...]:
-        """Record that a placement uses these dependencies, and return their copies in order."""
+        """Record that a placement uses these ConfigMaps and Secrets, and return their copy records.
+
+        The records are in the order of `dependencies`.
+        """
         keys = tuple(CopyKey(source, namespace, item.kind, item.name) for item in dependencies)
         self._used[placement] = keys
         copies = tuple(self._copies[source].setdefault(key, CopyRecord()) for key in keys)
@@ -105,7 +111,7 @@ class CopyTable:
         return copies
 
     def add_user_of_all(self, placement: str, source: str, namespace: str) -> None:
-        """Record that a placement may use any copy of its source in its namespace."""
+        """Protect all copies from a source in one namespace from deletion, for this placement."""
         self._unparsed[placement] = source, namespace
 
     def release(self, placement: str) -> None:

@@ -26,7 +26,8 @@ from mcs.kubernetes.objects.dependencies import CLAIM_TEMPLATE
 from mcs.names import Keys
 from mcs.ports import Cluster, Patch
 
-# An API server message that contains one of these phrases is safe to pass on.
+# API server errors can quote a Secret's content. Errors with one of these phrases never do, so they
+# can be shown to users.
 _SAFE_PHRASES: Final = ("exceeded quota", "cannot create resource", "cannot patch resource")
 
 
@@ -74,12 +75,15 @@ class CopyWriter:
             return f"the target refused the copy of {key.kind} {key.name}: {reason}"
         except ClusterError as error:
             status = f" (HTTP {error.code})" if error.code else ""
-            # `from None` keeps the original message out of tracebacks.
-            raise type(error)(f"cannot write the copy{status}", where=error.where) from None
+            # `from None` keeps the API server's message, which may quote a Secret, out of
+            # tracebacks.
+            raise type(error)(
+                f"cannot write the copy to the target's API server{status}", where=error.where
+            ) from None
         return written.metadata
 
     async def delete(self, key: CopyKey, uid: str = "") -> None:
-        """Delete the copy, unless the target has taken it over or it has another `uid`.
+        """Delete a copy, unless mcs has stopped managing it or its uid differs from `uid`.
 
         Raises:
             ClusterError: The request failed, or the copy has just changed. Try again.
@@ -101,8 +105,8 @@ class CopyWriter:
                 COPY_KINDS_BY_NAME[kind], namespace=namespace, labels=labels
             )
         except (Forbidden, NotFound):
-            # An older Kubernetes lacks this kind, and older mcs manifests grant no access to it. In
-            # both cases, no such copies exist.
+            # Older Kubernetes versions lack ResourceClaimTemplates, and older mcs manifests grant
+            # no access to them. In both cases, no copies of templates exist.
             if kind == CLAIM_TEMPLATE:
                 return {}
             raise
@@ -116,7 +120,7 @@ class CopyWriter:
         return copies
 
     async def _read_copy(self, key: CopyKey) -> Metadata | None:
-        """Return the metadata of the copy, or None if the object belongs to the target."""
+        """Return the metadata of a copy, or None if mcs does not manage the object of that name."""
         existing = await self._cluster.read(
             COPY_KINDS_BY_NAME[key.kind], key.copy_name, namespace=key.namespace
         )

@@ -32,7 +32,10 @@ _logger = logging.getLogger(__name__)
 
 
 class NamespaceAccessController:
-    """A controller that maintains a RoleBinding for `user` in each namespace that opted in."""
+    """A controller that grants the agent access to ConfigMaps and Secrets in opted-in namespaces.
+
+    It maintains one RoleBinding for `user` in each of those namespaces.
+    """
 
     def __init__(self, cluster: Cluster, clock: Clock, user: str) -> None:
         self._cluster = cluster

@@ -22,12 +22,13 @@ from mcs.kubernetes.objects.copies import (
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.projections.ledger import Ledger
 
-# The soft size limit of one response, which both agents hold in memory.
+# The soft size limit of one response. The source and the target each hold a whole response in
+# memory.
 MAX_RESPONSE_BYTES: Final = 4 * 1024 * 1024
 
 
 class ObjectResponder:
-    """A handler for the requests of targets for the ConfigMaps and Secrets of this cluster.
+    """A handler that sends this source's ConfigMaps and Secrets to the targets that request them.
 
     `ledger` holds the placements of this cluster's proxies, which authorize the requests.
     """
@@ -87,7 +88,7 @@ class ObjectResponder:
             try:
                 listed = await self._cluster.list(COPY_KINDS_BY_NAME[kind], namespace=namespace)
             except Forbidden:
-                # Without permission to list them, the objects are read individually.
+                # The agent may not list these objects, so it reads each object by name instead.
                 continue
             for item in listed.items:
                 metadata = item.metadata
@@ -97,7 +98,7 @@ class ObjectResponder:
         return versions
 
     def _is_authorized(self, requester: str, item: ObjectRequest) -> bool:
-        """Return whether a proxy that is placed in the requesting cluster references the object."""
+        """Return whether a proxy placed in the requesting cluster uses the requested object."""
         proxy, latest = self._pods.proxies.get(item.proxy), self._ledger.get_latest(item.proxy)
         if proxy is None or proxy.metadata.namespace != item.namespace:
             return False

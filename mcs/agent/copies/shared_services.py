@@ -1,4 +1,4 @@
-"""Copying of Services to each target that runs pods they select.
+"""Copying of each Service to the targets that run the pods which the Service selects.
 
 A target polls each source whose delegates it runs, because a Service can be created after its pods
 and can change. The source responds with all Services that select pods placed in that target. The
@@ -44,8 +44,9 @@ WORKERS: Final = 64
 # The delay between a change and the next sync, so that a burst of delegates causes one request.
 DEBOUNCE_S: Final = 0.2
 POLL_S: Final = 20.0
-# Each copy takes a cluster IP and a name. The limit for one source in one namespace grows with its
-# pods, because tools such as Kubeflow and JupyterHub create a Service for each pod.
+# The number of Service copies is limited, because each takes a cluster IP and a name. A source gets
+# a base number in each namespace, plus some for each of its pods, because tools such as Kubeflow
+# and JupyterHub create a Service for every pod.
 BASE_COPIES: Final = 16
 COPIES_PER_POD: Final = 4
 
@@ -60,7 +61,7 @@ class ServiceKey(NamedTuple):
 
 
 class SharedService(msgspec.Struct, frozen=True, array_like=True):
-    """A Service that selects pods in the requesting target, as it is sent between agents."""
+    """A Service as a source sends it to a target that runs some of the Service's pods."""
 
     namespace: str
     name: str
@@ -71,7 +72,7 @@ _services_decoder: Final = msgspec.msgpack.Decoder(list[SharedService])
 
 
 class ServiceResponder:
-    """A handler for the requests of targets for the Services that select their delegates.
+    """A handler that sends each target the Services that select the pods placed in that target.
 
     It responds only after `ready` is set. Until then, `services` and `ledger` may be incomplete,
     and a target would delete Services that its pods still use.
@@ -153,7 +154,8 @@ class ServiceController:
             tasks.create_task(self._services.run())
             await self._pods.synced.wait()
             await self._services.synced.wait()
-            # Include sources that have copies but no delegates, to delete what earlier agents left.
+            # Also sync the sources that have Service copies but no delegates, to delete the copies
+            # that earlier agents left behind.
             for source in {*self._running, *(copy.source for copy in self._get_copies().values())}:
                 self._queue.add(source)
             await self._queue.run()
@@ -169,8 +171,9 @@ class ServiceController:
         )
 
     def _on_service(self, _before: _CachedService | None, after: _CachedService | None) -> None:
-        # Sources with delegates are polled. For any other source, this is the only retry of a
-        # deletion that conflicted with a harmless change.
+        # Deleting a Service copy fails with a conflict if another client has just modified the
+        # copy. A source with running delegates is synced periodically, which retries the deletion.
+        # A source without delegates is not, so sync it whenever one of its copies changes.
         if after is not None and after.source and not self._running[after.source]:
             self._queue.add_after(after.source, DEBOUNCE_S)
 
@@ -222,7 +225,7 @@ class ServiceController:
         wanted: Mapping[ServiceKey, ServiceSpec],
         copies: Mapping[ServiceKey, _CachedService],
     ) -> set[ServiceKey]:
-        """Return the Services that may be copied, and warn about the others."""
+        """Return the Services that may be copied, and record warnings for those that may not."""
         pods, counts = Counter(self._running[source].values()), Counter[str]()
         allowed = set()
         # Existing copies come first, so that a new Service never displaces one that is in use.
@@ -255,7 +258,7 @@ class ServiceController:
         try:
             shared = _services_decoder.decode(response)
         except msgspec.DecodeError as error:
-            raise NoAnswer("the response is malformed") from error
+            raise NoAnswer(f"the list of Services from cluster {source} is malformed") from error
         specs = {}
         for service in shared:
             if spec := make_portable_spec(service.spec):
@@ -273,7 +276,8 @@ class ServiceController:
             reason = "a Service with that name already selects other pods. Rename one of the two"
             self._warn(source, key, spec, reason, existing_selector=own_selector)
         elif cached.spec is None or cached.spec.cluster_ip != spec.cluster_ip:
-            # The cluster IP is immutable, so the next pass creates the copy again.
+            # The `clusterIP` field is immutable, so delete the Service copy and let the next sync
+            # create it again.
             if await self._delete(key, cached):
                 self._queue.add_after(source, DEBOUNCE_S)
         elif cached.spec != spec or not cached.has_last_applied:
@@ -303,7 +307,7 @@ class ServiceController:
             self._warn(source, key, spec, error.message)
 
     async def _delete(self, key: ServiceKey, cached: _CachedService) -> bool:
-        """Delete a copy unless it has changed. Return False if the deletion is forbidden."""
+        """Delete a Service copy unless it was just modified. Return False if that is forbidden."""
         try:
             await self._cluster.delete(
                 SERVICES,
@@ -315,7 +319,8 @@ class ServiceController:
         except (NotFound, Conflict):
             # The Service has changed or is gone. The informer will report its new state.
             pass
-        # This happens, for example, after the namespace has stopped accepting delegates.
+        # Deleting a Service copy is forbidden, for example, after its namespace has stopped
+        # accepting delegates.
         except Forbidden as error:
             if key not in self._warned[cached.source]:
                 self._warned[cached.source].add(key)

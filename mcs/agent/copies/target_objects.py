@@ -39,7 +39,10 @@ _LATER: Final = ObjectResponse(ObjectStatus.LATER)
 
 
 class TargetObjects:
-    """The ConfigMaps and Secrets of this target that override a source's of the same name."""
+    """The target's own ConfigMaps and Secrets that delegates get instead of those of the source.
+
+    An object of the target overrides the source's object of the same name.
+    """
 
     def __init__(self, cluster: Cluster, keys: Keys) -> None:
         self._cluster = cluster
@@ -48,14 +51,18 @@ class TargetObjects:
     async def find_overrides(
         self, copies: Mapping[CopyKey, CopyRecord]
     ) -> dict[CopyKey, ObjectResponse]:
-        """Return responses for the copies that this cluster overrides, in the source's format."""
+        """Return the target's own content for each copy whose original the target overrides.
+
+        The content has the same format as a response from the source.
+        """
         scopes = {(key.namespace, key.kind) for key in copies}
         listed = dict(zip(scopes, await asyncio.gather(*map(self._list, scopes)), strict=True))
         overrides = {}
         for key, copy in copies.items():
             versions = listed[key.namespace, key.kind]
             if versions is None:
-                # An override may exist, so the content from the source must not be used yet.
+                # The list failed, so it is unknown whether the target has its own object of this
+                # name. Retry later instead of using the source's content.
                 overrides[key] = _LATER
             elif version := versions.get(key.name):
                 same = version == copy.version
@@ -65,12 +72,16 @@ class TargetObjects:
         return overrides
 
     async def _list(self, scope: tuple[str, str]) -> dict[str, str] | None:
-        """Return the versions of a namespace's overriding objects by name, or None on failure."""
+        """List the objects of one namespace and kind that override objects from a source.
+
+        The result maps their names to their versions. It is None if the list request fails.
+        """
         namespace, kind = scope
         try:
             items = (await self._cluster.list(COPY_KINDS_BY_NAME[kind], namespace=namespace)).items
         except Forbidden:
-            # Writing the copy will be forbidden too, and that error is reported to the user.
+            # If listing is forbidden, writing the copy will be forbidden too, and that error is
+            # reported to the user.
             return {}
         except ClusterError:
             return None
@@ -81,7 +92,7 @@ class TargetObjects:
         }
 
     def _is_override(self, kind: str, metadata: Metadata) -> bool:
-        """Return whether delegates get this object instead of the one from their source.
+        """Return whether this object of the target replaces a source's object of the same name.
 
         A Secret qualifies only if it has the explicit mcs label.
         """

@@ -38,8 +38,8 @@ from mcs.projections.placement import Placement
 from mcs.runtime.log_fields import get_placement_log_fields
 from mcs.runtime.pod_writes import get_pod_key, patch_pod
 
-# How long a request without a response can still take effect. An API server aborts a request after
-# 60 seconds by default (`--request-timeout`).
+# How long a create request without a response can still create the pod. An API server aborts a
+# request after 60 seconds by default (`--request-timeout`).
 IN_FLIGHT_TIMEOUT_S: Final = 65.0
 # How long to wait for the watch to report a write before checking the pod directly.
 WATCH_TIMEOUT_S: Final = 10.0
@@ -78,7 +78,7 @@ class CreateTracker:
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
         self._states: dict[str, CreationState] = {}
-        # The monotonic time at which the latest request without a response failed.
+        # The monotonic time at which each placement's last create request ended without a response.
         self._unanswered: dict[str, float] = {}
 
     def get_state(self, placement: str) -> CreationState:
@@ -91,11 +91,11 @@ class CreateTracker:
         self.mark_unanswered(placement)
 
     def mark_sent(self, placement: str) -> None:
-        """Record that a create request is about to be sent."""
+        """Record that a request to create the placement's delegate is about to be sent."""
         self._states[placement] = CreationState.OPEN
 
     def mark_unanswered(self, placement: str) -> None:
-        """Record that a request got no response, unless the watch already reported the pod."""
+        """Record that a create request got no response, unless the watch has reported the pod."""
         if self._states.get(placement) is CreationState.OPEN:
             self._unanswered[placement] = self._clock.monotonic()
 
@@ -119,12 +119,12 @@ class CreateTracker:
             self._states.pop(placement, None)
 
     def forget(self, placement: str) -> None:
-        """Drop the request state of a placement."""
+        """Forget the state of the create request for a placement."""
         self._states.pop(placement, None)
         self._unanswered.pop(placement, None)
 
     def is_unanswered(self, placement: str) -> bool:
-        """Return whether a request got no response and its outcome is still unknown."""
+        """Return whether a create request got no response and may still create the delegate."""
         return placement in self._unanswered
 
     def get_remaining_s(self, placement: str) -> float:
@@ -136,7 +136,7 @@ class CreateTracker:
 
 
 class DelegateCreator:
-    """The part of the executor that creates delegates and resolves uncertain create requests.
+    """The part of the executor that creates delegates and follows up on unanswered requests.
 
     The executor runs the background tasks of `manifests`, `copies` and `sets`.
     """
@@ -213,7 +213,7 @@ class DelegateCreator:
         return WATCH_TIMEOUT_S
 
     def _prepare_manifest(self, placement: Placement) -> Json | DelegateRejected | CreationBlocker:
-        """Return the delegate manifest, or the reason why it is not ready or is rejected."""
+        """Return the manifest of the delegate, or why the delegate must wait or is rejected."""
         text = self.manifests.get(placement)
         if text is None:
             overdue = self.manifests.get_overdue_message(placement)
@@ -249,8 +249,8 @@ class DelegateCreator:
 
     async def _send(self, placement: Placement, manifest: Manifest) -> CreationOutcome:
         if self.requests.get_state(placement.id) is CreationState.MADE:
-            # The watch reported the pod during the preceding awaits, so an unanswered request took
-            # effect. Sending another one could recreate a delegate that was just deleted.
+            # The watch has just reported the delegate, so an earlier create request without a
+            # response succeeded. Another request could recreate a delegate that was just deleted.
             return 0.0
         self.requests.mark_sent(placement.id)
         try:
@@ -267,7 +267,7 @@ class DelegateCreator:
         return WATCH_TIMEOUT_S
 
     def _handle_error(self, placement: Placement, error: ClusterError) -> CreationOutcome:
-        """Record a failed request. Return a rejection, or raise the error if it is transient."""
+        """Record a failed create request, and return a rejection or re-raise a transient error."""
         if rejections.is_definite_failure(error):
             self.requests.mark_refused(placement.id)
         else:
@@ -281,7 +281,8 @@ class DelegateCreator:
         if placement.wanted:
             return await self.create(placement)
         if placement.in_place and placement.uid not in self._pods.proxies:
-            # The local pod is gone, so a late removal of its gate cannot have any effect.
+            # The local pod is gone, so it does not matter whether the request to remove its
+            # scheduling gate still arrives.
             self.requests.forget(placement.id)
             return 0.0
         if await self._find_name_holder(placement) == placement.id:
@@ -321,7 +322,7 @@ class DelegateCreator:
         return current
 
     async def _find_name_holder(self, placement: Placement) -> str | None:
-        """Return the placement id of the pod that has the delegate's name.
+        """Return the placement id of the existing pod that has the name of this delegate.
 
         The result is "" if that pod is not a delegate, and None if no such pod exists.
         """
@@ -333,14 +334,14 @@ class DelegateCreator:
         return owned.placement if owned else find_local_placement(pod, self._keys) or ""
 
     async def _handle_name_conflict(self, placement: Placement) -> CreationOutcome:
-        """Handle an AlreadyExists response by checking which pod has the name."""
+        """Handle an AlreadyExists error by checking which placement the existing pod belongs to."""
         holder = await self._find_name_holder(placement)
         if holder == placement.id:
             self.requests.mark_created(placement.id)
             return WATCH_TIMEOUT_S
         if holder is None and self.requests.is_unanswered(placement.id):
-            # The earlier unanswered request probably created the pod, which is already gone. It may
-            # have run, so it must not be created again.
+            # An earlier create request without a response probably created the pod, and the pod is
+            # already gone. Its containers may have run, so the pod must not be created again.
             self.requests.mark_vanished(placement.id)
             return 0.0
         self.requests.mark_refused(placement.id)
@@ -352,7 +353,7 @@ class DelegateCreator:
         return self._reject(placement, rejections.reject_name_taken(placement))
 
     def _reject(self, placement: Placement, rejection: DelegateRejected) -> CreationOutcome:
-        """Return the rejection, or a delay while an earlier request can still take effect."""
+        """Return `rejection`, or the seconds to wait if an earlier create may still succeed."""
         if self.requests.get_state(placement.id) is CreationState.MADE:
             return 0.0
         if remaining_s := self.requests.get_remaining_s(placement.id):

@@ -24,7 +24,7 @@ repeated whenever the delay has doubled, because a scheduler of an older version
 
 
 class _Delay(NamedTuple):
-    # The start of the first failed attempt.
+    # The monotonic time at which the first failed attempt to create the delegate started.
     since_s: float
     reported_s: float = float("-inf")
     reported: str = ""
@@ -62,5 +62,5 @@ class CreationDelayTracker:
         )
 
     def forget(self, placement: str) -> None:
-        """Drop the delay of a placement whose delegate was created or never will be."""
+        """Forget the failed attempts of a placement whose delegate was created or never will be."""
         self._delays.pop(placement, None)

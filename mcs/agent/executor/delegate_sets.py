@@ -49,10 +49,10 @@ from mcs.runtime.workqueue import WorkQueue
 
 # How long an evicted delegate still counts as a replica. Its replacement usually arrives sooner.
 REPLACEMENT_WAIT_S: Final = 10.0
-# How long an empty DelegateSet is kept. A create request of a previous agent may still be in flight
-# and name it as the owner.
+# How long a DelegateSet without delegates is kept. A previous agent may still be creating a pod
+# that names the DelegateSet as its owner.
 UNUSED_RETENTION_S: Final = 65.0
-# The first retry delay for the initial list.
+# The first retry delay if the DelegateSets cannot be listed at startup.
 RETRY_S: Final = 1.0
 # How long Kubernetes controllers can take to notice a new CRD. They run discovery every 30 seconds.
 CRD_DISCOVERY_S: Final = 35.0
@@ -70,7 +70,9 @@ class DelegateSetKey(NamedTuple):
 
 
 class _Members:
-    """The delegates of one DelegateSet, and the state of its object. All times are monotonic.
+    """The delegates that belong to one DelegateSet, and the last known state of that resource.
+
+    All times are monotonic.
 
     Attributes:
         lock: Serializes the writes to the object.
@@ -105,8 +107,9 @@ class DelegateSetController:
         self._sets: dict[DelegateSetKey, _Members] = {}
         # The DelegateSet of each placement.
         self._set_keys: dict[str, DelegateSetKey] = {}
-        # Until this time the CRD may be too new for the disruption controller to know it. A set
-        # that is created earlier gets one of its delegates touched after the next discovery.
+        # Until this monotonic time, Kubernetes' disruption controller may not have discovered the
+        # DelegateSet CRD. If a DelegateSet is created before then, one of its delegates is
+        # annotated later, so that the PodDisruptionBudgets are recomputed.
         self._new_until_s = 0.0
         self._warned = False
         self._queue = WorkQueue(
@@ -143,7 +146,9 @@ class DelegateSetController:
     async def add_delegate(
         self, placement: Placement, pod: Metadata, namespace: Namespace
     ) -> list[Json]:
-        """Count a delegate that is about to be created, and return its owner references.
+        """Add a new delegate to its DelegateSet, and return the delegate's owner references.
+
+        Call this method before creating the delegate.
 
         Disruption budgets expect the delegate as soon as this method returns.
 
@@ -179,7 +184,8 @@ class DelegateSetController:
         try:
             await self._write(key, self._sets[key])
         except ClusterError:
-            # The deletion must not wait for the count, so correct it in the background.
+            # A failure to lower the replica count must not block the pod's deletion, so retry the
+            # update in the background.
             self._queue.add(key)
 
     def restore_delegate(self, placement: str) -> None:
@@ -189,7 +195,7 @@ class DelegateSetController:
             self._queue.add(key)
 
     def forget(self, placement: str) -> None:
-        """Drop a placement whose delegate does not exist."""
+        """Stop counting a placement in its DelegateSet, because its delegate does not exist."""
         if key := self._set_keys.pop(placement, None):
             members = self._sets[key]
             del members.wanted[placement]
@@ -217,7 +223,8 @@ class DelegateSetController:
             self._queue.add(key)
         elif members.wanted[placement] and not wanted:
             members.wanted[placement] = False
-            # The executor did not end this delegate, so a replacement is expected.
+            # The delegate was evicted or ended by itself, so its workload will probably replace it.
+            # Keep the replica count for now.
             members.lower_s = self._clock.monotonic() + REPLACEMENT_WAIT_S
             self._queue.add(key)
 
@@ -238,7 +245,7 @@ class DelegateSetController:
     async def _write(
         self, key: DelegateSetKey, members: _Members, new: tuple[str, SourceWorkload] | None = None
     ) -> bool:
-        """Write the replica count, and return whether an existing object changed.
+        """Write the replica count of a DelegateSet, and return whether an existing one changed.
 
         If `new` gives a source and a workload, a missing object is created for them.
         """
@@ -295,7 +302,7 @@ class DelegateSetController:
         return wanted
 
     async def _touch(self, members: _Members) -> None:
-        """Annotate one delegate, so that Kubernetes recomputes the budgets that select it."""
+        """Annotate one delegate to make Kubernetes recompute the pod's PodDisruptionBudgets."""
         assert members.written is not None, "the replica count was written before"
         number = str(members.written.spec.replicas)
         for placement in [id for id, wanted in members.wanted.items() if wanted]:
@@ -322,7 +329,7 @@ class DelegateSetController:
         return None
 
     def _warn_unusable(self, error: ClusterError) -> None:
-        # The CRD may be installed at any later time.
+        # The CRD may be installed at any later time, so treat it as newly installed from now on.
         self._new_until_s = math.inf
         if not self._warned:
             self._warned = True

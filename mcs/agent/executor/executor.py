@@ -91,9 +91,11 @@ class Executor:
         self._delays = CreationDelayTracker(clock)
         self._keys = context.keys
         self._updates = DelegateUpdater(context, creator.manifests)
-        # Placements whose pod deletion the watch has reported. The observer publishes their end.
+        # The placements whose delegate the watch has reported as deleted. The observer publishes
+        # these deletions, so the executor does not.
         self._seen_deleted: set[str] = set()
-        # Placements whose end the executor has published but not yet read back from the log.
+        # The placements for which the executor has published a rejection or deletion that it has
+        # not read back from the log yet.
         self._reported: set[str] = set()
         # Deletions that the API server has accepted but the watch has not reported yet.
         self._deleted: dict[str, DeleteDelegatePod] = {}
@@ -127,7 +129,7 @@ class Executor:
             await self._queue.run()
 
     def _assume_creates_in_flight(self) -> None:
-        """Assume that the previous leader has a create in flight for each withdrawn placement.
+        """Assume that the previous leader may still be creating each withdrawn delegate.
 
         This applies only to placements whose delegate was never seen. A placement that is still
         wanted needs no such assumption, because creating its delegate again resolves the
@@ -159,8 +161,8 @@ class Executor:
             self._deleted.pop(placement, None)
         else:
             self._seen_deleted.discard(placement)
-            # Record this immediately. The pod may be gone again before a worker handles the key,
-            # and it must not be created a second time.
+            # Record immediately that the delegate exists. The pod may be deleted before a worker
+            # reconciles the placement, and it must not be created a second time.
             self._requests.mark_created(placement)
             self._delays.forget(placement)
         self._queue.add(placement)
@@ -183,7 +185,8 @@ class Executor:
                     id,
                 )
             return None
-        # This reason shows while a request is pending. `_step` replaces or removes it.
+        # `/debug/placements` shows this wait reason while an API request is pending. `_step`
+        # replaces or removes it.
         self._waiting[id] = WAITING_FOR_API_SERVER
         try:
             return await self._step(placement, pod)
@@ -223,7 +226,8 @@ class Executor:
                 del self._waiting[id]
                 if pod is None or pod.metadata.uid != placement.uid:
                     return await self._update_or_forget(placement, pod)
-                # The delegate is a local pod, which either moves to a virtual node or stays.
+                # This placement runs as a local pod. Either bind the pod to a virtual node to move
+                # it to another cluster, or keep it local.
                 await move_or_keep_local_pod(
                     self._cluster,
                     self._keys,
@@ -278,7 +282,7 @@ class Executor:
     async def _attempt_creation(
         self, placement: Placement, attempt: Callable[[Placement], Awaitable[CreationOutcome]]
     ) -> float | None:
-        """Run a creation attempt, and return the seconds after which to reconcile again.
+        """Try to create a delegate, and return the seconds until the next reconciliation.
 
         A rejection is published immediately. An error or a blocker is published only if it
         persists.
@@ -309,7 +313,7 @@ class Executor:
 
     def _report(self, placement: Placement, event: DelegateGone | DelegateRejected) -> None:
         # If this process crashes before the event is stored, the next leader publishes the same
-        # one.
+        # event again.
         self._reported.add(placement.id)
         self._waiting[placement.id] = "the report of its end has not reached the log yet"
         self._delays.forget(placement.id)

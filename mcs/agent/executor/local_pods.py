@@ -17,7 +17,7 @@ _logger = logging.getLogger(__name__)
 
 
 async def move_or_keep_local_pod(cluster: Cluster, keys: Keys, pod: Pod, node: str) -> None:
-    """Bind a local pod to the virtual node `node`, or undo the preparations for such a move.
+    """Bind a local pod to the virtual node `node`, or cancel that move if `node` is empty.
 
     Moving takes a patch and then a binding, and kube-scheduler may bind the pod to a real node in
     between. The pod then stays, and a later call with an empty `node` reverts the patch.
@@ -28,7 +28,8 @@ async def move_or_keep_local_pod(cluster: Cluster, keys: Keys, pod: Pod, node: s
     patch = build_relocation_patch(pod, keys) if node else build_cancel_relocation_patch(pod, keys)
     if patch is None:
         return
-    # The pod is gone or kube-scheduler has bound it first. The watch will report that.
+    # Ignore the error if the pod is gone or kube-scheduler has bound it first, because the watch
+    # will report either change.
     with contextlib.suppress(NotFound, Conflict):
         await patch_pod(cluster, pod, patch)
         if node:

@@ -1,4 +1,4 @@
-"""Checks that a delegate may use the objects in the target that its manifest references.
+"""Checks that a delegate is allowed to use the target's objects, such as ServiceAccounts.
 
 The scheduler decides from what the source reports about a pod. The target does not trust that
 report, and checks the manifest itself.
@@ -72,7 +72,7 @@ async def check_references(
 async def check_priority_class(
     cluster: Cluster, objects: ObjectInformer, placement: Placement, spec: Json
 ) -> DelegateRejected | None:
-    """Return a rejection if a remote delegate would get a PriorityClass its source may not use.
+    """Return a rejection if a delegate's source is not allowed to use its PriorityClass.
 
     A class that does not exist is left to the API server, which refuses the pod.
 
@@ -82,7 +82,8 @@ async def check_priority_class(
     if placement.source == placement.target:
         return None
     name = spec.get("priorityClassName")
-    # Most pods name no class. Reading the default class from the cache saves a request for each.
+    # Most pods name no PriorityClass. For those pods, look up the default class in the informer
+    # cache instead of sending a request.
     classes = None if name else objects.get_values(PRIORITY_CLASSES)
     if classes is None:
         listed = await cluster.list(PRIORITY_CLASSES)

@@ -27,7 +27,7 @@ def has_ended(placement: Placement) -> bool:
 
 
 class PlacementRetention:
-    """A tracker of when the ended placements of each pod can be dropped from the ledger.
+    """A tracker that drops each pod's ended placements from the ledger after a retention period.
 
     Create it before the ledger starts reading, so that it misses no event.
     """

@@ -1,4 +1,4 @@
-"""Selection of the implied tolerations that a pod needs in this cluster."""
+"""Selection of the tolerations that mcs adds to a pod, such as those for tainted GPU nodes."""
 
 from __future__ import annotations
 
@@ -15,9 +15,11 @@ from mcs.kubernetes.pods.implied_tolerations import find_implied_tolerations
 
 
 def find_missing_tolerations(
-    context: AgentContext, spec: PodSpec, admitted: Sequence[TolerationSpec] = ()
+    context: AgentContext, spec: PodSpec, admission_tolerations: Sequence[TolerationSpec] = ()
 ) -> list[Json]:
-    """Return the implied tolerations that match a taint which the pod does not tolerate yet.
+    """Return the tolerations to add so that the pod tolerates the taints of this cluster.
+
+    Only tolerations that the pod implies are candidates, for example by requesting a GPU.
 
     Only taints of this cluster's nodes and node pools count. An admission policy of the cluster
     could refuse the pod for a toleration that it does not need.
@@ -25,9 +27,9 @@ def find_missing_tolerations(
     Args:
         context: The context of the agent.
         spec: The spec of the pod.
-        admitted: The tolerations that admission added in the source.
+        admission_tolerations: The tolerations that admission added in the source.
     """
-    implied = find_implied_tolerations(spec, admitted)
+    implied = find_implied_tolerations(spec, admission_tolerations)
     if not implied:
         return []
     taints = {taint for node in context.nodes.real.values() for taint in node.taints}

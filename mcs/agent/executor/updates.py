@@ -44,7 +44,7 @@ class DelegateUpdater:
         self._manifests = manifests
 
     async def update(self, placement: Placement, pod: Pod) -> float | None:
-        """Patch a delegate if the log records a change to its proxy that it does not have yet.
+        """Patch a delegate if its proxy has changed since the delegate was last updated.
 
         Returns:
             The seconds after which to retry, or None if no retry is needed.
@@ -82,15 +82,17 @@ class DelegateUpdater:
             format_meta_time(self._clock.now()),
         )
         if placement.source == placement.target:
-            # Agents of schema 2 created delegates in the source too. They renamed the label keys so
-            # that Services select the pod only once, so those labels must be kept.
+            # Older agents (event schema 2) created a delegate even when the target was the source.
+            # They renamed its label keys so that a Service did not select both the proxy and the
+            # delegate. Keep the labels of such a delegate.
             cast(Json, desired["metadata"])["labels"] = {**(pod.metadata.labels or {})}
         conditions = msgspec.json.decode(text, type=Pod).status.conditions or ()
         if spec := build_spec_patch(pod, desired, self._keys):
             pod = await self._patch(pod, spec)
         if status := build_conditions_patch(pod, conditions, self._keys, at=at):
             pod = await self._patch(pod, status, subresource="status")
-        # This patch records the digest, so it comes last. An interrupted update is then repeated.
+        # The metadata patch records that the delegate is up to date, so it must come last. An
+        # update that is interrupted earlier is then repeated.
         await self._patch(pod, build_metadata_patch(pod, desired, self._keys, digest=digest))
 
     async def _patch(self, pod: Pod, patch: Json, *, subresource: str = "") -> Pod:

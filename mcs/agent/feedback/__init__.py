@@ -1,1 +1,1 @@
-"""Feedback, which binds proxies, mirrors the status of their delegates, and releases them."""
+"""The feedback controller, which binds proxies, copies delegate status, and removes finalizers."""

@@ -1,4 +1,4 @@
-"""The reconciliation loop that keeps the proxies of a source consistent with the log.
+"""The reconciliation loop that updates the proxies of a source according to the event log.
 
 Feedback folds the decisions about this cluster's proxies and the targets' observations of their
 delegates. It binds each proxy, copies its delegate's status to it, records Events, and finally
@@ -65,7 +65,7 @@ from mcs.runtime.workqueue import WorkQueue
 WORKERS: Final = 32
 # The delay of a status update that is not urgent.
 STATUS_DELAY_S: Final = 2.0
-# The longer delay that applies while more than `BURST_THRESHOLD` status updates are pending.
+# The delay of a non-urgent status update while more than `BURST_THRESHOLD` updates are pending.
 BURST_DELAY_S: Final = 10.0
 BURST_THRESHOLD: Final = 10
 # The delay before a write that conflicted is retried.
@@ -73,16 +73,18 @@ CONFLICT_RETRY_S: Final = 1.0
 # A proxy without a decision gets a warning after this time. The first decision normally arrives
 # sooner, even during a large burst.
 NO_DECISION_WARNING_S: Final = 20.0
-# While the log is replayed after a restart, older decisions are not recorded as Events again.
+# When the agent replays the log after a restart, it records no Kubernetes Events for log messages
+# that are older than this.
 MAX_REPLAYED_EVENT_AGE_S: Final = 300.0
-# The state of a deleted proxy is kept for between one and two of these intervals.
+# The interval between checks for deleted proxies. The state of a proxy is dropped at the second
+# check after its deletion.
 CLEANUP_INTERVAL_S: Final = 60.0
 
 _logger = logging.getLogger(__name__)
 
 
 class FeedbackController:
-    """The controller that reconciles the proxies of a source with the log.
+    """The controller that updates the proxies of a source according to the event log.
 
     Create it before the agent starts the log readers and informers, so that it misses no event.
 
@@ -178,7 +180,8 @@ class FeedbackController:
         """Record a log event as a Kubernetes Event on the proxy, if it is relevant to users."""
         match event:
             case PlacementWithdrawn(reason=Cause.PROXY_DELETED):
-                # The user deleted the pod and needs no Event about that.
+                # The user deleted the pod, so an Event about the withdrawn placement would add
+                # nothing.
                 return
             case PodPlaced() if event.in_place:
                 # A local pod becomes an ordinary pod, for which Kubernetes records the Events.
@@ -192,7 +195,7 @@ class FeedbackController:
         self._record_notice(stored, pod, uid, build_announcement(event, placement))
 
     def _relay_delegate_events(self, stored: Stored, event: DelegateReported) -> None:
-        """Record the Events that a target reported for a delegate on its proxy."""
+        """Record on a proxy the Kubernetes Events that the target reported for its delegate."""
         placement = self._placements.ledger.placements.get(event.placement)
         if placement is None or not placement.decided or placement.uid not in self._pods.proxies:
             return
@@ -244,7 +247,7 @@ class FeedbackController:
                 self._queue.add(uid)
 
     def _on_service(self, service: CachedService) -> None:
-        """Requeue the proxies in the namespace of a changed Service, whose selector may be new."""
+        """Requeue all proxies in a changed Service's namespace, since its selector may differ."""
         self._gateway.on_service(service)
         if not self.ready.is_set():
             return
@@ -280,7 +283,10 @@ class FeedbackController:
             return CONFLICT_RETRY_S
 
     async def _apply(self, view: ProxyView) -> float | None:
-        """Perform the steps that a proxy needs, each on the pod that the previous step returned."""
+        """Perform the reconciliation steps that a proxy needs, such as binding or a status update.
+
+        Each step works on the pod that the previous step returned.
+        """
         proxy, uid = view.proxy, view.proxy.metadata.uid
         target = view.latest.target if view.latest is not None else ""
         reachable = is_network_joined(target, self._joined_networks)
@@ -315,12 +321,13 @@ class FeedbackController:
         return None
 
     def _is_obsolete(self, event: RecordedEvent) -> bool:
-        """Return whether a queued Event describes the placement of a proxy that was deleted."""
+        """Return whether a queued Kubernetes Event is about placing a proxy that is now deleted."""
         if event.notice.reason not in PLACEMENT_EVENT_REASONS:
             return False
         proxy = self._writer.get_latest(event.uid)
         if proxy is None:
-            # Before the first list is complete, an unknown proxy may still exist.
+            # Until the pod informer has synced, a proxy that is missing from its cache may still
+            # exist.
             return self.ready.is_set()
         return proxy.metadata.deletion_timestamp is not None
 
@@ -330,7 +337,8 @@ class FeedbackController:
         since_s = self._delayed_since_s.setdefault(uid, now_s)
         burst = len(self._delayed_since_s) > BURST_THRESHOLD
         left_s = since_s + (BURST_DELAY_S if burst else STATUS_DELAY_S) - now_s
-        # Check again after the short delay, because the burst may be over by then.
+        # Wait at most `STATUS_DELAY_S` before checking again, because the burst of updates may be
+        # over by then.
         return min(left_s, STATUS_DELAY_S)
 
     async def _warn_about_undecided(self) -> None:
@@ -353,7 +361,7 @@ class FeedbackController:
                         self._queue.add(uid)
 
     async def _forget_deleted(self) -> None:
-        """Periodically drop the state of proxies that were absent in two consecutive passes.
+        """Periodically forget deleted proxies, once two consecutive checks have not found them.
 
         One pass is not enough, because a decision about a new proxy can arrive before its watch
         event.

@@ -31,14 +31,14 @@ from mcs.runtime.timestamps import format_meta_time
 
 
 class ExpectedStart(NamedTuple):
-    """The forecast start of a proxy, as a Unix time and as a message for the user."""
+    """The time at which a waiting pod is expected to start, as a Unix time and as a message."""
 
     likely_s: float
     text: str
 
 
 class ProxyViews:
-    """The decisions and forecasts for the proxies of a source, combined with its ledger.
+    """The scheduler's decisions and start time forecasts for each proxy of this source.
 
     Attributes:
         ignored: The uids of the proxies that have waited too long for a first decision.
@@ -63,7 +63,8 @@ class ProxyViews:
         if forecast.likely_s is None:
             return previous is not None
         likely_s = now_s + forecast.likely_s
-        # Ignore changes below one minute or a quarter of the wait, because each costs a write.
+        # Ignore a new forecast that differs by less than a minute or a quarter of the remaining
+        # wait, because each change costs a status update.
         if previous is not None and abs(likely_s - previous.likely_s) < max(
             60, forecast.likely_s / 4
         ):
@@ -76,7 +77,9 @@ class ProxyViews:
         return True
 
     def apply(self, event: Decision | Observation, placement: Placement | None) -> str:
-        """Fold an event after the ledger has folded it, and return its proxy's uid or "".
+        """Apply a log event, and return the uid of the affected proxy or "" if there is none.
+
+        The ledger must have applied the event first.
 
         A deferral applies until the next placement. Evictions and releases are final.
         """
@@ -105,7 +108,7 @@ class ProxyViews:
         return event.uid
 
     def _restate(self, event: PlacementRestated) -> None:
-        """Fold the eviction or release that a compaction carried over from the trimmed log."""
+        """Record a proxy's eviction or release from an event that a compaction has restated."""
         if event.evicted:
             self._evicted.add(event.uid)
         if event.intent == Intent.RELEASED:
@@ -136,7 +139,7 @@ class ProxyViews:
         )
 
     def is_target_lost(self, placement: Placement) -> bool:
-        """Return whether the target is a remote cluster that is lost or was since removed."""
+        """Return whether a remote placement's target is lost, or was removed after placing."""
         target, status = placement.target, self._cluster_status
         removal = status.removed.get(target)
         removed = removal is not None and placement.decided < removal.sequence
@@ -154,7 +157,7 @@ class ProxyViews:
         }
 
     def forget(self, uid: str) -> None:
-        """Drop the entries of a deleted proxy."""
+        """Forget the placements, decisions and forecast of a deleted proxy."""
         self._ledger.forget(uid)
         self._deferred.pop(uid, None)
         self._released.pop(uid, None)

@@ -1,4 +1,4 @@
-"""Writes to proxies, with a cache of each result until the watch reports it.
+"""Updates to proxies on the API server, with a cache of updated pods until the watch catches up.
 
 The cache lets feedback always compare against the latest state. A delayed watch event causes no
 second write, and a change by another client is still corrected.
@@ -48,7 +48,8 @@ class ProxyWriter:
         self._pods = pods
         self._keys = keys
         self._clock = clock
-        # The results of writes that the informer has not seen yet, by uid.
+        # The updated proxies that the API server returned and the informer has not seen yet, by
+        # uid.
         self._written: dict[str, Pod] = {}
         # The monotonic time at which this process deleted each proxy, by uid.
         self._deleted: dict[str, float] = {}
@@ -60,24 +61,25 @@ class ProxyWriter:
             return None
         return self._written.get(uid) or self._pods.proxies.get(uid)
 
-    def on_pod(self, uid: str, after: Pod | None) -> None:
-        """Drop the cached write once the watch has caught up. `after` is None for a deletion."""
+    def on_pod(self, uid: str, pod: Pod | None) -> None:
+        """Handle a watch event by dropping the cached pod, unless the cached pod is newer.
+
+        `pod` is the pod from the event, or None for a deletion.
+        """
         written = self._written.get(uid)
-        if after is None or (
-            written is not None and _parse_version(after) >= _parse_version(written)
-        ):
+        if pod is None or (written is not None and _parse_version(pod) >= _parse_version(written)):
             self._written.pop(uid, None)
-        if after is None:
+        if pod is None:
             self._deleted.pop(uid, None)
 
     def forget(self, uid: str) -> None:
-        """Drop the cached write for a proxy, so that the informer's state is used again."""
+        """Drop the cached result of a proxy's last update, so that the informer's copy is used."""
         self._written.pop(uid, None)
 
     def build_patch(
         self, step: ProxyStep, proxy: Pod, *, reachable: bool, unready: Condition | None = None
     ) -> Json | None:
-        """Return the status patch for a step, or None if the status needs no change.
+        """Return a proxy's status patch for a reconciliation step, or None if nothing changes.
 
         Args:
             step: The reconciliation step.
@@ -120,7 +122,7 @@ class ProxyWriter:
                 assert_never(step)
 
     async def write(self, step: ProxyStep, proxy: Pod, patch: Json | None) -> Pod:
-        """Perform a step with its status patch, and return the new state of the proxy.
+        """Apply one reconciliation step to a proxy on the API server, and return the updated pod.
 
         Raises:
             NotFound: The proxy is gone.
@@ -171,11 +173,12 @@ class ProxyWriter:
             self._deleted[uid] = self._clock.monotonic()
 
     def _remember(self, before: Pod, after: Pod) -> Pod:
-        """Cache the result of a write, unless the watch has already reported it or a deletion."""
+        """Cache an updated proxy, unless the watch has already reported its update or deletion."""
         uid = before.metadata.uid
         cached = self._pods.proxies.get(uid)
-        # A binding does not return the pod, so `after` then has the old resourceVersion. `cached is
-        # before` detects that the watch has reported nothing since.
+        # After a binding, `after` still has the old resourceVersion, because the API server does
+        # not return the bound pod. In that case, `cached is before` shows that the watch has not
+        # reported the binding yet.
         if cached is not None and (
             _parse_version(cached) < _parse_version(after) or cached is before
         ):
@@ -184,6 +187,6 @@ class ProxyWriter:
 
 
 def _parse_version(pod: Pod) -> int:
-    """Return a pod's resourceVersion as a number, which is ordered within a kind (KEP 5504)."""
+    """Return a pod's resourceVersion as an integer, which grows with each change (KEP 5504)."""
     text = pod.metadata.resource_version
     return int(text) if text.isdigit() else 0

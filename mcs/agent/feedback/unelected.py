@@ -1,4 +1,4 @@
-"""Warnings for pods that are configured for mcs but were not elected.
+"""Warnings for pods that have mcs settings but that the webhook did not turn into proxies.
 
 Such a pod has an mcs annotation or names the mcs scheduler, but the webhook did not see it or did
 not change it when it was created. Each pod gets an Event with the cause and the remedy. If it waits
@@ -22,14 +22,17 @@ from mcs.runtime.pod_writes import patch_pod
 from mcs.runtime.timestamps import format_meta_time
 from mcs.runtime.workqueue import WorkQueue
 
-# The number of pods to remember. A pod that was dropped may get its Event a second time.
+# How many pods are remembered as already warned about. A pod that is dropped from this record may
+# get the same warning Event again.
 MAX_REMEMBERED_PODS: Final = 10_000
 # The retry delay after a conflict.
 RETRY_S: Final = 1.0
 
 
 class UnelectedPodReporter:
-    """A controller that records once on each unelected pod why it was not elected.
+    """A controller that warns about pods that have mcs settings but did not become proxies.
+
+    Each pod gets one Event that explains why it was not elected.
 
     Create it before the pod informer starts, so that it misses no event.
     """
@@ -74,7 +77,10 @@ class UnelectedPodReporter:
         return None
 
     def _has_finalizer(self, pod: Pod) -> bool:
-        """Return whether the pod kept the mcs finalizer after another client removed its gate."""
+        """Return whether a pod still has the mcs finalizer, although it is not a proxy.
+
+        This happens when another client removes the pod's scheduling gate.
+        """
         return self._keys.finalizer in (pod.metadata.finalizers or ())
 
     async def _remove_finalizer(self, pod: Pod) -> bool:
@@ -85,7 +91,8 @@ class UnelectedPodReporter:
             try:
                 await patch_pod(self._cluster, pod, patch or {}, "status")
             except Conflict:
-                # If another pod has taken the name, there is nothing left to retry.
+                # The patch conflicted. Retry it, unless the pod was replaced by a new pod with the
+                # same name.
                 current = await self._cluster.get(PODS, meta.name, namespace=meta.namespace)
                 return current.metadata.uid != meta.uid
         return True

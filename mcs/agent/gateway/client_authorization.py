@@ -28,7 +28,7 @@ _HAS_ADDRESS: Final = "spec.hostNetwork!=true,status.phase!=Succeeded,status.pha
 
 
 class ClientAuthorizer:
-    """A check of gateway clients against the NetworkPolicies that select a proxy.
+    """An authorizer that applies a proxy's NetworkPolicies to the clients of the gateway.
 
     Wait for `synced` before using it.
     """
@@ -49,7 +49,10 @@ class ClientAuthorizer:
         await self._policies.run()
 
     async def is_allowed(self, address: str, proxy: Pod, port: int, *names: str) -> bool:
-        """Return whether the client at `address` may connect to a pod's port with these `names`."""
+        """Return whether NetworkPolicies let the client at `address` connect to a proxy's port.
+
+        `names` are the names of that container port, which a policy may use instead of the number.
+        """
         meta = proxy.metadata
         policies = self._policies.objects.get(meta.namespace, {}).values()
         applicable = select_isolating_policies(policies, meta.labels or {})
@@ -60,7 +63,10 @@ class ClientAuthorizer:
         )
 
     async def _get_client(self, address: str) -> IngressClient:
-        """Return the client behind an address. Concurrent connections share one lookup."""
+        """Return the pod and labels of the client at an IP address, using a short-lived cache.
+
+        Concurrent connections share one lookup.
+        """
         now_s = self._clock.monotonic()
         entry = self._cache.get(address)
         if entry is None or entry[0] <= now_s:

@@ -54,18 +54,22 @@ from mcs.runtime.workqueue import WorkQueue
 WORKERS: Final = 8
 # The delay between a change and the next sync, so that a burst of pods causes only one sync.
 DEBOUNCE_S: Final = 0.2
-# The delay before a route is probed after a failed connection. The pod may have just exited, and
-# probing it would mark the route as broken for all other pods.
+# After a failed connection, wait this long before testing connectivity to the target. The pod may
+# have just exited, and a failed test would mark all pods of its namespace in that target as
+# unreachable.
 PROBE_DELAY_S: Final = 2.0
 # How long a stopping agent tries to delete its EndpointSlices, which point to its address.
 SHUTDOWN_TIMEOUT_S: Final = 2.0
-# The delay before a failed probe or sync is retried. The target's agent may just be starting.
+# The delay before a failed connectivity test or EndpointSlice update is retried. The target's agent
+# may just be starting.
 RETRY_S: Final = 10.0
-# The limit for all connections. It is half of what a target serves, to leave some for kubectl.
+# The maximum number of connections through the gateway. It is half of what a target accepts, which
+# leaves connections for `kubectl logs` and `exec`.
 MAX_CONNECTIONS: Final = 256
 # The limit for the connections to one pod.
 MAX_POD_CONNECTIONS: Final = 64
-# The lower limit for one pod once half of all connections are in use, so that others get some.
+# The limit for connections to one pod while at least half of `MAX_CONNECTIONS` are in use. It is
+# lower, so that one pod cannot take all remaining connections.
 MAX_POD_CONNECTIONS_WHEN_BUSY: Final = 8
 # The bandwidth limit for one pod in bytes per second, for both directions together.
 POD_BYTES_PER_SECOND: Final = 4 * 1024 * 1024
@@ -84,7 +88,10 @@ class GatewayRoute(NamedTuple):
 
 
 class _Listeners(NamedTuple):
-    """The gateway's port for each port of a Service. Closing `stack` stops the listeners."""
+    """The ports on which the gateway listens for one Service, one for each Service port.
+
+    Closing `stack` stops the listeners.
+    """
 
     ports: dict[ServicePort, int]
     stack: AsyncExitStack
@@ -130,13 +137,14 @@ class ServiceGateway:
         self._limiter = BandwidthLimiter(context.clock, TOTAL_BYTES_PER_SECOND)
         # The remote pods by namespace and uid.
         self._pods: defaultdict[str, dict[str, _RemotePod]] = defaultdict(dict)
-        # The result of each route's last probe: the error message, or "" if the route works.
+        # The result of the last connectivity test for each namespace and target: the error message,
+        # or "" on success.
         self._route_errors: dict[GatewayRoute, str] = {}
         self._listening: dict[ServiceKey, _Listeners] = {}
-        # The ports in the EndpointSlices of a previous agent. Nodes may still send traffic for
-        # those Services there, so other Services must not get these ports.
+        # The gateway ports that a previous agent assigned to Services. Nodes may still send those
+        # Services' traffic to the old ports, so the ports must not be assigned to other Services.
         self._inherited_ports = set[int]()
-        # The Services whose EndpointSlice is written.
+        # The Services for which the gateway currently provides an EndpointSlice.
         self._offered = set[ServiceKey]()
         self._queue = WorkQueue(self._sync_service, context.clock, name="gateway", workers=WORKERS)
         self._slices = EndpointSliceWriter(context, self._queue.add)
@@ -188,8 +196,8 @@ class ServiceGateway:
             if reason:
                 return build_unreachable_condition(name, target, reason)
             if reason is None or key not in self._offered:
-                # The route is not set up yet. A pod that is already ready stays ready, so that a
-                # change of leader does not disturb it.
+                # The gateway is still connecting to the target. A pod that is already ready stays
+                # ready, so that a new leading agent does not make it unready.
                 return None if is_ready(proxy) else build_connecting_condition(name, target)
         return None
 
@@ -214,7 +222,7 @@ class ServiceGateway:
                 self.on_service(served)
 
     def _needs_gateway(self, pod: Pod) -> bool:
-        """Return whether a proxy is running in a cluster that only the gateway can reach."""
+        """Return whether a proxy's delegate runs in a cluster whose pod network is unreachable."""
         node = pod.spec.node_name or ""
         return (
             is_virtual_node_name(node)
@@ -245,7 +253,7 @@ class ServiceGateway:
                     yield remote
 
     def _list_available_pods(self, key: ServiceKey) -> list[_RemotePod]:
-        """Return the ready remote pods of a Service that have a working route."""
+        """Return a Service's remote pods that are ready and that the gateway can connect to."""
         pods = self._find_pods(key) if self._get_ports(key) else ()
         return [
             remote
@@ -254,7 +262,7 @@ class ServiceGateway:
         ]
 
     async def _probe(self, route: GatewayRoute) -> float | None:
-        """Test a route by opening one connection to one of its pods.
+        """Test connectivity to one namespace of a target by connecting to one remote pod in it.
 
         After a failure, the next probe uses another pod, because the cause may be just one node.
         """
@@ -283,11 +291,13 @@ class ServiceGateway:
             number = _resolve_target_port(port, remote.pod) or port.port
             await (await connect_to_pod(self._streams, route.target, remote.pod, number)).close()
             reason = ""
-        # The target's agent is busy or stopping, which says nothing about the route.
+        # The target's agent is only busy or stopping, so keep the previous test result and try
+        # again later.
         except Refused:
             return RETRY_S
         except Unavailable as error:
-            # Remove the pod name, because the message is shown on all pods of the route.
+            # Remove the tested pod's name from the error, because the message is shown on all pods
+            # of this namespace in the target.
             reason = str(error).replace(f' "{remote.pod.metadata.name}"', "")
             remote.turn = next(self._turns)
         if self._route_errors.get(route) != reason:
@@ -306,7 +316,7 @@ class ServiceGateway:
             self._changed(remote.pod.metadata.uid)
 
     async def _sync_service(self, key: ServiceKey) -> float | None:
-        """Keep an EndpointSlice for a Service as long as the gateway reaches one of its pods."""
+        """Maintain a Service's EndpointSlice while the gateway reaches any of its remote pods."""
         pods = [*self._find_pods(key)]
         if self._get_ports(key):
             for route in {remote.route for remote in pods} - self._route_errors.keys():
@@ -329,7 +339,10 @@ class ServiceGateway:
         return None
 
     async def _expose(self, key: ServiceKey) -> bool:
-        """Listen for a Service and write its EndpointSlice. Return False to request a retry."""
+        """Open the gateway ports of a Service and write its EndpointSlice.
+
+        Returns False if the caller must retry.
+        """
         assert self._servers is not None, "pods are tracked only if the gateway can listen"
         service = self._services.objects[key.namespace][key.name]
         listening, ports = self._listening.get(key), list_forwardable_ports(service.spec)
@@ -389,7 +402,8 @@ class ServiceGateway:
         if number is None:
             raise Unavailable(f"pod {remote.pod.metadata.name} has no port {port.target_port}")
         names = [name for name, other in get_named_ports(remote.pod).items() if other == number]
-        # Count the connection before the first `await`, so that concurrent ones respect the limits.
+        # Count the connection before the first `await`, so that concurrent connections cannot
+        # exceed the limits.
         remote.connections += 1
         self._connections += 1
         try:

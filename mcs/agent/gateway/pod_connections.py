@@ -74,13 +74,14 @@ class BandwidthLimiter:
     def __init__(self, clock: Clock, rate: float) -> None:
         self._clock = clock
         self._rate = rate
-        # The time at which all bytes so far would have been sent at exactly this rate.
+        # The monotonic time at which the bytes transferred so far would have finished if they had
+        # been sent at exactly `rate`.
         self._until_s = 0.0
 
-    async def consume(self, size: int) -> None:
-        """Account for `size` transferred bytes, and wait if the rate is exceeded."""
+    async def consume(self, size_bytes: int) -> None:
+        """Account for `size_bytes` transferred bytes, and wait if the rate is exceeded."""
         now_s = self._clock.monotonic()
-        self._until_s = max(self._until_s, now_s) + size / self._rate
+        self._until_s = max(self._until_s, now_s) + size_bytes / self._rate
         if (wait_s := self._until_s - now_s - BURST_S) > 0:
             await self._clock.sleep(wait_s)
 

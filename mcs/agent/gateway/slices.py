@@ -66,7 +66,8 @@ class EndpointSliceWriter:
             except AlreadyExists:
                 return False
         elif cached.spec.address_type != spec.address_type:
-            # The address type is immutable, so the retry has to create a new slice.
+            # The `addressType` field is immutable, so delete the EndpointSlice and let the retry
+            # create it again.
             await self.delete(key)
             return False
         elif cached.spec != spec:
@@ -82,7 +83,8 @@ class EndpointSliceWriter:
         """Delete the gateway's EndpointSlice of a Service, if it exists."""
         if cached := self._get_cached(key):
             name = make_slice_name(key.name)
-            # The cache is stale. The watch event will trigger another sync.
+            # NotFound or Conflict means that the informer cache is stale. The next watch event
+            # triggers another sync.
             with contextlib.suppress(NotFound, Conflict):
                 await self._cluster.delete(
                     ENDPOINT_SLICES, name, namespace=key.namespace, uid=cached.uid

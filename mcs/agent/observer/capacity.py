@@ -34,7 +34,7 @@ from mcs.quantities import Resources
 
 
 class CapacityReporter:
-    """A reporter of the cluster's nodes, their usage by other pods, and its autoscaling pools.
+    """A reporter of the cluster's nodes, node pools, and requests of pods not managed by mcs.
 
     Args:
         publisher: Appends the events to the log.
@@ -73,7 +73,7 @@ class CapacityReporter:
         self._published_pools.clear()
 
     def complete(self) -> None:
-        """Finish a resync by publishing the node pools, whose sizes are only final now."""
+        """Finish a resync by publishing the node pools, after all their nodes have been counted."""
         self._resynced = None
         self._flush_columns()
         self._columns = None
@@ -96,7 +96,10 @@ class CapacityReporter:
         return [taint for pool in self._autoscaling_pools.values() for taint in pool.taints]
 
     def set_autoscaling_pools(self, pools: Iterable[NodePoolObserved]) -> None:
-        """Replace the discovered autoscaling pools. Declared pools take precedence over them."""
+        """Update the list of autoscaling node pools that were discovered in the cluster.
+
+        A pool that the operator declared takes precedence over a discovered pool of the same name.
+        """
         before, self._autoscaling_pools = (
             self._autoscaling_pools,
             {pool.name: pool for pool in pools} | self._declared_pools,
@@ -120,14 +123,15 @@ class CapacityReporter:
             self._update_pool_sizes(before, after)
 
     def on_usage(self, before: PodObserved | None, after: PodObserved | None) -> None:
-        """Handle a change to the node or the requests of a pod that mcs does not manage."""
+        """Handle a change in the node or resource requests of a pod that mcs does not manage."""
         pod = after or before
         assert pod is not None, "a pod event has an old or a new state"
         is_pending = after is not None and not after.node
         self._on_bound_pod(
             before if before and before.node else None, None if is_pending else after
         )
-        # This may publish a held node, so it must come after publishing the pod that fills it.
+        # Updating the Pending pods may publish a new node that was held back for this pod. The
+        # pod's binding must be published first, or the node would look empty.
         self.new_nodes.set_waiting(pod.uid, pod.requests if is_pending else None)
 
     def _on_bound_pod(self, before: PodObserved | None, after: PodObserved | None) -> None:
@@ -143,7 +147,7 @@ class CapacityReporter:
             self._publish_usage(after)
 
     def _add_to_resync(self, key: str) -> bool:
-        """Mark a node or pod as part of the running resync, and return whether it was missing."""
+        """Mark a node or pod as published in the current resync. Return True the first time."""
         if self._resynced is None or key in self._resynced:
             return False
         self._resynced.add(key)

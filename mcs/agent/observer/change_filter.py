@@ -15,7 +15,8 @@ from mcs.agent.observer.throttle import Throttle
 from mcs.events.observations import Observation
 
 _encoder: Final = msgspec.json.Encoder()
-# A short digest is enough, because an event is compared only with its own predecessor.
+# A short digest is enough, because an event is compared only with the previous event about the same
+# object.
 _DIGEST_BYTES: Final = 8
 
 
@@ -45,7 +46,7 @@ class ChangeFilter:
         self,
         key: str,
         event: Observation,
-        stable: Observation | None = None,
+        stable_fields: Observation | None = None,
         *,
         urgent: bool = False,
     ) -> bool:
@@ -54,29 +55,29 @@ class ChangeFilter:
         Args:
             key: Identifies the observed object.
             event: The current observation of the object.
-            stable: The event without the fields that some controllers update constantly. If only
-                those fields have changed, the event is throttled.
+            stable_fields: The event without the fields that some controllers update constantly. If
+                only those fields have changed, the event is throttled.
             urgent: Whether to bypass the throttle.
         """
         full_digest, previous = _fingerprint(event), self._published.get(key, (b"", b""))
         if full_digest == previous[0]:
             return False
-        stable_digest = _fingerprint(stable or event)
+        stable_digest = _fingerprint(stable_fields or event)
         if stable_digest == previous[1] and not urgent and not self._throttle.try_acquire(key):
             return False
         self._published[key] = full_digest, stable_digest
         self._publisher.offer(self.channel, event)
         return True
 
-    def forget(self, key: str, last: Observation | None = None) -> None:
-        """Drop a key, and publish the final event `last` if the object was published before.
+    def forget(self, key: str, final_event: Observation | None = None) -> None:
+        """Forget a deleted object, and publish `final_event` if the object was published before.
 
         An object that the current resync has not published needs no final event. Readers drop it
         when the resync completes.
         """
         self._throttle.forget(key)
-        if self._published.pop(key, None) is not None and last is not None:
-            self._publisher.offer(self.channel, last)
+        if self._published.pop(key, None) is not None and final_event is not None:
+            self._publisher.offer(self.channel, final_event)
 
     def has(self, key: str) -> bool:
         """Return whether an event with this key was published since the last reset."""

@@ -1,4 +1,4 @@
-"""The `delegate.<source>` channels: the state and the end of each delegate in this cluster."""
+"""The `delegate.<source>` channels, which report the status and deletion of each delegate."""
 
 from __future__ import annotations
 
@@ -92,20 +92,20 @@ class DelegateReporter:
                 )
                 self._publish_gone(source, placement.id, seen, end)
 
-    def set_problem(self, owner: DelegateOwner, problem: str) -> None:
-        """Publish why a delegate cannot start, or clear the reason if `problem` is empty.
+    def set_problem(self, owner: DelegateOwner, message: str) -> None:
+        """Publish why a delegate cannot start, or clear the reason if `message` is empty.
 
         A generic timeout message never replaces a more specific reason.
         """
         pod = self._pods.delegates.get(owner.placement)
         previous = self._problems.get(owner.placement, "")
-        if pod is None or previous == problem or (previous and problem.endswith(_TIMEOUT_SUFFIX)):
+        if pod is None or previous == message or (previous and message.endswith(_TIMEOUT_SUFFIX)):
             return
-        self._problems[owner.placement] = problem
+        self._problems[owner.placement] = message
         self._publish(owner, pod)
 
     def set_refused(self, owner: DelegateOwner, reason: str) -> None:
-        """Publish why the autoscaler adds no node for a delegate, or clear that with ""."""
+        """Publish why the autoscaler will not add a node for a delegate. "" clears the reason."""
         pod = self._pods.delegates.get(owner.placement)
         if pod is not None and self._refusals.get(owner.placement, "") != reason:
             self._refusals[owner.placement] = reason
@@ -166,7 +166,7 @@ class DelegateReporter:
         return msgspec.structs.replace(observed, requests=requests) if devices else observed
 
     def _with_scale_up_status(self, observed: DelegateObserved) -> DelegateObserved:
-        """Return an unbound delegate's observation with the scale-up status as its problem."""
+        """Add to an unbound delegate's observation that it awaits a new node or was refused one."""
         if refusal := self._refusals.get(observed.placement):
             return msgspec.structs.replace(observed, problem=refusal, refused=True)
         placement = self._placements.ledger.placements.get(observed.placement)
@@ -204,7 +204,7 @@ class DelegateReporter:
 
 
 def _classify_end(phase: str, *, started: bool, deleting: bool) -> End:
-    """Return how a delegate ended, based on its last known state.
+    """Return whether a delegate succeeded, failed or was deleted, from its last known state.
 
     A pod that is deleted before it starts also gets the phase Failed, but counts as deleted here.
     """

@@ -21,7 +21,7 @@ from mcs.ports import Clock, Cluster
 from mcs.runtime.workqueue import WorkQueue
 
 RETRY_S: Final = 2.0
-# The overall polling rate for missing objects, regardless of how many there are.
+# The maximum number of requests per second for polling all missing objects together.
 POLLS_PER_SECOND: Final = 20
 WORKERS: Final = 8
 
@@ -43,7 +43,7 @@ class ObjectKey(NamedTuple):
 
 
 class MissingObjectTracker:
-    """A tracker of which objects that proxies reference are missing from this cluster.
+    """A tracker of the objects, such as Secrets, that proxies reference but that do not exist.
 
     `notify` is called with the uid of a proxy whenever its result from `get_missing` may have
     changed.
@@ -56,7 +56,8 @@ class MissingObjectTracker:
         self._users: dict[ObjectKey, dict[str, None]] = {}
         # The result of each lookup. None means missing, and no entry means not yet looked up.
         self._found: dict[ObjectKey, Object | None] = {}
-        # This event is set and replaced whenever a lookup finishes or becomes unnecessary.
+        # This `asyncio.Event` wakes `wait_for_lookups`. It is set and replaced whenever a lookup
+        # finishes or becomes unnecessary.
         self._progress = asyncio.Event()
         self._queue = WorkQueue(
             self._look_up,
@@ -70,7 +71,10 @@ class MissingObjectTracker:
     def get_missing(
         self, uid: str, namespace: str, dependencies: Sequence[Dependency]
     ) -> tuple[Dependency, ...] | None:
-        """Track a proxy's dependencies and return the missing ones, or None until that is known."""
+        """Return the objects that a proxy references but that do not exist, and keep polling them.
+
+        The result is None until all of the objects have been looked up.
+        """
         needed = {
             ObjectKey(item.kind, namespace, item.name): item
             for item in dependencies
@@ -149,10 +153,14 @@ class MissingObjectTracker:
             if key not in self._found:
                 _logger.warning("no permission to read %s, assuming that it exists: %s", key, error)
             return Object()
-        # Only templates are needed later. The content of other objects is not kept in memory.
+        # Keep the content only of ResourceClaimTemplates, which determine device requests. For
+        # other kinds, it is enough to know that the object exists.
         return found if kind is CLAIM_TEMPLATES else Object()
 
 
 def _is_final(key: ObjectKey, found: Object | None) -> bool:
-    """Return whether polling can stop: the object exists and, if it is a template, was read."""
+    """Return whether polling for an object can stop because the object was found.
+
+    A ResourceClaimTemplate counts as found only once its content has been read.
+    """
     return found is not None and (key.kind != CLAIM_TEMPLATE or isinstance(found, ClaimTemplate))

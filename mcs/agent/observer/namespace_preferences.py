@@ -16,7 +16,9 @@ _MAX_WARNED: Final = 10_000
 
 
 class NamespacePreferences:
-    """A reader of the `prefer` annotation that warns on each affected pod if it is malformed.
+    """A reader of the default cluster preferences in a Namespace's `prefer` annotation.
+
+    If the annotation is malformed, each affected pod gets a warning.
 
     The caller must run `namespaces` and `recorder`.
     """

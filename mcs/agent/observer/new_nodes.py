@@ -31,7 +31,7 @@ _PodRequests = tuple[tuple[str, int], ...]
 
 
 class NewNodeBuffer:
-    """A buffer that holds back each new node until no Pending pod fits on it."""
+    """A buffer that delays publishing a new node until the Pending pods that fit it are bound."""
 
     def __init__(
         self, clock: Clock, usage: NodeRequestTotals, publish: Callable[[NodeObserved], None]
@@ -46,7 +46,7 @@ class NewNodeBuffer:
         self._timeouts = WorkQueue(self._release_after_timeout, clock, name="new nodes", workers=1)
 
     async def run(self) -> None:
-        """Publish the nodes that reach the time limit of their hold, until cancelled."""
+        """Publish each delayed node after `MAX_HOLD_S` at the latest, until cancelled."""
         await self._timeouts.run()
 
     def set_waiting(self, uid: str, requests: Resources | None) -> None:
@@ -69,7 +69,7 @@ class NewNodeBuffer:
                     self._release(node.name)
 
     def hold_if_awaited(self, before: NodeObserved | None, after: NodeObserved) -> bool:
-        """Hold back a node update if it lets a Pending pod fit for the first time.
+        """Delay publishing a node update that adds capacity which a Pending pod is waiting for.
 
         Returns:
             True if the caller must not publish the node, because this object has published it or
@@ -82,16 +82,17 @@ class NewNodeBuffer:
             self._release(after.name)
             return held
         if not held:
-            # A Pending pod fitted before and no taint was removed, so this is not new capacity.
+            # A Pending pod already fit on the node before this update, and no taint was removed.
+            # The update adds no capacity that the pod was waiting for, so do not delay it.
             if before and {*before.taints} <= {*after.taints} and self._is_awaited(before):
                 return False
             self._held[after.name] = after
             self._timeouts.add_after(after.name, MAX_HOLD_S)
         return True
 
-    def forget(self, name: str) -> None:
+    def forget(self, node_name: str) -> None:
         """Drop a deleted node without publishing it."""
-        self._held.pop(name, None)
+        self._held.pop(node_name, None)
 
     def _is_awaited(self, node: NodeObserved) -> bool:
         """Return whether the node has enough free capacity for any Pending pod."""

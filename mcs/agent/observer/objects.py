@@ -23,7 +23,8 @@ class ObjectReporter:
         # The namespaces that opted in. The empty name stands for cluster-scoped objects.
         self._opted_in: set[str] = {""}
         self._resyncing = True
-        # How often quota was freed after a rejection, by namespace.
+        # How many times each namespace's quota usage has dropped after a ResourceQuota rejected a
+        # delegate.
         self._freed: dict[str, int] = {}
         objects.add_event_handler(self._on_object)
 

@@ -1,4 +1,4 @@
-"""Publication of this cluster's nodes, pods, proxies and delegates: a full resync, then changes.
+"""Publication of this cluster's nodes, pods, proxies and delegates to the event log.
 
 Each channel begins with a resync. `ResyncStarted` is stored before the objects are listed, so the
 lists are newer than anything that was published earlier. At `ResyncCompleted`, readers drop the
@@ -150,8 +150,8 @@ class Observer:
             LogLost: The log was replaced or has lost messages.
             Unavailable: The publisher has stopped.
         """
-        # The first placement from a new source opens that source's channel, which then needs a
-        # complete resync. The reasons for resyncs are stored in the log.
+        # The first placement from a new source creates a channel for that source, and a new channel
+        # needs a full resync. The reason text is stored in the log.
         self._publisher.on_open = lambda channel: self._request(channel, "after first use")
         self._nodes.add_event_handler(self._on_node)
         self._nodes.add_real_node_handler(self.capacity.on_node)
@@ -161,7 +161,8 @@ class Observer:
             if self._placements is not None:
                 await self._placements.wait_until_caught_up()
             await self._cluster_status.caught_up.wait()
-            # The first resync already uses the schema of the active scheduler.
+            # Select the event schema version before the first resync, so that the active scheduler
+            # can read all of its events.
             self._publisher.set_schema(min(self._cluster_status.schema or SCHEMA, SCHEMA))
             self._cluster_status.subscribe_schema(self.set_schema)
             tasks.create_task(self.capacity.new_nodes.run())
@@ -172,7 +173,8 @@ class Observer:
             if self.proxies is not None:
                 tasks.create_task(self.proxies.missing.run())
             tasks.create_task(self._devices.run())
-            # Devices come first. A node that is published without them could cause a scale-up.
+            # List the DRA devices before the nodes. A node that is published without its devices
+            # could make the scheduler request an unnecessary scale-up.
             await self._devices.synced.wait()
             tasks.create_task(self._nodes.run())
             # Nodes come before pods, because a pod is classified by whether its node is virtual.
@@ -218,13 +220,14 @@ class Observer:
                 self.delegates.on_pod(event)
 
     async def _start_resyncs(self, reasons: dict[str, str]) -> dict[str, int]:
-        """Start a resync of each channel in `reasons`, and return the sequences of their starts."""
+        """Start a resync of each channel in `reasons`, and return each `ResyncStarted` sequence."""
         started: dict[str, int] = {}
         for channel, reason in reasons.items():
             _logger.info("resync of channel %s: %s", channel, reason)
             self._started_s[channel] = self._clock.monotonic()
-            # There must be no `await` between the reset and queuing the event. Otherwise an object
-            # could count as republished although it precedes `ResyncStarted`.
+            # Do not `await` between resetting the reporters and queuing `ResyncStarted`. An object
+            # that was published in between would precede the resync, and would not be published
+            # again as part of it.
             self._reset_reporters(channel)
             event = ResyncStarted(reason=reason)
             started[channel] = await self._publisher.publish(channel, event)
@@ -251,12 +254,13 @@ class Observer:
                 if self.objects is not None:
                     self.objects.complete()
             elif channel == subjects.PROXY and self.proxies is not None:
-                # A proxy is published only after its dependencies are looked up. Completing the
-                # resync earlier would make readers drop it.
+                # A proxy is published only after the objects that it references have been looked
+                # up. Wait for those lookups, because readers drop every proxy that is missing from
+                # a completed resync.
                 await self.proxies.missing.wait_for_lookups()
             elif source is not None and self.delegates is not None and self._placements is not None:
-                # The ledger must contain all observations from before the resync, to show which
-                # delegates have disappeared.
+                # To find the delegates that have disappeared, wait until the ledger has read all
+                # observations from before the resync.
                 await self._placements.observations.wait_for_sequence(sequence)
                 self.delegates.complete(source)
             await self._publisher.publish(channel, ResyncCompleted(started=sequence))
@@ -286,8 +290,8 @@ class Observer:
             self.proxies.on_pod(event)
         if self.delegates is not None:
             self.delegates.on_pod(event)
-        # This comes last, so that a held node is published after the delegate that it was added
-        # for.
+        # Update the Pending pods last. That can publish a new node that was held back for this
+        # delegate, and the delegate's binding must be published first.
         if event.owner is not None:
             is_pending = event.after is not None and is_unschedulable(event.after)
             requests = compute_pod_requests(event.pod.spec) if is_pending else None

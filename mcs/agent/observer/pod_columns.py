@@ -1,4 +1,4 @@
-"""Columnar encoding of the pods in a resync, which stores shared strings and requests once."""
+"""A compact column format for the pods in a resync, which stores repeated values only once."""
 
 from __future__ import annotations
 
@@ -9,8 +9,9 @@ from mcs.events.observations import PodObserved, PodsObserved
 
 # The maximum number of pods in one event, so that folding it does not block a reader for long.
 MAX_PODS: Final = 1_000
-# Upper bounds for the JSON size of a pod's three indexes, the punctuation around a string, and one
-# resource amount.
+# These constants estimate the encoded size of an event. They are upper bounds, in bytes of JSON,
+# for a pod's namespace, node and request indexes together, for the quotes and comma around a
+# string, and for one resource quantity.
 _INDEX_BYTES: Final = 24
 _STRING_BYTES: Final = 3
 _AMOUNT_BYTES: Final = 24
@@ -27,7 +28,7 @@ class PodColumns:
 
     @property
     def is_full(self) -> bool:
-        """Whether the buffer should be flushed with `take`, well before it could exceed a frame."""
+        """Whether enough pods are buffered to publish them, well before the frame size limit."""
         return len(self._uid) >= MAX_PODS or self._bytes > FRAME_BYTES // 2
 
     def add(self, pod: PodObserved) -> None:

@@ -88,7 +88,10 @@ class ProxyReporter:
             self._filter.publish(key, observed)
 
     def publish_now(self, uid: str) -> None:
-        """Publish a proxy without throttling, because its target is waiting for the new digest."""
+        """Publish a proxy's observation without throttling, because a target is waiting for it.
+
+        The target needs the digest of the proxy's current manifest.
+        """
         pod = self._pods.proxies.get(uid)
         if pod is not None:
             self._publish(pod, urgent=True)
@@ -110,7 +113,7 @@ class ProxyReporter:
         return msgspec.structs.replace(observed, constraints=constraints)
 
     def _select_dependencies(self, pod: Pod, observed: ProxyObserved) -> tuple[Dependency, ...]:
-        """Return the dependencies of a proxy that must be looked up.
+        """Return the objects that a proxy references and whose existence must be checked.
 
         Most dependencies matter only until the pod is placed. ResourceClaimTemplates always matter,
         because they determine its device requests. If the agent cannot count devices, the templates
@@ -141,7 +144,8 @@ class ProxyReporter:
             needed = self._select_dependencies(pod, observed)
             missing = self.missing.get_missing(uid, pod.metadata.namespace, needed)
             if missing is None:
-                # `missing` triggers another attempt when the lookups are done.
+                # The referenced objects are still being looked up. `self.missing` publishes the
+                # proxy again when the lookups are done.
                 return
             if _is_pending(pod):
                 observed = msgspec.structs.replace(observed, missing=missing)

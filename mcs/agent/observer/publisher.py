@@ -32,15 +32,18 @@ from mcs.runtime.timestamps import format_micro_time
 
 # The first retry delay for a failed append. It doubles up to `MAX_BACKOFF_S`.
 BACKOFF_S: Final = 0.05
-# When an outage of the log ends, the remaining back-off counts as time without heartbeats, in
-# addition to `max_gap_s`. It must be short, or the scheduler declares the cluster lost.
+# The longest retry delay for a failed append. After an outage of the log, the scheduler counts the
+# rest of this delay as time without heartbeats, in addition to `max_gap_s`. A long delay would make
+# it declare the cluster lost.
 MAX_BACKOFF_S: Final = 0.5
-# The limit for events that queue up during an outage. Beyond it, a full resync is cheaper.
+# The maximum size of the events that are queued while the log is unavailable. For a larger backlog,
+# starting a new epoch with a full resync is cheaper.
 BACKLOG_BYTES: Final = 64 * 1024 * 1024
 
 Append = Callable[[Sequence[tuple[str, bytes]]], Awaitable[int]]
 """The signature of `EventLog.append`, without `expected_last`."""
 
+_STOPPED: Final = "cannot append events to the log: the publisher of this epoch has stopped"
 _OVERFLOW: Final = "too many events queued up while the log was unavailable"
 _logger = logging.getLogger(__name__)
 _encoder = msgspec.json.Encoder()
@@ -73,7 +76,8 @@ class Publisher:
         self._cluster = cluster
         # For each channel, the number of the next frame and the digest of the previous one.
         self._next: dict[str, tuple[int, str]] = {subjects.CLUSTER: (1, joined)}
-        # The channels that already had their `ResyncStarted`.
+        # The channels on which this epoch has already queued a `ResyncStarted` event, or that need
+        # none.
         self._opened = {subjects.CLUSTER}
         self._schema = SCHEMA
         self._queue: deque[_Batch] = deque()
@@ -120,8 +124,9 @@ class Publisher:
         assert events, "publish requires at least one event"
         self.offer(channel, *events)
         if self._stopped or self._overflowed:
-            raise Unavailable("the publisher has stopped")
-        # Other callers may wait for the same frame, so a cancellation must not reach the future.
+            raise Unavailable(_STOPPED)
+        # Several callers may await the same frame's future. Shield it, so that cancelling one
+        # caller does not cancel the others.
         return await asyncio.shield(self._queue[-1].stored)
 
     async def flush(self) -> None:
@@ -147,7 +152,8 @@ class Publisher:
             while True:
                 await self._wake.wait()
                 while self._queue:
-                    # Even if the log is back, dropped events leave a gap that needs a new epoch.
+                    # Events were dropped during an outage. Even if the log is available again, only
+                    # the resync of a new epoch can make up for them.
                     if self._overflowed:
                         raise Unavailable(_OVERFLOW)
                     self._in_flight = self._queue.popleft()
@@ -159,7 +165,10 @@ class Publisher:
             self._stop()
 
     def _enqueue(self, channel: str, event: msgspec.Raw, *, first: bool) -> None:
-        """Queue one encoded event. With `first`, start a new frame, as `ResyncStarted` requires."""
+        """Queue one encoded event, in a new frame if `first` is set.
+
+        A `ResyncStarted` event must be the first event of its frame.
+        """
         # The extra byte is the comma between two events.
         size = len(event) + 1
         if self._stopped or self._overflowed:
@@ -172,7 +181,8 @@ class Publisher:
         tail.events.append(event)
         tail.size += size
         self._queued_bytes += size
-        # The limit applies only while appends fail, because a large resync can exceed it.
+        # Enforce the backlog limit only while appends fail, because a large resync can exceed the
+        # limit in normal operation.
         self._overflowed = self._failing and self._queued_bytes > self._backlog_bytes
         self._wake.set()
 
@@ -202,7 +212,7 @@ class Publisher:
         _logger.debug("appended %d events to %s as %d", len(batch.events), subject, sequence)
 
     async def _append_with_retry(self, subject: str, data: bytes) -> int:
-        """Append the same bytes with back-off until the log confirms them."""
+        """Append an encoded frame, and retry with back-off until the log confirms the append."""
         wait_s, logged = BACKOFF_S, ""
         while True:
             try:
@@ -238,7 +248,8 @@ class Publisher:
             part.events = events
             part.size = sum(len(event) + 1 for event in events)
             self._queued_bytes += part.size
-        # Callers wait for the last event, which is in the second half.
+        # Callers wait until the last event of the batch is stored, so the second half inherits the
+        # batch's future.
         second.stored = batch.stored
         self._queue.extendleft((second, first))
 
@@ -246,7 +257,7 @@ class Publisher:
         self._stopped = True
         batches = [self._in_flight] if self._in_flight else []
         for batch in [*batches, *self._queue]:
-            batch.stored.set_exception(Unavailable("the publisher has stopped"))
+            batch.stored.set_exception(Unavailable(_STOPPED))
         self._queue.clear()
 
 

@@ -21,16 +21,19 @@ from mcs.runtime.workqueue import WorkQueue
 
 # The interval between two polls of a namespace's quotas.
 POLL_S: Final = 2.0
-# Each notification makes the scheduler retry all rejected pods of the namespace. Notifications are
-# spaced out so that the retries do not exceed this rate.
+# Each report of freed quota makes the scheduler retry all rejected pods of the namespace. Reports
+# are spaced out so that no more pods than this are retried per second.
 RETRIES_PER_SECOND: Final = 20
-# Polling stops after this many polls without a new rejection. The scheduler's back-off has ended by
-# then.
+# Polling of a namespace's quotas stops after this many polls without a new rejection. By then, the
+# scheduler retries the rejected pods anyway, because their back-off has ended.
 MAX_POLLS: Final = 300
 
 
 class QuotaReporter:
-    """A poller that calls `notify` when a namespace's quota usage drops after a rejection."""
+    """A poller that detects freed quota in namespaces where a ResourceQuota rejected delegates.
+
+    It calls `notify` with the namespace when the usage drops.
+    """
 
     def __init__(
         self,
@@ -41,17 +44,17 @@ class QuotaReporter:
     ) -> None:
         self._cluster = cluster
         self._notify = notify
-        # The number of rejected delegates in each namespace since the last notification.
+        # The number of rejected delegates in each namespace since freed quota was last reported.
         self._rejected: dict[str, int] = {}
         # The number of polls in each namespace since the last rejection.
         self._polls: dict[str, int] = {}
-        # The usage at the last poll, by namespace and quota name.
+        # The ResourceQuota usage at the last poll, by namespace and quota name.
         self._used: dict[str, dict[str, Resources]] = {}
         self._queue = WorkQueue(self._poll, clock, name="quotas", workers=1)
         placements.subscribe(self._on_event)
 
     async def run(self) -> None:
-        """Poll the quotas that have rejected delegates until cancelled."""
+        """Poll the ResourceQuotas that rejected a delegate, until this task is cancelled."""
         await self._queue.run()
 
     def _on_event(

@@ -10,7 +10,8 @@ from mcs.runtime.workqueue import WorkQueue
 
 # The number of changes to one object that are published without delay.
 BURST: Final = 10
-# The interval between further changes once the burst is used up.
+# After an object has used up its `BURST`, at most one change is published in each interval of this
+# length.
 INTERVAL_S: Final = 30.0
 
 
@@ -24,12 +25,12 @@ class Throttle:
     def __init__(self, clock: Clock, on_allowed: Callable[[str], None], *, name: str) -> None:
         self._clock = clock
         self._on_allowed = on_allowed
-        # The monotonic time at which each bucket will be full again.
+        # The monotonic time at which each key's token bucket will be full again.
         self._full_s: dict[str, float] = {}
         self._delayed = WorkQueue(self._retry, clock, name=name, workers=1)
 
     async def run(self) -> None:
-        """Call `on_allowed` for throttled keys when they are due, until cancelled."""
+        """Call `on_allowed` for each throttled key once it has a token again, until cancelled."""
         await self._delayed.run()
 
     def try_acquire(self, key: str) -> bool:

@@ -1,1 +1,1 @@
-"""Requests between agents. Each module implements the client and the server of one topic."""
+"""Requests between agents, with one module for the client and server of each type of request."""

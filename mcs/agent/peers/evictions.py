@@ -27,7 +27,8 @@ from mcs.runtime.log_fields import get_proxy_log_fields
 from mcs.runtime.pod_writes import get_pod_key, post_to_pod
 
 EVICTION_TOPIC: Final = "evict"
-# This must be below the ten seconds for which the API server waits for the webhook.
+# How long to wait for the source's response to an eviction request. It must be shorter than the API
+# server's webhook timeout of ten seconds.
 TIMEOUT_S: Final = 8.0
 _OK: Final = 200
 _BAD_REQUEST: Final = 400
@@ -46,7 +47,9 @@ class EvictionRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class EvictionReviewer:
-    """The admission handler for pod evictions in a target, which consults the pod's source.
+    """An admission handler that allows a delegate's eviction only if its source agrees.
+
+    The source checks its PodDisruptionBudgets by evicting the proxy.
 
     Attributes:
         requests: The connection to NATS, or None until it is established.
@@ -122,14 +125,15 @@ class ProxyEvictor:
         await serve_requests(self._requests, self._name, EVICTION_TOPIC, self._reply)
 
     async def _reply(self, target: str, data: bytes) -> bytes:
-        """Evict the requested proxy, and return the reason for a denial or an empty response."""
+        """Evict the proxy that a target names. Return the reason for a denial, or b"" if none."""
         request = msgspec.json.decode(data, type=EvictionRequest)
         proxy = self._pods.proxies.get(request.uid)
         if proxy is None or proxy.metadata.deletion_timestamp:
             return b""
         if proxy.spec.node_name != format_virtual_node_name(target):
-            # The proxy is not bound to the requesting target, so no budget counts that delegate.
-            # This check also prevents a target from evicting the pods of other targets.
+            # Allow the target to evict its delegate, but leave the proxy alone. The proxy is not
+            # bound to that target, so no PodDisruptionBudget counts the delegate. This check also
+            # prevents a target from evicting the pods of other targets.
             return b""
         return (await self._evict(proxy, dry_run=request.dry_run)).encode()
 

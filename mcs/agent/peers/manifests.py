@@ -32,15 +32,16 @@ from mcs.runtime.workqueue import WorkQueue
 MANIFESTS_TOPIC: Final = "manifests"
 # The maximum number of pods in one request.
 BATCH_SIZE: Final = 200
-# The soft size limit of one response, which both agents hold in memory.
+# The soft size limit of one response. The source and the target each hold a whole response in
+# memory.
 MAX_RESPONSE_BYTES: Final = 4 * 1024 * 1024
 # Fetching from a source pauses while this many bytes of its manifests are waiting to be used.
 MAX_CACHED_BYTES: Final = 32 * 1024 * 1024
 # The number of sources that can be queried concurrently.
 WORKERS: Final = 64
 RETRY_S: Final = 1.0
-# A placement whose manifest has not arrived after this time is rejected. It matches the default
-# time for a delegate that cannot start (`Policy.stuck_after_s`).
+# A placement is rejected if its pod manifest has not arrived after this time. The value equals the
+# default timeout for a delegate that cannot start (`Policy.stuck_after_s`).
 FETCH_TIMEOUT_S: Final = 30.0
 
 _texts_decoder: Final = msgspec.msgpack.Decoder(list[str])
@@ -48,7 +49,7 @@ _logger = logging.getLogger(__name__)
 
 
 class _Manifest(NamedTuple):
-    """A manifest from a source, with the digest that the log had when it was requested."""
+    """A pod manifest from a source, with the digest that the log showed when it was requested."""
 
     digest: str
     text: str
@@ -79,7 +80,10 @@ class ManifestReader:
         await self._queue.run()
 
     def get(self, placement: Placement) -> str | None:
-        """Return the manifest for a placement's current digest, or request it and return None."""
+        """Return a placement's pod manifest if it is cached and current, or start fetching it.
+
+        The result is None while the manifest is being fetched.
+        """
         manifest = self._received[placement.source].get(placement.id)
         if manifest is not None and manifest.digest == placement.digest:
             return manifest.text
@@ -124,8 +128,9 @@ class ManifestReader:
             if wanted.pop(placement.id, None) is None:
                 # The placement was dropped during the request.
                 continue
-            # A new delegate must match exactly the manifest that the scheduler placed. An existing
-            # delegate may be updated to a newer manifest than the log has.
+            # To create a delegate, accept only the exact manifest that the scheduler's decision was
+            # based on. To update an existing delegate, also accept a manifest that is newer than
+            # the digest in the log.
             if text and (
                 placement.stage is not PlacementStage.DECIDED
                 or compute_manifest_digest(text) == digest
@@ -161,14 +166,14 @@ class ManifestReader:
         return [""] * len(uids)
 
 
-def build_delegate(placement: Placement, text: str, keys: Keys) -> Json:
+def build_delegate(placement: Placement, pod_manifest: str, keys: Keys) -> Json:
     """Build the manifest of a placement's delegate from the manifest of the user's pod.
 
     Raises:
-        BadManifest: `text` is not a valid pod manifest.
+        BadManifest: `pod_manifest` is not a valid pod manifest.
     """
     return build_delegate_manifest(
-        text,
+        pod_manifest,
         keys=keys,
         source=placement.source,
         target=placement.target,
@@ -179,7 +184,8 @@ def build_delegate(placement: Placement, text: str, keys: Keys) -> Json:
     )
 
 
-# How long a source waits to read a placement decision that the requesting target has already read.
+# A target can request a manifest before the source has read the placement decision. The source then
+# waits this long for the decision.
 LEDGER_WAIT_S: Final = 1.0
 
 
@@ -235,8 +241,8 @@ class ManifestResponder:
         except BadManifest:
             self._publish(uid)
             return ""
-        # The pod changed after it was placed. The target waits until the log has the new digest, so
-        # publish it without throttling.
+        # The pod changed after it was placed. The target accepts the new manifest only when the log
+        # has its digest, so publish the proxy's observation without throttling.
         if live.stage is PlacementStage.DECIDED and user.digest != live.digest:
             self._publish(uid)
         return user.text

@@ -26,7 +26,8 @@ from mcs.ports import Exchange, HttpRequest, HttpResponse
 from mcs.runtime.pod_writes import get_pod_key
 
 TEXT_HEADERS: Final = (("content-type", "text/plain; charset=utf-8"),)
-# Port forwarding is recorded once in this interval, because one web page opens many connections.
+# Port forwarding to a pod is recorded in the event log at most once in this interval, because one
+# web page opens many connections.
 RECORD_INTERVAL_S: Final = 60.0
 _ERROR_BYTES: Final = 64 * 1024
 _REMEDY: Final = (
@@ -42,14 +43,17 @@ _logger = logging.getLogger(__name__)
 
 
 class PodStreamRequest(msgspec.Struct, frozen=True, array_like=True):
-    """A request to stream from the newest delegate of the proxy whose uid is `proxy`."""
+    """A request for logs, exec, attach or port forwarding, sent to the target of a remote pod.
+
+    It addresses the newest delegate of the proxy whose uid is `proxy`.
+    """
 
     proxy: str
     request: PodRequest
 
 
 class TextResponse:
-    """An `Exchange` with a fixed plain-text response, the form in which kubelets report errors.
+    """A fixed plain-text HTTP response, such as a kubelet sends for errors, as an `Exchange`.
 
     An API server shows the text to the user only if the status is 400 or 500.
     """
@@ -71,7 +75,7 @@ class TextResponse:
 
 
 class PodStreamServer:
-    """The target's handler that connects streams from sources to their delegates."""
+    """The target's handler for `kubectl logs`, `exec`, `attach` and `port-forward` to delegates."""
 
     def __init__(self, context: AgentContext) -> None:
         self._cluster = context.cluster
@@ -85,13 +89,13 @@ class PodStreamServer:
         self._recorded = set[str]()
 
     async def run(self) -> None:
-        """Serve stream requests until cancelled."""
-        # Before the first list is complete, every pod would appear not to exist.
+        """Serve requests from sources for logs, exec, attach and port-forward until cancelled."""
+        # Wait for the pod informer to sync, or requests would fail as if their pod did not exist.
         await self._pods.synced.wait()
         await self._streams.serve(self.open)
 
     async def open(self, source: str, payload: bytes) -> Exchange:
-        """Forward an encoded `PodStreamRequest` to the API server, and return the exchange."""
+        """Forward an encoded `PodStreamRequest` to the API server, and return the connection."""
         decoded = msgspec.msgpack.decode(payload, type=PodStreamRequest)
         request = decoded.request
         pod = self._find_delegate(source, decoded.proxy)
@@ -154,7 +158,7 @@ class _Status(msgspec.Struct):
 
 
 async def read_error_text(exchange: Exchange) -> str:
-    """Read the error message from an API server's or agent's response, and close the exchange."""
+    """Read the error message from an HTTP response of an API server or agent, and close it."""
     body = b""
     try:
         while len(body) < _ERROR_BYTES and (data := await exchange.read()):

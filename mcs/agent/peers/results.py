@@ -1,4 +1,4 @@
-"""Transfer of the result objects that a finished delegate wrote to the source of its proxy.
+"""Transfer of a finished delegate's Argo task results from the target to the source.
 
 The results arrive before the proxy finishes (see `mcs.kubernetes.objects.task_results`). No agent
 stores them. They exist in the target for as long as the delegate does, so they can be requested
@@ -37,12 +37,12 @@ from mcs.runtime.pod_writes import get_pod_key
 from mcs.runtime.workqueue import WorkQueue
 
 RESULTS_TOPIC: Final = "results"
-# The maximum number of placements in one request. Each result can be as large as 1.5 MB.
+# The maximum number of placements in one request. Each Argo task result can be as large as 1.5 MB.
 BATCH_SIZE: Final = 16
 
 
 class DelegateResults(msgspec.Struct, frozen=True, array_like=True):
-    """A target's response with the results of one delegate.
+    """A target's response with the Argo task results that one delegate wrote.
 
     Attributes:
         objects: The result objects, by the plural name of their kind.
@@ -59,7 +59,7 @@ _results_decoder: Final = msgspec.msgpack.Decoder(list[DelegateResults])
 
 
 class ResultResponder:
-    """The target's handler for requests from sources for the results of their delegates."""
+    """The target's handler that sends the Argo task results of delegates to their sources."""
 
     def __init__(self, context: AgentContext) -> None:
         self._cluster = context.cluster
@@ -68,7 +68,7 @@ class ResultResponder:
         self._keys = context.keys
 
     async def run(self) -> None:
-        """Serve result requests until cancelled."""
+        """Serve the sources' requests for Argo task results until cancelled."""
         await self._pods.synced.wait()
         await self._sealed.answer(RESULTS_TOPIC, self._handle_request)
 
@@ -90,7 +90,7 @@ class ResultResponder:
                 manifest = await self._cluster.read(TASK_RESULTS, name, namespace=namespace)
                 return DelegateResults(objects={TASK_RESULTS.plural: extract_task_result(manifest)})
         except NotFound:
-            # The delegate did not write a result.
+            # The delegate did not write an Argo task result.
             pass
         except ClusterError as error:
             return DelegateResults(error=str(error))
@@ -98,10 +98,11 @@ class ResultResponder:
 
 
 RETRY_S: Final = 1.0
-# Missing results cause a warning only after this time, which is enough for an agent to restart.
+# Warn about missing Argo task results only after this time, which is enough for the target's agent
+# to restart.
 OVERDUE_WARNING_S: Final = 10.0
-# Results in a lost cluster are abandoned after this time. Kubernetes waits equally long before it
-# evicts the pods of a lost node.
+# Stop waiting for Argo task results from a lost cluster after this time. Kubernetes waits equally
+# long before it evicts the pods of an unreachable node.
 LOST_TARGET_TIMEOUT_S: Final = 300.0
 # The number of targets that can be queried concurrently.
 WORKERS: Final = 32
@@ -110,7 +111,7 @@ _logger = logging.getLogger(__name__)
 
 
 class _PendingFetch(msgspec.Struct, frozen=True):
-    """A proxy that has been waiting for its results since the monotonic time `since_s`."""
+    """A pending request for a proxy's Argo task results, queued at the monotonic time `since_s`."""
 
     proxy: Pod
     target: str
@@ -119,7 +120,7 @@ class _PendingFetch(msgspec.Struct, frozen=True):
 
 
 class ResultCollector:
-    """The source's client that fetches the results of finished delegates and stores them.
+    """A client that copies the Argo task results of finished delegates into this source.
 
     `changed(uid)` is called when a proxy's results have arrived or are lost. `late(proxy, message)`
     is called while they are overdue.
@@ -139,31 +140,37 @@ class ResultCollector:
         self._clock = context.clock
         self._changed = changed
         self._late = late
-        # The placement id and the outcome of each finished fetch, by proxy uid.
+        # The placement id and the outcome of each finished request for task results, by proxy uid.
         self._outcomes: dict[str, tuple[str, ResultsState]] = {}
-        # The pending fetches, by target and placement id.
+        # The pending requests for task results, by target and placement id.
         self._wanted: dict[str, dict[str, _PendingFetch]] = {}
         self._queue = WorkQueue(self._fetch_batch, context.clock, name="results", workers=WORKERS)
 
     async def run(self) -> None:
-        """Fetch the requested results until cancelled."""
+        """Fetch the requested Argo task results from the targets until cancelled."""
         await self._queue.run()
 
-    def get_state(self, proxy: Pod, latest: Placement | None) -> ResultsState:
-        """Return whether a proxy's results are pending, complete or lost.
+    def get_state(self, proxy: Pod, latest_placement: Placement | None) -> ResultsState:
+        """Return whether a proxy's Argo task results are pending, complete or lost.
 
         The results of a local pod are already in the right cluster, so they count as complete.
         """
-        if latest is None or latest.target == self._name or not get_result_name(proxy):
+        if (
+            latest_placement is None
+            or latest_placement.target == self._name
+            or not get_result_name(proxy)
+        ):
             return ResultsState()
         placement, state = self._outcomes.get(proxy.metadata.uid, ("", ResultsState()))
-        return state if placement == latest.id else ResultsState(due=True)
+        return state if placement == latest_placement.id else ResultsState(due=True)
 
-    def request_results(self, proxy: Pod, latest: Placement) -> None:
-        """Queue a request for the results of a finished delegate."""
-        wanted = _PendingFetch(proxy, latest.target, latest.id, self._clock.monotonic())
-        self._wanted.setdefault(latest.target, {}).setdefault(latest.id, wanted)
-        self._queue.add(latest.target)
+    def request_results(self, proxy: Pod, latest_placement: Placement) -> None:
+        """Queue a request for the Argo task results of a finished delegate."""
+        wanted = _PendingFetch(
+            proxy, latest_placement.target, latest_placement.id, self._clock.monotonic()
+        )
+        self._wanted.setdefault(latest_placement.target, {}).setdefault(latest_placement.id, wanted)
+        self._queue.add(latest_placement.target)
 
     def forget(self, uid: str) -> None:
         """Drop the state and the pending requests of a deleted proxy."""
@@ -173,7 +180,7 @@ class ResultCollector:
                 del wanted[item.placement]
 
     async def _fetch_batch(self, target: str) -> float | None:
-        """Fetch one batch of results from a target, and return when to fetch the next."""
+        """Fetch a batch of task results from a target, and return the delay until the next."""
         batch = list(islice(self._wanted[target].values(), BATCH_SIZE))
         if not batch:
             return None
@@ -190,7 +197,7 @@ class ResultCollector:
         return 0.0 if any(done) else RETRY_S
 
     async def _store_results(self, wanted: _PendingFetch, response: DelegateResults) -> bool:
-        """Store one delegate's results in the source. Return False to request a retry."""
+        """Store a delegate's Argo task results in the source. Return False to request a retry."""
         proxy, error = wanted.proxy, response.error
         lost = "the pod was deleted before they were read" if response.gone else ""
         try:
@@ -227,7 +234,8 @@ class ResultCollector:
         try:
             await self._cluster.create(TASK_RESULTS, manifest, namespace=namespace)
         except AlreadyExists:
-            # Either a previous agent wrote the object, or the pod's first containers ran locally.
+            # The task result already exists in the source. Either a previous agent wrote it, or the
+            # pod's first containers ran locally and wrote it.
             name = get_result_name(proxy)
             # The agent has no permission to get the object, but an empty patch returns it.
             existing = (
@@ -240,7 +248,8 @@ class ResultCollector:
                 ) from None
             cast(Json, manifest["metadata"])["resourceVersion"] = existing.resource_version
             await self._cluster.patch(TASK_RESULTS, name, manifest, namespace=namespace)
-        # The CRD is not installed in the source, so no controller needs the result.
+        # Argo's task result CRD is not installed in the source, so no controller there needs the
+        # result.
         except NotFound as error:
             fields = get_proxy_log_fields(proxy)
             _logger.info(

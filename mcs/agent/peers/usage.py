@@ -1,4 +1,4 @@
-"""Transfer of the delegates' resource usage to their sources, for pod autoscalers there.
+"""Transfer of the delegates' CPU and memory usage to their sources, for pod autoscaling.
 
 The values come from the target's Metrics API (metrics-server), if it has one.
 """
@@ -28,19 +28,19 @@ USAGE_TOPIC: Final = "usage"
 _logger = logging.getLogger(__name__)
 
 
-async def fetch_usage(sealed: SealedRequests, target: str) -> dict[str, tuple[ContainerUsage, ...]]:
+async def fetch_usage(client: SealedRequests, target: str) -> dict[str, tuple[ContainerUsage, ...]]:
     """Fetch the resource usage of this cluster's delegates in a target, by proxy uid.
 
     Raises:
         Unavailable: The target does not respond.
     """
     return msgspec.msgpack.decode(
-        await sealed.ask(target, USAGE_TOPIC, b""), type=dict[str, tuple[ContainerUsage, ...]]
+        await client.ask(target, USAGE_TOPIC, b""), type=dict[str, tuple[ContainerUsage, ...]]
     )
 
 
 class UsageResponder:
-    """The target's handler for requests from sources for the resource usage of their delegates."""
+    """The target's handler that sends the resource usage of delegates to their sources."""
 
     def __init__(self, context: AgentContext) -> None:
         self._cluster = context.cluster

@@ -1,1 +1,1 @@
-"""Controllers that publish observations in addition to those of the observer."""
+"""Controllers that report heartbeats, Kubernetes Events of delegates, and Karpenter NodePools."""

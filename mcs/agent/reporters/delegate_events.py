@@ -26,18 +26,23 @@ from mcs.names import split_placement
 from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.informers.reflector import Reflector
 
-# How long normal Events are batched. One batch usually covers the whole start of a pod.
+# How long Events of type Normal are collected before they are published. One batch usually covers
+# all Events of a pod's startup.
 BATCH_S: Final = 5.0
 # The maximum number of buffered Events. Beyond it, the oldest are dropped.
 MAX_BUFFERED_EVENTS: Final = 10_000
-# The number of distinct messages to publish for one reason. Further ones count as repetitions.
+# The number of distinct Event messages to publish for one Event reason. Further messages are
+# treated as repetitions and mostly dropped.
 MAX_MESSAGES_PER_REASON: Final = 8
-# The number of distinct reasons to publish for one placement.
+# The maximum number of distinct Event reasons to publish for one delegate.
 MAX_REASONS: Final = 32
 
 
 class _RepetitionCounter:
-    """The count and the distinct messages of a delegate's Events with one component and reason."""
+    """A counter of a delegate's Kubernetes Events that have the same component and reason.
+
+    It also remembers their distinct messages.
+    """
 
     __slots__ = ("count", "texts")
 
@@ -104,8 +109,9 @@ class DelegateEventReporter:
     def update(self, event: CoreEvent) -> None:
         """Buffer a new or updated Event, or publish it immediately if it warns about a delegate."""
         uid = event.involved_object.uid
-        # The owner is None for other pods, but also for a delegate that the pod informer has not
-        # seen yet. The Event is therefore buffered, and the owner is looked up again later.
+        # The lookup returns None for pods that are not delegates, but also for a delegate that the
+        # pod informer has not seen yet. So buffer the Event in any case, and repeat the lookup when
+        # the batch is published.
         owner = self._pods.get_owner(uid)
         self._waiting.append((event, owner))
         if event.type == "Warning" and owner is not None:
@@ -134,10 +140,12 @@ class DelegateEventReporter:
                 if refused is not None:
                     self._delegates.set_refused(owner, converted.message if refused else "")
                 problem = describe_event_problem(converted)
-                # A normal Event clears the problem. An unrelated warning leaves it unchanged.
+                # An Event of type Normal shows progress, so it clears the reason why the delegate
+                # cannot start. A warning about something else leaves that reason unchanged.
                 if problem or not converted.warning:
                     self._delegates.set_problem(owner, problem)
-        # Events are published in batches, so a delegate may be gone before its last Events.
+        # Events are published in batches, so they can arrive here after their delegate was deleted.
+        # Drop the repetition counters of such delegates again.
         for placement in placements:
             if placement not in self._pods.delegates:
                 self._repeated.pop(placement, None)
@@ -147,7 +155,8 @@ class DelegateEventReporter:
 
     def _should_publish(self, placement: str, event: KubernetesEvent) -> bool:
         reasons = self._repeated.setdefault(placement, {})
-        # The component is part of the key, because kube-scheduler and Karpenter share a reason.
+        # Count Events by component as well as by reason, because kube-scheduler and Karpenter use
+        # the same reason for different Events.
         reason = event.component, event.reason
         if reason not in reasons and len(reasons) >= MAX_REASONS:
             return False

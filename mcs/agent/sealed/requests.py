@@ -28,9 +28,11 @@ T = TypeVar("T")
 
 # The size of one part of a response. NATS accepts messages of up to 1 MiB.
 PART_BYTES: Final = 512 * 1024
-# This limits the size of a response, because the requester holds all parts in memory.
+# The maximum number of parts in one response. It limits the memory of the requester, which holds
+# all parts at once.
 MAX_PARTS: Final = 64
-# The timeout for each part. The responder may have to read many objects before the first one.
+# The timeout for fetching one part of a response. The responding agent may have to read many
+# objects before it can send the first part.
 TIMEOUT_S: Final = 10.0
 
 
@@ -53,7 +55,10 @@ class _Part(msgspec.Struct, frozen=True, array_like=True):
 
 
 class SealedRequests:
-    """The client and server for encrypted requests of the cluster `name`."""
+    """The client and server that one cluster's agent uses for encrypted requests between agents.
+
+    `name` is the name of that cluster.
+    """
 
     def __init__(
         self,
@@ -70,7 +75,8 @@ class SealedRequests:
         self._sealing = sealing
         self._draw_id = draw_id
         self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
-        # The request id and the encrypted response that is being fetched, by subject.
+        # The id of the latest request on each NATS subject, and its encrypted response, which is
+        # kept until all parts are fetched.
         self._responses: dict[str, tuple[str, bytes]] = {}
         # The request handler for each topic.
         self._handlers: dict[str, RequestHandler] = {}
@@ -106,11 +112,12 @@ class SealedRequests:
             return self._sealing.open(response, nonce.encode())
         except BadSeal as error:
             raise NoAnswer(
-                f"cluster {cluster} encrypted its response for another agent of {self._name}"
+                f"cannot decrypt the response from cluster {cluster}, which encrypted it for "
+                f"another agent process of cluster {self._name}"
             ) from error
 
-    async def answer(self, topic: str, reply: RequestHandler) -> None:
-        """Serve requests for `topic` with the handler `reply` until cancelled.
+    async def answer(self, topic: str, handler: RequestHandler) -> None:
+        """Serve requests for `topic` with the handler `handler` until cancelled.
 
         Raises:
             Unavailable: There is no connection to NATS.
@@ -121,11 +128,15 @@ class SealedRequests:
             request = msgspec.msgpack.decode(data, type=_Request)
             if request.part == 0:
                 payload = self._sealing.open(request.question, subject.encode())
-                self._responses[subject] = request.id, await self._reply(requester, payload, reply)
+                self._responses[subject] = (
+                    request.id,
+                    await self._reply(requester, payload, handler),
+                )
             id, sealed = self._responses.get(subject, ("", b""))
             if id != request.id:
                 raise Unavailable(
-                    "the response is gone: a newer request arrived or the agent restarted"
+                    "cannot send the rest of the response: a newer request has replaced it, "
+                    "or the responding agent has restarted"
                 )
             offset = request.part * PART_BYTES
             # Round up. An empty response still has one part.
@@ -134,7 +145,7 @@ class SealedRequests:
                 del self._responses[subject]
             return msgspec.msgpack.encode(_Part(parts, sealed[offset : offset + PART_BYTES]))
 
-        self._handlers[topic] = reply
+        self._handlers[topic] = handler
         await serve_requests(self._requests, self._name, topic, serve_part)
 
     async def _fetch_part(self, subject: str, request: _Request) -> _Part:
@@ -145,10 +156,10 @@ class SealedRequests:
         except Unavailable as error:
             raise NoAnswer(str(error)) from error
         except msgspec.DecodeError as error:
-            raise NoAnswer(f"the response on {subject} is malformed") from error
+            raise NoAnswer(f"the response on NATS subject {subject} is malformed") from error
 
     async def _reply(self, requester: str, data: bytes, reply: RequestHandler) -> bytes:
-        """Handle a decrypted request, and return the encrypted response bound to its nonce."""
+        """Handle a decrypted request, and return a response encrypted with the request's nonce."""
         nonce, payload = msgspec.msgpack.decode(data, type=tuple[str, bytes])
         return await self._seal(requester, await reply(requester, payload), nonce)
 
@@ -167,7 +178,7 @@ class SealedRequests:
 
 
 async def request_batch(
-    sealed: SealedRequests,
+    client: SealedRequests,
     cluster: str,
     topic: str,
     items: Sequence[Any],
@@ -179,11 +190,13 @@ async def request_batch(
         NoAnswer: The agent does not respond, or its response is malformed or incomplete.
         Unavailable: The log is unreachable.
     """
-    response = await sealed.ask(cluster, topic, msgspec.msgpack.encode(items))
+    response = await client.ask(cluster, topic, msgspec.msgpack.encode(items))
     try:
         results = decoder.decode(response)
     except msgspec.DecodeError as error:
-        raise NoAnswer("the response is malformed") from error
+        raise NoAnswer(f"the response from cluster {cluster} is malformed") from error
     if len(results) != len(items):
-        raise NoAnswer("the response does not have one result for each item")
+        raise NoAnswer(
+            f"cluster {cluster} sent {len(results)} results for {len(items)} requested items"
+        )
     return results

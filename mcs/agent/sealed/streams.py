@@ -33,17 +33,18 @@ from mcs.ports import Clock, EventLog, Exchange, HttpResponse, Requests, Sealing
 TOPIC: Final = "streams"
 # A read gets an empty response if no data has arrived for this long.
 IDLE_S: Final = 10.0
-# The timeout for a response, to which reads add `IDLE_S`. It gives kubectl users an error within
-# five seconds.
+# How long the client waits for a response. Read requests wait `IDLE_S` longer. The value is chosen
+# so that kubectl reports an unresponsive cluster within five seconds.
 RESPONSE_TIMEOUT_S: Final = 4.0
 # The delay before a request is retried.
 RETRY_S: Final = 0.5
-# Either side abandons a stream after this time without contact. It exceeds the 40 seconds after
-# which a cluster is declared lost by default.
+# The client and the server each give up a byte stream after this time without contact. It is longer
+# than the default 40 seconds after which a cluster is declared lost.
 ABANDON_AFTER_S: Final = 60.0
 # The maximum number of read requests in flight while data is flowing.
 MAX_PIPELINED_READS: Final = 4
-# The limit for each requesting cluster. Every stream holds a connection to the API server.
+# The maximum number of open byte streams for each requesting cluster. Each one holds a connection
+# to the API server.
 MAX_STREAMS: Final = 512
 # The maximum size of one write. NATS accepts messages of up to 1 MiB.
 PART_BYTES: Final = 512 * 1024
@@ -62,7 +63,10 @@ class _Verb(IntEnum):
 
 
 class _Call(msgspec.Struct, frozen=True, array_like=True):
-    """One request on the stream `id`. Each verb has its own sequence of `number` values."""
+    """One open, read, write or close request on an encrypted byte stream between two agents.
+
+    `id` identifies the stream. The requests of each verb are numbered separately.
+    """
 
     id: str
     verb: _Verb
@@ -71,7 +75,7 @@ class _Call(msgspec.Struct, frozen=True, array_like=True):
 
 
 class _Part(msgspec.Struct, frozen=True, array_like=True):
-    """The response to a read: first the HTTP response head, then chunks of the body.
+    """The response to a read request: the HTTP status and headers at first, then body chunks.
 
     All fields are empty if no data arrived in time.
     """
@@ -82,7 +86,7 @@ class _Part(msgspec.Struct, frozen=True, array_like=True):
 
 
 class _Opened(msgspec.Struct, frozen=True, array_like=True):
-    """The response to `OPEN`.
+    """The server's response to a request to open an encrypted byte stream.
 
     Older agents send an empty response instead. They do not deduplicate requests, so a request to
     them must never be retried.
@@ -92,7 +96,9 @@ class _Opened(msgspec.Struct, frozen=True, array_like=True):
 
 
 class SealedStreams:
-    """The client and server for encrypted streams of the cluster `name`.
+    """The client and server that one cluster's agent uses for encrypted byte streams to others.
+
+    `name` is the name of that cluster.
 
     `requests` should be a dedicated NATS connection, so that large transfers do not delay the log.
     """
@@ -118,7 +124,7 @@ class SealedStreams:
         self._served: dict[tuple[str, str], _ServerStream] = {}
 
     async def open(self, cluster: str, payload: bytes) -> Exchange:
-        """Open a stream to the agent of `cluster`, and wait for the head of its response.
+        """Open a byte stream to the agent of `cluster`, and wait for the HTTP response headers.
 
         A stream to this cluster itself is handled within the process.
 
@@ -129,7 +135,7 @@ class SealedStreams:
         """
         if cluster == self._name:
             if self._open is None:
-                raise NoAnswer("this agent is not serving streams yet")
+                raise NoAnswer("this agent does not accept connections to its pods yet")
             return await self._open(cluster, payload)
         until_s = self._clock.monotonic() + RESPONSE_TIMEOUT_S
         while True:
@@ -138,8 +144,9 @@ class SealedStreams:
             try:
                 await stream.begin(payload)
             except NoAnswer as error:
-                # Without a subscriber, the agent is probably restarting. Its successor has a new
-                # key, so the next attempt reads the key again.
+                # If nobody is subscribed to the NATS subject, the other agent is probably
+                # restarting. The new process has a new public key, so each attempt reads the key
+                # again.
                 is_restarting = isinstance(error.__cause__, NoResponders)
                 if not is_restarting or self._clock.monotonic() >= until_s:
                     raise
@@ -147,13 +154,13 @@ class SealedStreams:
             else:
                 return stream
 
-    async def serve(self, open: StreamHandler) -> None:
-        """Serve streams for other clusters with the handler `open` until cancelled.
+    async def serve(self, handler: StreamHandler) -> None:
+        """Accept byte streams from other clusters and pass each to `handler`, until cancelled.
 
         Raises:
             Unavailable: There is no connection to NATS.
         """
-        self._open = open
+        self._open = handler
         stop = await self._requests.answer(
             subjects.control(self._name, "*", TOPIC), self._handle_request
         )
@@ -166,11 +173,11 @@ class SealedStreams:
             await stop()
 
     async def call(
-        self, cluster: str, key: str, call: _Call, data: bytes, *, retry_for_s: float
+        self, cluster: str, public_key: str, call: _Call, data: bytes, *, retry_for_s: float
     ) -> bytes:
-        """Send one request on a stream, and return the decrypted response.
+        """Send one open, read, write or close request, and return the decrypted response.
 
-        A request that gets no response is retried for up to `patience_s` seconds.
+        A request that gets no response is retried for up to `retry_for_s` seconds.
 
         Raises:
             NoAnswer: The request failed, or no valid response arrived in time.
@@ -179,7 +186,7 @@ class SealedStreams:
         wait_s = RESPONSE_TIMEOUT_S + (IDLE_S if call.verb is _Verb.READ else 0.0)
         until_s = self._clock.monotonic() + retry_for_s
         try:
-            sealed = self._sealing.seal(data, key, _build_context(subject, call, "ask"))
+            sealed = self._sealing.seal(data, public_key, _build_context(subject, call, "ask"))
             packed = msgspec.msgpack.encode(msgspec.structs.replace(call, sealed=sealed))
             while True:
                 try:
@@ -193,7 +200,10 @@ class SealedStreams:
             raise NoAnswer(f"cluster {cluster} does not respond: {error}") from error
 
     async def _handle_request(self, subject: str, packed: bytes) -> bytes:
-        """Handle one request on a stream. The client sees any exception as `Unavailable`."""
+        """Handle a client's request to open, read, write or close an encrypted byte stream.
+
+        The client sees any exception as `Unavailable`.
+        """
         requester = subjects.asker(subject)
         call = msgspec.msgpack.decode(packed, type=_Call)
         data = self._sealing.open(call.sealed, _build_context(subject, call, "ask"))
@@ -201,13 +211,13 @@ class SealedStreams:
             key = await find_public_key(self._log, requester)
             response = msgspec.msgpack.encode(_Opened(self._begin(requester, key, call.id, data)))
         elif (served := self._served.get((requester, call.id))) is None:
-            raise Unavailable(f"stream {call.id} does not exist")
+            raise Unavailable(f"the connection with id {call.id} was closed or never opened")
         else:
             key, response = served.key, await served.execute(call, data)
         return self._sealing.seal(response, key, _build_context(subject, call, "answer"))
 
     def _begin(self, requester: str, key: str, id: str, payload: bytes) -> str:
-        """Start serving a stream and return "", or return why it is refused."""
+        """Start serving a byte stream for a cluster. Return "" on success, or why it is refused."""
         if self._open is None:
             raise Unavailable("this agent is shutting down")
         if Counter(cluster for cluster, _ in self._served)[requester] >= MAX_STREAMS:
@@ -222,7 +232,7 @@ class SealedStreams:
 
 
 class _ServerStream:
-    """The server side of a stream. It closes itself if the client stops sending requests."""
+    """The server side of an encrypted byte stream, which closes itself if requests stop."""
 
     def __init__(self, key: str, opening: Awaitable[Exchange], clock: Clock) -> None:
         self.key = key
@@ -245,30 +255,39 @@ class _ServerStream:
         await asyncio.wait({self._watching})
 
     async def execute(self, call: _Call, data: bytes) -> bytes:
-        """Execute a read, write or close. A retried request gets the response of the original."""
+        """Execute a read, write or close request once, and repeat its response for any retry."""
         self._used_s = self._clock.monotonic()
         verb, number = call.verb, call.number
         if verb is _Verb.CLOSE:
             await self.end()
             return b""
         if number > self._last_started[verb] + MAX_PIPELINED_READS:
-            raise Unavailable(f"stream request {number} is out of sequence")
-        # Pipelined reads can arrive out of order. Start the skipped ones too, so that the data is
-        # assigned to the request numbers in order. Writes are sent one at a time.
+            raise Unavailable(
+                f"cannot execute {verb.name} request number {number} of a connection between "
+                "agents: too many earlier requests have not arrived"
+            )
+        # Pipelined read requests can arrive out of order. Also start the reads with lower numbers
+        # that have not arrived yet, so that each number gets the right chunk of data. Writes are
+        # sent one at a time, so they are always in order.
         while self._last_started[verb] < number:
             self._last_started[verb] += 1
             task = asyncio.create_task(self._read() if verb is _Verb.READ else self._write(data))
             # Retrieve the exception, so that asyncio does not log it if no request waits for it.
             task.add_done_callback(lambda done: done.cancelled() or done.exception())
             self._responses[verb, self._last_started[verb]] = task
-            # The client has at most `MAX_PIPELINED_READS` in flight, so it has this response.
+            # Discard the response from `MAX_PIPELINED_READS` requests ago. The client never has
+            # more requests in flight, so it has already received that response.
             self._responses.pop((verb, self._last_started[verb] - MAX_PIPELINED_READS), None)
         if (response := self._responses.get((verb, number))) is None:
-            raise Unavailable(f"the response to stream request {number} was already discarded")
-        # Unlike a plain `await`, this lets the task continue if the request is cancelled.
+            raise Unavailable(
+                f"cannot repeat the response to {verb.name} request number {number} of a "
+                "connection between agents: the retry arrived after the response was discarded"
+            )
+        # Use `asyncio.wait` instead of awaiting the task directly, so that the read or write
+        # continues if this request is cancelled.
         await asyncio.wait({response})
         if response.cancelled():
-            raise Unavailable("the stream was closed")
+            raise Unavailable("the connection to the pod was closed before the request completed")
         return response.result()
 
     async def _write(self, data: bytes) -> bytes:
@@ -311,7 +330,7 @@ class _ServerStream:
 
 
 class _ClientStream:
-    """The client side of a stream, which implements `Exchange`."""
+    """The client side of an encrypted byte stream between agents, which implements `Exchange`."""
 
     response: HttpResponse
 
@@ -327,11 +346,12 @@ class _ClientStream:
         self._ended = False
 
     async def begin(self, payload: bytes) -> None:
-        """Open the stream, and wait for the head of the HTTP response."""
+        """Open the byte stream, and wait for the status and headers of the HTTP response."""
         if opened := await self._call(_Verb.OPEN, payload):
             if refusal := msgspec.msgpack.decode(opened, type=_Opened).refusal:
                 raise Refused(refusal)
-            # A non-empty response shows that the server deduplicates, so retries are safe.
+            # Only newer agents send a non-empty response to `OPEN`. They execute each request only
+            # once, so retries are safe.
             self._retry_for_s = ABANDON_AFTER_S
         part = await self._read_part()
         while part.head is None:
@@ -361,7 +381,8 @@ class _ClientStream:
             task.cancel()
         await asyncio.gather(*self._reads, return_exceptions=True)
         self._ended = True
-        # Do not retry. The server also closes the stream when it gets no more requests.
+        # Do not retry the close request. If it is lost, the server closes the idle stream after a
+        # timeout.
         self._retry_for_s = 0.0
         with contextlib.suppress(NoAnswer):
             await self._call(_Verb.CLOSE)
@@ -384,7 +405,9 @@ class _ClientStream:
 
 
 def _build_context(subject: str, call: _Call, side: str) -> bytes:
-    """Return the encryption context that ties a message to its stream, position and direction.
+    """Return the authenticated data for a message, so that it cannot be replayed elsewhere.
+
+    It ties the message to its byte stream, its request number and its direction.
 
     Both agents must compute the same bytes, so the `side` values "ask" and "answer" must not
     change.

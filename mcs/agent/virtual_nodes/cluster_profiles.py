@@ -19,7 +19,8 @@ from mcs.kubernetes.objects.cluster_profiles import (
 )
 from mcs.runtime.timestamps import format_meta_time
 
-# The update interval. Free capacity changes constantly, so writing each change would cost too much.
+# The interval between ClusterProfile updates. Free capacity changes constantly, so an update for
+# every change would be too expensive.
 UPDATE_INTERVAL_S: Final = 60.0
 
 _logger = logging.getLogger(__name__)
@@ -39,7 +40,8 @@ class ClusterProfileController:
         self._namespace = context.settings.lease.namespace
         self._namespaces = context.namespaces
         self._targets = targets
-        # The transition time of each health condition, by cluster name and whether it is lost.
+        # The `lastTransitionTime` of each ClusterProfile's health condition. The key is the cluster
+        # name and whether the cluster is lost.
         self._since: dict[tuple[str, bool], str] = {}
         self._written: dict[str, Json] = {}
 

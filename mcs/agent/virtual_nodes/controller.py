@@ -74,8 +74,8 @@ class VirtualNodeController:
         self._kubelet = VirtualKubelet(context)
         # The monotonic time at which this process first handled each target's removal.
         self._removed_s: dict[str, float] = {}
-        # The uids of the nodes whose features this process has declared. Some API servers drop that
-        # field, so it is written only once.
+        # The uids of the virtual nodes for which this process has written
+        # `status.declaredFeatures`. Some API servers drop that field, so it is written only once.
         self._declared = set[str]()
         # The version of this cluster's API server, cached after the first request.
         self._version = ""
@@ -118,7 +118,8 @@ class VirtualNodeController:
         node = event.pod.spec.node_name or ""
         if event.role is not PodRole.PROXY:
             return
-        # The last proxy of a removed target may be gone, or one may have been bound late.
+        # Reconcile the virtual node of a removed target in two cases. Its last proxy may have just
+        # been deleted, or a proxy may have been bound to it after the node was deleted.
         if event.after is None or (node and node not in self._nodes.virtual):
             for target in self._cluster_status.removed:
                 if format_virtual_node_name(target) == node:
@@ -161,7 +162,7 @@ class VirtualNodeController:
         return None
 
     def _get_cluster_labels(self, target: str) -> dict[str, str]:
-        """Return the cluster labels to record on a node. Only this cluster's own node has them."""
+        """Return the cluster labels for a target's virtual node, or {} if the target is remote."""
         return self._cluster_labels if target == self._name else {}
 
     async def _create(self, target: str) -> Node | None:

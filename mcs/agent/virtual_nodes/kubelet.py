@@ -1,4 +1,4 @@
-"""A minimal kubelet for other pods on virtual nodes, such as those of DaemonSets.
+"""A minimal kubelet for pods on virtual nodes that are not proxies, such as DaemonSet pods.
 
 See `mcs.kubernetes.status.foreign_pods` for the rules. Each pod takes one binding, one status
 update and one deletion. A pod that is shown as running causes no requests until it changes.
@@ -27,7 +27,7 @@ _logger = logging.getLogger(__name__)
 
 
 class VirtualKubelet:
-    """A controller that acts as the kubelet for pods on virtual nodes that are not proxies.
+    """A controller that acts as the kubelet for non-proxy pods on virtual nodes.
 
     Create it before the informers start, so that it misses no event.
     """
@@ -44,7 +44,7 @@ class VirtualKubelet:
         context.pods.add_event_handler(self._on_pod)
 
     async def run(self) -> None:
-        """Reconcile the foreign pods on virtual nodes until cancelled."""
+        """Reconcile the non-proxy pods on virtual nodes until cancelled."""
         await self._queue.run()
 
     def _on_node(self, before: Node | None, after: Node | None) -> None:
@@ -62,7 +62,8 @@ class VirtualKubelet:
         if pod is None or find_node_name(pod) not in self._nodes.virtual:
             return None
         try:
-            # The informer stripped this pod before it knew that the node is virtual.
+            # The informer dropped this pod's containers from its cache before it knew that the
+            # pod's node is virtual, so read the full pod.
             if not pod.spec.containers:
                 pod = await self._cluster.get(
                     PODS, pod.metadata.name, namespace=pod.metadata.namespace

@@ -16,7 +16,8 @@ from mcs.kubernetes.kinds import Camel, Kind, Object, UserInfo
 from mcs.kubernetes.nodes.kubelet_api import find_node_subresource
 from mcs.ports import Clock, Cluster, HttpRequest
 
-# How long the result of a review is cached. Kubelets cache denials for the same time.
+# How long the result of a TokenReview or SubjectAccessReview is cached. Kubelets cache denials for
+# the same time.
 CACHE_TTL_S: Final = 30.0
 MAX_CACHE_ENTRIES: Final = 1024
 _VERBS: Final = {"GET": "get", "POST": "create", "PUT": "update", "DELETE": "delete"}
@@ -65,7 +66,7 @@ class KubeletAuthorizer:
     def __init__(self, cluster: Cluster, clock: Clock) -> None:
         self._cluster = cluster
         self._clock = clock
-        # The expiry time and the result of each review.
+        # The expiry time and the result of each TokenReview and SubjectAccessReview.
         self._cache: dict[tuple[str, ...], tuple[float, Any]] = {}
 
     async def find_denial(

@@ -16,7 +16,7 @@ _logger = logging.getLogger(__name__)
 
 
 class KubeletServers:
-    """One kubelet API server for each virtual node, started when its address is first needed."""
+    """The HTTPS servers for the kubelet API, one for each virtual node, each started on demand."""
 
     def __init__(self, cluster: Cluster, servers: NodeServers, api: KubeletApi) -> None:
         self._cluster = cluster

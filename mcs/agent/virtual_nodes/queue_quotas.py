@@ -35,7 +35,9 @@ _logger = logging.getLogger(__name__)
 
 
 class QueueQuotaController:
-    """A controller that sets each annotated ClusterQueue to its share of the targets' capacity.
+    """A controller that sets the quota of annotated ClusterQueues to a share of total capacity.
+
+    The total is the capacity of all targets.
 
     The caller must run `targets`.
     """
@@ -80,7 +82,7 @@ class QueueQuotaController:
             _logger.info("adjusted the quota of ClusterQueue %s to the federation", name)
 
     def _sum_capacity(self) -> Resources:
-        """Return the current plus scale-up capacity of all targets that are not lost.
+        """Return the total capacity of all targets that are not lost, including possible scale-up.
 
         The result is empty while a newly started agent has not listed its nodes yet, so that quotas
         do not shrink temporarily.

@@ -23,7 +23,8 @@ from mcs.ports import EventLog, Stored, Stream
 from mcs.runtime.timestamps import format_micro_time
 from mcs.settings import TARGET
 
-# The number of epochs to keep for one cluster name. A faulty agent can invent uids and epochs.
+# The maximum number of epochs to remember for one cluster name. It bounds memory if a faulty agent
+# joins with ever new uids and epochs.
 MAX_EPOCHS: Final = 32
 
 Listener = Callable[[str], None]
@@ -58,7 +59,7 @@ class TargetHeartbeats:
 
     @property
     def caught_up(self) -> asyncio.Event:
-        """An event that is set once the messages that existed at the start have been read."""
+        """An `asyncio.Event` that is set once the reader has caught up with the event log."""
         return self._consumer.caught_up
 
     def subscribe(self, listener: Listener) -> None:
@@ -74,9 +75,12 @@ class TargetHeartbeats:
         await self._consumer.run(self._fold)
 
     def restate(self, cluster: KnownCluster) -> None:
-        """Add a cluster that a compaction carried over. Call this only after `caught_up` is set."""
+        """Add a cluster whose join was trimmed from the log but restated by a compaction.
+
+        Call this only after `caught_up` is set.
+        """
         epochs = self._epochs.setdefault(cluster.name, [])
-        # A removed cluster has epoch 0.
+        # A compaction restates a removed cluster with epoch 0, but epoch numbers here start at 1.
         number = max(cluster.epoch, 1)
         restated = next((epoch for epoch in epochs if epoch.number == number), None)
         if restated is None:
@@ -104,18 +108,20 @@ class TargetHeartbeats:
         return next((epoch.heartbeat for epoch in reversed(own) if epoch.heartbeat), None)
 
     def get_current_targets(
-        self, removed: Mapping[str, ClusterRemoval]
+        self, removed_clusters: Mapping[str, ClusterRemoval]
     ) -> dict[str, ClusterHeartbeat]:
-        """Return the last heartbeat of each target that has not been removed since."""
+        """Return the last heartbeat of each target that is currently part of the federation."""
         heartbeats = {
-            name: self.get_heartbeat(name, since=removed[name].based_on if name in removed else 0)
+            name: self.get_heartbeat(
+                name, since=removed_clusters[name].based_on if name in removed_clusters else 0
+            )
             for name in self.list_names()
         }
         return {name: heartbeat for name, heartbeat in heartbeats.items() if heartbeat is not None}
 
-    def format_last_seen(self, name: str) -> str:
+    def format_last_seen(self, cluster_name: str) -> str:
         """Return the RFC 3339 time of the last message from a cluster's agent, or "" if none."""
-        seen_ns = self._seen_ns.get(name)
+        seen_ns = self._seen_ns.get(cluster_name)
         return format_micro_time(seen_ns / 1e9) if seen_ns else ""
 
     def _fold(self, stored: Stored, frame: ObservationFrame) -> None:
@@ -133,7 +139,8 @@ class TargetHeartbeats:
 
     def _join(self, name: str, sequence: int, join: ClusterJoined) -> None:
         epochs = self._epochs.setdefault(name, [])
-        # For each uid, keep the first epoch, which decides who owns the name, and the two newest.
+        # Of the epochs with this cluster uid, keep only three. The first decides which cluster owns
+        # the name, and the two newest have the latest heartbeats.
         older = [epoch for epoch in epochs if epoch.uid == join.uid]
         for epoch in older[1:-1]:
             epochs.remove(epoch)
@@ -152,7 +159,7 @@ class TargetHeartbeats:
 
 
 def _append(epochs: list[AgentEpoch], epoch: AgentEpoch) -> None:
-    """Append an epoch, and keep only the oldest and the newest epochs of a list that is full."""
+    """Append an epoch, and drop one from the middle of the list if it exceeds `MAX_EPOCHS`."""
     epochs.append(epoch)
     if len(epochs) > MAX_EPOCHS:
         del epochs[MAX_EPOCHS // 2]

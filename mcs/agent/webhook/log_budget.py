@@ -14,7 +14,7 @@ HOUR_S: Final = 3600.0
 
 
 class LogBudget:
-    """A token bucket for each namespace, measured in bytes of the event log.
+    """A per-namespace limit on the bytes that elected pods add to the event log, as a token bucket.
 
     `per_hour` is both the size of a bucket and its hourly refill. 0 disables the limit.
     """
@@ -22,11 +22,14 @@ class LogBudget:
     def __init__(self, clock: Clock, per_hour: int) -> None:
         self._clock = clock
         self._per_hour = per_hour
-        # The monotonic time at which each bucket will be full again.
+        # The monotonic time at which each namespace's token bucket will be full again.
         self._full_s: dict[str, float] = {}
 
-    def charge(self, namespace: str, size: int) -> str:
-        """Charge `size` bytes to a namespace and return "", or return why its pod is denied."""
+    def charge(self, namespace: str, size_bytes: int) -> str:
+        """Deduct a pod's size from its namespace's log budget, or return why the pod is denied.
+
+        The result is "" if the pod is allowed.
+        """
         if not self._per_hour:
             return ""
         now_s = self._clock.monotonic()
@@ -37,8 +40,9 @@ class LogBudget:
                 f"{self._per_hour >> 20} MiB per hour: try again in {math.ceil(wait_s)} s, or ask "
                 "an administrator to raise it (mcs agent --log-budget)"
             )
-        # Drop full buckets whenever one is added, so that the table stays small.
+        # Whenever a new namespace is added, forget the namespaces whose token bucket is full, so
+        # that the dictionary stays small.
         if namespace not in self._full_s:
             self._full_s = {name: at for name, at in self._full_s.items() if at > now_s}
-        self._full_s[namespace] = full_s + size / self._per_hour * HOUR_S
+        self._full_s[namespace] = full_s + size_bytes / self._per_hour * HOUR_S
         return ""

@@ -30,7 +30,8 @@ from mcs.names import Keys
 from mcs.ports import Clock, Cluster
 from mcs.settings import SOURCE, TARGET
 
-# The minimum interval between two reads of the configuration that unknown paths trigger.
+# A request for an unknown URL path makes the agent read the webhook configuration again, at most
+# once in this interval.
 MIN_READ_INTERVAL_S: Final = 1.0
 _NEVER: Final = float("-inf")
 _logger: Final = logging.getLogger(__name__)
@@ -73,7 +74,7 @@ class WebhookRegistration:
         self._home = home
         self._writes = writes
         self._agents = agents
-        # The registered paths from the last two reads, newest first.
+        # The webhook URL paths from the last two reads of the configuration, newest first.
         self._paths: tuple[frozenset[str], ...] = ()
         self._read_s = _NEVER
         self._reading = asyncio.Lock()
@@ -91,7 +92,8 @@ class WebhookRegistration:
         requested_s = self._clock.monotonic()
         if not self._is_known_path(path):
             async with self._reading:
-                # Skip the read if another request has started one since this request arrived.
+                # Skip reading the webhook configuration if a concurrent request has started to read
+                # it since this request arrived.
                 if self._read_s <= requested_s:
                     await self._clock.sleep(
                         max(0.0, self._read_s + MIN_READ_INTERVAL_S - requested_s)
@@ -100,7 +102,8 @@ class WebhookRegistration:
                         await self._read()
                     except ClusterError as error:
                         _logger.warning(
-                            "cannot read the webhook configuration to check a path: %s", error
+                            "cannot read the webhook configuration to validate a request's URL: %s",
+                            error,
                         )
         return self._is_known_path(path)
 
@@ -108,7 +111,7 @@ class WebhookRegistration:
         return any(path in paths for paths in self._paths)
 
     async def _read(self) -> Json:
-        """Read the configuration and remember its paths. Return {} if it does not exist."""
+        """Read the webhook configuration and remember its URL paths. Return {} if it is missing."""
         self._read_s = self._clock.monotonic()
         try:
             current = await self._cluster.read(WEBHOOKS, WEBHOOK)
@@ -131,8 +134,9 @@ class WebhookRegistration:
         suffix = find_path_secret(current) or await self._generate_suffix()
         desired = self._build_desired(ca_bundle, suffix, self._home)
         if not self._writes and build_drift_patch(desired, current):
-            # Also accept a configuration that denies elected pods while no agent responds. That
-            # choice belongs to the process that writes it.
+            # This process only verifies the webhook configuration, so also accept the variant that
+            # denies elected pods while no agent responds. The process that writes the configuration
+            # chooses between the variants.
             desired = self._build_desired(ca_bundle, suffix, "")
         if not current:
             await self._create(desired)
@@ -152,7 +156,7 @@ class WebhookRegistration:
         )
 
     async def _generate_suffix(self) -> str:
-        """Return a random path suffix, or "" while older agents may still serve the webhooks."""
+        """Return a random suffix for the webhook URLs, or "" while older agents may serve them."""
         if not self._writes:
             return ""
         if self._agents is not None:
@@ -161,7 +165,8 @@ class WebhookRegistration:
                 deployment = await self._cluster.get(DEPLOYMENTS, name, namespace=namespace)
             except ClusterError as error:
                 _logger.warning(
-                    "cannot read the agent Deployment, so the webhook paths get no suffix yet: %s",
+                    "cannot read the agent Deployment, so the webhook URLs are not protected by "
+                    "a random suffix yet: %s",
                     error,
                 )
                 return ""

@@ -184,7 +184,7 @@ async def test_a_delegate_starts_with_copies_of_the_objects_it_references(kind, 
 
 
 @pytest.mark.parametrize("notes", [{}, {KEYS.clustername: "c2"}])
-async def test_a_claim_template_is_copied_to_the_target(notes):
+async def test_a_resource_claim_template_is_copied_to_the_target(notes):
     devices = {"requests": [{"name": "gpu", "exactly": {"deviceClassName": "gpu"}}]}
     template = {"spec": {"metadata": {"labels": {"a": "b"}}, "spec": {"devices": devices}}}
     claim = {"name": "gpu", "resourceClaimTemplateName": "app"}
@@ -258,7 +258,7 @@ async def test_deleted_and_changed_copies_are_repaired():
         await eventually(lambda: _equals(pair.copy(SECRET), original))
 
 
-async def test_copies_are_deleted_after_their_last_delegate():
+async def test_copies_are_deleted_after_the_last_delegate_that_uses_them_is_gone():
     async with Pair().running() as pair:
         await pair.target.cluster.create(
             COPY_KINDS_BY_NAME[CONFIG], {"metadata": {"name": "app"}}, namespace="default"
@@ -323,7 +323,7 @@ async def test_copies_of_an_earlier_agent_are_kept_up_to_date_and_collected():
 
 
 @pytest.mark.parametrize("reference", [{}, {"optional": True}])
-async def test_a_pod_starts_without_an_object_only_if_it_is_optional(reference):
+async def test_a_pod_starts_despite_a_missing_object_only_if_the_reference_is_optional(reference):
     async with Pair().running() as pair:
         placed = await pair.source.place(env(SECRET, "app", **reference))
         if not reference:
@@ -383,7 +383,7 @@ async def data(pair, kind, name):
         (CONFIG, "ca", {"annotations": {"service.beta.openshift.io/inject-cabundle": "true"}}),
     ],
 )
-async def test_a_ca_bundle_of_the_target_overrides_the_sources(kind, name, metadata):
+async def test_a_ca_bundle_in_the_target_overrides_the_bundle_from_the_source(kind, name, metadata):
     async with Pair().running() as pair:
         await pair.source.put(kind, name, data={"ca": "QQ=="})
         await own(pair, kind, name, metadata, {"ca": "Qg=="})
@@ -399,7 +399,7 @@ async def test_a_ca_bundle_of_the_target_overrides_the_sources(kind, name, metad
         await eventually(lambda: _equals(data(pair, kind, name), {"ca": "QQ=="}))
 
 
-async def test_a_target_secret_overrides_the_sources_only_with_the_mcs_label():
+async def test_a_target_secret_overrides_the_source_secret_only_if_it_has_the_mcs_label():
     async with Pair().running() as pair:
         await pair.source.put(SECRET, "bundle", data={"ca": "QQ=="})
         marked = {"labels": {"trust.cert-manager.io/bundle": "bundle"}}

@@ -41,7 +41,7 @@ class Copy:
 
 @pytest.mark.parametrize("kind", ["ConfigMap", "Secret"])
 @pytest.mark.parametrize("takeover", TAKEOVERS.values(), ids=TAKEOVERS)
-async def test_a_copy_that_was_taken_over_is_neither_changed_nor_deleted(kind, takeover):
+async def test_a_copy_that_another_client_took_over_is_neither_changed_nor_deleted(kind, takeover):
     copy = Copy(kind)
     created = await copy.write("AAAA")
     await copy.change_metadata(takeover)
@@ -55,7 +55,7 @@ async def test_a_copy_that_was_taken_over_is_neither_changed_nor_deleted(kind, t
     assert "is not managed by mcs" in refusal
 
 
-async def test_a_label_from_another_controller_is_not_a_takeover():
+async def test_a_copy_stays_managed_by_mcs_when_another_controller_adds_a_label():
     copy = Copy("ConfigMap")
     await copy.write("old")
     applied = APPLIED | {"fieldsV1": {"f:metadata": {"f:labels": {"f:team": {}}}}}
@@ -67,7 +67,7 @@ async def test_a_label_from_another_controller_is_not_a_takeover():
 
 
 @pytest.mark.parametrize("verb", ["patch", "delete"])
-async def test_a_takeover_just_before_a_write_is_respected(verb):
+async def test_a_copy_is_not_overwritten_if_another_client_takes_it_over_just_before(verb):
     copy = Copy("ConfigMap")
     await copy.write("old")
 

@@ -298,7 +298,9 @@ TAKEOVERS = {
 
 
 @pytest.mark.parametrize("takeover", TAKEOVERS.values(), ids=TAKEOVERS)
-async def test_a_copy_that_was_taken_over_is_neither_changed_nor_deleted(takeover):
+async def test_a_service_copy_that_another_client_took_over_is_neither_changed_nor_deleted(
+    takeover,
+):
     async with Clusters().running() as pair:
         placed = await copy_services(pair, "train", "witness")
         owned = await pair.target.cluster.patch(SERVICES, "train", takeover, namespace="default")
@@ -337,7 +339,7 @@ async def test_ownership_is_checked_again_after_a_conflicting_write(verb, is_tak
         assert not changes
 
 
-async def test_a_copy_stays_a_copy_after_changes_of_its_metadata_and_status():
+async def test_a_service_copy_stays_managed_by_mcs_after_its_metadata_and_status_change():
     fields = {"f:metadata": {"f:labels": {"f:team": {}}}, "f:status": {"f:conditions": {}}}
     metadata = {"labels": {"team": "a"}, "annotations": {"scanned": "yes"}}
     change = {"metadata": metadata | managed_by("scanner", fields, operation="Apply")}
@@ -371,7 +373,7 @@ async def test_a_copy_from_an_older_agent_gets_the_last_applied_annotation():
 @pytest.mark.parametrize(
     "name", ["kubernetes", "kubernetes-service", "kubernetes-port-443-tcp", "default"]
 )
-async def test_a_service_that_would_hide_the_api_server_is_not_copied(name):
+async def test_a_service_whose_name_would_shadow_the_api_servers_service_is_not_copied(name):
     async with Clusters().running() as pair:
         await copy_services(pair, name, "kubernetes-dashboard")
 
@@ -380,7 +382,7 @@ async def test_a_service_that_would_hide_the_api_server_is_not_copied(name):
         assert f"Service {name} does not exist in cluster c2: its name is reserved" in event.message
 
 
-async def test_the_number_of_copies_is_limited_by_the_number_of_pods():
+async def test_the_number_of_service_copies_is_limited_by_the_number_of_pods():
     async with Clusters().running() as pair:
         await copy_services(pair, "z")
         for number in range(22):

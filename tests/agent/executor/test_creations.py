@@ -26,7 +26,7 @@ def sent():
     return requests, clock
 
 
-def test_a_create_request_is_open_as_soon_as_it_is_marked_sent():
+def test_a_create_request_counts_as_in_flight_as_soon_as_it_is_marked_sent():
     requests, _ = sent()
 
     assert requests.get_state("p") is CreationState.OPEN
@@ -40,7 +40,7 @@ def test_a_rejected_request_counts_as_not_sent():
     assert requests.get_state("p") is CreationState.NONE
 
 
-def test_a_refusal_does_not_resolve_an_earlier_unanswered_request():
+def test_a_refused_retry_leaves_the_outcome_of_an_unanswered_create_request_unknown():
     requests, clock = sent()
     requests.mark_unanswered("p")
     clock.seconds += 5
@@ -52,7 +52,7 @@ def test_a_refusal_does_not_resolve_an_earlier_unanswered_request():
     assert requests.get_remaining_s("p") == 60.0
 
 
-def test_an_observed_delegate_stays_created_whatever_the_response():
+def test_a_delegate_that_the_watch_reported_counts_as_created_even_if_the_request_fails():
     requests, _ = sent()
     requests.mark_created("p")
     requests.mark_unanswered("p")
@@ -71,7 +71,7 @@ def test_an_unanswered_request_cannot_take_effect_after_the_timeout():
     assert requests.is_unanswered("p")
 
 
-def test_finding_or_losing_the_delegate_resolves_an_unanswered_request():
+def test_an_unanswered_create_is_resolved_once_the_delegate_is_marked_created_or_vanished():
     for settle, state in (
         ("mark_created", CreationState.MADE),
         ("mark_vanished", CreationState.LOST),

@@ -42,13 +42,13 @@ def test_a_single_slow_attempt_is_reported():
     assert delays.record_failure(PLACEMENT, "no answer in time", clock.seconds - 35).name == "d"
 
 
-def test_an_unchanged_reason_is_reported_at_growing_intervals():
+def test_a_delay_with_an_unchanged_reason_is_reported_at_growing_intervals():
     times = [at_s for at_s, _ in reports(*["a"] * 100)]
 
     assert times == [10, 70, 140, 280, 560]
 
 
-def test_a_changing_reason_is_reported_at_most_once_a_minute():
+def test_a_delay_with_a_changing_reason_is_reported_at_most_once_a_minute():
     assert reports(*"ababababab") == [(10, "b"), (70, "b")]
 
 

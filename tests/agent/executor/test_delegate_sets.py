@@ -74,7 +74,7 @@ def at_writes(target, verb):
     return seen
 
 
-async def test_replicas_are_written_before_a_delegate_is_created_or_deleted():
+async def test_the_replica_count_is_written_before_a_delegate_is_created_or_deleted():
     async with Target().acting() as target:
         seen = at_writes(target, "create")
         for number in range(3):
@@ -113,7 +113,9 @@ async def test_an_evicted_delegate_counts_as_a_replica_while_awaiting_its_replac
         assert await replicas(target) == 2
 
 
-async def test_without_a_replacement_replicas_drop_and_a_delegate_is_annotated(monkeypatch):
+async def test_an_unreplaced_eviction_lowers_the_replica_count_and_annotates_another_delegate(
+    monkeypatch,
+):
     """Kubernetes recomputes a PodDisruptionBudget only when a pod changes."""
     monkeypatch.setattr("mcs.agent.executor.delegate_sets.REPLACEMENT_WAIT_S", 0.01)
     async with Target().acting() as target:
@@ -175,7 +177,7 @@ async def test_an_empty_delegate_set_is_deleted_after_a_delay():
         await has(again, None)
 
 
-async def test_a_refused_delegate_does_not_keep_its_delegate_set():
+async def test_a_delegate_set_is_deleted_if_its_only_delegate_was_refused_and_withdrawn():
     target = Target()
 
     def refuse(request):

@@ -130,7 +130,7 @@ async def test_nothing_is_created_before_the_log_was_read_to_its_end(stream, sub
         await eventually(lambda: target.creates)
 
 
-async def test_the_executor_leaves_a_deletion_seen_by_the_watch_to_the_observer():
+async def test_the_executor_does_not_report_a_deletion_that_the_pod_watch_has_seen():
     async with Target().acting() as target:
         target.decide(placed())
         await eventually(lambda: ID in target.pods.delegates)
@@ -164,7 +164,7 @@ async def test_the_executor_reports_the_end_of_a_delegate_that_the_watch_missed(
         assert target.creates == 1
 
 
-async def test_an_event_is_not_published_again_before_it_was_read_back():
+async def test_the_executor_does_not_republish_an_event_that_it_has_not_read_back_from_the_log():
     target = Target()
     target.decide(placed())
     target.decide(withdrawn())
@@ -209,7 +209,7 @@ async def test_a_deletion_is_not_repeated_while_the_watch_is_late():
         assert target.deletes == 1
 
 
-async def test_a_delegate_that_started_survives_a_conditional_withdrawal():
+async def test_a_withdrawal_of_unstarted_delegates_does_not_delete_a_started_delegate():
     async with Target().acting() as target:
         target.decide(placed())
         await eventually(lambda: target.pod(DELEGATE))
@@ -221,7 +221,7 @@ async def test_a_delegate_that_started_survives_a_conditional_withdrawal():
         assert (await target.pod(DELEGATE)).metadata.deletion_timestamp is None
 
 
-async def test_a_delegate_that_has_not_started_is_deleted_by_a_conditional_withdrawal():
+async def test_a_withdrawal_of_unstarted_delegates_deletes_a_delegate_that_has_not_started():
     async with Target().acting() as target:
         target.decide(placed())
         await eventually(lambda: target.pod(DELEGATE))
@@ -265,7 +265,7 @@ async def test_a_new_leader_waits_out_creates_that_may_be_in_flight_i1():
         await eventually(gone)
 
 
-async def test_namespaces_without_the_label_reject_delegates():
+async def test_namespaces_without_the_opt_in_label_reject_delegates():
     async with Target().acting(opted_in=False) as target:
         target.decide(placed())
         (event,) = await eventually(lambda: target.published(DelegateRejected))
@@ -328,7 +328,7 @@ async def test_a_delegate_is_rejected_if_an_unrelated_pod_has_its_name():
         assert await target.pod(DELEGATE)
 
 
-async def test_a_create_waits_until_an_older_placement_frees_the_name():
+async def test_a_create_waits_while_the_delegate_of_an_older_placement_has_the_same_name():
     async with Target().acting() as target:
         target.decide(placed())
         first = await eventually(lambda: target.pod(DELEGATE))
@@ -504,7 +504,7 @@ async def test_copies_that_cannot_be_made_are_reported():
         assert target.placements.waiting == {ID: "its ConfigMaps and Secrets are being copied"}
 
 
-async def test_a_name_that_stays_taken_by_an_earlier_attempt_is_reported():
+async def test_a_delay_is_reported_while_an_earlier_delegate_keeps_the_pod_name():
     target = Target()
     await target.opt_in()
     old = msgspec.json.decode(manifest(attempt=1))
@@ -531,7 +531,7 @@ async def test_a_create_with_an_unreadable_response_may_have_taken_effect_i1(mon
         assert not target.published(DelegateGone)
 
 
-async def test_a_create_blocked_by_a_failing_webhook_is_withdrawn_immediately(monkeypatch):
+async def test_a_placement_whose_create_a_webhook_blocked_can_be_withdrawn_immediately(monkeypatch):
     monkeypatch.setattr(creations, "IN_FLIGHT_TIMEOUT_S", 1000.0)
     target = Target()
     failing(target, Unreachable('failed calling webhook "gone.example": refused', code=500))
@@ -568,7 +568,7 @@ async def test_a_delegate_of_a_placement_that_is_not_in_the_log_is_kept():
         assert (await target.pod(DELEGATE)).metadata.deletion_timestamp is None
 
 
-async def test_a_released_placements_late_delegate_is_deleted_at_once():
+async def test_a_delegate_that_exists_after_its_proxy_was_released_is_deleted_at_once():
     target = Target()
     target.decide(placed())
     target.decide(released())

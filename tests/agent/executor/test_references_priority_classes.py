@@ -29,7 +29,7 @@ async def place_with_class(pair, value, labels, *, is_default=False):
         (1000, {f"{LABEL}ALL": "disabled"}, True),
     ],
 )
-async def test_a_priority_class_not_open_to_the_source_rejects_the_delegate(
+async def test_a_delegate_is_rejected_if_its_source_may_not_use_the_priority_class(
     value, labels, is_default
 ):
     async with Pair().running() as pair:

@@ -33,7 +33,7 @@ def create_target(end):
 
 
 @pytest.mark.parametrize("end", [rejected(), gone(End.SUCCEEDED)], ids=["rejected", "gone"])
-def test_a_placement_without_a_release_is_kept_until_the_scheduler_has_read_its_end(end):
+def test_an_unreleased_placement_is_kept_until_the_scheduler_has_read_that_it_ended(end):
     async def scenario():
         target, sequence = create_target(end)
         placements = target.placements.ledger.placements
@@ -48,7 +48,7 @@ def test_a_placement_without_a_release_is_kept_until_the_scheduler_has_read_its_
     run_virtually(scenario())
 
 
-def test_a_release_of_a_forgotten_placement_is_forgotten_too():
+def test_a_late_release_decision_for_a_forgotten_placement_leaves_no_state_behind():
     async def scenario():
         target, sequence = create_target(rejected())
         target.log.decide(SchedulerHeartbeat(), based_on=sequence)
@@ -65,7 +65,7 @@ def test_a_release_of_a_forgotten_placement_is_forgotten_too():
     run_virtually(scenario())
 
 
-def test_a_further_event_does_not_shorten_the_retention_period():
+def test_a_repeated_release_does_not_make_the_target_forget_a_placement_early():
     async def scenario():
         target, _ = create_target(rejected())
         target.decide(released())

@@ -37,5 +37,5 @@ def test_only_tolerations_that_match_a_taint_of_the_cluster_are_added():
     assert missing == [{"key": "spot", "operator": "Exists"}]
 
 
-def test_a_taint_that_the_pod_already_tolerates_adds_nothing():
+def test_no_toleration_is_added_for_a_taint_that_the_pod_already_tolerates():
     assert find_missing(on_node=(GPU_TAINT,), stated=[{"operator": "Exists"}]) == []

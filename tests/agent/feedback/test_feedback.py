@@ -343,7 +343,7 @@ async def test_a_deleted_proxy_stays_until_its_delegate_has_ended():
         await proxy.is_gone()
 
 
-async def test_a_waiting_proxy_is_released_by_one_write():
+async def test_releasing_a_waiting_proxy_takes_one_api_request():
     async with Source().acting() as source:
         proxy = await source.proxy()
         await source.cluster.delete(PODS, "a", namespace="default")
@@ -354,7 +354,7 @@ async def test_a_waiting_proxy_is_released_by_one_write():
         assert source.writes == [("patch", "status")]
 
 
-async def test_a_running_proxy_is_released_by_two_writes_and_without_an_event():
+async def test_releasing_a_running_proxy_takes_two_api_requests_and_records_no_event():
     async with Source().acting() as source:
         proxy = await source.proxy()
         proxy.place()
@@ -436,7 +436,7 @@ async def test_a_vanished_delegate_fails_its_proxy_with_an_event():
         await eventually(recorded_event)
 
 
-async def test_a_proxy_placed_in_a_lost_cluster_is_bound_unless_it_is_local():
+async def test_a_proxy_placed_in_a_lost_target_is_bound_unless_the_target_is_its_source():
     async with Source().acting() as source:
         proxy, own = await source.proxy(), await source.proxy("b")
         proxy.place()
@@ -549,7 +549,7 @@ async def test_no_placement_event_is_recorded_for_a_deleted_pod(monkeypatch):
         assert [name.partition(".")[0] for name in await eventually(recorded)] == ["stays"]
 
 
-async def test_a_pending_status_is_not_written_during_a_burst():
+async def test_a_pending_status_is_not_written_while_many_status_updates_are_queued():
     async with Source().acting() as source:
         proxies = [await source.proxy(f"p{number}") for number in range(30)]
         for proxy in proxies:

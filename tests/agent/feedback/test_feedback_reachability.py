@@ -106,7 +106,7 @@ async def _is(proxy, status):
 
 
 @pytest.mark.parametrize("pattern", ["c2", "c*", "*"])
-async def test_a_pod_in_a_joined_network_is_ready_with_its_address(pattern):
+async def test_a_remote_pod_on_a_directly_reachable_network_is_ready_and_shows_its_ip(pattern):
     async with Source(joined=(pattern,)).acting() as source:
         await source.cluster.create(SERVICES, service(), namespace="default")
         proxy = await running(source)

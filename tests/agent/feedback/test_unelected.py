@@ -76,7 +76,7 @@ async def test_each_unelected_pod_gets_only_one_event():
         assert source.cluster.requests == created + 5
 
 
-async def test_the_finalizer_is_removed_from_a_pod_that_was_ungated_by_hand():
+async def test_the_finalizer_is_removed_from_a_pod_whose_scheduling_gate_was_removed_manually():
     """With the mcs finalizer still in place, the pod could never be deleted."""
     source = Source()
     await create(source, annotations={KEYS.elect: ""}, nodeName="n1")

@@ -246,7 +246,7 @@ async def test_an_unresponsive_pod_does_not_block_connections_to_other_pods():
         assert all([await is_ready(pod) for pod in pods])
 
 
-async def test_an_unready_pod_does_not_break_the_route_to_other_pods():
+async def test_an_unready_pod_does_not_make_the_other_remote_pods_unreachable():
     async with Home().acting() as source:
         pods = [await running(source, name=name) for name in ("a", "b")]
         source.target.broken = "a"
@@ -259,7 +259,7 @@ async def test_an_unready_pod_does_not_break_the_route_to_other_pods():
         assert "NotReachable" not in await source.events()
 
 
-async def test_pods_stay_ready_while_their_cluster_serves_too_many_connections():
+async def test_pods_stay_ready_while_their_target_is_at_its_connection_limit():
     async with Home().acting() as source:
         await source.serve()
         proxy = await running(source)
@@ -349,7 +349,7 @@ async def test_a_pod_is_not_ready_if_one_service_port_cannot_be_forwarded():
         assert await _says(proxy, "nor UDP")
 
 
-async def test_joined_networks_need_no_gateway():
+async def test_clusters_with_connected_pod_networks_need_no_gateway():
     async with Home(joined=("c2",)).acting() as source:
         await source.serve()
         proxy = await running(source)
@@ -390,7 +390,7 @@ async def test_the_endpoint_slice_is_deleted_with_the_last_pod_or_the_service():
         await eventually(lambda: _is_gone(source))
 
 
-async def test_a_new_leader_takes_over_and_its_pods_stay_ready(monkeypatch):
+async def test_remote_pods_stay_ready_when_a_new_leader_takes_over_the_gateway(monkeypatch):
     # A delayed status update could hide a brief loss of readiness.
     monkeypatch.setattr(feedback, "STATUS_DELAY_S", 0.0)
     async with Home().acting() as first:

@@ -99,7 +99,7 @@ async def test_thousands_of_missing_objects_cost_few_requests():
         assert source.asked.total() - before <= 3000
 
 
-async def test_a_forbidden_object_is_assumed_to_exist(caplog):
+async def test_an_object_that_the_agent_may_not_read_is_assumed_to_exist(caplog):
     source = Source()
 
     async def refuse(_request):
@@ -125,7 +125,7 @@ async def test_a_resync_does_not_wait_for_a_lookup_that_is_not_needed():
     assert waiting.done()
 
 
-async def test_a_resync_stops_waiting_for_a_failing_lookup_once_it_is_not_needed():
+async def test_a_resync_stops_waiting_for_a_failing_lookup_once_no_proxy_needs_the_object():
     source = Source()
 
     async def fail(_request):

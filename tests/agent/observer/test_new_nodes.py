@@ -60,7 +60,7 @@ def test_a_node_is_held_back_until_all_pending_pods_that_fit_are_bound(new, usag
     assert published == [node()]
 
 
-def test_only_an_increase_in_capacity_is_held_back(new, published):
+def test_a_node_update_is_held_back_only_if_it_increases_capacity(new, published):
     new.set_waiting("u", BIG)
 
     assert not new.hold_if_awaited(node(), node(labels={"a": "b"}))
@@ -76,7 +76,7 @@ def test_only_an_increase_in_capacity_is_held_back(new, published):
     assert published == [node(ready=False)]
 
 
-def test_a_node_that_was_held_is_published_even_if_it_did_not_change(new, usage, published):
+def test_a_held_back_node_is_published_later_even_if_the_node_did_not_change(new, usage, published):
     new.set_waiting("u", BIG)
     new.hold_if_awaited(None, node())
     # Another pod takes the capacity.

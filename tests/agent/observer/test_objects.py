@@ -110,7 +110,7 @@ async def test_objects_are_reported_only_while_their_namespace_is_opted_in():
         assert made.reported() == set()
 
 
-async def test_the_quota_counter_of_a_namespace_is_dropped_when_the_namespace_opts_out():
+async def test_the_count_of_freed_quota_is_reset_when_a_namespace_opts_out():
     made = Cluster()
     await made.create(NAMESPACES, "ci", labels=ENABLED)
     async with made.running():

@@ -212,7 +212,7 @@ async def test_an_epoch_begins_with_a_resync_of_each_channel():
     assert capacity[-1].started == target.observer.resyncs["capacity"] == 1
 
 
-async def test_objects_are_listed_only_after_resync_started_is_stored():
+async def test_objects_are_listed_only_after_the_resync_started_event_is_in_the_log():
     target = Target()
     reachable = asyncio.Event()
     target.connection.fate = lambda _: Fate.DELIVERED if reachable.is_set() else Fate.UNSENT
@@ -314,7 +314,7 @@ async def test_pods_use_capacity_from_their_binding_to_their_end():
     assert target.published("capacity", PodGone) == [PodGone(uid=pod.metadata.uid)]
 
 
-async def test_a_full_resync_publishes_pods_in_columns():
+async def test_a_full_resync_publishes_pods_in_the_columnar_format():
     target = Target()
     for name in "ab":
         await target.pod(name, nodeName="n1")
@@ -349,7 +349,7 @@ async def test_a_resync_publishes_each_object_once():
     assert events[-3:] == ["NodeObserved", "PodsObserved", "NodePoolObserved"]
 
 
-async def test_a_pod_that_ends_during_a_resync_is_published_before_its_end():
+async def test_a_pod_deleted_during_a_resync_is_published_as_existing_and_then_as_gone():
     target = Target()
     pod = await target.pod("a", nodeName="n1")
     async with target.running():
@@ -383,7 +383,7 @@ async def test_proxies_and_virtual_nodes_do_not_count_as_capacity():
     ]
 
 
-async def test_a_proxys_deletion_and_end_are_published():
+async def test_the_start_and_the_completion_of_a_proxys_deletion_are_published():
     target = Target()
     async with target.running():
         pod = await target.proxy("proxy", finalizers=[KEYS.finalizer])
@@ -410,7 +410,7 @@ async def test_an_unreadable_proxy_is_published_with_its_problem():
     assert not good.problem
 
 
-async def test_the_end_of_a_delegate_follows_from_its_last_known_state():
+async def test_how_a_delegate_ended_is_derived_from_its_last_known_state():
     ends = {}
     for end, status, grace_s in (
         (End.SUCCEEDED, {"phase": "Succeeded"}, 0),
@@ -460,7 +460,7 @@ async def test_the_first_delegate_of_a_source_opens_its_channel_with_a_resync():
     assert target.cluster.requests == lists + 1
 
 
-async def test_a_rejection_may_be_a_channels_first_event():
+async def test_a_rejection_on_an_unused_channel_is_preceded_by_the_start_of_a_resync():
     target = Target()
     async with target.running():
         event = DelegateRejected(placement="u1.1", namespace="n", name="d", reason="Forbidden")
@@ -470,7 +470,7 @@ async def test_a_rejection_may_be_a_channels_first_event():
     assert kinds(target.published(TO_C3))[:2] == ["ResyncStarted", "DelegateRejected"]
 
 
-async def test_sources_in_the_ledger_get_a_resync_even_without_delegates():
+async def test_the_channel_of_a_source_with_placements_is_resynced_even_without_delegates():
     target = Target()
     placed(target.log, "u1", source="c3")
     async with target.running():
@@ -522,7 +522,7 @@ async def test_a_delegate_that_was_terminating_before_a_restart_ends_as_deleted(
     assert [event.end for event in second.published(TO_C1, DelegateGone)] == [End.DELETED]
 
 
-async def test_a_vanished_delegate_is_reported_gone_even_without_its_decision():
+async def test_a_vanished_delegate_is_reported_gone_even_if_its_placement_is_not_in_the_log():
     log = Log()
     log.observe(
         "c2",
@@ -598,7 +598,7 @@ async def test_resync_requests_are_rate_limited():
         assert not target.observer.request_resync("capacity")
 
 
-async def test_a_change_of_schema_publishes_everything_again(monkeypatch):
+async def test_a_change_of_the_event_schema_version_publishes_all_objects_again(monkeypatch):
     def without_group(event):
         return (
             msgspec.structs.replace(event, group=None)

@@ -41,7 +41,7 @@ def test_values_shared_by_pods_are_written_once():
     assert (event.namespaces, event.nodes, event.requests) == (("n",), ("m",), ({"cpu": 1},))
 
 
-def test_columns_are_full_before_they_exceed_a_frame():
+def test_the_pod_buffer_reports_full_before_its_event_exceeds_the_frame_size():
     columns = PodColumns()
     while not columns.is_full:
         uid = f"{len(columns):036d}"

@@ -127,7 +127,7 @@ async def create_template(target):
     await target.cluster.create(CLAIM_TEMPLATES, manifest, namespace="default")
 
 
-async def test_a_proxy_requests_the_devices_of_its_claim_template_once_that_exists():
+async def test_a_proxy_requests_the_devices_of_a_resource_claim_template_once_it_is_created():
     target = Target()
     await target.proxy("a", CLAIMS)
     async with target.running():
@@ -141,7 +141,7 @@ async def test_a_proxy_requests_the_devices_of_its_claim_template_once_that_exis
     assert after.requests == {"cpu": 200, "deviceclass.resource.kubernetes.io/gpu": 1}
 
 
-async def test_a_proxy_keeps_its_devices_when_it_is_bound():
+async def test_a_proxy_keeps_its_device_requests_when_it_is_bound():
     target = Target()
     await create_template(target)
     pod = await target.proxy("a", CLAIMS)
@@ -155,7 +155,7 @@ async def test_a_proxy_keeps_its_devices_when_it_is_bound():
 
 
 @pytest.mark.parametrize("withheld", ["resourceslices", "resourceclaimtemplates"])
-async def test_a_claim_template_stays_a_dependency_if_devices_cannot_be_read(withheld):
+async def test_a_resource_claim_template_is_left_unresolved_if_devices_cannot_be_listed(withheld):
     target = Target()
 
     async def refuse(request):

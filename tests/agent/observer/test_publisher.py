@@ -91,7 +91,7 @@ async def test_the_order_between_channels_is_kept():
     assert [frame.channel for frame in bench.frames] == ["capacity", "proxy", "capacity"]
 
 
-async def test_frames_of_a_channel_are_numbered_and_chained():
+async def test_each_frame_of_a_channel_has_a_number_and_the_digest_of_the_previous_frame():
     bench = Bench()
     async with bench.running():
         for channel in "capacity", "cluster", "capacity", "cluster":
@@ -162,7 +162,7 @@ async def test_resync_started_is_the_first_event_of_its_frame():
     assert [type(frame.events[0]) for frame in bench.frames] == [ResyncStarted] * 2
 
 
-async def test_a_frame_stays_within_its_soft_limit():
+async def test_a_frame_stays_within_its_soft_size_limit():
     bench = Bench()
     bench.publisher.offer("capacity", ResyncStarted(), *pods(*["x" * 10_000] * 100))
     async with bench.running():
@@ -211,7 +211,7 @@ async def test_a_backlog_beyond_its_limit_ends_the_publisher():
         await bench.publisher.publish("proxy", ProxyGone(uid="u", namespace="n", name="p"))
 
 
-async def test_dropped_events_end_the_publisher_even_when_the_log_returns():
+async def test_the_publisher_fails_after_dropping_events_even_if_the_log_is_available_again():
     bench = Bench(backlog_bytes=1000)
     bench.log.fate = lambda _: Fate.DELIVERED if bench.clock.slept else Fate.UNSENT
     bench.publisher.offer("capacity", ResyncStarted())
@@ -250,7 +250,7 @@ async def test_flush_without_events_returns_at_once():
     await asyncio.wait_for(Bench().publisher.flush(), 1)
 
 
-async def test_events_are_downgraded_for_an_older_schema(monkeypatch):
+async def test_events_are_converted_when_the_scheduler_reads_an_older_schema_version(monkeypatch):
     def without_group(event):
         return (msgspec.structs.replace(event, group=None),)
 

@@ -56,7 +56,7 @@ async def test_a_target_gets_the_manifests_of_pods_placed_in_it():
     assert source.republished == []
 
 
-async def test_manifests_are_not_served_without_a_live_placement_in_the_requester():
+async def test_a_manifest_is_sent_only_to_the_cluster_where_the_pod_is_currently_placed():
     source = Source()
     async with source.running():
         uid = await source.place()
@@ -80,7 +80,7 @@ async def test_manifests_are_not_served_without_a_live_placement_in_the_requeste
         assert await source.ask(uid) == [None]
 
 
-async def test_a_pod_that_was_changed_since_its_placement_is_published_at_once():
+async def test_a_manifest_request_for_a_changed_pod_publishes_its_new_digest_at_once():
     source = Source()
     async with source.running():
         uid = await source.place()

@@ -98,14 +98,14 @@ async def test_port_forwarding_is_recorded_once_a_minute_per_pod():
 
 
 @pytest.mark.parametrize(("source", "proxy"), [("c2", "u1"), ("c3", "u1"), ("c1", "u")])
-async def test_no_cluster_reaches_the_pods_of_another(source, proxy):
+async def test_a_cluster_cannot_connect_to_the_delegates_of_another_source(source, proxy):
     target = Target(Upgraded())
 
     assert (await target.ask(source, proxy))[0] == 400
     assert target.requests == []
 
 
-async def test_a_refusal_names_the_users_pod_and_the_remedy():
+async def test_a_forbidden_connection_names_the_proxy_and_the_rolebinding_to_create():
     user = 'User \\"system:serviceaccount:other:agent\\" cannot create resource \\"pods/exec\\"'
     status = f'{{"kind":"Status","message":"pods \\"c1-web-2\\" is forbidden: {user}","code":403}}'
     target = Target(TextResponse(403, status))

@@ -78,7 +78,7 @@ class Federation:
         return self.collector.get_state(proxy, latest)
 
 
-async def test_a_result_is_stored_in_the_source_before_it_counts_as_collected():
+async def test_a_task_result_is_stored_in_the_source_before_it_counts_as_collected():
     async with Federation().running() as federation:
         proxy, latest = await federation.step(result="42")
         assert federation.collector.get_state(proxy, latest) == ResultsState(due=True)
@@ -96,13 +96,13 @@ async def test_no_result_is_in_the_log_i10():
         assert all(b"hunter2" not in each.data for stream in streams for each in stream.messages)
 
 
-async def test_a_pod_that_wrote_no_result_is_not_waited_for():
+async def test_the_source_does_not_keep_waiting_for_a_pod_that_wrote_no_task_result():
     async with Federation().running() as federation:
         assert await federation.settle(*await federation.step()) == ResultsState()
         assert federation.written() == {}
 
 
-async def test_local_pods_and_pods_without_results_are_not_waited_for():
+async def test_the_source_does_not_wait_for_local_pods_or_pods_without_task_results():
     federation = Federation()
     plain = await federation.source.create_proxy("plain")
     step = await federation.source.create_proxy("step", **ANNOTATIONS)
@@ -115,7 +115,7 @@ async def test_local_pods_and_pods_without_results_are_not_waited_for():
     assert federation.collector.get_state(step, elsewhere) == ResultsState(due=True)
 
 
-async def test_more_results_than_fit_in_one_batch_all_arrive():
+async def test_all_task_results_arrive_even_if_they_need_several_batches():
     async with Federation().running() as federation:
         steps = [await federation.step(f"s{n}", result=str(n)) for n in range(2 * BATCH_SIZE + 1)]
         await asyncio.gather(*(federation.settle(*step) for step in steps))
@@ -124,7 +124,7 @@ async def test_more_results_than_fit_in_one_batch_all_arrive():
         }
 
 
-async def test_a_restarted_source_writes_the_result_again():
+async def test_a_restarted_source_overwrites_a_partial_task_result_of_the_same_pod():
     async with Federation().running() as federation:
         proxy, latest = await federation.step(result="42")
         owner = {"apiVersion": "v1", "kind": "Pod", "name": "a", "uid": proxy.metadata.uid}
@@ -138,7 +138,7 @@ async def test_a_restarted_source_writes_the_result_again():
 
 
 @pytest.mark.parametrize("owners", [[], [{"kind": "Pod", "name": "b", "uid": "another"}]])
-async def test_the_result_of_another_pod_is_not_replaced(owners):
+async def test_the_task_result_of_another_pod_is_not_overwritten(owners):
     async with Federation().running() as federation:
         proxy, latest = await federation.step(result="forged")
         theirs = {"metadata": {"name": "w-a", "ownerReferences": owners}, "outputs": {"result": 1}}
@@ -150,7 +150,7 @@ async def test_the_result_of_another_pod_is_not_replaced(owners):
         assert federation.written() == {"w-a": {"result": 1}}
 
 
-async def test_results_from_an_unavailable_target_are_retried_with_a_warning():
+async def test_fetching_task_results_from_an_unavailable_target_is_retried_with_a_warning():
     federation = Federation()
     async with federation.source.running(federation.collector), federation.target.running():
         proxy, latest = await federation.step(result="42")
@@ -163,7 +163,7 @@ async def test_results_from_an_unavailable_target_are_retried_with_a_warning():
             await eventually(federation.written)
 
 
-async def test_results_of_a_lost_cluster_are_given_up():
+async def test_the_source_stops_waiting_for_task_results_from_a_lost_cluster():
     federation = Federation()
     async with federation.source.running(federation.collector), federation.target.running():
         proxy, latest = await federation.step(result="42")
@@ -172,7 +172,7 @@ async def test_results_of_a_lost_cluster_are_given_up():
         assert await federation.settle(proxy, latest) == ResultsState(lost="the cluster is lost")
 
 
-async def test_results_of_a_deleted_delegate_are_lost():
+async def test_task_results_of_a_deleted_delegate_are_reported_as_lost():
     async with Federation().running() as federation:
         proxy, latest = await federation.step(result="42")
         name = f"c1-default-{proxy.metadata.name}"
@@ -181,7 +181,7 @@ async def test_results_of_a_deleted_delegate_are_lost():
         assert "deleted" in (await federation.settle(proxy, latest)).lost
 
 
-async def test_a_cluster_cannot_fetch_the_results_of_another_source():
+async def test_a_cluster_cannot_fetch_the_task_results_of_another_source():
     federation = Federation()
     thief = Member(federation.source.log, "c3")
     thief.join()
@@ -213,7 +213,7 @@ async def test_a_result_that_the_source_refuses_does_not_delay_others_i8():
         await eventually(lambda: "cannot create resource" in federation.late.get("forbidden", ""))
 
 
-async def test_a_deleted_proxy_is_forgotten_while_its_results_are_fetched():
+async def test_a_proxy_deleted_while_its_task_results_are_fetched_leaves_no_state_behind():
     federation = Federation()
     async with federation.source.running(federation.collector), federation.target.running():
         proxy, latest = await federation.step(result="42")

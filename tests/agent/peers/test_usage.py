@@ -29,7 +29,7 @@ def _reporter(cluster):
     return UsageResponder(SimpleNamespace(cluster=cluster, pods=cluster, sealed=None))
 
 
-async def test_a_cluster_without_the_metrics_api_has_no_usage():
+async def test_a_cluster_without_the_metrics_api_reports_no_resource_usage():
     cluster = Cluster(NotFound("the server could not find the requested resource"))
 
     assert msgspec.msgpack.decode(await _reporter(cluster)._handle_request("c1", b"")) == {}

@@ -98,7 +98,7 @@ async def test_a_repeated_event_is_published_when_its_count_has_doubled():
     assert counts == [1, 2, 4, 8, 16, 32]
 
 
-async def test_many_different_messages_count_as_repetitions():
+async def test_distinct_event_messages_beyond_the_limit_are_treated_as_repetitions():
     async with Reported().watching() as target:
         pod = await target.delegate("d", "u1", nodeName="n1")
         for number in range(40):
@@ -150,7 +150,7 @@ async def test_a_scale_up_refusal_is_reported_until_the_autoscaler_nominates_a_n
     ]
 
 
-async def test_kube_scheduler_events_do_not_hide_a_karpenter_refusal():
+async def test_many_kube_scheduler_events_do_not_hide_karpenters_refusal_to_add_a_node():
     async with Reported().watching() as target:
         pod = await target.delegate("d", "u1")
         await target.unschedulable("d")
@@ -163,7 +163,7 @@ async def test_kube_scheduler_events_do_not_hide_a_karpenter_refusal():
     assert target.published(TO_C1, DelegateObserved)[-1].refused
 
 
-async def test_a_failed_mount_is_a_problem_until_a_component_reports_progress():
+async def test_a_failed_mount_is_reported_as_blocking_the_pod_until_a_normal_event_follows():
     async with Reported().watching() as target:
         pod = await target.delegate("d", "u1", nodeName="n1")
         timeout = "no volume: timed out waiting for the condition"

@@ -118,7 +118,7 @@ async def whole(stream):
     return found
 
 
-async def test_a_long_stream_arrives_complete_and_in_order():
+async def test_a_long_byte_stream_arrives_complete_and_in_order():
     parts = [bytes([number]) * 1000 for number in range(200)]
     async with Pair(*parts, b"") as pair:
         stream = await pair.open()
@@ -130,7 +130,7 @@ async def test_a_long_stream_arrives_complete_and_in_order():
         assert pair.pipe.closed
 
 
-async def test_a_stream_survives_hours_of_inactivity():
+async def test_a_byte_stream_survives_hours_of_inactivity():
     async with Pair(upgraded=True) as pair:
         stream = await pair.open()
         reading = asyncio.create_task(stream.read())
@@ -140,7 +140,7 @@ async def test_a_stream_survives_hours_of_inactivity():
         assert await reading == b"typed"
 
 
-async def test_a_stream_survives_inactivity_after_a_burst_of_output():
+async def test_a_byte_stream_survives_inactivity_after_a_burst_of_output():
     async with Pair(*[b"line"] * 20, upgraded=True) as pair:
         stream = await pair.open()
         for _ in range(20):
@@ -154,7 +154,7 @@ async def test_a_stream_survives_inactivity_after_a_burst_of_output():
 
 @pytest.mark.parametrize("silence_s", [2, 5, 20, 45])
 @pytest.mark.parametrize("lost", ["silent", "deaf"])
-async def test_a_stream_survives_a_network_partition(silence_s, lost):
+async def test_a_byte_stream_survives_a_network_partition(silence_s, lost):
     async with Pair(upgraded=True) as pair:
         stream = await pair.open()
         reading = asyncio.create_task(whole(stream))
@@ -232,7 +232,7 @@ async def test_a_read_that_is_cancelled_loses_nothing():
         assert await stream.read() == b"late"
 
 
-async def test_a_stream_without_requests_is_closed():
+async def test_the_server_closes_a_byte_stream_when_the_client_stops_sending_requests():
     async with Pair(b"more") as pair:
         await pair.open()
         await asyncio.sleep(2 * ABANDON_AFTER_S)
@@ -249,7 +249,7 @@ async def test_closing_a_stream_closes_it_on_the_other_side():
         assert pair.pipe.closed
 
 
-async def test_a_stream_opens_while_its_agent_restarts():
+async def test_a_byte_stream_can_be_opened_while_the_serving_agent_restarts():
     pair = Pair(b"late", b"")
     opening = asyncio.create_task(pair.open())
     await asyncio.sleep(3)
@@ -305,7 +305,7 @@ class Gigabyte(Pipe):
 
 
 @pytest.mark.live
-async def test_a_gigabyte_of_logs_delays_no_heartbeat(tmp_path):
+async def test_a_gigabyte_of_pod_logs_delays_no_heartbeat(tmp_path):
     """Streams use a separate NATS connection, so appends do not queue behind them."""
     async with NatsServer(tmp_path) as server:
         log = await connect(server.url, name="heartbeats")

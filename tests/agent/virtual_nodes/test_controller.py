@@ -115,7 +115,7 @@ async def test_leases_are_renewed_during_an_outage_of_nats():
         assert await source.ready() == "True"
 
 
-async def test_a_node_becomes_not_ready_only_by_a_decision():
+async def test_a_virtual_node_becomes_not_ready_only_when_the_scheduler_declares_its_target_lost():
     async with Source().acting() as source:
         source.join()
         await source.becomes("True")

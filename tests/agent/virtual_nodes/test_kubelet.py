@@ -76,7 +76,7 @@ async def test_a_pod_that_was_bound_before_its_node_was_seen_runs_too():
         await source.runs()
 
 
-async def test_running_foreign_pods_cause_no_api_requests():
+async def test_running_non_proxy_pods_on_a_virtual_node_cause_no_api_requests():
     source = Source()
     async with source.acting():
         await source.add_node()

@@ -73,7 +73,7 @@ async def test_a_request_without_valid_credentials_is_unauthorized():
         assert await rights.find_denial("mcs-c2", request, None) == (401, "Unauthorized")
 
 
-async def test_review_results_are_cached_for_a_limited_time():
+async def test_token_and_access_review_results_are_cached_for_a_limited_time():
     import asyncio
 
     server = ApiServer(("prometheus", "get", "metrics"))
@@ -88,7 +88,7 @@ async def test_review_results_are_cached_for_a_limited_time():
 
 
 @pytest.mark.parametrize("error", [Unreachable("connection refused"), LeadershipLost("expired")])
-async def test_requests_are_denied_if_the_review_fails(error):
+async def test_requests_are_denied_if_the_api_server_cannot_review_them(error):
     class Silent:
         async def create(self, *_):
             raise error

@@ -65,7 +65,7 @@ def source(monkeypatch):
     return Source(monkeypatch)
 
 
-async def test_a_queue_has_its_share_of_all_targets_that_are_not_lost(source):
+async def test_a_cluster_queue_gets_its_share_of_the_capacity_of_targets_that_are_not_lost(source):
     await source.queue("half", "50%")
     await source.queue("own", "")
     source.beat("c2", 4000)
@@ -94,7 +94,7 @@ async def test_a_missing_cluster_queue_permission_logs_no_warning(source, caplog
         await eventually(lambda: _has(source, "all", "4"))
 
 
-async def test_an_invalid_share_is_logged_once(source, caplog):
+async def test_an_invalid_quota_annotation_is_logged_once(source, caplog):
     await source.queue("odd", "half")
     source.beat("c2", 4000)
     async with source.running(source.targets, source.quotas):

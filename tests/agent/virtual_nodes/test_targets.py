@@ -40,7 +40,7 @@ async def test_a_cluster_is_a_target_from_its_first_heartbeat():
         assert world.calls == ["c2", "c2"]
 
 
-async def test_a_new_epoch_keeps_the_last_heartbeat_until_its_own_first_one():
+async def test_after_a_rejoin_the_previous_heartbeat_is_used_until_a_new_one_arrives():
     world = World()
     world.beat(world.join(), 3)
     second = world.join()
@@ -93,7 +93,7 @@ async def test_repeated_joins_use_bounded_memory():
         assert len(targets._epochs["c2"]) <= 3
 
 
-async def test_invented_uids_and_epochs_take_limited_memory():
+async def test_memory_is_bounded_if_a_faulty_agent_reports_many_uids_and_epochs():
     world = World()
     world.beat(world.join(), 7)
     for number in range(200):

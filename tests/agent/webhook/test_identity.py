@@ -39,6 +39,6 @@ async def test_the_user_name_lookup_is_retried_while_the_api_server_is_down():
     assert len(clock.slept) == 2
 
 
-async def test_an_error_other_than_an_outage_is_raised():
+async def test_the_user_name_lookup_raises_errors_other_than_an_api_server_outage():
     with pytest.raises(Forbidden):
         await whoami(Server(Forbidden("no")), LeapingClock())

@@ -53,6 +53,6 @@ def test_dry_run_requests_do_not_use_the_log_budget():
     assert create(budget, "eve") is not None
 
 
-def test_without_a_limit_nothing_is_refused():
+def test_no_pod_is_refused_if_the_log_budget_is_unlimited():
     budget = LogBudget(HandClock(), 0)
     assert all(create(budget, "eve") is None for _ in range(1000))

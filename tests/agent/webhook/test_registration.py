@@ -41,7 +41,7 @@ def cluster():
     return MemoryCluster("c1", StillClock())
 
 
-async def test_a_missing_registration_is_created():
+async def test_a_missing_webhook_configuration_is_created():
     at = cluster()
     made = registration(at)
     assert made.get_unready_reason()
@@ -55,7 +55,7 @@ async def test_a_missing_registration_is_created():
     assert not made.get_unready_reason()
 
 
-async def test_a_correct_registration_is_not_written_again():
+async def test_a_correct_webhook_configuration_is_not_written_again():
     at = cluster()
     await registration(at).ensure_webhook(b"PEM")
     writes = []
@@ -70,7 +70,7 @@ async def test_a_correct_registration_is_not_written_again():
     assert writes == []
 
 
-async def test_drift_and_a_new_certificate_authority_are_repaired():
+async def test_the_webhook_configuration_is_updated_after_drift_or_a_ca_change():
     at = cluster()
     await registration(at).ensure_webhook(b"PEM")
     before = await at.read(WEBHOOKS, WEBHOOK)
@@ -168,7 +168,7 @@ async def test_all_replicas_share_the_path_suffix_and_a_restart_keeps_it():
         assert list_registered_paths(await registered(at)) == paths
 
 
-async def test_a_reapplied_registration_works_immediately_and_gets_a_new_suffix():
+async def test_a_reapplied_webhook_configuration_works_at_once_and_gets_a_new_url_suffix():
     at = cluster()
     agent, keeper = registration(at, writes=False), registration(at)
     await keeper.ensure_webhook(b"PEM")
@@ -226,7 +226,9 @@ def deployment(*, ready=2, annotations=None):
     ],
     ids=["older agents", "some older agents", "all new"],
 )
-async def test_paths_get_a_suffix_only_after_all_agents_are_upgraded(agents, has_word):
+async def test_webhook_urls_get_a_random_suffix_only_after_all_agents_are_upgraded(
+    agents, has_word
+):
     at = cluster()
     status = {"status": agents["status"]}
     await at.create(DEPLOYMENTS, agents, namespace="default")
