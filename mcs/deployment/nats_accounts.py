@@ -1,4 +1,4 @@
-"""The nats-server accounts, which define the subjects that each member may read and write.
+"""The nats-server accounts, which define the subjects that each NATS user may read and write.
 
 The streams are in the account LOG, to which only schedulers and administrators log in. Each cluster
 has its own account, all operators share one account, and all auditors share another. These accounts
@@ -66,7 +66,8 @@ _SPLIT_CONSUMER_NAME: Final[Json] = {
         )
         for verb, end in _CONSUMER_OPERATIONS.items()
     },
-    # A client that splits the name itself could forge the prefix, so its request is discarded.
+    # A client that sends an already split consumer name could forge the name's prefix, so such
+    # requests are mapped to a subject without subscribers.
     f"{_SPLIT_API}.>": "mcs.refused.>",
 }
 """Subject mappings that add the consumer name, split after its prefix, to a cluster's requests.
@@ -108,7 +109,7 @@ class NatsMember(msgspec.Struct, frozen=True, order=True):
 
     @property
     def user(self) -> str:
-        """The nats-server user, which is the DNS name (subjectAltName) in the certificate."""
+        """The NATS user name: the DNS name (subjectAltName) in the member's certificate."""
         return ".".join(filter(None, (self.id, self.name, self.role, "mcs")))
 
     @property
@@ -132,7 +133,7 @@ def parse_member(user: str) -> NatsMember | None:
 
 
 def has_permissions_of(member: NatsMember, needed: NatsMember) -> bool:
-    """Return whether `member` has the permissions of `needed`.
+    """Return whether the NATS user `member` has all permissions of the NATS user `needed`.
 
     The names of the members matter only if `needed` is a cluster.
     """
@@ -156,7 +157,8 @@ def build_server_settings(members: Iterable[NatsMember], certificates: str) -> J
     all_accounts = build_accounts(members)
     digest = hashlib.sha256(json.dumps(all_accounts, sort_keys=True).encode()).hexdigest()
     return {
-        # A running server reports this tag, which shows whether it has loaded these members.
+        # A running nats-server reports this tag, which shows whether the server has loaded the
+        # current accounts.
         "server_tags": [f"mcs-{digest[:16]}"],
         "max_payload": MAX_PAYLOAD,
         "tls": {
@@ -239,7 +241,7 @@ def build_accounts(members: Iterable[NatsMember]) -> Json:
 
 
 def list_publish_subjects(role: NatsRole, cluster: str = "") -> list[str]:
-    """Return the subjects of the account LOG on which a member with this role may publish.
+    """Return the NATS subjects to which a role may publish in order to write or read the log.
 
     Publishing under `$JS.API` is how a member reads. The end of such a subject names the subjects
     that the member may read, or the whole stream.
@@ -285,7 +287,10 @@ def list_publish_subjects(role: NatsRole, cluster: str = "") -> list[str]:
 
 
 def _list_read_subjects(stream: str, filters: Iterable[str]) -> list[str]:
-    """Return the API subjects for reading parts of a stream by consumer or by direct get."""
+    """Return the JetStream API subjects for reading the messages that match `filters`.
+
+    They allow reads through a consumer and by direct get.
+    """
     return [
         subject
         for subject_filter in filters
@@ -297,14 +302,14 @@ def _list_read_subjects(stream: str, filters: Iterable[str]) -> list[str]:
 
 
 def _list_common_read_subjects(streams: Iterable[str]) -> list[str]:
-    """Return the API subjects that every reader needs.
+    """Return the JetStream API subjects that every reader of the event log needs.
 
     A reader gets information about the streams, and pulls from and deletes its own consumers. Only
     the reader knows the random names of those consumers.
     """
     return [
-        # Without this import, the server would add its own JetStream API to the account and respond
-        # to each request twice.
+        # If an account did not import the `INFO` subject, nats-server would add its own JetStream
+        # API to the account and respond to each request twice.
         f"{_API}.INFO",
         *(f"{_API}.STREAM.INFO.{stream}" for stream in streams),
         *(f"{_API}.CONSUMER.MSG.NEXT.{stream}.*" for stream in _STREAMS),
@@ -313,7 +318,7 @@ def _list_common_read_subjects(streams: Iterable[str]) -> list[str]:
 
 
 def _build_log_user_permissions(role: NatsRole) -> Json:
-    """Build the permissions of a user that logs in to the account LOG itself.
+    """Build the permissions of a NATS user that logs in directly to the account with the log.
 
     These users subscribe only to random inboxes and to wildcard subjects. Another member can choose
     the subject on which the log delivers messages in this account, but the server delivers them
@@ -329,7 +334,7 @@ def _build_log_user_permissions(role: NatsRole) -> Json:
 
 
 def _build_log_exports() -> list[Json]:
-    """Build the exports of the account LOG.
+    """Build the service exports of the NATS account `LOG`, which contains the event log.
 
     The exports do not depend on the members, because each account imports only the subjects that it
     may use.
@@ -342,7 +347,7 @@ def _build_log_exports() -> list[Json]:
     single_response = [subjects.OBSERVATIONS, *(f"{_API}.{kind}" for kind in kinds)]
     exports: list[Json] = [{"service": subject} for subject in single_response]
     exports += [{"service": f"{_SPLIT_API}.{verb}.>"} for verb in ("CREATE", "DELETE")]
-    # A pull request has many responses, so its export needs the response type `stream`.
+    # A JetStream pull request has many responses, so its export needs the response type `stream`.
     pulls = (f"{_API}.CONSUMER.MSG.NEXT.>", f"{_SPLIT_API}.MSG.NEXT.>")
     exports += [{"service": subject, "response_type": "stream"} for subject in pulls]
     return [*exports, scheduler_requests]
@@ -352,7 +357,8 @@ def _build_system_exports() -> list[Json]:
     operators = NatsMember(NatsRole.OPERATOR, "").account
     return [
         {"service": RELOAD_SUBJECT, "accounts": [LOG_ACCOUNT]},
-        # Every server of a NATS cluster responds to this request.
+        # Every server of a NATS cluster responds to a request for statistics, so the export must
+        # allow many responses.
         {"service": STATISTICS_SUBJECT, "accounts": [operators], "response_type": "stream"},
     ]
 
@@ -362,7 +368,7 @@ def _build_incoming_subject(cluster: str) -> str:
 
 
 def _restrict_to_mcs_consumers(subject: str) -> str:
-    """Rewrite a consumer API subject so that it matches only names with `CONSUMER_PREFIX`."""
+    """Restrict a JetStream API subject to consumers whose names start with `CONSUMER_PREFIX`."""
     for verb in _CONSUMER_OPERATIONS:
         subject = subject.replace(
             f"{_API}.CONSUMER.{verb}.", f"{_SPLIT_API}.{verb}.{CONSUMER_PREFIX}.*."

@@ -30,7 +30,7 @@ PROCESS_BY_ROLE: Final = {
 }
 """The mcs process that mounts the credentials of a member, by the member's role."""
 SERVER_HOSTS: Final = (
-    # Clients also use these names through `kubectl port-forward`.
+    # Clients that connect through `kubectl port-forward` reach nats-server at a loopback address.
     *("localhost", "127.0.0.1", "::1"),
     *("nats.mcs-nats", "nats.mcs-nats.svc", "nats.mcs-nats.svc.cluster.local"),
     # The servers of the Helm chart connect to each other under these names.
@@ -40,7 +40,7 @@ SERVER_HOSTS: Final = (
 
 
 def list_initial_members(clusters: Iterable[str]) -> list[NatsMember]:
-    """Return the members of a new federation: the clusters, and one member for each other role."""
+    """Return the NATS users of a new federation: one for each cluster and each other `NatsRole`."""
     others = [
         NatsMember(role, DEFAULT_MEMBER_NAME) for role in NatsRole if role is not NatsRole.CLUSTER
     ]
@@ -82,7 +82,7 @@ def render_chart_values(members: Iterable[NatsMember]) -> str:
 
 
 def render_server_secret(files: Mapping[str, bytes]) -> str:
-    """Return the manifest of the Secret with the server's certificate and configuration."""
+    """Return the manifest of the Secret with the certificate and configuration of nats-server."""
     return _render_secret(SERVER_SECRET, SERVER_NAMESPACE, files)
 
 
@@ -118,7 +118,7 @@ def _render_json(value: Json) -> str:
 
 
 def _format_compact_json(value: object, depth: int) -> str:
-    """Format JSON with one line per entry down to `depth`, and without whitespace below that.
+    """Format JSON with line breaks in the outer `depth` levels, and no whitespace in inner levels.
 
     Each account gets its own lines. Full indentation would make the Secret of a large federation
     exceed the size limit of Kubernetes.

@@ -70,7 +70,8 @@ class Permission(NamedTuple):
     roles: Sequence[str] = ()
 
 
-# Namespaces, which come first in the list, and Roles have their own entries in the table.
+# Namespaces (the first reported kind) and Roles are left out, because `PERMISSIONS` has separate
+# entries for them.
 _REPORTED: Final = [kind for kind in REPORTED_KINDS[1:] if kind is not ROLES]
 
 PERMISSIONS: Final = (

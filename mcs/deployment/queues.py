@@ -37,7 +37,7 @@ class QueueSettings(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def build_queue_objects(settings: QueueSettings, capacity: Mapping[str, int]) -> list[Json]:
-    """Build the Kueue and RBAC objects of a queue whose quota is its share of `capacity`.
+    """Build the Kueue and RBAC objects of a queue whose quota is a percentage of `capacity`.
 
     The quota lists all resources, because Kueue does not admit a pod that requests a resource that
     is missing from its queue.

@@ -26,7 +26,7 @@ def build_result_objects(namespaces: Sequence[str], *, definitions: bool = True)
 
 
 def _build_results_role(namespace: str) -> list[Json]:
-    """Build a Role and binding that let every service account of a namespace write results."""
+    """Build a Role and binding that let a namespace's service accounts write Argo task results."""
     name = f"system:serviceaccounts:{namespace}"
     rule: Json = {
         "apiGroups": [TASK_RESULTS.group],

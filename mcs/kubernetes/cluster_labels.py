@@ -23,7 +23,8 @@ CLUSTER_NAME_LABEL: Final = "cluster.clusterset.k8s.io"
 """The label whose value is the name of the cluster (sigs.k8s.io/about-api)."""
 
 _LABEL_VALUE: Final = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
-# The log repeats the properties for every node, and the preferences for every pod.
+# These limits keep the event log small, because it repeats the cluster properties for every node
+# and the preferred clusters for every pod.
 _MAX_PROPERTIES: Final = 32
 _MAX_PREFERRED: Final = 16
 _REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"

@@ -467,7 +467,7 @@ class Kind(Generic[T_co]):
         return f"{self.group}/{self.version}" if self.group else self.version
 
     def keeping(self, keep: Callable[[Any], Any]) -> Kind[T_co]:
-        """Return a copy of this kind whose lists contain `keep(object)` instead of each object.
+        """Return a copy of this `Kind` that shrinks each listed object with the function `keep`.
 
         A list of twenty thousand objects then holds at most one page of complete objects in memory.
         A watch still delivers complete objects.
@@ -478,7 +478,7 @@ class Kind(Generic[T_co]):
         return kind
 
     def kept(self, items: Iterable[Any]) -> list[Any]:
-        """Return the objects as a list, each reduced by `keep` if this kind has that function."""
+        """Return the objects as a list, after applying the function given to `keeping`, if any."""
         return list(items) if self.keep is None else [self.keep(item) for item in items]
 
     def path(self, namespace: str = "", name: str = "", subresource: str = "") -> str:

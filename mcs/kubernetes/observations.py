@@ -195,12 +195,12 @@ def _find_pinned_cluster(pod: Pod, keys: Keys) -> str:
 
 
 def measure_log_bytes(value: object) -> int:
-    """Return the number of bytes that a value occupies in the log."""
+    """Return the number of bytes that a value occupies in the event log."""
     return len(_encoder.encode(value))
 
 
 def check_log_size(description: object) -> str:
-    """Return an error message if a pod's description is too large for the log, or else ""."""
+    """Return an error message if a pod's observation is too large for the event log, or else ""."""
     size = measure_log_bytes(description)
     if size <= MAX_OBSERVED_BYTES:
         return ""
@@ -277,7 +277,7 @@ def observe_delegate(
 
 
 def _describe_scheduling_gates(pod: Pod) -> str:
-    """Return a problem text if another controller, such as a queue manager, gates the pod."""
+    """Return a message that names the scheduling gates of other controllers on a pod, or ""."""
     names = list_foreign_gates(pod.spec)
     return f"held there by scheduling gate {', '.join(names)}" if names else ""
 

@@ -80,8 +80,8 @@ def classify_pod(pod: Pod, keys: Keys, *, virtual_nodes: AbstractSet[str] = froz
     if find_local_placement(pod, keys) is not None:
         return PodRole.LOCAL
     node = find_node_name(pod)
-    # An unbound DaemonSet pod counts as foreign whatever its node is, because the pod can be
-    # observed before its virtual node.
+    # An unbound DaemonSet pod gets the role FOREIGN even if its node is not a known virtual node,
+    # because the agent can observe the pod before the virtual node.
     foreign = node in virtual_nodes or (node and not pod.spec.node_name)
     return PodRole.FOREIGN if foreign else PodRole.OTHER
 

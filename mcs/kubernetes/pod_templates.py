@@ -31,7 +31,8 @@ _COUNT_FIELDS: Final = ("replicas", "parallelism")
 _KINDS_WITHOUT_PODS: Final = ("CustomResourceDefinition", "ConfigMap", "Secret")
 # YAML aliases can repeat a value millions of times.
 _MAX_VALUES: Final = 100_000
-# Each pod gets a copy of the name. Kubernetes itself allows only 253 characters.
+# A template's name is repeated for each of its pods, so its length is limited. Kubernetes itself
+# allows only 253 characters.
 _MAX_NAME: Final = 1000
 _ARGO_CONTAINER_FIELDS: Final = ("container", "script")
 _pods: Final = msgspec.json.Decoder(Pod)
@@ -182,7 +183,7 @@ def find_objects_of_kind(
 
 
 class _WalkContext(NamedTuple):
-    """The context of a value in a document.
+    """The namespace, names and replica count that a YAML value inherits from enclosing objects.
 
     Attributes:
         namespace: The namespace of the enclosing object.
@@ -198,7 +199,10 @@ class _WalkContext(NamedTuple):
 
 
 def _walk(value: object, context: _WalkContext) -> Iterator[PodTemplate | None]:
-    """Yield the templates in a value, and None for each visited value so the caller can count."""
+    """Yield the pod templates in a YAML value, and None for each value that is visited.
+
+    The caller counts the yielded items to limit the search.
+    """
     yield None
     if isinstance(value, list):
         for item in value:
@@ -258,8 +262,8 @@ def _parse_template(node: Json, context: _WalkContext) -> PodTemplate | None:
     name = f"{context.title} {context.within}".strip()
     if len(name) + len(context.namespace) > _MAX_NAME:
         raise BadManifest(
-            f"{name[:60]}: its name and namespace have more than {_MAX_NAME:,} characters. "
-            "Use shorter names"
+            f"{name[:60]}: the pod template's name and namespace have more than {_MAX_NAME:,} "
+            "characters. Use shorter names"
         )
     metadata = {**get_dict(node, "metadata"), "name": name, "namespace": context.namespace}
     return PodTemplate(name, context.pods, metadata, spec)

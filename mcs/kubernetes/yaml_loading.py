@@ -39,7 +39,8 @@ class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[mis
                 )
             return super().construct_object(node, deep)
         except (ValueError, LookupError, AttributeError, OverflowError, TypeError):
-            # PyYAML lets these escape for values such as `2026-13-01` or `!!bool maybe`.
+            # PyYAML raises plain Python exceptions for values such as `2026-13-01` or `!!bool
+            # maybe`. Convert them into a YAML error with a position.
             problem = f"invalid {node.tag.rpartition(':')[2]}"
             raise yaml.MarkedYAMLError(problem=problem, problem_mark=node.start_mark) from None
 
@@ -60,14 +61,16 @@ def load_documents(
         yaml.YAMLError: The text is not valid YAML.
     """
     expansion, documents = _Expansion(), []
-    # With bytes instead of a stream, PyYAML would quote the text in its errors.
+    # The data is passed as a file object. If it were passed as bytes, PyYAML would quote parts of
+    # the text in its error messages.
     try:
         for event in yaml.parse(io.BytesIO(data), loader):
             expansion.add(event)
             if first_only and isinstance(event, yaml.DocumentEndEvent):
                 break
     except yaml.MarkedYAMLError as error:
-        # Newer versions of LibYAML reach their own limit while they scan ahead of the events.
+        # Newer versions of LibYAML have their own nesting limit, and can exceed it before
+        # `_Expansion` detects the deep nesting. Report both cases with the same message.
         if "maximum nesting depth" in str(error.problem) and error.problem_mark:
             raise BadManifest(f"line {error.problem_mark.line + 1}: {_TOO_DEEP}") from None
         raise
@@ -89,7 +92,7 @@ class _Size:
 
 
 class _Expansion:
-    """A running total of the size to which a stream of parser events expands."""
+    """A running total of the size of a YAML text with all aliases expanded."""
 
     def __init__(self) -> None:
         self._documents = self._values = self._aliased_characters = 0
@@ -98,7 +101,7 @@ class _Expansion:
         self._anchors: dict[str, _Size] = {}
 
     def add(self, event: yaml.Event) -> None:
-        """Count an event.
+        """Add the size of a YAML parser event to the total, and check the limits.
 
         Raises:
             BadManifest: A limit is exceeded.
@@ -108,7 +111,10 @@ class _Expansion:
             raise BadManifest(f"line {line}: {problem}")
 
     def _count(self, event: yaml.Event) -> str:
-        """Count an event, and return an error message if it is invalid or nested too deeply."""
+        """Add a YAML parser event to the total, and describe any invalid nesting that it causes.
+
+        Return an empty string unless the event is a recursive alias or is nested too deeply.
+        """
         if isinstance(event, yaml.ScalarEvent):
             self._add_to_parent(self._begin(event.anchor, _Size(characters=len(event.value))))
         elif isinstance(event, yaml.CollectionStartEvent):
@@ -118,7 +124,8 @@ class _Expansion:
             self._open[-1].is_complete = True
             self._add_to_parent(self._open.pop())
         elif isinstance(event, yaml.AliasEvent):
-            # A merge key counts like any other alias. The loader reports an undefined alias.
+            # An alias adds the size of its anchor's value, also in a merge key (`<<`). An undefined
+            # alias adds nothing, because the loader reports that error later.
             size = self._anchors.get(event.anchor or "", _Size())
             if not size.is_complete:
                 return "an alias refers to a value that contains the alias. Remove the alias"

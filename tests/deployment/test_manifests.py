@@ -211,7 +211,7 @@ def test_the_default_image_has_the_version_of_mcs():
         assert images == {IMAGE}
 
 
-def test_a_service_monitor_finds_the_metrics():
+def test_a_service_monitor_selects_the_metrics_service_of_the_scheduler():
     settings = DeploymentSettings(image="i", namespace="ns", nats="n", service_monitor=True)
     text = render_scheduler_manifests(settings)
 
@@ -278,7 +278,7 @@ def test_api_server_addresses_are_normalized_to_cidr_ranges():
     "image",
     ["mcs", "mcs:0.1.0", "localhost:5000/a/mcs", "r.example.com/b__c/mcs:1@sha256:" + "0" * 64],
 )
-def test_images_of_all_forms_are_accepted(image):
+def test_the_image_option_accepts_every_form_of_image_reference(image):
     text = CliRunner().invoke(manifests, ["agent", "--cluster", "c1", "--image", image]).stdout
 
     assert container(text, "agent")["image"] == image

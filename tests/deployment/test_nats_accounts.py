@@ -60,7 +60,7 @@ def test_adding_a_cluster_leaves_the_log_account_and_other_clusters_unchanged():
     assert {name for name in after if after[name] != before.get(name)} == {REQUESTS_ACCOUNT, "c3"}
 
 
-def test_the_order_of_members_does_not_matter():
+def test_the_nats_accounts_do_not_depend_on_the_order_of_members():
     assert build_accounts(MEMBERS) == build_accounts([*reversed(MEMBERS), MEMBERS[0]])
 
 
@@ -71,7 +71,7 @@ def test_a_member_name_that_is_not_a_dns_label_is_refused(name):
             build_accounts([NatsMember(role, name)])
 
 
-def test_the_settings_are_json_and_have_no_secret():
+def test_the_nats_server_settings_are_valid_json_without_passwords():
     settings = msgspec.json.encode(build_server_settings(MEMBERS, "/etc/nats"))
     assert b"password" not in settings
     assert b'"verify_and_map":true' in settings

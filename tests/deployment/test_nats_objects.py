@@ -13,7 +13,7 @@ def test_the_nats_service_is_a_load_balancer_only_if_it_is_exposed():
     assert found("Service", exposed=True)["spec"]["type"] == "LoadBalancer"
 
 
-def test_the_server_restarts_when_its_secret_changes():
+def test_nats_server_restarts_when_its_secret_changes():
     annotations = found("StatefulSet", checksum="a")["spec"]["template"]["metadata"]["annotations"]
 
     assert annotations == {CHECKSUM_ANNOTATION: "a"}

@@ -143,7 +143,7 @@ DELEGATE = {KEYS.proxy_uid: "u-0", KEYS.attempt: "1", KEYS.source: "c1"}
     ],
     ids=["unbound", "succeeded", "failed"],
 )
-def test_pods_without_capacity_use_are_not_observed(unused):
+def test_pods_that_use_no_node_capacity_are_not_observed(unused):
     assert observe_pod(unused) is None
 
 
@@ -224,7 +224,9 @@ def test_no_environment_argument_or_annotation_is_in_an_observation_i10():
         ({}, {"overhead": {"cpu": "much"}}, "'much' is not a valid quantity of cpu"),
     ],
 )
-def test_a_proxy_that_no_cluster_can_run_is_observed_with_the_problem(annotations, spec, problem):
+def test_the_observation_of_an_invalid_proxy_says_why_no_cluster_can_run_it(
+    annotations, spec, problem
+):
     made = admitted({"metadata": {"annotations": ELECTED}, "spec": {"containers": CONTAINERS}})
     made["metadata"]["annotations"] |= annotations
     # This simulates a client that bypassed the webhook.
@@ -253,7 +255,7 @@ def test_a_proxys_group_is_observed_if_it_is_valid():
     assert observe_proxy(proxy(annotations={KEYS.group_size: "none"}), KEYS).group is None
 
 
-def test_writes_of_mcs_do_not_change_the_observation():
+def test_status_and_annotations_that_mcs_writes_do_not_change_a_proxy_observation():
     after = proxy(
         annotations={KEYS.delegate_ips: "10.0.0.1"},
         status={"phase": "Running", "conditions": [READY]},
@@ -262,7 +264,7 @@ def test_writes_of_mcs_do_not_change_the_observation():
     assert observe_proxy(after, KEYS) == observe_proxy(proxy(), KEYS)
 
 
-def test_an_unbound_local_pod_is_observed_with_its_pinning_and_dependencies():
+def test_the_observation_of_an_unbound_local_pod_has_its_pinned_cluster_and_volume_claims():
     notes = {**ELECTED, KEYS.placement: "u-1.1", KEYS.clustername: "c1"}
     claim = {"name": "v", "persistentVolumeClaim": {"claimName": "data"}}
     metadata = {"name": "a", "namespace": "default", "uid": "u-1", "annotations": notes}
@@ -306,7 +308,7 @@ def test_a_delegate_is_observed_with_its_placement():
     assert not observed.deleting
 
 
-def test_an_unscheduled_delegate_has_its_reason():
+def test_the_observation_of_an_unschedulable_delegate_has_the_message_of_kube_scheduler():
     condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
     seen = pod(labels=DELEGATE, status={"conditions": [{**condition, "message": "0/3 nodes"}]})
 

@@ -66,7 +66,7 @@ def test_a_pod_with_a_delegates_labels_is_never_a_proxy():
     )
 
 
-def test_other_pods_on_a_virtual_node_are_foreign():
+def test_a_non_proxy_pod_on_a_virtual_node_is_classified_as_foreign():
     here = frozenset({"mcs-c2"})
 
     assert classify_pod(pod(nodeName="mcs-c2"), KEYS, virtual_nodes=here) is PodRole.FOREIGN

@@ -169,7 +169,7 @@ def test_a_long_name_is_refused_before_it_is_copied_for_each_pod():
         find_pod_templates([_deployment("x" * 100_000)])
 
 
-def test_the_pods_of_a_template_share_its_parts():
+def test_the_pods_of_a_template_share_one_constraints_object():
     (template,) = find_pod_templates([_deployment("web", nodeSelector={"disk": "ssd"})])
     where = {"source": "c1", "created": "2026-01-01T00:00:00Z"}
 

@@ -67,7 +67,7 @@ def test_the_limits_apply_to_all_documents_together(text, limit):
         parse_documents(text.encode(), "job.yaml")
 
 
-def test_values_without_aliases_count_too(monkeypatch):
+def test_the_limit_on_yaml_values_also_applies_without_aliases(monkeypatch):
     monkeypatch.setattr(yaml_loading, "MAX_VALUES", 100)
     assert load_documents(json.dumps([0] * 99).encode()) == [[0] * 99]
     with pytest.raises(BadManifest, match="more than 100 values"):
@@ -93,7 +93,7 @@ containers:
     assert load_documents(text.encode(encoding)) == list(yaml.safe_load_all(text))
 
 
-def test_mcs_ask_refuses_aliases_inside_a_pod_with_little_memory(tmp_path):
+def test_mcs_ask_refuses_an_alias_bomb_in_a_pod_without_running_out_of_memory(tmp_path):
     aliases = chain("[x]", f"[{TEN}]", 10).replace("\n", "\n  ")
     pod = f"apiVersion: v1\nkind: Pod\nspec:\n  containers: [{{name: a}}]\n  {aliases}"
     log = Path(__file__).parents[1] / "planning" / "real_log"

@@ -179,7 +179,7 @@ def _cel_allows_pod_write(namespace: str, keys: Keys) -> str:
 
 
 def _build_role_binding_policy(namespace: str, user: str) -> list[Json]:
-    """Build the policy that lets the agent bind only `COPIES_ROLE`, and only to itself."""
+    """Build the policy that limits the agent's RoleBindings to granting `COPIES_ROLE` to itself."""
     return _build_restriction(
         "mcs-agent-roles",
         user,
@@ -220,7 +220,7 @@ def _cel_is_gateway_slice(variable: str) -> str:
 
 
 def _cel_allows_node_write() -> str:
-    """Return a CEL expression that matches writes that keep a virtual node unschedulable."""
+    """Return CEL that matches the writes to a virtual node that leave the node unschedulable."""
     has_taint = (
         f"object.spec.?taints.orValue([]).exists(t, t.key == {quote_cel(VIRTUAL_NODE_TAINT)} && "
         "t.effect == 'NoSchedule')"
@@ -237,7 +237,7 @@ def _cel_is_virtual_node() -> str:
 
 
 def _build_daemon_pod_policy(user: str) -> list[Json]:
-    """Build the policy that lets the agent bind only DaemonSet pods outside opted-in namespaces.
+    """Build the policy that limits Bindings by the agent to DaemonSet pods in non-mcs namespaces.
 
     A Binding does not contain its pod. The parameters of the policy are therefore all pods of the
     namespace that are not DaemonSet pods, and none of them may have the Binding's name. The agent

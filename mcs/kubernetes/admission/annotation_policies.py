@@ -25,11 +25,11 @@ ANNOTATIONS_POLICY: Final = "mcs-annotations"
 BINDINGS_POLICY: Final = "mcs-bindings"
 
 
-def build_annotations_policy(agent: str, keys: Keys) -> Json:
-    """Build the policy that keeps the creator and placement annotations of all pods correct.
+def build_annotations_policy(agent_user: str, keys: Keys) -> Json:
+    """Build the policy that stops users from forging a pod's creator and placement annotations.
 
     A new pod may name only the user who creates it, whether or not the webhook was called. After
-    that, only the user `agent` may change the annotations. A new pod may have a placement
+    that, only the user `agent_user` may change the annotations. A new pod may have a placement
     annotation, because the annotation has no effect unless it contains the pod's own UID.
     """
     # This is the CEL version of `Creator.to_annotations`.
@@ -48,7 +48,7 @@ def build_annotations_policy(agent: str, keys: Keys) -> Json:
         rules=[build_rule(["CREATE", "UPDATE"], ["pods", "pods/status"])],
         conditions={
             "not-by-mcs": (
-                f"request.userInfo.username != {quote_cel(agent)} && "
+                f"request.userInfo.username != {quote_cel(agent_user)} && "
                 f"(request.operation == 'CREATE' ? ({names_another_user}) : ({changed}))"
             )
         },
@@ -61,7 +61,7 @@ def build_annotations_policy(agent: str, keys: Keys) -> Json:
     )
 
 
-def build_bindings_policy(agent: str, keys: Keys) -> Json:
+def build_bindings_policy(agent_user: str, keys: Keys) -> Json:
     """Build the policy that refuses Bindings with the annotations or labels that mcs trusts.
 
     The API server copies the annotations of a Binding to the pod, and newer versions also copy the
@@ -82,7 +82,7 @@ def build_bindings_policy(agent: str, keys: Keys) -> Json:
         rules=[build_rule(["CREATE"], ["pods/binding", "bindings"])],
         conditions={
             "not-by-mcs": (
-                f"request.userInfo.username != {quote_cel(agent)} && ({has_protected_key})"
+                f"request.userInfo.username != {quote_cel(agent_user)} && ({has_protected_key})"
             )
         },
         validations=[build_refusal(f"only mcs writes {listed}. Remove them from the Binding")],

@@ -19,7 +19,8 @@ CHANGES_POLICY: Final = "mcs-changes"
 
 _DEBUG: Final = "ephemeralcontainers"
 _RESIZE: Final = "resize"
-# This is not a subresource. It stands for an update that turns a pod into a proxy.
+# Unlike the two names above, "election" is not a pod subresource. It selects the error message for
+# an update that turns a pod into a proxy.
 _ELECTION: Final = "election"
 _SUBRESOURCE: Final = "(has(request.subResource) ? request.subResource : '')"
 _MESSAGES: Final = {

@@ -138,7 +138,8 @@ def admit_pod(
             # The user of a controller-created pod was already warned about its template.
             *(_list_hints(pod, keys) if not get_list(metadata, "ownerReferences") else ()),
         ),
-        # A reinvocation must not count the same pod twice.
+        # A pod that already looks like a proxy adds no bytes to the estimate of the event log's
+        # growth. Otherwise, a reinvocation of the webhook would count the same pod twice.
         log_bytes=0 if is_copy else _LIFETIME_LOG_BYTES + measure_log_bytes(description),
     )
 
@@ -158,7 +159,7 @@ def _decode_with_spec(pod: Mapping[str, object], user_spec: Json) -> Pod:
 def _admit_update(
     pod: Mapping[str, object], old: Mapping[str, object], keys: Keys, namespace: str
 ) -> PodAdmission | PodRefusal:
-    """Decide on an update of a pod, and restore the changes by mcs that the update overwrites.
+    """Accept or refuse a pod update, and restore any fields of mcs that the update overwrites.
 
     For example, `kubectl apply` replaces the tolerations and the scheduling gates as a whole.
     """
@@ -170,7 +171,8 @@ def _admit_update(
         key: str(old_annotations[key]) for key in keys.get_creator_keys() if key in old_annotations
     }
     if keys.placement in old_annotations:
-        # The agent may change the placement. An admission policy stops all other users.
+        # An update may change the placement annotation here, because a separate admission policy
+        # refuses that change from every user except the agent.
         trusted[keys.placement] = annotations.get(
             keys.placement, str(old_annotations[keys.placement])
         )
@@ -186,7 +188,8 @@ def _admit_update(
             warnings=_warn_about_kept_gate(_format_pod_name(metadata, namespace), spec, old_spec),
         )
     try:
-        # The scheduler name is immutable, so the stored value applies.
+        # `schedulerName` is immutable, so use the value of the stored pod instead of the update's
+        # value.
         kept = {**spec, "schedulerName": old_spec.get("schedulerName")}
         user_spec = restore_user_spec(kept, annotations.get(keys.set_aside, ""))
     except BadManifest as error:
@@ -218,7 +221,7 @@ def _admit_update(
 def _opens_gate_on_purpose(
     pod: Mapping[str, object], old: Mapping[str, object], keys: Keys
 ) -> bool:
-    """Return whether an update of a gated pod may remove the gate and the finalizer.
+    """Return whether a pod update may remove the scheduling gate and the finalizer of mcs.
 
     See `gate_policies`, which also checks that the user is the agent or an administrator.
     """
@@ -233,7 +236,7 @@ def _opens_gate_on_purpose(
 
 
 def _warn_about_kept_gate(name: str, spec: Json, old_spec: Json) -> tuple[str, ...]:
-    """Return a warning if the gate of mcs is the only gate that an update tried to remove."""
+    """Return a warning if an update tried to remove the mcs scheduling gate and no other gate."""
     if has_gate(spec) or len(get_list(spec, "schedulingGates")) + 1 < len(
         get_list(old_spec, "schedulingGates")
     ):
@@ -242,7 +245,7 @@ def _warn_about_kept_gate(name: str, spec: Json, old_spec: Json) -> tuple[str, .
 
 
 def _annotate_group_name(pod: Pod, group: Group | None, keys: Keys) -> Iterator[Json]:
-    """Yield the operation that copies a native Kubernetes group name into an annotation.
+    """Yield the JSON Patch operation that copies a spec's pod group name into an annotation.
 
     If the feature gate is off, the API server drops the native field after this webhook.
     """
@@ -253,7 +256,7 @@ def _annotate_group_name(pod: Pod, group: Group | None, keys: Keys) -> Iterator[
 
 
 def _warn_about_missing_group_size(name: str, group: str, keys: Keys) -> tuple[str, ...]:
-    """Return a warning for a pod that has a native group name but no group size."""
+    """Return a warning for a pod that names a Kubernetes pod group but has no group size."""
     if not group:
         return ()
     problem = f"pod {name} is placed by itself, not with its group {group!r}"
@@ -275,7 +278,7 @@ def _describe_incomplete_copy(name: str, error: BadManifest, keys: Keys) -> str:
 
 
 def _explain_not_elected(metadata: Json, node_name: object, keys: Keys) -> str:
-    """Return why an annotated pod or a copy of a proxy is not elected, or "" if it is elected."""
+    """Return why mcs will not place a pod that seems to be elected, or "" if mcs will place it."""
     annotations = cast(dict[str, str], metadata.get("annotations") or {})
     if keys.elect in annotations and not has_elect_annotation(annotations, keys):
         return f"its annotation {keys.elect} is {annotations[keys.elect]!r}"
@@ -294,7 +297,7 @@ def _is_controlled_by(kind: str, metadata: Json) -> bool:
 
 
 def _recover_user_spec(spec: Json, annotations: dict[str, str], keys: Keys) -> Json:
-    """Return the spec of a new pod without the changes by mcs, even if it is a copy of a proxy.
+    """Return the spec that the user wrote, even if the new pod was cloned from an existing proxy.
 
     Raises:
         BadManifest: The pod is a copy of a proxy, and its set-aside fields are missing.
@@ -303,7 +306,7 @@ def _recover_user_spec(spec: Json, annotations: dict[str, str], keys: Keys) -> J
         return remove_gate(spec)
     user = restore_user_spec(spec, annotations.get(keys.set_aside, ""))
     if str(user.get("nodeName", "")).startswith(VIRTUAL_NODE_PREFIX):
-        # A copy of a bound proxy gets a placement of its own.
+        # A pod that was cloned from a bound proxy must be placed again, so drop its virtual node.
         del user["nodeName"]
     return user
 
@@ -335,7 +338,7 @@ def _list_reserved_annotations(keys: Keys) -> tuple[str, ...]:
 def _patch_to_ordinary_pod(
     metadata: Json, spec: Json, user_spec: Json, keys: Keys
 ) -> tuple[Json, ...]:
-    """Return the operations that remove the changes by mcs from a pod that is not elected."""
+    """Return the JSON Patch that removes all fields of mcs from a pod that is not elected."""
     if not is_proxy_spec(spec):
         return tuple(_patch_annotations(metadata, {}, remove=_list_reserved_annotations(keys)))
     finalizers = cast(list[str], metadata.get("finalizers") or [])
@@ -351,7 +354,10 @@ def _patch_to_ordinary_pod(
 def _patch_annotations(
     metadata: Json, values: Mapping[str, str], *, remove: Sequence[str]
 ) -> Iterator[Json]:
-    """Yield operations that set the annotations in `values` and delete the others in `remove`."""
+    """Yield JSON Patch operations that set the annotations `values` and delete `remove`.
+
+    An annotation that is in both `values` and `remove` is set.
+    """
     annotations = cast(dict[str, str], metadata.get("annotations") or {})
     if values and not annotations:
         yield {"op": "add", "path": "/metadata/annotations", "value": {}}

@@ -1,4 +1,4 @@
-"""The admission policy that keeps pods with cluster rules from falling back to their source.
+"""The admission policy that keeps pods that select clusters by label from bypassing mcs.
 
 While the agent is unavailable, the API server admits most elected pods as ordinary pods. Real nodes
 do not have the labels of their cluster, so they satisfy a rule such as `country NotIn [de]` even in
@@ -28,7 +28,10 @@ FALLBACK_POLICY: Final = "mcs-fallback"
 
 
 def build_fallback_policy(keys: Keys) -> list[Json]:
-    """Build the policy and binding that refuse pods with cluster rules if the webhook is down."""
+    """Build the policy that refuses pods that select clusters by label if the webhook is down.
+
+    The result contains the policy and its binding.
+    """
     of_daemon_set = (
         "object.metadata.?ownerReferences.orValue([])"
         ".exists(o, o.kind == 'DaemonSet' && o.?controller.orValue(false))"
@@ -63,7 +66,7 @@ def build_fallback_policy(keys: Keys) -> list[Json]:
 
 
 def cel_depends_on_cluster_labels(labels: str) -> str:
-    """Return a CEL expression that matches pods that kube-scheduler would place incorrectly.
+    """Return CEL that matches pods whose node selector or affinity depends on a cluster label.
 
     A requirement on a cluster label is harmless only if both the cluster and a node without the
     label satisfy it. That is the case for `NotIn` with values other than the cluster's value.

@@ -37,8 +37,8 @@ _IS_ADMINISTRATOR: Final = (
 )
 
 
-def build_gate_policy(agent: str, keys: Keys) -> Json:
-    """Build the policy that lets only the user `agent` remove the gate and the finalizer.
+def build_gate_policy(agent_user: str, keys: Keys) -> Json:
+    """Build the policy that lets only the user `agent_user` remove the gate and the finalizer.
 
     An administrator overrides the policy by adding the annotation `Keys.force_local` in the same
     request. The policy does not apply to a pod that is being deleted.
@@ -49,7 +49,7 @@ def build_gate_policy(agent: str, keys: Keys) -> Json:
         rules=[build_rule(["UPDATE"], ["pods"])],
         conditions={
             "not-by-mcs": (
-                f"request.userInfo.username != {quote_cel(agent)} && "
+                f"request.userInfo.username != {quote_cel(agent_user)} && "
                 f"(({_GATE_REMOVED}) || ({finalizer_removed}))"
             )
         },
@@ -73,7 +73,7 @@ def build_gate_policy(agent: str, keys: Keys) -> Json:
 
 
 def build_gate_warning_policy(keys: Keys) -> Json:
-    """Build the policy that warns an administrator who forces the gate open."""
+    """Build the policy that warns an administrator who removes the mcs scheduling gate by force."""
     return build_policy(
         GATE_WARNING_POLICY,
         rules=[build_rule(["UPDATE"], ["pods"])],

@@ -89,7 +89,7 @@ def find_hints(kind: str, manifest: Mapping[str, object], keys: Keys) -> Iterato
 
 
 def cel_has_similar_key(keys: Keys) -> str:
-    """Return CEL that matches user-created objects with a key that resembles an mcs key.
+    """Return CEL that matches user-created objects with an mcs-like label or annotation key.
 
     Elected pods do not match, because the pod webhook checks them.
     """
@@ -124,9 +124,10 @@ def _check_pod_metadata(metadata: Json, keys: Keys) -> Iterator[str]:
 
 
 def _find_similar_keys(metadata: Json, field: str, keys: Keys) -> Iterator[tuple[str, str]]:
-    """Yield each key that resembles a user-facing mcs annotation, paired with that annotation."""
+    """Yield (actual key, intended key) for each metadata key that resembles an mcs annotation."""
     by_name = {user_key.rpartition("/")[2]: user_key for user_key in _list_user_annotations(keys)}
-    # `clustername` without a domain is a common label, so it counts only as an annotation.
+    # Other tools often use the label `clustername` without a domain, so warn about that bare key
+    # only if it is an annotation.
     pattern = _build_key_pattern(keys) + ("|^clustername$" if field == "annotations" else "")
     resembling = (key for key in _get_mapping(metadata, field) if re.search(pattern, key))
     for key in islice(resembling, _MAX_KEYS):

@@ -72,7 +72,8 @@ def _decide(
     request: AdmissionRequest, admit: Callable[..., PodAdmission | PodRefusal]
 ) -> PodAdmission | PodRefusal:
     if request.operation not in {"CREATE", "UPDATE", ""} or request.sub_resource:
-        # The API server sends such a request only if the webhook is registered incorrectly.
+        # The API server sends other operations and subresource requests only if the webhook is
+        # registered incorrectly. Allow them unchanged.
         return PodAdmission()
     old = request.old or {} if request.operation == "UPDATE" else None
     return admit(

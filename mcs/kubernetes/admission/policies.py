@@ -46,7 +46,7 @@ NOT_OPTED_IN_SELECTOR: Final[Json] = {
 
 
 def build_proxies_policy() -> Json:
-    """Build the policy that refuses pods that look like proxies outside opted-in namespaces."""
+    """Build the policy that refuses proxy-like pods in namespaces where mcs is not enabled."""
     return build_policy(
         PROXIES_POLICY,
         rules=[build_rule(["CREATE"], ["pods"])],
@@ -173,7 +173,7 @@ def build_refusal(message: str, *, unless: str = "false") -> Json:
 
 
 def build_named_expressions(expressions: Mapping[str, str]) -> list[Json]:
-    """Convert CEL expressions by name into a list of match conditions or variables."""
+    """Convert a dict of CEL expressions into the `name` and `expression` list that policies use."""
     return [{"name": name, "expression": text} for name, text in expressions.items()]
 
 
@@ -195,7 +195,10 @@ def build_rule(
 
 
 def cel_is_ungated_proxy(variable: str) -> str:
-    """Return the CEL version of `proxy.is_proxy_spec`, without its check of the gate."""
+    """Return CEL that is true if a pod's toleration and scheduling fields mark it as a proxy.
+
+    This is the CEL version of `proxy.is_proxy_spec`, without its check of the scheduling gate.
+    """
     spec = f"{variable}.spec"
     # The toleration must match exactly. Otherwise, the policies would treat a pod with a similar
     # toleration as a proxy, and its user could turn it into a real proxy without admission.
@@ -218,7 +221,10 @@ def cel_is_gated(variable: str) -> str:
 
 
 def cel_is_elected(metadata: str, keys: Keys) -> str:
-    """Return the CEL version of `has_elect_annotation` for the metadata at a CEL path."""
+    """Return CEL that is true if the metadata at a CEL path has an enabled `elect` annotation.
+
+    This is the CEL version of `has_elect_annotation`.
+    """
     elect, declined = quote_cel(keys.elect), ", ".join(map(quote_cel, sorted(OPT_OUT_VALUES)))
     return (
         f"has({metadata}.annotations) && {elect} in {metadata}.annotations && "

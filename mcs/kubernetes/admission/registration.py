@@ -202,7 +202,7 @@ def _build_election_webhooks(
 def _build_restore_webhook(
     at: WebhookUrl | WebhookService, ca_bundle: bytes, keys: Keys, path: str
 ) -> Json:
-    """Build the webhook that restores the gate, the finalizer and the annotations of mcs.
+    """Build the webhook that restores the scheduling gate, finalizer and annotations of mcs.
 
     If the agent is unavailable, the admission policies refuse the update and explain what to do.
     Delegates are excluded, because the agent itself writes their annotations.
@@ -247,9 +247,9 @@ def _build_webhook(
     }
 
 
-def list_registered_paths(registered: Mapping[str, object]) -> frozenset[str]:
-    """Return the paths on which a stored configuration makes API servers call the webhooks."""
-    hooks = cast(list[Json], registered.get("webhooks") or [])
+def list_registered_paths(configuration: Mapping[str, object]) -> frozenset[str]:
+    """Return the URL paths of all webhooks in a MutatingWebhookConfiguration."""
+    hooks = cast(list[Json], configuration.get("webhooks") or [])
     clients = [cast(Json, entry.get("clientConfig") or {}) for entry in hooks]
     return frozenset(
         str(cast(Json, entry["service"]).get("path", ""))
@@ -259,19 +259,21 @@ def list_registered_paths(registered: Mapping[str, object]) -> frozenset[str]:
     )
 
 
-def find_path_secret(registered: Mapping[str, object]) -> str:
-    """Return the secret that ends all registered paths, or "" if they do not share one."""
-    secrets = {path[1:].partition("/")[2] for path in list_registered_paths(registered)}
+def find_path_secret(configuration: Mapping[str, object]) -> str:
+    """Return the secret token that ends every webhook's URL path, or "" if the tokens differ."""
+    secrets = {path[1:].partition("/")[2] for path in list_registered_paths(configuration)}
     return secrets.pop() if len(secrets) == 1 else ""
 
 
-def find_fallback_cluster(registered: Mapping[str, object]) -> str:
-    """Return the cluster name in the webhook for pods that may run locally without the agent.
+def find_fallback_cluster(configuration: Mapping[str, object]) -> str:
+    """Return the name of the cluster in which the webhooks let pods run while the agent is down.
 
     Return an empty string if the configuration refuses all elected pods while the agent is
     unavailable.
     """
-    match = _LOCAL_CLUSTER_PATTERN.search(msgspec.json.encode(registered.get("webhooks")).decode())
+    match = _LOCAL_CLUSTER_PATTERN.search(
+        msgspec.json.encode(configuration.get("webhooks")).decode()
+    )
     return match[1] if match else ""
 
 
@@ -325,7 +327,7 @@ def _cel_needs_election(keys: Keys) -> str:
 
 
 def _cel_drops_marks(keys: Keys) -> str:
-    """Return a CEL expression that matches updates that overwrite what mcs added to a pod."""
+    """Return CEL that matches updates that overwrite the gate, finalizer or annotations of mcs."""
     drops_placement = (
         f"{cel_has_annotation('oldObject', keys.placement)} && "
         f"!{cel_has_annotation('object', keys.placement)}"
@@ -335,7 +337,7 @@ def _cel_drops_marks(keys: Keys) -> str:
 
 
 def _cel_may_run_locally(home: str, keys: Keys) -> str:
-    """Return CEL that matches new elected pods that may run locally, except copies of proxies.
+    """Return CEL that matches new elected pods that may run locally and are not cloned proxies.
 
     The cluster's name is the only cluster label that is known here. `fallback_policy` checks the
     other labels.
@@ -344,7 +346,8 @@ def _cel_may_run_locally(home: str, keys: Keys) -> str:
     pinned = f"object.metadata.?annotations[?{quote_cel(keys.clustername)}].orValue('').trim()"
     is_copy = f"{cel_is_gated('object')} || ({cel_is_ungated_proxy('object')})"
     has_rule = cel_depends_on_cluster_labels(quote_cel(f",{CLUSTER_NAME_LABEL}={home},"))
-    # `find_fallback_cluster` finds the cluster's name in this expression.
+    # `find_fallback_cluster` parses the cluster's name out of this expression, so keep the two in
+    # sync.
     return f"{is_elected} && {pinned} in ['', {quote_cel(home)}] && !({is_copy}) && !({has_rule})"
 
 

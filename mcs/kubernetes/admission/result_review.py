@@ -1,4 +1,4 @@
-"""The webhook that makes a delegate the owner of the Argo task result that it writes.
+"""The webhook that makes each delegate the owner of the Argo task result that it creates.
 
 Argo's executor names the step's Workflow as the owner, but that Workflow exists only in the source.
 If the target knows the Workflow kind, its garbage collector would delete the result within a tenth

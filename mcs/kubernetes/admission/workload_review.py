@@ -66,22 +66,27 @@ def decode_workload_review(body: bytes) -> WorkloadReview:
 def list_service_warnings(
     review: WorkloadReview,
     services: Iterable[Service],
-    home: str,
-    patterns: Sequence[str],
+    local_cluster: str,
+    joined_networks: Sequence[str],
     keys: Keys,
 ) -> list[str]:
-    """Return a warning for each Service that sends little or no traffic to remote pods.
+    """Return a warning for each Service that cannot fully reach the workload's remote pods.
 
     Args:
         review: The request for the workload.
         services: The Services in the workload's namespace.
-        home: The name of this cluster.
-        patterns: Name patterns for the targets whose pod networks are joined with this cluster's.
+        local_cluster: The name of this cluster.
+        joined_networks: Name patterns for the targets whose pod networks are joined with this
+            cluster's.
         keys: The annotation and label keys of mcs.
     """
     pods = review.pods
     target = (pods.annotations or {}).get(keys.clustername, "").strip()
-    if is_network_joined(target, (home, *patterns)) if target else "*" in patterns:
+    if (
+        is_network_joined(target, (local_cluster, *joined_networks))
+        if target
+        else "*" in joined_networks
+    ):
         return []
     location = f"in cluster {target}" if target else "in other clusters"
     labels = pods.labels or {}

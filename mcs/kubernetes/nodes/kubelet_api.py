@@ -47,7 +47,7 @@ class PodRequest(msgspec.Struct, frozen=True, array_like=True):
     headers: Headers = ()
 
     def build_path(self, namespace: str, name: str) -> str:
-        """Return the API server path and query that make this request for another pod."""
+        """Return the API server URL path that sends this request to the pod `namespace/name`."""
         query = (("container", self.container), *self.query) if self.container else self.query
         path = f"/api/v1/namespaces/{namespace}/pods/{name}/{self.subresource}"
         return f"{path}?{urlencode(query)}"
@@ -110,7 +110,7 @@ def select_upgrade_headers(headers: Headers) -> Headers:
 
 
 def find_node_subresource(path: str) -> str:
-    """Return the subresource of `nodes` that a user needs permission for to request a path.
+    """Return the RBAC subresource of `nodes`, such as `stats`, that guards a kubelet API path.
 
     The mapping is the same as in pkg/kubelet/server/auth.go.
     """
@@ -123,7 +123,8 @@ def _translate_parameter(subresource: Subresource, name: str, value: str) -> tup
     if subresource in (Subresource.EXEC, Subresource.ATTACH) and name in _STREAMS:
         return _STREAMS[name], "true" if value in ("1", "true") else "false"
     if (name, value) == ("stream", "All"):
-        # This is the default, and API servers without split log streams refuse the parameter.
+        # `stream=All` is the default for container logs. Drop it, because API servers that cannot
+        # separate stdout from stderr refuse the parameter.
         return None
     api_name = _PARAMETERS[subresource].get(name)
     return (api_name, value) if api_name else None

@@ -68,7 +68,7 @@ class PortForwardDecoder:
         self._open_channels = set[int]()
 
     def feed(self, received: bytes) -> bytes:
-        """Add received bytes, and return the pod's data from all frames that are now complete.
+        """Buffer bytes from a kubelet, and return the payload of complete WebSocket data frames.
 
         Raises:
             Unavailable: The kubelet reports an error, such as a port on which nothing listens.

@@ -39,7 +39,7 @@ class ExitStatusTracker:
         self._status_sent = False
 
     def feed(self, data: bytes) -> bytes:
-        """Add received bytes, and return the frames that are now complete.
+        """Buffer bytes from the kubelet, and return the SPDY frames that are now complete.
 
         An incomplete frame is held back, so that a failure frame can always follow the output.
         """
@@ -54,7 +54,7 @@ class ExitStatusTracker:
         return data[:offset]
 
     def build_failure_frame(self, message: str) -> bytes:
-        """Return a frame that fails the command, or no bytes if its status was already sent."""
+        """Return a SPDY frame that reports a failed command, or b"" if an exit status was sent."""
         if self._status_sent:
             return b""
         status = {

@@ -29,7 +29,8 @@ CLUSTER_LOST_REASON: Final = "ClusterLost"
 
 # Monitoring rules recognize nodes that are not machines by a capacity of one pod.
 _CAPACITY: Final = {PODS: "1"}
-# Schedulers use this value. If it were missing, it would default to the capacity.
+# Schedulers read a node's allocatable pods, so zero keeps them from using a virtual node. Without
+# an explicit value, Kubernetes would use the capacity.
 _ALLOCATABLE: Final = {PODS: "0"}
 _OBSOLETE_LABELS: Final = (
     "failure-domain.beta.kubernetes.io/region",
@@ -62,10 +63,11 @@ def build_node_manifest(target: str, keys: Keys, cluster_labels: Mapping[str, st
 def _build_metadata(
     target: str, keys: Keys, cluster_labels: Mapping[str, str]
 ) -> dict[str, dict[str, str]]:
-    """Return the labels and annotations that the node must have."""
+    """Return the labels and annotations that the virtual node of `target` must have."""
     if not cluster_labels:
         return {"labels": build_node_labels(target, keys)}
-    # As labels of the node, they would attract DaemonSets and affect topology spread constraints.
+    # The cluster labels are stored in an annotation. As labels of the virtual node, they would
+    # attract DaemonSets and affect topology spread constraints.
     recorded = ",".join(f"{key}={value}" for key, value in sorted(cluster_labels.items()))
     return {
         "labels": {**build_node_labels(target, keys), keys.local: "true"},
@@ -91,8 +93,9 @@ def build_node_labels(target: str, keys: Keys) -> dict[str, str]:
         # Any value of this label excludes the node from topology-aware routing hints. Selectors for
         # control plane nodes expect a different value.
         "node-role.kubernetes.io/master": "false",
-        # The node lifecycle controller stops evictions if most nodes are not ready. Virtual nodes
-        # must not count there, because all of them are not ready while the agent is unavailable.
+        # The node lifecycle controller stops evictions if most nodes are not ready. This label
+        # excludes virtual nodes from that count, because none of them is ready while the agent is
+        # unavailable.
         "node.kubernetes.io/exclude-disruption": "true",
         "node.kubernetes.io/exclude-from-external-load-balancers": "true",
         # By convention, the add-ons of several clouds avoid nodes with this label.
@@ -155,7 +158,7 @@ class KubeletAddress(NamedTuple):
 
 def build_node_status_patch(
     node: Node,
-    kubernetes: str,
+    kubernetes_version: str,
     *,
     lost: bool = False,
     endpoint: KubeletAddress | None = None,
@@ -166,8 +169,8 @@ def build_node_status_patch(
 
     Args:
         node: The virtual node.
-        kubernetes: The Kubernetes version of this cluster, to report as the kubelet version. An
-            empty version breaks tools, and `kubeadm upgrade` refuses older versions.
+        kubernetes_version: The Kubernetes version of this cluster, to report as the kubelet
+            version. An empty version breaks tools, and `kubeadm upgrade` refuses older versions.
         lost: Whether the target is lost, which makes the node not ready.
         endpoint: The address of the node's kubelet API, if the agent serves it.
         declare: Whether to add missing `DECLARED_FEATURES`. API servers before 1.35 drop them.
@@ -181,8 +184,8 @@ def build_node_status_patch(
         if current != wanted:
             # A null value removes a resource that another client has added.
             changes[name] = dict.fromkeys(sorted(current)) | wanted
-    if node.status.node_info.kubelet_version != kubernetes:
-        changes["nodeInfo"] = {"kubeletVersion": kubernetes}
+    if node.status.node_info.kubelet_version != kubernetes_version:
+        changes["nodeInfo"] = {"kubeletVersion": kubernetes_version}
     if endpoint is not None:
         changes |= _diff_endpoint(node, endpoint)
         if declare and node.status.declared_features != DECLARED_FEATURES:
@@ -193,7 +196,10 @@ def build_node_status_patch(
 
 
 def _diff_endpoint(node: Node, endpoint: KubeletAddress) -> Json:
-    """Return the changes to the address and port. The patch replaces addresses by their type."""
+    """Return the node status changes that set the kubelet address and port to `endpoint`.
+
+    A strategic merge patch replaces only the address of the same type, and keeps the others.
+    """
     changes: Json = {}
     address = {"type": "InternalIP", "address": endpoint.address}
     if NodeAddress(**address) not in (node.status.addresses or ()):

@@ -71,8 +71,8 @@ def add_claim_requests(
         if template is None:
             remaining.append(dependency)
         elif obstacle := _find_copy_obstacle(template):
-            # No target has an object of this made-up kind, so the pod stays local, and the kind
-            # explains why.
+            # The template cannot be copied, so make the pod depend on a made-up kind that no target
+            # has. The pod then stays local, and the kind's name tells its user why.
             remaining.append(
                 msgspec.structs.replace(dependency, kind=f"{dependency.kind} with {obstacle}")
             )
@@ -91,12 +91,12 @@ def _count_requested_devices(template: ClaimTemplate) -> Resources:
 
 
 def _find_copy_obstacle(template: ClaimTemplate) -> str:
-    """Return the feature that keeps a template from being copied, or "" if there is none.
+    """Return why a ResourceClaimTemplate cannot be copied to a target, or "" if it can be.
 
     The text becomes part of a dependency's kind in the log, so it must keep its spelling.
     """
-    # A finalizer shows that a driver's controller created the template for an object in this
-    # cluster.
+    # A finalizer shows that a device driver created the ResourceClaimTemplate for an object that
+    # exists only in this cluster.
     if template.metadata.finalizers:
         return f"finalizer {template.metadata.finalizers[0]}"
     requests = template.spec.spec.devices.requests

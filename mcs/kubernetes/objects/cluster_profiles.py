@@ -32,17 +32,17 @@ def build_profile(name: str) -> Json:
     }
 
 
-def build_profile_status(name: str, beat: ClusterHeartbeat, *, lost: bool, since: str) -> Json:
+def build_profile_status(name: str, heartbeat: ClusterHeartbeat, *, lost: bool, since: str) -> Json:
     """Build the status of a ClusterProfile, with the cluster's allocatable and free capacity.
 
     Args:
         name: The name of the cluster.
-        beat: The cluster's latest heartbeat.
+        heartbeat: The cluster's latest heartbeat.
         lost: Whether the cluster is lost.
         since: The time at which `lost` last changed, in RFC 3339 format.
     """
-    properties = {CLUSTER_NAME_LABEL: name, "nodes": str(beat.nodes)}
-    for prefix, amounts in ("allocatable", beat.allocatable), ("free", beat.free):
+    properties = {CLUSTER_NAME_LABEL: name, "nodes": str(heartbeat.nodes)}
+    for prefix, amounts in ("allocatable", heartbeat.allocatable), ("free", heartbeat.free):
         properties |= {
             f"{prefix}.{resource}": render(resource, amounts[resource])
             for resource in sorted(amounts)
@@ -56,6 +56,6 @@ def build_profile_status(name: str, beat: ClusterHeartbeat, *, lost: bool, since
     }
     return {
         "conditions": [condition],
-        "version": {"kubernetes": beat.kubernetes},
+        "version": {"kubernetes": heartbeat.kubernetes},
         "properties": [{"name": key, "value": value} for key, value in properties.items()],
     }

@@ -44,7 +44,7 @@ _INVALID_NAME_CHARACTER: Final = re.compile(r"[^a-z0-9.-]")
 
 
 def redirect_to_copies(spec: Json, source: str) -> tuple[Json, tuple[Dependency, ...]]:
-    """Return a pod spec that refers to copies, and the objects in `source` that must be copied."""
+    """Rename the objects in a pod spec to their copies, and return the spec and objects to copy."""
     copied = tuple(
         dict.fromkeys(item for item in list_dependencies(spec) if item.kind in COPIED_KINDS)
     )
@@ -66,7 +66,7 @@ def make_copy_name(source: str, name: str) -> str:
 
 
 def encode_copies_annotation(copied: tuple[Dependency, ...]) -> str:
-    """Encode the delegate annotation that lists the objects whose copies the delegate uses."""
+    """Encode a list of copied objects, such as Secrets, as the value of a delegate's annotation."""
     return msgspec.json.encode(copied).decode()
 
 
@@ -84,7 +84,7 @@ def decode_copies_annotation(annotation: str) -> tuple[Dependency, ...] | None:
 def restore_original_names(
     text: str, annotations: Mapping[str, str], labels: Mapping[str, str], keys: Keys
 ) -> str:
-    """Replace the names of copies with the original names in a JSON text about a delegate.
+    """Replace the names of copied objects with their original names in a delegate's JSON status.
 
     `annotations` and `labels` are those of the delegate.
     """
@@ -100,7 +100,7 @@ def restore_original_names(
 
 
 def extract_copy_content(object: Json) -> Json:
-    """Return the fields of an object that its copy gets.
+    """Return the fields of a source object, such as a Secret's `data`, that are copied to targets.
 
     Labels and annotations are not copied, because one annotation contains the manifest that kubectl
     last applied.
@@ -118,12 +118,12 @@ def build_copy_manifest(content: Json, keys: Keys, *, source: str, name: str) ->
     return {**content, "metadata": metadata}
 
 
-def build_copy_patch(manifest: Json, present: Metadata) -> Json:
+def build_copy_patch(manifest: Json, existing: Metadata) -> Json:
     """Return a strategic merge patch that gives a copy the content of `manifest`.
 
-    The patch fails with a conflict if the copy has changed since `present` was read.
+    The patch fails with a conflict if the copy has changed since `existing` was read.
     """
-    preconditions = {"uid": present.uid, "resourceVersion": present.resource_version}
+    preconditions = {"uid": existing.uid, "resourceVersion": existing.resource_version}
     metadata = cast(Json, manifest["metadata"])
     maps: Json = {
         key: {**cast(Json, manifest.get(key) or {}), "$patch": "replace"}

@@ -172,7 +172,7 @@ class DeviceSelector(NamedTuple):
 
 
 class ClassifiedDevice(NamedTuple):
-    """The node of a device, and the resource names of all classes that select the device."""
+    """The node of a device, and the resource names of all DeviceClasses that select the device."""
 
     node: str
     names: frozenset[str]
@@ -230,7 +230,7 @@ def select_current_devices(slices: Iterable[SliceDevices]) -> Iterator[Device]:
 
 
 def parse_resource_claim(item: ResourceClaim) -> DeviceAllocation | None:
-    """Return the devices that a claim has taken, or None if it has taken none.
+    """Return the devices that are allocated to a ResourceClaim, or None if there are none.
 
     If several pods share the claim, the devices count for the first pod. Devices that several
     claims share, or that are claimed for admin access, stay free.
@@ -267,20 +267,20 @@ def classify_devices(
     }
 
 
-def count_devices_by_node(offered: Mapping[DeviceId, ClassifiedDevice]) -> dict[str, Resources]:
-    """Return the device counts of each node. The empty key has devices that nodes share."""
-    return _count_by_holder((offer.node, offer) for offer in offered.values())
+def count_devices_by_node(devices: Mapping[DeviceId, ClassifiedDevice]) -> dict[str, Resources]:
+    """Return the device counts by node name, with devices that nodes share under the key ""."""
+    return _count_by_holder((offer.node, offer) for offer in devices.values())
 
 
 def count_devices_by_pod(
-    offered: Mapping[DeviceId, ClassifiedDevice], used: Iterable[DeviceAllocation]
+    devices: Mapping[DeviceId, ClassifiedDevice], used: Iterable[DeviceAllocation]
 ) -> dict[str, Resources]:
     """Return the counts of allocated devices for each pod UID."""
     return _count_by_holder(
-        (allocation.pod, offered[device])
+        (allocation.pod, devices[device])
         for allocation in used
         for device in allocation.devices
-        if device in offered
+        if device in devices
     )
 
 
@@ -297,7 +297,7 @@ def _count_by_holder(pairs: Iterable[tuple[str, ClassifiedDevice]]) -> dict[str,
 
 
 def _parse_comparisons(expression: str) -> Iterator[tuple[str, object]]:
-    """Yield the attribute and value of each comparison that a CEL expression requires."""
+    """Yield (attribute, value) for each equality test that a device must pass in a CEL selector."""
     if _UNSUPPORTED_SYNTAX.search(expression):
         return
     # Split the expression at each `&&` that is outside of brackets and strings.
@@ -321,7 +321,10 @@ def _parse_constant(text: str) -> object:
 
 
 def _list_attributes(driver: str, device: _Device) -> Iterator[tuple[str, object]]:
-    """Yield the driver and attributes of a device, with the keys of `DeviceSelector.required`."""
+    """Yield (qualified name, value) for each attribute of a device, and ("", driver) first.
+
+    The names have the same form as the keys of `DeviceSelector.required`.
+    """
     yield "", driver
     for name, typed in (device.attributes or {}).items():
         for value in typed.values():

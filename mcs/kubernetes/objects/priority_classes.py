@@ -28,7 +28,7 @@ MAX_SOURCES: Final = 64
 
 
 def format_priority_class(item: PriorityClass) -> str:
-    """Return the value with which a PriorityClass is reported."""
+    """Encode a PriorityClass as the string in its observation, such as `1000;Never;default`."""
     never = ";Never" if item.preemption_policy == "Never" else ""
     default = ";default" if item.global_default else ""
     return f"{item.value}{never}{default}{_format_sources(item)}"
@@ -42,7 +42,8 @@ def _format_sources(item: PriorityClass) -> str:
     }
     is_open = is_enabled.pop(ALL_SOURCES, item.value <= HIGHEST_USER_PRIORITY)
     refused = [source for source, enabled in is_enabled.items() if not enabled]
-    # A truncated list of refused sources would admit the rest, so such a class counts as closed.
+    # A list of refused sources cannot be truncated, because the omitted sources would gain access.
+    # If that list is too long, report the accepted sources instead.
     if is_open and len(refused) <= MAX_SOURCES:
         return f";except={','.join(refused)}" if refused else ""
     accepted = [source for source, enabled in is_enabled.items() if enabled]
@@ -50,12 +51,12 @@ def _format_sources(item: PriorityClass) -> str:
 
 
 def is_class_open_to(source: str, value: str) -> bool:
-    """Return whether pods of `source` may use a class that was reported with `value`."""
+    """Return whether pods of `source` may use the PriorityClass that is encoded in `value`."""
     return parse_priority_class(value).is_open_to(source)
 
 
 def find_default_class(classes: Iterable[tuple[str, str]]) -> tuple[str, str] | None:
-    """Return the name and reported value of the class that pods without a class get.
+    """Return the name and encoded value of a cluster's default PriorityClass, or None.
 
     If several classes are the default, Kubernetes uses the one with the lowest priority.
 

@@ -1,4 +1,4 @@
-"""The objects that a target reports because they determine which delegates it accepts.
+"""Observations of the objects, such as quotas, that determine which delegates a target accepts.
 
 These are the objects that a delegate can refer to by name, and the objects that limit a namespace.
 A change to a limit may admit a pod that was rejected before.
@@ -88,7 +88,10 @@ def observe_object(kind: Kind[Any], item: Object) -> ObjectObserved | None:
 
 
 def list_allowed_sources(labels: Mapping[str, str]) -> list[str]:
-    """Return the sorted source clusters that an object's labels allow, or `ALL` for all of them."""
+    """Return the source clusters whose pods may use an object, according to the object's labels.
+
+    The list is sorted. It contains only `ALL_SOURCES` if every source is allowed.
+    """
     allowed = sorted(
         key.removeprefix(SOURCE_LABELS)
         for key in labels
@@ -98,7 +101,7 @@ def list_allowed_sources(labels: Mapping[str, str]) -> list[str]:
 
 
 def is_open_to(source: str, value: str) -> bool:
-    """Return whether pods of `source` may use an object that was reported with `value`."""
+    """Return whether pods of `source` may use an object, given the `value` in its observation."""
     return parse_allowed_sources(value).is_open_to(source)
 
 
@@ -106,7 +109,8 @@ def format_label_command(kind: str, name: str, namespace: str, source: str) -> s
     """Return the kubectl command that lets the pods of `source` use an object."""
     label = f"{SOURCE_LABELS}{source}={NAMESPACE_ENABLED}"
     if kind == PRIORITY_CLASSES.name:
-        # The class may be closed by another value of the same label.
+        # `--overwrite` is needed because the PriorityClass may already have this label, with a
+        # value that refuses the source.
         return f"kubectl label priorityclass {name} {label} --overwrite"
     namespace_option = "" if kind == NAMESPACES.name else f"--namespace {namespace} "
     return f"kubectl {namespace_option}label {kind.lower()} {name} {label}"

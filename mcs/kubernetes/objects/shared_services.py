@@ -66,15 +66,15 @@ def build_service_copy(name: str, spec: ServiceSpec, source: str, keys: Keys) ->
 
 
 def build_service_copy_patch(
-    manifest: Json, present: ServiceSpec, *, uid: str, resource_version: str
+    manifest: Json, existing: ServiceSpec, *, uid: str, resource_version: str
 ) -> Json:
-    """Return a merge patch that makes a copy equal to `manifest`.
+    """Return a merge patch that makes a copied Service in a target equal to `manifest`.
 
     The patch fails with a conflict if the copy has changed since `resource_version`.
     """
     spec = get_dict(manifest, "spec")
     absent = {"publishNotReadyAddresses": None, "ports": None}
-    selector = {**dict.fromkeys(present.selector or {}), **get_dict(spec, "selector")}
+    selector = {**dict.fromkeys(existing.selector or {}), **get_dict(spec, "selector")}
     return {
         "metadata": {
             **get_dict(manifest, "metadata"),
@@ -86,7 +86,7 @@ def build_service_copy_patch(
 
 
 def find_copy_source(service: Service, keys: Keys) -> str:
-    """Return the source of a copy, or an empty string if the Service belongs to its own cluster.
+    """Return the cluster from which mcs copied a Service, or "" if mcs does not own the Service.
 
     A copy belongs to its own cluster once another client has changed its spec, applied a manifest
     over it or adopted it. Added labels and annotations and changes of the status do not count.
@@ -99,7 +99,7 @@ def find_copy_source(service: Service, keys: Keys) -> str:
         and (service.spec.selector or {}).get(keys.source) == source
         and not is_adopted(metadata)
         and not find_other_writers(metadata)
-        # Earlier versions did not write this annotation.
+        # Services that earlier versions of mcs copied have no last-applied annotation.
         and (
             LAST_APPLIED not in annotations or _is_intact(service, annotations[LAST_APPLIED], keys)
         )
@@ -108,7 +108,7 @@ def find_copy_source(service: Service, keys: Keys) -> str:
 
 
 def _is_intact(service: Service, last_applied: str, keys: Keys) -> bool:
-    """Return whether mcs wrote `last_applied`, and nothing in it was removed from the Service.
+    """Return whether mcs wrote the `last_applied` manifest and the Service still has its fields.
 
     `managedFields` does not record which client removed a field.
     """
@@ -118,7 +118,8 @@ def _is_intact(service: Service, last_applied: str, keys: Keys) -> bool:
         return False
     before, now = written.spec, service.spec
     return (
-        # kubectl always records the namespace, and mcs never does.
+        # A namespace in the last-applied annotation shows that kubectl wrote the annotation,
+        # because mcs never includes one.
         not written.metadata.namespace
         and keys.copy_of in (written.metadata.annotations or {})
         and (before.selector or {}).items() <= (now.selector or {}).items()

@@ -10,7 +10,7 @@ from typing import Final
 
 from mcs.kubernetes.kinds import ManagedFields, ManagedMetadata
 
-# The API server derives this name from the User-Agent header of the agent.
+# The API server derives the agent's field manager name from its User-Agent header.
 _FIELD_MANAGER: Final = "mcs"
 _HELM_RELEASE: Final = "meta.helm.sh/release-name"
 _NOT_CONTENT: Final = frozenset({"f:metadata", "f:status"})

@@ -60,7 +60,10 @@ def list_result_dependencies(pod: Pod) -> tuple[Dependency, ...]:
 
 
 def isolate_task_result(delegate: Json) -> Json:
-    """Return the delegate, changed to write its result under its own name and instance ID."""
+    """Return a delegate manifest whose Argo task result cannot clash with the target's own Argo.
+
+    The delegate writes the result under its own name and with the instance ID of mcs.
+    """
     metadata, spec = cast(Json, delegate["metadata"]), cast(Json, delegate["spec"])
     if NODE_ID_ANNOTATION not in cast(Json, metadata["annotations"]):
         return delegate
@@ -116,7 +119,7 @@ def build_source_result(task_result: TaskResult, proxy: Pod) -> Json:
     }
 
 
-def has_same_owner(present: Metadata, wanted: Json) -> bool:
+def has_same_owner(existing: Metadata, wanted: Json) -> bool:
     """Return whether an existing task result shares an owner with the manifest `wanted`.
 
     Users control the annotation with the result's name, so an object with that name may belong to
@@ -124,16 +127,16 @@ def has_same_owner(present: Metadata, wanted: Json) -> bool:
     """
     owners = cast(list[Json], cast(Json, wanted["metadata"])["ownerReferences"])
     uids = {owner["uid"] for owner in owners}
-    return any(owner.uid in uids for owner in present.owner_references or ())
+    return any(owner.uid in uids for owner in existing.owner_references or ())
 
 
 def get_result_name(pod: Pod) -> str:
-    """Return the name of a pod's task result in its source, or "" if the pod writes none."""
+    """Return the name of a pod's Argo task result in the source, or "" if the pod writes none."""
     return (pod.metadata.annotations or {}).get(NODE_ID_ANNOTATION, "")
 
 
 def _configure_executor(container: Json, name: str) -> Json:
-    """Configure an Argo executor container to write the result `name`. Leave others unchanged."""
+    """Return the container, set to write the task result `name` if it is an Argo executor."""
     env = container.get("env")
     declared = cast(list[object], env) if isinstance(env, list) else []
     variables = {

@@ -45,7 +45,7 @@ _DROPPED_FIELDS: Final = (
     "priority",
     "preemptionPolicy",
     "overhead",
-    # These two fields refer to objects in the source cluster. See `pod_groups`.
+    # `schedulingGroup` and `workloadRef` refer to objects in the source cluster. See `pod_groups`.
     "schedulingGroup",
     "workloadRef",
     # A proxy is placed only after all gates of other controllers were removed.
@@ -130,7 +130,8 @@ def build_delegate_manifest(
         labels = cast(dict[str, str], get_dict(metadata, "labels"))
         spec = _remove_source_fields(get_dict(user_pod, "spec"))
         _set_hostname(spec, pod.name)
-        # The substring checks avoid a walk through the spec, which few pods need.
+        # Few pods need the following rewrites. A substring search in the JSON text is cheaper than
+        # walking through every spec.
         if '"labelSelector"' in manifest:
             expand_match_label_keys(spec, labels)
         if SPARK_PROPERTIES_FILE in manifest:
@@ -172,7 +173,7 @@ def build_delegate_manifest(
 
 
 def _add_sync_annotations(delegate: Json, digest: str, keys: Keys) -> Json:
-    """Annotate a delegate with the record of its copied values and the digest of the user's pod.
+    """Add the annotations that later show which changes of the proxy a delegate has received.
 
     The `digest` must be empty if the user's pod has conditions, because they can be set only after
     the delegate is created. A delegate without the digest counts as not yet up to date.
@@ -223,7 +224,10 @@ def _select_annotations(annotations: dict[str, str], keys: Keys) -> dict[str, st
 
 
 def _select_owners(metadata: Json, *, is_remote: bool) -> Json:
-    """Return the source's owner references, which the executor replaces with a DelegateSet."""
+    """Return the `ownerReferences` of the user's pod if the delegate is remote, or else {}.
+
+    The executor later replaces these references with a DelegateSet.
+    """
     owners = get_list(metadata, "ownerReferences")
     return {"ownerReferences": owners} if owners and is_remote else {}
 
@@ -241,7 +245,7 @@ def _set_hostname(spec: Json, pod_name: str) -> None:
 
 
 def _remove_source_fields(user_spec: Json) -> Json:
-    """Return the spec without the fields, default tolerations and API token of the source."""
+    """Return a pod spec without the fields, tolerations and token that only apply in the source."""
     spec = {key: value for key, value in user_spec.items() if key not in _DROPPED_FIELDS}
     declared = cast(list[Json], spec.get("tolerations") or [])
     kept = [item for item in declared if not tolerations.is_default_toleration(item)]

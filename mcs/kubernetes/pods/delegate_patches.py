@@ -118,9 +118,9 @@ def build_metadata_patch(pod: Pod, wanted: Json, keys: Keys, *, digest: str) -> 
 def _diff_values(
     current: Mapping[str, str], wanted: Mapping[str, str], copied: MirrorRecord, key_prefix: str
 ) -> dict[str, str | None]:
-    """Return the values that the delegate has not received yet, and None for those to remove.
+    """Return the labels or annotations to patch on a delegate, with None for each key to remove.
 
-    `key_prefix` is the prefix that these keys have in the mirror record.
+    `key_prefix` is the prefix that these keys have in `copied`.
     """
     new = {
         key: value

@@ -95,8 +95,9 @@ def make_delegate_set_name(source: str, source_workload: SourceWorkload) -> str:
 
 
 def has_replica_count(name: str) -> bool:
-    """Return whether the DelegateSet with this name belongs to a workload, and so has replicas."""
-    # The set for bare pods is named after the source, and cluster names contain no dots.
+    """Return whether the named DelegateSet has a replica count, which those for bare pods lack."""
+    # Only the DelegateSet for bare pods has no dot in its name, because it is named after the
+    # source cluster alone.
     return "." in name
 
 

@@ -38,7 +38,8 @@ def build_run_local_patch(
     }
     if not tolerations:
         return {"metadata": metadata, "spec": _REMOVE_GATE}
-    # The patch replaces the whole list, so it must conflict if the pod has changed.
+    # The patch replaces the whole list of tolerations. The resourceVersion makes the patch fail if
+    # another client has changed the pod in the meantime.
     metadata["resourceVersion"] = pod.metadata.resource_version
     return {
         "metadata": metadata,
@@ -57,7 +58,7 @@ def build_run_remote_patch(pod: Pod, keys: Keys) -> Json:
 
 
 def build_relocation_patch(pod: Pod, keys: Keys) -> Json:
-    """Return the patch that prepares an ungated local pod for binding to a virtual node.
+    """Return the patch that prepares an unbound local pod for binding to a virtual node.
 
     Until the agent binds the pod, kube-scheduler can still bind it to a real node.
     """

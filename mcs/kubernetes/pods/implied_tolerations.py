@@ -27,7 +27,7 @@ ADMITTED_TOLERATIONS: Final = "admittedTolerations"
 
 
 class SentPod(Pod, frozen=True, kw_only=True):
-    """The user's pod as a source sends it, with the tolerations that admission added there."""
+    """The user's pod as sent to a target, with the tolerations from admission in the source."""
 
     admitted_tolerations: tuple[TolerationSpec, ...] = ()
 
@@ -48,7 +48,7 @@ def decode_sent_pod(text: str) -> SentPod:
 
 
 def is_portable(toleration: Json) -> bool:
-    """Return whether a toleration from admission in the source also applies in other clusters.
+    """Return whether a toleration that the source's admission plugins added applies in targets.
 
     Each cluster decides for itself which node conditions its pods tolerate, and for how long.
     """
@@ -58,7 +58,7 @@ def is_portable(toleration: Json) -> bool:
 def find_implied_tolerations(
     spec: PodSpec, admitted: Sequence[TolerationSpec] = ()
 ) -> list[TolerationSpec]:
-    """Return the implied tolerations that `spec` does not list.
+    """Return the tolerations that a pod gets from admission plugins and that `spec` does not list.
 
     Args:
         spec: The spec of a pod, with its requests defaulted from its limits.

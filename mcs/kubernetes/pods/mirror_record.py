@@ -1,4 +1,4 @@
-"""A record, stored on a pod, of the values that mcs copied there from its proxy or delegate.
+"""The annotation that records which values mcs has copied between a proxy and its delegate.
 
 A proxy and its delegate mirror each other's annotations and readiness gate conditions. The record
 distinguishes a copied value from a value that another client set. As a result, no value is copied
@@ -20,8 +20,9 @@ from mcs.kubernetes.json_data import Json, get_list
 from mcs.kubernetes.kinds import Condition, Pod
 from mcs.names import Keys
 
-# These keys contain a space, so they cannot collide with an annotation key. Their digests are
-# stored on existing pods, so their spelling must not change.
+# These prefixes and keys identify copied values that are not annotations. Each contains a space, so
+# it cannot collide with an annotation key. Their digests are stored on existing pods, so their
+# spelling must not change.
 LABEL_PREFIX: Final = "label "
 IMAGE_PREFIX: Final = "image "
 DEADLINE_KEY: Final = "spec deadline"
@@ -33,7 +34,7 @@ RECORD_ENTRY_BYTES: Final = 2 * _DIGEST_WIDTH + 1
 
 
 class MirrorRecord:
-    """The digests of the values that mcs has copied to one pod.
+    """Digests of the values that mcs copied between a proxy and its delegate, kept on the receiver.
 
     Changes affect only this object. The caller stores `text` in the pod's annotation.
     """
@@ -44,7 +45,7 @@ class MirrorRecord:
 
     @property
     def text(self) -> str:
-        """The record, encoded as the value of its annotation."""
+        """The digests of all copied values, encoded as the value of a pod annotation."""
         return " ".join(key + value for key, value in sorted(self._values.items()))
 
     def was_copied(self, key: str, value: str) -> bool:
@@ -61,13 +62,13 @@ class MirrorRecord:
             self._values[_compute_digest(key)] = _compute_digest(value)
 
     def retain(self, keys: Iterable[str]) -> None:
-        """Forget all keys except the given ones."""
+        """Forget the copied values of all keys except the given `keys`."""
         kept = {_compute_digest(key) for key in keys} if self._values else set()
         self._values = {key: self._values[key] for key in self._values if key in kept}
 
 
 def build_delegate_record(delegate: Json, keys: Keys) -> str:
-    """Return the encoded record of all mutable values in the manifest of a new delegate."""
+    """Return the annotation value that marks all mutable fields of a new delegate as copied."""
     record, spec = MirrorRecord({}, keys), cast(Json, delegate["spec"])
     metadata = cast(dict[str, dict[str, str]], delegate["metadata"])
     for key, value in metadata["annotations"].items():
@@ -88,17 +89,17 @@ def list_images(spec: Json) -> Iterator[tuple[str, str, str]]:
 
 
 def make_condition_key(type: str) -> str:
-    """Return the key under which a condition is stored in a mirror record."""
+    """Return the key that identifies a pod condition among the values that mcs copied to a pod."""
     return _CONDITION_PREFIX + type
 
 
 def make_condition_value(condition: Condition) -> str:
-    """Return the status, reason and message of a condition as one value for a mirror record."""
+    """Join a condition's status, reason and message into one string, to detect changes to them."""
     return "\n".join((condition.status, condition.reason or "", condition.message or ""))
 
 
 def remove_mirrored_conditions(pod: Pod, keys: Keys) -> Pod:
-    """Return the pod without the conditions that mcs copied to it."""
+    """Return a proxy or delegate without the conditions that mcs copied from its counterpart."""
     if keys.mirrored not in (pod.metadata.annotations or {}):
         return pod
     record = MirrorRecord(pod.metadata.annotations, keys)
@@ -111,7 +112,7 @@ def remove_mirrored_conditions(pod: Pod, keys: Keys) -> Pod:
 
 
 def get_unmirrored_annotations(pod: Pod, keys: Keys) -> dict[str, str]:
-    """Return a pod's annotations, sorted, without copied ones and those that belong to mcs."""
+    """Return a pod's annotations, sorted, except those that mcs owns or has copied to the pod."""
     annotations = pod.metadata.annotations or {}
     record = MirrorRecord(annotations, keys)
     return {

@@ -31,7 +31,7 @@ _raw_pods: Final = msgspec.json.Decoder(_RawPod)
 
 
 def decode_pod(data: bytes | Raw) -> Pod:
-    """Decode a pod from JSON, and attach its `Origin` if a delegate may be created for it.
+    """Decode a pod, and keep its raw JSON spec if mcs may need to build a delegate from it.
 
     Raises:
         msgspec.DecodeError: The data is not a valid pod.
@@ -40,13 +40,13 @@ def decode_pod(data: bytes | Raw) -> Pod:
 
 
 def needs_origin(pod: Pod) -> bool:
-    """Return whether a delegate may be created for this pod, which requires its raw JSON."""
+    """Return whether a pod's raw JSON must be kept because mcs may build a delegate from it."""
     annotations = () if pod.spec.node_name else pod.metadata.annotations or ()
     return is_proxy(pod) or any(key.endswith(f"/{PLACEMENT}") for key in annotations)
 
 
 def attach_origin(pod: P, data: bytes | Raw) -> P:
-    """Return the pod with its `Origin` taken from the JSON `data`, if the pod needs one."""
+    """Return the pod with its raw JSON spec attached, if mcs may build a delegate from the pod."""
     if not needs_origin(pod):
         return pod
     raw = _raw_pods.decode(data)

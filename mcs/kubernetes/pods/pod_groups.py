@@ -65,7 +65,8 @@ def parse_group(pod: Pod, keys: Keys) -> Group | None:
         return None
     if not name:
         raise BadGroup(
-            f"annotation {keys.group_size} needs {keys.group}: add it with the name of the group"
+            f"annotation {keys.group_size} needs {keys.group}: add the missing annotation, with "
+            "the name of the pod group as its value"
         )
     if not _SIZE.match(size) or int(size) > MAX_GROUP_SIZE:
         raise BadGroup(
@@ -80,7 +81,7 @@ def parse_group(pod: Pod, keys: Keys) -> Group | None:
 
 
 def find_native_group_name(pod: Pod) -> str:
-    """Return a pod's group name for Kubernetes or the coscheduling plugin, or an empty string."""
+    """Return the pod group name from a pod's spec or its coscheduling label, or else ""."""
     group, workload = pod.spec.scheduling_group, pod.spec.workload_ref
     if group is not None and group.pod_group_name:
         return group.pod_group_name

@@ -45,7 +45,7 @@ _CLAIMS: Final = ("resourceClaimName", "resourceClaimTemplateName")
 
 
 class _SetAside(msgspec.Struct, rename="camel"):
-    """The schema of the annotation that contains the set-aside fields."""
+    """The annotation that saves the fields of the user's spec that mcs replaced in the proxy."""
 
     scheduler_name: str = ""
     tolerations: list[dict[str, str | int | None]] = []
@@ -68,7 +68,7 @@ def remove_gate(spec: Mapping[str, object]) -> Json:
 
 
 def add_proxy_tolerations(declared: Sequence[Json]) -> tuple[list[Json], Json]:
-    """Return the tolerations that a formerly gated pod needs on a virtual node.
+    """Return the tolerations that an existing pod needs as a proxy, and the originals to save.
 
     Returns:
         The new tolerations, and the fields to set aside.
@@ -78,11 +78,12 @@ def add_proxy_tolerations(declared: Sequence[Json]) -> tuple[list[Json], Json]:
 
 
 def restore_toleration_limits(lifted: Sequence[Json], set_aside: str) -> list[Json]:
-    """Undo `add_proxy_tolerations` as far as possible, for a pod that stays local after all."""
+    """Restore the toleration time limits that `add_proxy_tolerations` removed from a pod."""
     try:
         aside = _decode_set_aside(set_aside).tolerations
     except BadManifest:
-        # The user has changed the annotation, so the original limits are unknown.
+        # The annotation with the original tolerations is invalid because a user changed it, so the
+        # original time limits are unknown.
         aside = []
     return tolerations.restore_unreachable_limit(lifted, aside)
 
@@ -93,7 +94,7 @@ def has_gate(spec: Mapping[str, object]) -> bool:
 
 
 def build_proxy_spec(spec: Mapping[str, object]) -> tuple[Json, Json]:
-    """Return the spec of the proxy for a user's pod spec, and the fields to set aside."""
+    """Return the proxy's spec for a user's pod spec, and the original values of replaced fields."""
     aside: Json = {}
     result = dict(spec)
     if spec.get("schedulerName", DEFAULT_SCHEDULER) != DEFAULT_SCHEDULER:
@@ -123,7 +124,7 @@ def tolerates_virtual_nodes(spec: Mapping[str, object]) -> bool:
 
 
 def is_proxy_spec(spec: Mapping[str, object]) -> bool:
-    """Return whether a pod spec belongs to a proxy or a copy of one, which only mcs can run."""
+    """Return whether a pod spec is that of a proxy, or was cloned from a proxy."""
     selector = cast(Json, spec.get("nodeSelector") or {})
     is_routed_to_mcs = (
         spec.get("schedulerName") == SCHEDULER_NAME
@@ -134,7 +135,7 @@ def is_proxy_spec(spec: Mapping[str, object]) -> bool:
 
 
 def restore_user_spec(spec: Mapping[str, object], set_aside: str) -> Json:
-    """Return the user's pod spec, given the proxy's spec and its set-aside annotation.
+    """Return the user's pod spec, given the proxy's spec and the annotation with replaced fields.
 
     Raises:
         BadManifest: The annotation is invalid, or lacks a field that was set aside.
@@ -146,13 +147,14 @@ def restore_user_spec(spec: Mapping[str, object], set_aside: str) -> Json:
     if tolerates_virtual_nodes(spec):
         declared = tolerations.to_user_tolerations(declared, aside.tolerations, lifted=had_gate)
     if had_gate:
-        # The patch that removed the gate wrote the whole list, including the default tolerations,
-        # so those now look as if the user had declared them.
+        # The patch that removed the scheduling gate rewrote all tolerations, so the default
+        # tolerations look as if the user had declared them. Filter them out.
         declared = sorted(
             (item for item in declared if not tolerations.is_default_toleration(item)), key=_encode
         )
     elif result.get("schedulerName") == SCHEDULER_NAME:
-        # Any other scheduler name was set by a later admission plugin, and is kept.
+        # Remove only the scheduler name of mcs. A different name was set by a later admission
+        # plugin, and must stay.
         del result["schedulerName"]
         if aside.scheduler_name:
             result["schedulerName"] = aside.scheduler_name
@@ -182,7 +184,7 @@ def restore_user_spec(spec: Mapping[str, object], set_aside: str) -> Json:
 
 
 def _drop_gate(spec: Json) -> bool:
-    """Remove the gate in place, or the node selector that replaced it.
+    """Remove the mcs scheduling gate and the node selector for virtual nodes from a spec in place.
 
     Returns:
         Whether the pod has the gate or had it before.
@@ -211,7 +213,7 @@ def _selects_virtual_nodes(selector: Json) -> bool:
 
 
 def _replace_placeholder(item: Json, placeholder: Json, originals: Mapping[object, Json]) -> Json:
-    """Return the original of a placeholder volume or claim, or any other item unchanged."""
+    """Return the user's volume or resource claim if `item` is a placeholder, or else `item`."""
     if not placeholder.items() <= item.items():
         return item
     name = item.get("name")

@@ -88,7 +88,10 @@ def compute_bound_requests(pod: Pod) -> Resources:
 
 
 def _compute_total(spec: PodSpec, requests: Callable[[Container], Resources]) -> Resources:
-    """Combine the requests of a pod's containers by the rules in the module docstring."""
+    """Compute a pod's total requests from its containers, init containers and overhead.
+
+    The module docstring describes the rules.
+    """
     running = _sum_resources(requests(container) for container in spec.containers)
     sidecars: Resources = {}
     starting: Resources = {}

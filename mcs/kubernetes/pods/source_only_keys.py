@@ -25,7 +25,7 @@ _PREFIXES: Final = (
     "kueue.x-k8s.io/",
     "yunikorn.apache.org/",
     "scheduling.volcano.sh/",
-    # Volcano uses this key, despite its domain.
+    # This key belongs to Volcano, although it has a Kubernetes domain.
     "scheduling.k8s.io/group-name",
     POD_GROUP_LABEL,
     *("airflow-worker", "kubernetes_executor", "kubernetes_pod_operator"),

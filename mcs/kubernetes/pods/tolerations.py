@@ -56,7 +56,7 @@ def to_proxy_tolerations(declared: Sequence[Toleration]) -> list[dict[str, objec
 
 
 def lift_unreachable_limits(declared: Sequence[Toleration]) -> list[dict[str, object]]:
-    """Return the tolerations that turn an existing pod into a proxy.
+    """Return `declared` without time limits on unreachable nodes, plus the tolerations of a proxy.
 
     Unlike `to_proxy_tolerations`, this only adds tolerations and lifts time limits, because the API
     server does not let an update remove a toleration.
@@ -88,14 +88,15 @@ def restore_unreachable_limit(
     ]
     others = (*originals, *(item for item in lifted if item not in PROXY_TOLERATIONS))
     if not limits and not any(map(_tolerates_unreachable, others)):
-        # The pod had only the default toleration, which is never set aside.
+        # No original toleration was saved, so the pod had only the default toleration of
+        # unreachable nodes. Restore the default time limit.
         limits = [DEFAULT_SECONDS]
     limit = {"tolerationSeconds": min(limits)} if limits else {}
     return [{**item, **limit} if item == PROXY_TOLERATIONS[1] else dict(item) for item in lifted]
 
 
 def select_set_aside(declared: Sequence[Toleration]) -> list[dict[str, object]]:
-    """Return the user's tolerations that a proxy replaces, or that equal those of mcs."""
+    """Return the user's tolerations that must be saved because a proxy replaces or repeats them."""
     return [
         dict(item)
         for item in declared
@@ -106,7 +107,7 @@ def select_set_aside(declared: Sequence[Toleration]) -> list[dict[str, object]]:
 def to_user_tolerations(
     on_proxy: Sequence[Toleration], originals: Sequence[Toleration], *, lifted: bool = False
 ) -> list[dict[str, object]]:
-    """Return the user's tolerations, given those of the proxy and those that were set aside.
+    """Reconstruct the user's tolerations from the proxy's tolerations and the saved originals.
 
     Any user can write the set-aside annotation, so tolerations that mcs would never set aside are
     ignored there. Those must be on the proxy, where the source's admission policies check them. A

@@ -51,7 +51,7 @@ _DECODE_ERRORS: Final = (msgspec.DecodeError, UnicodeError, RecursionError)
 
 
 class UserPod(NamedTuple):
-    """The pod as its user wrote it, in three representations.
+    """The pod as its user wrote it: as JSON text, as a decoded struct and as a spec dict.
 
     Attributes:
         text: The complete pod as JSON, which is sent to the target.
@@ -144,7 +144,7 @@ def _build_controller_reference(owner: OwnerReference) -> Json:
 
 
 def _merge_managed_fields(written: Json, other: Json) -> None:
-    """Merge the field set of another client into `written`.
+    """Merge one client's `managedFields` tree, `other`, into the combined tree `written`.
 
     Hundreds of clients can apply the same pod, so one merged set keeps later lookups cheap.
     """
@@ -156,7 +156,7 @@ def _merge_managed_fields(written: Json, other: Json) -> None:
 
 
 def _remove_admission_defaults(spec: Json, written: Json, *, limits: bool) -> None:
-    """Remove the values that no client wrote from a pod spec, in place.
+    """Remove the values that admission plugins filled in from a pod spec, in place.
 
     `limits` must be true if the LimitRanger plugin filled in requests or limits.
     """

@@ -73,7 +73,8 @@ def is_scale_up_refused(event: KubernetesEvent) -> bool | None:
         True if the autoscaler refuses, False if it is adding a node, and None if the Event is not
         about autoscaling.
     """
-    # kube-scheduler uses the same reason, but only Karpenter means that no node will be added.
+    # kube-scheduler also reports `FailedScheduling`, but only an Event from Karpenter means that no
+    # node will be added.
     if event.component == KARPENTER_COMPONENT and event.reason == "FailedScheduling":
         return True
     return (

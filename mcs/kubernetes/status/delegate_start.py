@@ -23,7 +23,7 @@ _DEADLINE_EXCEEDED: Final = "DeadlineExceeded"
 
 
 def has_started(status: DelegateStatus, *, deleting: bool) -> bool:
-    """Return whether a container of the pod has run, or the pod failed for a reason of its own.
+    """Return whether a pod got past startup, as opposed to waiting or being rejected by a kubelet.
 
     A kubelet that rejects a pod (`OutOfcpu`, `NodeAffinity`, `Evicted`) marks it as Failed before
     any container runs. Such a pod has not started.
@@ -33,8 +33,8 @@ def has_started(status: DelegateStatus, *, deleting: bool) -> bool:
         return True
     if status.phase != Phase.FAILED or status.reason:
         return status.reason == _DEADLINE_EXCEEDED
-    # The pod failed without a reason. It has not started if a deletion stopped its waiting
-    # containers.
+    # The pod is Failed, but its status has no `reason`. It counts as started, unless it failed
+    # because it was deleted while its containers were still waiting.
     return not deleting or not containers
 
 

@@ -30,7 +30,7 @@ _CONDITIONS: Final = (
 
 
 class ForeignPodStep(Enum):
-    """The next action that the agent takes for a foreign pod.
+    """The agent's next action for a pod that is on a virtual node but is not a proxy.
 
     Attributes:
         BIND: Bind the pod to its virtual node.
@@ -44,7 +44,7 @@ class ForeignPodStep(Enum):
 
 
 def choose_next_step(pod: Pod) -> ForeignPodStep | None:
-    """Return the next action for a foreign pod on a virtual node, or None if there is none."""
+    """Return the next action for a non-proxy pod on a virtual node, or None if there is none."""
     if pod.metadata.deletion_timestamp:
         # If the grace period is already zero, only finalizers keep the pod, and another delete
         # request would have no effect.

@@ -1,4 +1,4 @@
-"""The annotations and conditions that a proxy copies from its delegate, once for each value."""
+"""The annotations and conditions that a proxy copies from its delegate whenever they change."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ MAX_ANNOTATION_BYTES: Final = 262_144
 def select_mirrored_conditions(
     proxy: Pod, observed: DelegateStatus, record: MirrorRecord
 ) -> tuple[Condition, ...]:
-    """Return the delegate's conditions that the proxy should show, and update `record`.
+    """Return the delegate's conditions to show on the proxy, and mark copied values in `record`.
 
     Each value of a readiness gate condition is returned only once, because a controller in the
     source may also set that condition.
@@ -47,7 +47,7 @@ def build_annotations_patch(
     record: MirrorRecord,
     keys: Keys,
 ) -> dict[str, str | None]:
-    """Return the annotation changes for a proxy, with None for a removal, and update `record`.
+    """Return the annotations to patch on a proxy, and mark the copied values in `record`.
 
     The proxy gets the annotations that other clients set on the delegate, the delegate's IP
     addresses and the updated record. Each value is copied only once, so later changes on the proxy

@@ -147,7 +147,7 @@ def build_finish_patch(
 
 
 def _may_take_phase(proxy: Pod, phase: Phase) -> bool:
-    """Return whether a proxy may take a phase.
+    """Return whether a proxy may change from its current phase to `phase`.
 
     Phases only advance, and an unbound pod cannot be Running.
     """

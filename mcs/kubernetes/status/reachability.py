@@ -24,12 +24,12 @@ CONNECTING_REASON: Final = "Connecting"
 READY: Final = "Ready"
 
 
-def is_network_joined(target: str, patterns: Sequence[str]) -> bool:
+def is_network_joined(target: str, joined_networks: Sequence[str]) -> bool:
     """Return whether a target's pod network is joined with the pod network of this cluster.
 
-    `patterns` are the names of the joined targets, and may contain `*` wildcards.
+    `joined_networks` are the names of the joined targets, and may contain `*` wildcards.
     """
-    return any(fnmatchcase(target, pattern) for pattern in patterns)
+    return any(fnmatchcase(target, pattern) for pattern in joined_networks)
 
 
 def depends_on_readiness(service: ServiceSpec, labels: Mapping[str, str], *, peers: bool) -> bool:
@@ -68,7 +68,7 @@ def selects_labels(selector: Mapping[str, str], labels: Mapping[str, str]) -> bo
 
 
 def format_join_advice(target: str) -> str:
-    """Return the advice for a pod that clients can reach only by its own IP address."""
+    """Return advice on joining pod networks, for a remote pod that is reachable only by its IP."""
     return (
         f"if the pod networks of both clusters are joined, start this cluster's agent with "
         f"--joined-network {target}. Otherwise, run the pod in this cluster"

@@ -49,7 +49,7 @@ def test_an_elected_pod_becomes_a_proxy():
     assert proxy["metadata"]["annotations"] == ELECTED
 
 
-def test_a_pod_with_fields_that_are_decoded_as_raw_json_is_admitted():
+def test_a_pod_with_restart_policy_rules_and_container_statuses_is_admitted():
     rules = [{"action": "Restart", "exitCodes": {"operator": "In", "values": [42]}}]
     written = pod(containers=[{"name": "main", "restartPolicyRules": rules}])
     # `kubectl get -o yaml | kubectl replace --force` creates a pod that has a status.
@@ -63,7 +63,7 @@ def test_finalizers_of_other_controllers_are_kept():
     assert proxy["metadata"]["finalizers"] == ["a.io/b", KEYS.finalizer]
 
 
-def test_set_aside_fields_are_stored_in_an_annotation_that_users_cannot_forge():
+def test_replaced_spec_fields_are_saved_in_an_annotation_that_users_cannot_forge():
     proxy = admitted(pod(schedulerName="volcano"))
 
     assert proxy["metadata"]["annotations"][KEYS.set_aside] == '{"schedulerName":"volcano"}'
@@ -112,7 +112,7 @@ def copied(proxy, **metadata):
     }
 
 
-def test_a_copy_of_a_proxy_is_elected_again():
+def test_a_pod_cloned_from_a_proxy_is_elected_again():
     proxy = admitted(pod(**SET_ASIDE_FIELDS))
 
     assert admitted(copied(proxy)) == proxy
@@ -120,11 +120,11 @@ def test_a_copy_of_a_proxy_is_elected_again():
     assert admitted(copied(simple, annotations=None)) == simple
 
 
-def test_a_copy_of_a_local_pod_loses_the_delegate_name_annotation():
+def test_a_pod_cloned_from_a_local_pod_loses_the_delegate_name_annotation():
     assert admitted(pod(annotations=ELECTED | {KEYS.delegate_name: "other"})) == admitted(pod())
 
 
-def test_a_bound_copy_of_a_local_pod_loses_its_placement_annotations():
+def test_a_bound_pod_cloned_from_a_local_pod_loses_its_placement_annotations():
     there = {KEYS.delegate_name: "other", KEYS.placement: "u.1"}
 
     copy = admitted(pod(annotations=ELECTED | there, nodeName="n1"), home="c1")
@@ -132,7 +132,7 @@ def test_a_bound_copy_of_a_local_pod_loses_its_placement_annotations():
     assert copy == pod(nodeName="n1")
 
 
-def test_a_copy_of_a_proxy_without_its_set_aside_annotation_is_rejected_with_advice():
+def test_a_pod_cloned_from_a_proxy_is_rejected_if_the_saved_original_fields_are_missing():
     answer = admit_pod(copied(admitted(pod(**SET_ASIDE_FIELDS)), annotations=ELECTED), KEYS)
 
     assert isinstance(answer, PodRefusal)
@@ -141,7 +141,7 @@ def test_a_copy_of_a_proxy_without_its_set_aside_annotation_is_rejected_with_adv
     assert "--keep-annotations" in answer.message
 
 
-def test_a_copy_bound_to_a_real_node_becomes_an_ordinary_pod():
+def test_a_cloned_proxy_that_is_bound_to_a_real_node_becomes_an_ordinary_pod():
     copy = copied(admitted(pod(**SET_ASIDE_FIELDS)))
     copy["spec"]["nodeName"] = "n1"
 
@@ -166,7 +166,7 @@ def test_a_gated_pod_keeps_its_gate_and_finalizer_when_its_user_replaces_it():
     assert admitted(pod(), old=waits) == waits
 
 
-def test_a_user_who_removes_only_the_gate_of_mcs_gets_it_back_with_a_warning():
+def test_removing_only_the_mcs_scheduling_gate_is_undone_with_a_warning():
     waits = admitted(pod(), home="c1", creator=ANN)
     opened = {**waits, "spec": pod()["spec"]}
 
@@ -183,7 +183,7 @@ def test_the_gate_is_not_restored_for_the_agent_or_for_a_forced_update(added):
     assert admit_pod(opened, KEYS, old=waits) == PodAdmission()
 
 
-def test_an_update_of_a_pod_that_left_its_source_keeps_the_placement_annotation():
+def test_an_update_keeps_the_placement_annotation_of_a_formerly_local_pod():
     left = copied(admitted(pod(), creator=ANN))
     left["metadata"]["annotations"][KEYS.placement] = ""
     changed = {**left, "spec": {**left["spec"], "activeDeadlineSeconds": 5}}

@@ -95,7 +95,7 @@ def test_the_hints_webhook_limits_its_warnings_and_never_refuses_an_object():
     assert review_hints(b"[" * 100_000, KEYS)[0] == 400
 
 
-def test_an_elected_pod_gets_hints_only_if_no_controller_created_it():
+def test_an_elected_pod_gets_annotation_warnings_only_if_no_controller_created_it():
     stated = pod({ELECT: "", "clustername": "c2"}, spec={})
 
     assert f"did you mean {CLUSTER}?" in admit_pod(stated, KEYS).warnings[0]

@@ -46,7 +46,7 @@ def test_there_is_no_warning_for_local_pods_or_joined_networks():
     assert warned(("*",)) == warned(("c2",), "c2") == warned((), "c1") == []
 
 
-def test_a_review_has_the_pods_metadata_and_allows_the_workload():
+def test_a_workload_review_exposes_the_template_labels_and_always_allows_the_workload():
     template = {"metadata": {"labels": {"app": "web"}}}
     request = {"uid": "u", "namespace": "n", "object": {"spec": {"template": template}}}
     request["object"]["spec"]["serviceName"] = "peers"

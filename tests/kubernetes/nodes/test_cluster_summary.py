@@ -35,7 +35,7 @@ NODES = st.lists(st.tuples(st.integers(0, 9), st.booleans()), max_size=5)
 
 
 @given(NODES, st.randoms(use_true_random=False))
-def test_the_order_of_nodes_changes_nothing(drawn, random):
+def test_the_cluster_summary_does_not_depend_on_the_order_of_nodes(drawn, random):
     nodes = [node(f"n{i}", cpu=cpu, ready=ready) for i, (cpu, ready) in enumerate(drawn)]
     shuffled = list(nodes)
     random.shuffle(shuffled)

@@ -73,7 +73,7 @@ def test_an_invalid_pool_option_is_refused_with_an_example(text, words):
     assert str(caught.value).endswith("Example: a100=8xnvidia.com/gpu,96cpu,1Ti,max=8")
 
 
-def test_the_documented_pool_example_waits_for_a_new_node():
+def test_the_documented_pool_example_makes_a_gpu_pod_wait_for_a_new_node():
     page = (Path(__file__).parents[3] / "docs" / "placement.md").read_text()
     (text,) = re.findall(r"mcs agent .*--pool (\S+)", page)
     world = World()

@@ -64,7 +64,7 @@ def test_a_fresh_node_needs_no_repair():
     assert build_node_patch(as_node(made()), "c2", KEYS) is None
 
 
-def test_a_virtual_node_has_no_label_by_which_workloads_choose_or_spread_over_nodes():
+def test_a_virtual_node_has_no_topology_hostname_os_or_arch_label():
     labels = made()["metadata"]["labels"]
 
     assert not [key for key in labels if "topology" in key or "failure-domain" in key]
@@ -116,7 +116,7 @@ def test_a_removed_taint_is_restored_and_other_taints_are_kept():
     assert settled(document)["spec"]["taints"] == [lost, *made()["spec"]["taints"]]
 
 
-def test_a_cordon_is_kept():
+def test_repairing_a_virtual_node_does_not_uncordon_it():
     document = made()
     document["spec"]["unschedulable"] = True
 
@@ -186,7 +186,7 @@ def test_the_lease_is_owned_by_its_node():
 
 
 @pytest.mark.parametrize("before", [{}, {"country": "fr", "old": "1"}])
-def test_the_local_node_is_patched_to_record_the_current_cluster_labels(before):
+def test_the_virtual_node_of_the_local_cluster_is_annotated_with_the_cluster_labels(before):
     labels, document = {"price": "3", "country": "de"}, build_node_manifest("c1", KEYS, before)
 
     after = patched(document, build_node_patch(as_node(document), "c1", KEYS, labels), Patch.MERGE)

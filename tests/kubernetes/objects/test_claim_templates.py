@@ -41,7 +41,9 @@ def seen(found, *dependencies):
         ([ONE, exactly(count=2)], 3),
     ],
 )
-def test_claims_are_requests_for_the_extended_resource_of_their_class(requests, count):
+def test_device_claims_become_requests_for_the_extended_resource_of_their_device_class(
+    requests, count
+):
     account = Dependency(kind="ServiceAccount", name="build")
 
     proxy = seen(template(*requests), TEMPLATE, account)
@@ -50,7 +52,7 @@ def test_claims_are_requests_for_the_extended_resource_of_their_class(requests, 
     assert proxy.dependencies == (account,)
 
 
-def test_each_reference_to_a_template_makes_a_claim():
+def test_each_reference_to_a_resource_claim_template_adds_its_devices_to_the_requests():
     assert seen(template(ONE), TEMPLATE, TEMPLATE).requests[GPU] == 2
 
 
@@ -65,7 +67,9 @@ def test_each_reference_to_a_template_makes_a_claim():
         (template(), "no requests"),
     ],
 )
-def test_a_template_that_cannot_be_counted_remains_a_dependency_with_the_reason(found, why):
+def test_an_unsupported_resource_claim_template_stays_a_dependency_that_names_the_reason(
+    found, why
+):
     proxy = seen(found, TEMPLATE)
 
     assert proxy.requests == {"cpu": 100}

@@ -81,7 +81,7 @@ def test_every_kind_of_reference_is_redirected_to_a_copy(reference):
         ({"imagePullSecrets": [{"name": "a"}]}, True),
     ],
 )
-def test_an_object_is_optional_if_every_reference_is(spec, optional):
+def test_a_copied_object_is_optional_only_if_all_references_to_it_are_optional(spec, optional):
     _, (named,) = redirect_to_copies(spec, "c1")
 
     assert named.optional is optional
@@ -158,7 +158,7 @@ def test_the_copies_annotation_survives_encoding_and_decoding():
     assert decode_copies_annotation(encode_copies_annotation(named)) == named
 
 
-def test_messages_about_a_delegate_name_the_original():
+def test_delegate_status_messages_show_the_original_names_of_copied_secrets():
     named = encode_copies_annotation(
         (Dependency(kind="Secret", name="login"), Dependency(kind="Secret", name='a"b'))
     )

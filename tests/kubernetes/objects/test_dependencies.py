@@ -73,7 +73,7 @@ def test_volumes_are_dependencies(volume, expected):
         ),
     ],
 )
-def test_accounts_claims_classes_and_drivers_are_dependencies(spec, expected):
+def test_service_accounts_volume_claims_classes_and_drivers_are_dependencies(spec, expected):
     assert found(**spec) == expected
 
 
@@ -125,7 +125,7 @@ def test_dependencies_contain_only_names_and_are_unique_and_sorted():
     )
 
 
-def test_each_reference_to_a_claim_template_is_a_dependency_as_it_makes_a_claim():
+def test_repeated_references_to_a_resource_claim_template_are_separate_dependencies():
     claims = [{"name": name, "resourceClaimTemplateName": "gpu"} for name in "ab"]
 
     assert found(resourceClaims=claims) == 2 * [("ResourceClaimTemplate", "gpu")]

@@ -65,7 +65,7 @@ GPUS = resource_slice(
 )
 
 
-def test_each_class_of_a_driver_counts_its_own_devices():
+def test_each_device_class_counts_only_the_devices_that_it_selects():
     classes = [device_class(f"{kind}.nvidia.com", NVIDIA.format(kind)) for kind in ("gpu", "mig")]
 
     assert counted(GPUS, *classes) == {"n1": {"gpu.nvidia.com": 2, "mig.nvidia.com": 1}}
@@ -90,11 +90,11 @@ def test_unsupported_parts_of_a_cel_expression_count_as_true(expression, count):
     assert counted(GPUS, device_class("c", expression)) == ({"n1": {"c": count}} if count else {})
 
 
-def test_a_class_without_selectors_has_every_device():
+def test_a_device_class_without_selectors_selects_every_device():
     assert counted(GPUS, device_class("all")) == {"n1": {"all": 3}}
 
 
-def test_a_class_also_counts_under_its_extended_resource_name():
+def test_a_device_class_is_also_counted_under_its_extended_resource_name():
     gpus = device_class("gpu", NVIDIA.format("gpu"), extendedResourceName="nvidia.com/gpu")
 
     assert counted(GPUS, gpus) == {"n1": {"gpu": 2, "nvidia.com/gpu": 2}}
@@ -149,7 +149,7 @@ def test_an_allocated_device_counts_for_every_class_that_selects_it():
     assert used(claim("gpu-0"), claim("gpu-1", "mig-0")) == {"p1": {"all": 3, "gpu": 2}}
 
 
-def test_a_claim_that_pods_share_is_used_once():
+def test_a_resource_claim_that_several_pods_share_is_counted_once():
     assert used(claim("mig-0", pods=("p2", "p1"))) == {"p2": {"all": 1}}
 
 
@@ -157,6 +157,6 @@ def test_shared_and_admin_access_devices_do_not_count_as_used():
     assert used(claim("gpu-0", adminAccess=True), claim("gpu-0", shareID="a")) == {}
 
 
-def test_a_claim_without_devices_uses_nothing():
+def test_a_resource_claim_without_allocated_devices_uses_no_capacity():
     assert parse_resource_claim(ResourceClaim()) is None
     assert used(claim("gpu-0", pods=()), claim("gone")) == {}

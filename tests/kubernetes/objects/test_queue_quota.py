@@ -65,7 +65,7 @@ def test_a_resource_that_no_cluster_has_gets_a_quota_of_zero():
     }
 
 
-def test_quotas_of_several_flavors_stay_as_they_are():
+def test_a_cluster_queue_with_several_flavors_is_not_patched():
     assert build_quota_patch(queue("100%", {"cpu": "1"}, {"cpu": "2"}), CAPACITY, KEYS) is None
 
 

@@ -69,7 +69,7 @@ def test_labels_name_the_clusters_whose_pods_may_use_an_object(kind):
     assert len(sources(*(f"c{number}" for number in range(5000)))) < 400
 
 
-def test_a_claim_is_reported_only_if_it_is_open_to_another_cluster():
+def test_a_persistent_volume_claim_is_reported_only_if_another_cluster_may_use_it():
     assert reported(CLAIMS, namespace="ci") is None
 
 
@@ -81,7 +81,7 @@ def test_a_claim_is_reported_only_if_it_is_open_to_another_cluster():
         *(("ALL;baseline", "c9", True), ("", "c1", False), (";baseline", "c1", False)),
     ],
 )
-def test_an_object_is_open_to_the_clusters_that_are_reported(value, source, expected):
+def test_only_the_sources_listed_in_an_observation_may_use_the_object(value, source, expected):
     assert is_open_to(source, value) is expected
 
 

@@ -33,7 +33,7 @@ def test_a_load_balancer_has_an_ip_address_or_a_name(ingress, host):
     assert find_load_balancer_address(service()) is None
 
 
-def test_a_finalizer_shows_that_a_load_balancer_will_come():
+def test_a_service_finalizer_shows_that_a_load_balancer_is_being_provisioned():
     assert is_load_balancer_coming(
         service(finalizers=["service.kubernetes.io/load-balancer-cleanup"])
     )

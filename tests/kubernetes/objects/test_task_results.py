@@ -64,7 +64,7 @@ def delegate(pod):
     )
 
 
-def test_in_a_target_the_result_has_the_delegate_name_and_the_mcs_instance_id():
+def test_an_argo_task_result_in_a_target_has_the_delegate_name_and_the_mcs_instance_id():
     made = delegate(step())
 
     assert made["metadata"]["labels"][INSTANCE] == "mcs"
@@ -107,7 +107,9 @@ def test_a_malformed_environment_stays_as_it_is_i8(env):
 
 
 @pytest.mark.parametrize("instance", [{}, {INSTANCE: "blue"}])
-def test_in_the_source_the_result_has_the_name_owner_and_instance_of_the_proxy(instance):
+def test_an_argo_task_result_in_the_source_gets_its_name_owner_and_instance_id_from_the_proxy(
+    instance,
+):
     proxy = msgspec.convert(step(instance), Pod)
     written = {
         "apiVersion": "argoproj.io/v1alpha1",

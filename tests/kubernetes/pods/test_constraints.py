@@ -44,7 +44,7 @@ def test_required_node_affinity_is_read_completely():
     )
 
 
-def test_affinity_without_terms_matches_nothing_and_no_affinity_matches_all():
+def test_affinity_without_terms_matches_no_node_and_missing_affinity_matches_every_node():
     assert extract_constraints(spec(affinity=affinity({}))).affinity == ()
     assert extract_constraints(spec(affinity={"nodeAffinity": {}})).affinity is None
     assert extract_constraints(spec(affinity={})).affinity is None

@@ -203,7 +203,7 @@ def test_the_sources_token_is_removed_from_every_kind_of_container():
     }
 
 
-def test_token_secrets_and_projections_at_the_tokens_path_are_removed():
+def test_secret_and_projected_volumes_at_the_service_account_token_path_are_removed():
     for kind in ("secret", "projected"):
         container = {"name": "c", "volumeMounts": [mount("t", TOKEN + "/")]}
 

@@ -68,7 +68,7 @@ def test_a_local_pod_has_its_own_name_in_the_delegate_name_annotation():
     assert after["metadata"]["annotations"][KEYS.delegate_name] == after["metadata"]["name"]
 
 
-def test_a_copy_of_a_local_pod_is_not_treated_as_a_local_pod():
+def test_a_pod_cloned_from_a_local_pod_is_not_treated_as_a_local_pod():
     after = changed(
         waiting(), build_run_local_patch(read(waiting()), format_placement_id("u", 1), KEYS)
     )
@@ -125,7 +125,9 @@ def test_a_remote_pod_fits_only_virtual_nodes_and_its_user_spec_can_be_restored(
     ],
     ids=["may still move", "bound to a local node first", "deleted before it was bound"],
 )
-def test_a_canceled_relocation_removes_the_finalizer(field, change, free):
+def test_canceling_the_move_of_a_local_pod_to_another_cluster_removes_the_finalizer(
+    field, change, free
+):
     here = changed(
         waiting(), build_run_local_patch(read(waiting()), format_placement_id("u", 1), KEYS)
     )
@@ -151,7 +153,7 @@ def compute_toleration_seconds(pod):
 
 
 @specs
-def test_a_canceled_relocation_restores_the_unreachable_toleration_limit(stated):
+def test_canceling_the_move_of_a_local_pod_restores_the_time_limit_on_unreachable_nodes(stated):
     here = changed(
         waiting(**stated), build_run_local_patch(read(waiting()), format_placement_id("u", 1), KEYS)
     )
@@ -163,7 +165,7 @@ def test_a_canceled_relocation_restores_the_unreachable_toleration_limit(stated)
     assert compute_toleration_seconds(stays) == compute_toleration_seconds(here)
 
 
-def test_a_forged_set_aside_annotation_adds_no_toleration_or_selector():
+def test_forging_the_annotation_with_saved_fields_adds_no_toleration_or_node_selector():
     after = changed(waiting(), build_run_remote_patch(read(waiting()), KEYS))
 
     forged = json.dumps({"tolerations": [GPU], "nodeSelector": {"a": "b"}})

@@ -55,7 +55,7 @@ def test_a_template_with_only_a_gpu_limit_tolerates_the_gpu_taint():
     assert tolerates(template.observe_proxy(KEYS, number=0, source="c1", created=""), GPU)
 
 
-def test_a_gpu_limit_stays_a_request_in_a_namespace_with_a_limit_range():
+def test_a_gpu_limit_still_counts_as_a_request_in_a_namespace_with_a_limit_range():
     written = {'k:{"name":"gpu"}': {"f:resources": {"f:limits": {f"f:{GPU}": {}}}}}
     annotations = {"kubernetes.io/limit-ranger": "LimitRanger plugin set: cpu request"}
 
@@ -72,7 +72,7 @@ def test_tolerations_from_admission_count_for_placement_but_are_not_in_the_spec(
     assert "tolerations" not in reconstruct_user_pod(proxy, KEYS).spec
 
 
-def test_tolerations_of_node_conditions_are_left_to_each_cluster():
+def test_tolerations_of_node_conditions_that_admission_added_are_not_observed():
     pressure = SANDBOX | {"key": "node.kubernetes.io/memory-pressure"}
 
     observed = observe_proxy(create_proxy(tolerations=[pressure]), KEYS)

@@ -110,7 +110,7 @@ EDITS = st.tuples(
 
 
 @given(st.lists(EDITS, max_size=12))
-def test_an_annotation_written_on_either_pod_is_on_both_and_causes_no_echo(edits):
+def test_an_annotation_set_on_the_proxy_or_delegate_reaches_both_without_an_update_loop(edits):
     pair = Pair()
 
     for side, key, value in edits:
@@ -125,7 +125,7 @@ def test_an_annotation_written_on_either_pod_is_on_both_and_causes_no_echo(edits
 @given(
     st.lists(st.tuples(st.sampled_from(["proxy", "delegate"]), st.sampled_from(["True", "False"])))
 )
-def test_a_readiness_gates_condition_set_in_either_cluster_is_on_both_pods(edits):
+def test_a_readiness_gate_condition_set_on_the_proxy_or_delegate_reaches_both(edits):
     pair = Pair()
 
     for side, status in edits:
@@ -138,7 +138,7 @@ def test_a_readiness_gates_condition_set_in_either_cluster_is_on_both_pods(edits
 
 
 @given(st.sampled_from([("proxy", "delegate"), ("delegate", "proxy")]))
-def test_an_annotation_removed_where_it_was_set_is_removed_from_the_copy(sides):
+def test_removing_an_annotation_from_the_pod_where_it_was_set_removes_it_from_the_other_pod(sides):
     origin, copy = sides
     pair = Pair()
     pair.annotate(origin, "a", "x")

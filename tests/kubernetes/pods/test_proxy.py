@@ -23,7 +23,7 @@ def there_and_back(spec):
     return restore_user_spec(made, json.dumps(aside))
 
 
-def test_a_proxy_differs_in_scheduler_and_tolerations_only():
+def test_a_proxy_differs_from_the_user_pod_only_in_scheduler_name_and_tolerations():
     spec = {
         "nodeSelector": {"gpu": "yes"},
         "affinity": {"nodeAffinity": {}},
@@ -66,7 +66,7 @@ def test_ephemeral_volumes_and_resource_claims_are_replaced_by_placeholders():
     assert there_and_back(spec) == spec
 
 
-def test_another_schedulers_name_is_set_aside():
+def test_a_custom_scheduler_name_is_saved_and_restored():
     assert build_proxy_spec({"schedulerName": "volcano"})[1] == {"schedulerName": "volcano"}
     assert there_and_back({"schedulerName": "volcano"}) == {"schedulerName": "volcano"}
     assert there_and_back({"schedulerName": "default-scheduler"}) == {}
@@ -87,7 +87,7 @@ def test_later_changes_to_a_proxy_are_part_of_the_restored_user_spec():
     }
 
 
-def test_a_forged_annotation_can_change_only_the_set_aside_fields():
+def test_a_forged_annotation_can_change_only_the_fields_that_a_proxy_replaces():
     made, _ = build_proxy_spec({"containers": [{"name": "c"}], "volumes": [CLAIM, EPHEMERAL]})
     forged = {
         "containers": [{"name": "c", "securityContext": {"privileged": True}}],
@@ -109,7 +109,7 @@ def test_a_forged_annotation_can_change_only_the_set_aside_fields():
 
 
 @pytest.mark.parametrize("text", ["", "{}", "[]", "{", '{"volumes": 1}', '{"volumes": [1]}'])
-def test_a_placeholder_without_its_original_is_an_error(text):
+def test_restoring_a_placeholder_volume_fails_if_the_original_volume_was_not_saved(text):
     made, _ = build_proxy_spec({"volumes": [EPHEMERAL]})
 
     with pytest.raises(BadManifest):

@@ -143,7 +143,9 @@ CPU = st.integers(0, 4000)
 @given(
     st.lists(CPU, min_size=1, max_size=4), st.lists(st.tuples(CPU, st.booleans()), max_size=5), CPU
 )
-def test_a_pod_requests_the_maximum_over_its_phases(apps, inits, overhead):
+def test_a_pod_requests_the_peak_of_its_init_containers_and_its_running_containers(
+    apps, inits, overhead
+):
     built = spec(
         containers=[container(f"{cpu}m") for cpu in apps],
         initContainers=[container(f"{cpu}m", always=always) for cpu, always in inits],

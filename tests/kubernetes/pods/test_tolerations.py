@@ -86,7 +86,7 @@ toleration = st.fixed_dictionaries(
 
 
 @given(st.lists(toleration, max_size=5))
-def test_unreachable_nodes_are_tolerated_without_limit_and_the_result_is_idempotent(stated):
+def test_proxy_tolerations_have_no_time_limit_on_unreachable_nodes_and_are_idempotent(stated):
     made = to_proxy_tolerations(stated)
 
     matching = [item for item in made if item.get("key") in {"", None, UNREACHABLE_TAINT}]
@@ -116,11 +116,11 @@ def test_the_user_tolerations_can_be_restored_from_the_proxy_tolerations(stated)
     )
 
 
-def test_the_set_aside_annotation_cannot_add_ordinary_tolerations():
+def test_the_annotation_with_saved_fields_cannot_add_ordinary_tolerations():
     assert to_user_tolerations([], [BLANKET, {"key": "gpu"}, PATIENT]) == []
 
 
-def test_a_duplicate_toleration_is_restored_twice():
+def test_a_toleration_that_the_user_listed_twice_is_restored_twice():
     stated = [{**BLANKET, "effect": "NoExecute", "tolerationSeconds": 0}] * 2
 
     assert to_user_tolerations(to_proxy_tolerations(stated), select_set_aside(stated)) == stated

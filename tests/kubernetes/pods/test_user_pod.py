@@ -73,11 +73,11 @@ def test_a_field_that_a_client_wrote_is_kept(field):
     assert found == {"containers": [MAIN], field: FILLED_IN[field]}
 
 
-def test_without_managed_fields_everything_counts_as_written():
+def test_without_managed_fields_every_field_counts_as_written_by_the_user():
     assert users(**FILLED_IN)["spec"] == {"containers": [MAIN], **FILLED_IN}
 
 
-def test_requests_of_limit_ranger_are_left_out():
+def test_requests_that_the_limit_ranger_plugin_added_are_removed_from_the_user_pod():
     ranged = {"kubernetes.io/limit-ranger": "LimitRanger plugin set: cpu request for main"}
     stated = written(resources={"f:requests": {"f:memory": {}}})
     sidecar = {"name": "injected", "resources": {"limits": {"cpu": "1"}}}

@@ -83,5 +83,5 @@ def test_a_pod_without_a_node_has_the_message_of_the_scheduler():
     assert describe_start_problem(seen) == "0/3 nodes are available"
 
 
-def test_a_long_problem_is_shortened():
+def test_a_long_message_about_why_a_pod_cannot_start_is_truncated():
     assert len(describe_start_problem(status(config_error("x" * 1000)))) == MAX_PROBLEM_LENGTH

@@ -54,13 +54,13 @@ def test_the_encoded_status_contains_the_fields_that_a_proxy_mirrors():
     }
 
 
-def test_fields_valid_in_one_cluster_only_are_not_in_the_event():
+def test_cluster_specific_status_fields_are_omitted_from_the_delegate_observation():
     assert encode_status(extract_status(as_read(STATUS | FOREIGN))) == encode_status(
         extract_status(as_read(STATUS))
     )
 
 
-def test_resource_allocations_of_containers_are_not_in_the_event():
+def test_resource_allocations_of_containers_are_omitted_from_the_delegate_observation():
     extra = {"allocatedResources": {"cpu": "1"}, "resources": {}, "volumeMounts": []}
     status = {"containerStatuses": [{"name": "c", **extra}]}
 

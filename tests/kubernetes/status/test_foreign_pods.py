@@ -78,7 +78,7 @@ def test_a_deleted_pod_is_removed_unless_only_finalizers_keep_it():
     assert choose_next_step(daemon_pod(NODE, nodeName=NODE, metadata=only_held)) is None
 
 
-def test_a_foreign_pod_without_a_daemon_set_is_rejected():
+def test_a_pod_on_a_virtual_node_that_is_neither_a_proxy_nor_a_daemon_set_pod_is_rejected():
     pod = daemon_pod(NODE, nodeName=NODE, owner="ReplicaSet")
     assert choose_next_step(pod) is ForeignPodStep.WRITE_STATUS
 

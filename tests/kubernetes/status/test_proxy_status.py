@@ -94,7 +94,7 @@ def test_a_bound_proxy_shows_its_running_delegate():
     assert after["metadata"]["annotations"][KEYS.delegate_ips] == "10.0.0.1"
 
 
-def test_a_binding_is_shown_as_scheduled():
+def test_a_bound_proxy_gets_a_true_pod_scheduled_condition():
     waiting = condition("PodScheduled", "False", reason="WaitingForCluster")
 
     after = show(proxy(status={"conditions": [waiting]}), delegate("Pending"))
@@ -102,7 +102,7 @@ def test_a_binding_is_shown_as_scheduled():
     assert by_type(after)["PodScheduled"] == condition("PodScheduled", "True", time=AT)
 
 
-def test_an_unbound_proxy_is_not_running_before_it_is_bound():
+def test_an_unbound_proxy_stays_pending_although_its_delegate_is_running():
     after = show(proxy(node=""), delegate(annotations={"a": "b"}))
 
     assert after["status"]["phase"] == "Pending"
@@ -212,7 +212,7 @@ def test_a_condition_with_the_same_status_keeps_its_transition_time():
     assert by_type(after)["Ready"] == condition("Ready", "False", reason="B", time="t0")
 
 
-def test_reachable_addresses_are_shown_in_the_status():
+def test_a_proxy_shows_the_ip_addresses_of_its_delegate_if_they_are_reachable():
     addresses = [{"ip": "10.0.0.2"}, {"ip": "fd00::2"}]
     old = {"podIP": "10.0.0.1", "podIPs": [{"ip": "10.0.0.1"}]}
 
@@ -333,7 +333,9 @@ def test_a_release_copies_the_terminal_status_of_the_delegate(phase):
         (End.UNKNOWN, "Failed", "DelegateLost"),
     ],
 )
-def test_a_release_without_an_observed_end_still_ends_the_proxy(end, phase, reason):
+def test_a_release_gives_the_proxy_a_terminal_phase_even_if_its_delegate_was_last_seen_running(
+    end, phase, reason
+):
     status = release(proxy(), delegate=delegate("Running"), end=end)["status"]
 
     assert (status["phase"], status.get("reason")) == (phase, reason)
@@ -406,7 +408,9 @@ STATUS = st.fixed_dictionaries(
 
 
 @given(STATUS, STATUS, st.booleans(), st.booleans(), st.sampled_from(["Never", "Always"]))
-def test_feedback_converges_and_phases_never_go_back(before, after, bound, reachable, policy):
+def test_proxy_status_patches_converge_and_never_return_to_an_earlier_phase(
+    before, after, bound, reachable, policy
+):
     document = proxy(node="mcs-c2" if bound else "", status=before, restartPolicy=policy)
 
     made = show(document, delegate(**after), reachable=reachable)

@@ -57,7 +57,7 @@ def test_a_replica_failure_is_reported_with_its_message():
     assert describe_pending_rollout(workload(conditions=(refused,))) == "exceeded quota"
 
 
-def test_only_pods_of_the_newest_version_count():
+def test_only_pods_of_the_newest_revision_count_as_updated():
     pods = [pod("old"), pod("new", "2026-01-02T00:00:00Z"), pod("new", "2026-01-02T00:00:01Z")]
 
     assert select_updated_pods(workload(updated_replicas=2), pods) == pods[1:]
