@@ -103,9 +103,9 @@ def load_key_pair(certificate: bytes, key: bytes) -> KeyPair:
     return KeyPair(parsed, private_key)
 
 
-def build_subject(text: str) -> x509.Name:
+def build_subject(common_name: str) -> x509.Name:
     """Return an X.509 subject that consists only of the given common name."""
-    return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, text)])
+    return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
 
 
 def to_alternative_name(host: str) -> x509.GeneralName:
@@ -145,7 +145,7 @@ def is_issued_by(certificate: x509.Certificate, ca: x509.Certificate) -> bool:
 
 
 def get_issue_time(certificate: x509.Certificate) -> dt.datetime:
-    """Return the time at which mcs issued a certificate, ignoring its backdating."""
+    """Return the time at which mcs issued a certificate, which is later than its `notBefore`."""
     return certificate.not_valid_before_utc + _BACKDATING
 
 
@@ -155,10 +155,10 @@ def is_due_for_renewal(certificate: x509.Certificate, now: dt.datetime) -> bool:
     return now >= start + (end - start) * 2 / 3
 
 
-def get_days_until_expiry(data: bytes) -> float:
+def get_days_until_expiry(certificate_pem: bytes) -> float:
     """Return the number of days until a PEM certificate expires, or 0 if it is unreadable."""
     try:
-        end = x509.load_pem_x509_certificate(data).not_valid_after_utc
+        end = x509.load_pem_x509_certificate(certificate_pem).not_valid_after_utc
     except ValueError:
         return 0.0
     return (end - dt.datetime.now(dt.UTC)) / dt.timedelta(days=1)

@@ -22,7 +22,7 @@ REQUIREMENTS: Final[dict[Extra, str]] = {
 
 
 def format_install_advice(extra: Extra) -> str:
-    """Return a sentence that says how to add an extra to the environment in which mcs runs."""
+    """Return advice on installing a Python extra, such as `parquet`, where mcs is installed."""
     if getattr(sys, "frozen", False):
         return (
             "Packages cannot be added to the Krew plug-in. "

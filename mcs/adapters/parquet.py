@@ -40,7 +40,8 @@ _FRAME_COLUMNS: Final = ("cluster", "channel", "cycle", "based_on")
 _METADATA_KEY: Final = b"mcs"
 # When the unwritten rows of all tables together exceed this size, the largest table is flushed.
 _MAX_BUFFERED_BYTES: Final = 32 * 2**20
-# This is roughly the memory that a buffered row needs in addition to its share of the message.
+# This is roughly the memory overhead of one buffered Parquet row, in addition to the event's own
+# data.
 _ROW_BYTES: Final = 1000
 
 

@@ -1,4 +1,4 @@
-"""The composition root, which builds adapters from settings and connects them to the roles.
+"""The composition root, which builds adapters from settings and starts the mcs processes.
 
 Each process that mcs runs has a module (`scheduler`, `agent`, `cert_controller`), and `process`
 contains their shared code. `log_source` opens the log, and `history` connects the queries to it.

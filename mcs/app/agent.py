@@ -43,8 +43,8 @@ from mcs.runtime.counters import COUNTERS
 from mcs.runtime.workqueue import QUEUES
 from mcs.settings import SOURCE, AgentSettings
 
-# The agent waits this long for NATS before it starts its webhooks without it. A healthy NATS server
-# responds sooner.
+# The agent waits this long for NATS, and then starts its webhooks without a connection. A healthy
+# NATS server responds sooner.
 _NATS_WAIT_S: Final = 3.0
 _NOT_CONNECTED: Final = "not connected to NATS yet"
 
@@ -117,8 +117,8 @@ async def run_agent(
         log = await _serve_while_connecting([admission.webhook.run, waiting], connecting)
         connections.append(log)
         admission.evictions.requests = log
-        # Streams such as `kubectl logs` use a second connection, so that they cannot delay the
-        # event log.
+        # Bulk data such as `kubectl logs` output uses a second NATS connection, so that it cannot
+        # delay the event log.
         name = f"mcs agent {settings.cluster} streams"
         connections.append(await wait_for_log(stack, source, name))
         settings = msgspec.structs.replace(settings, labels=await labels())
@@ -129,7 +129,7 @@ async def run_agent(
 def _start_reading_labels(
     stack: contextlib.AsyncExitStack, cluster: Cluster, settings: AgentSettings
 ) -> Callable[[], Coroutine[Any, Any, dict[str, str]]]:
-    """Start reading the cluster's labels, and return a function that awaits them.
+    """Start reading the cluster's labels in the background, and return an async getter for them.
 
     The labels are read in the background, so that a slow API server does not delay the start of the
     webhooks.
@@ -146,7 +146,7 @@ def _start_reading_labels(
 async def _wait_for_vacancy(
     cluster: Cluster, settings: AgentSettings, vacant: asyncio.Event
 ) -> None:
-    """Set `vacant` as soon as no other agent is the leader of this cluster.
+    """Set the `vacant` event as soon as no other agent holds this cluster's leader Lease.
 
     In that case, an agent without NATS is better than no agent at all.
     """
@@ -163,7 +163,7 @@ async def _serve_while_connecting(
     serve: Sequence[Callable[[], Coroutine[Any, Any, None]]],
     connecting: Coroutine[Any, Any, JetStream],
 ) -> JetStream:
-    """Wait for the connection to the log, and run the `serve` tasks if it takes long.
+    """Wait for the connection to NATS, and run the `serve` tasks meanwhile if it is slow.
 
     The tasks do not start immediately, because the agent should first check in the log that it is
     running in the intended cluster. They are cancelled once the log is available.

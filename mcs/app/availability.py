@@ -1,4 +1,4 @@
-"""Check of whether mcs can currently schedule new pods.
+"""A check of whether mcs can currently schedule new pods.
 
 While it cannot, the webhook lets an elected pod run in its source cluster, if the pod is allowed to
 run there.
@@ -18,8 +18,8 @@ from mcs.ports import Stream
 # The check waits this long for NATS, to ride out short interruptions. The API server waits three
 # seconds for the webhook.
 _TIMEOUT_S: Final = 1.0
-# No scheduler is considered active after this long without a decision. A scheduler writes every
-# five seconds, and a standby needs several seconds to take over.
+# After this long without a new decision, the check concludes that no scheduler is active. A
+# scheduler writes every five seconds, and a standby needs several seconds to take over.
 _SCHEDULER_TIMEOUT_S: Final = 20.0
 # The result is cached for this long, so that a burst of pods causes only one request to NATS.
 _CACHE_S: Final = 2.0

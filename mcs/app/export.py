@@ -30,7 +30,7 @@ class TableCounts(NamedTuple):
 async def export_log(
     source: LogSource, folder: Path, on_progress: ProgressCallback
 ) -> tuple[Manifest, tuple[ExportProgress, ...]]:
-    """Add the new messages to an export, and return its manifest and what was copied."""
+    """Copy new log messages to an export folder, and return its manifest and the progress made."""
     with open_archive(folder, SystemClock()) as archive:
         async with connect_history(source, name="mcs export", on_progress=on_progress) as history:
             copied = await history.export(archive)

@@ -1,4 +1,4 @@
-"""Connects a `History` to a log in NATS or in an exported folder."""
+"""Construction of a `History`, the API for querying the log, for NATS or an exported folder."""
 
 from __future__ import annotations
 
@@ -22,7 +22,9 @@ async def connect_history(
     on_progress: ProgressCallback = ignore_report,
     on_notice: NoticeCallback = ignore_report,
 ) -> AsyncGenerator[History, None]:
-    """Open a log for reading. `name` identifies the connection in the monitoring of NATS.
+    """Open the log in NATS or in an export folder, and yield a `History` for querying it.
+
+    `name` is the connection name that NATS monitoring shows.
 
     Raises:
         BadSettings: The source or the credentials are invalid.
@@ -42,7 +44,10 @@ def create_history(
     on_progress: ProgressCallback = ignore_report,
     on_notice: NoticeCallback = ignore_report,
 ) -> History:
-    """Create a `History` for an open log. `folder` is the name of an export in messages."""
+    """Create a `History` for querying a log that is already open.
+
+    `folder` is the path of an exported log, for use in messages.
+    """
     export = storage = None
     if isinstance(log, FolderLog):
         export = ExportInfo(

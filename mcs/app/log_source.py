@@ -59,7 +59,9 @@ class LogSource(msgspec.Struct, frozen=True, kw_only=True):
 
 @contextlib.asynccontextmanager
 async def open_log(source: LogSource, *, name: str) -> AsyncGenerator[Log, None]:
-    """Open a live or exported log. `name` identifies the connection in the monitoring of NATS.
+    """Open the log in NATS or in an export folder, while the context is open.
+
+    `name` is the connection name that NATS monitoring shows.
 
     Raises:
         BadSettings: The source or the credentials are invalid, or the folder contains no export.
@@ -79,7 +81,7 @@ async def open_log(source: LogSource, *, name: str) -> AsyncGenerator[Log, None]
 
 @contextlib.asynccontextmanager
 async def open_nats(source: LogSource, *, name: str) -> AsyncGenerator[JetStream, None]:
-    """Connect to the live log. `name` identifies the connection in the monitoring of NATS.
+    """Connect to the log in NATS. `name` is the connection name that NATS monitoring shows.
 
     Raises:
         BadSettings: A URL, file or folder is invalid, or the credentials are rejected or lack the
@@ -107,7 +109,10 @@ async def open_nats(source: LogSource, *, name: str) -> AsyncGenerator[JetStream
 
 @contextlib.asynccontextmanager
 async def forward_port_if_needed(url: str) -> AsyncGenerator[str, None]:
-    """Yield a local port forward for a `kubernetes://` URL, and any other URL unchanged."""
+    """Yield a URL to connect to, after starting a port forward if `url` is `kubernetes://`.
+
+    Any other URL is yielded unchanged.
+    """
     if not url.startswith("kubernetes://"):
         yield url
         return
@@ -134,7 +139,7 @@ def find_login(source: LogSource) -> tuple[str, Credentials]:
 
 
 def describe_reader(source: LogSource) -> str:
-    """Return the identity that reads the log, such as "auditor default", or "" if there is none.
+    """Return the NATS user as whom the log is read, such as "auditor default", or else "".
 
     Raises:
         BadSettings: The credentials cannot be read.

@@ -29,7 +29,7 @@ _ACTIONS: Final = {
 
 
 async def check_permissions(log: JetStream, credentials: Credentials, needed: NatsMember) -> None:
-    """Check that the member named in the client certificate has the permissions of `needed`.
+    """Check that the NATS user in the client certificate has all permissions of user `needed`.
 
     Raises:
         BadSettings: The member lacks the permissions. The message says whose credentials were used,
@@ -46,20 +46,25 @@ async def check_permissions(log: JetStream, credentials: Credentials, needed: Na
 
 
 async def _has_account(log: JetStream, member: NatsMember) -> bool:
-    """Return whether the server uses the accounts of mcs. Otherwise, it may allow everything."""
-    # Members of the log's account are not allowed to request their user information.
+    """Return whether the NATS server is configured with the accounts that mcs generates.
+
+    A server without these accounts may allow everything.
+    """
+    # Users in the NATS account that holds the log may not ask the server who they are, so skip the
+    # request for them.
     if member.account == LOG_ACCOUNT:
         return True
     try:
         reply = await log.connection.request(_WHO_AM_I, timeout_s=_TIMEOUT_S)
         return bool(msgspec.json.decode(reply.data)["data"]["account"] == member.account)
     except (LogError, msgspec.DecodeError, KeyError):
-        # The server was not configured by mcs.
+        # The NATS server does not report the expected user information, so mcs did not configure
+        # it.
         return False
 
 
 def _suggest_remedy(directory: Path, needed: NatsMember) -> str:
-    """Return advice on which credentials to use, preferably a member in the same folder."""
+    """Return advice on which NATS credentials to use, preferring those in the same folder."""
     folder = CredentialsFolder(directory.parent.parent)
     members = folder.list_members() if folder.exists() else {}
     # Do not suggest the powerful scheduler or admin credentials merely to read the log.

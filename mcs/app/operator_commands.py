@@ -1,4 +1,4 @@
-"""Appends an operator's command to the log, after checking that its cluster or pod exists."""
+"""Commands that operators send to the scheduler by appending them to the event log."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ async def send_command(
     name: str = "",
     by: str = "",
 ) -> str:
-    """Append a command to the log, and return a sentence about its effect.
+    """Append an operator's command to the log, and return a description of its effect.
 
     `by` is the operator's name in the log. It defaults to the name of the local user.
 
@@ -116,7 +116,7 @@ async def erase_log(
 
 
 def _validate_command(state: State, command: OperatorCommanded) -> None:
-    """Raise `NotInLog` if the command names an unknown cluster or pod."""
+    """Raise `NotInLog` if an operator's command names an unknown cluster or pod."""
     members = state.membership.members
     if command.verb is Verb.ERASE:
         return
@@ -139,7 +139,7 @@ def _validate_command(state: State, command: OperatorCommanded) -> None:
 
 
 def _format_deletion_hint(state: State, command: OperatorCommanded) -> str:
-    """Return a hint if the command releases a pod that is not being deleted."""
+    """Return a hint for the operator if the pod to release is not being deleted."""
     if command.verb is not Verb.RELEASE:
         return ""
     proxies = state.backlog.find(command.cluster, command.namespace, command.name)
@@ -152,11 +152,14 @@ def _format_deletion_hint(state: State, command: OperatorCommanded) -> str:
 
 
 async def _append(log: EventLog, subject: str, data: bytes) -> int:
-    """Append a command, and retry if NATS does not respond. Readers ignore duplicates."""
+    """Append an operator's command to the log, and retry if NATS does not respond.
+
+    Retrying is safe, because readers of the log ignore duplicates.
+    """
     for attempt in range(1, _ATTEMPTS + 1):
         try:
             return await log.append([(subject, data)])
         except (Uncertain, Unavailable):
             if attempt == _ATTEMPTS:
                 raise
-    raise AssertionError("the last attempt returns or raises")
+    raise AssertionError("unreachable code: the retry loop ended without a result or an error")

@@ -54,7 +54,7 @@ async def serve_metrics(
     stack: contextlib.AsyncExitStack,
     process: ProcessSettings,
     registry: CollectorRegistry,
-    ready: Callable[[], str],
+    get_unready_reason: Callable[[], str],
     *,
     connections: Sequence[JetStream] = (),
     waiting: Callable[[], Mapping[str, object]] | None = None,
@@ -65,7 +65,7 @@ async def serve_metrics(
         stack: The exit stack that stops the server when it closes.
         process: The settings with the metrics port.
         registry: The metrics to serve.
-        ready: Returns why the process is not ready, or an empty string if it is.
+        get_unready_reason: Returns why the process is not ready, or an empty string if it is.
         connections: The connections to NATS, which the caller may add later. /readyz reports a
             broken connection, and /healthz fails if a connection stops reconnecting.
         waiting: Returns the content of /debug/placements.
@@ -80,7 +80,7 @@ async def serve_metrics(
         server = serve_health(
             process.metrics_port,
             registry,
-            unready_reason=ready,
+            unready_reason=get_unready_reason,
             degraded_reason=lambda: describe_connection_problem(connections),
             fatal_reason=get_fatal_reason,
             describe_placements=waiting,

@@ -81,7 +81,7 @@ async def run_scheduler(
         await scheduler.run()
 
 
-async def run_rehearsal(source: LogSource, score: str, process: ProcessSettings) -> None:
+async def run_rehearsal(source: LogSource, scoring_policy: str, process: ProcessSettings) -> None:
     """Try out a scoring policy on the live log without writing decisions, until cancelled.
 
     Raises:
@@ -103,4 +103,4 @@ async def run_rehearsal(source: LogSource, score: str, process: ProcessSettings)
         )
         log = await wait_for_log(stack, source, "mcs scheduler --rehearse")
         connections.append(log)
-        await rehearse(log, log.snapshots, SystemClock(), score)
+        await rehearse(log, log.snapshots, SystemClock(), scoring_policy)

@@ -25,7 +25,9 @@ _MAX_RETRY_S: Final = 30.0
 async def send_traces(
     history: History, *, pod: str = "", since: str = "", follow: bool = False
 ) -> int:
-    """Send the spans that `History.spans` yields for these arguments, and return their number.
+    """Send trace spans of pods from the log to OpenTelemetry, and return how many were sent.
+
+    The spans are those that `History.spans` yields for these arguments.
 
     Raises:
         BadSettings: The extra `otel` is not installed, or `follow` is set for an exported log.
@@ -52,7 +54,9 @@ def _create_sender() -> SpanSender:
 
 
 async def send_batch(sender: SpanSender, spans: list[PodSpan], *, keep_trying: bool) -> None:
-    """Send spans. With `keep_trying`, retry until they are accepted or permanently rejected.
+    """Send a batch of trace spans to the OpenTelemetry collector.
+
+    With `keep_trying`, retry until the spans are accepted or permanently rejected.
 
     Raises:
         Unavailable: The collector does not accept the spans, and `keep_trying` is not set.

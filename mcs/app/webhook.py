@@ -78,7 +78,9 @@ async def start_webhook(
     check_availability: Callable[[], Awaitable[str]],
     labels: Callable[[], Awaitable[Mapping[str, str]]],
 ) -> AdmissionWebhooks:
-    """Set up the webhook server, and build the controller for its certificate and registration.
+    """Set up the admission webhook server and the controller that registers its webhooks.
+
+    The controller also manages the server's certificate.
 
     Args:
         stack: The exit stack that stops the server when it closes.

@@ -36,8 +36,8 @@ async def _run_forever(work: Coroutine[Any, Any, object]) -> None:
     try:
         await work
     except asyncio.CancelledError:
-        # Propagate only a cancellation of this task. If only an awaited future was cancelled, the
-        # loop ended unexpectedly.
+        # Propagate the CancelledError only if this task itself was cancelled. If only a future that
+        # it awaited was cancelled, the task has ended unexpectedly.
         if task.cancelling():
             raise
     name = getattr(work, "__qualname__", "a task")

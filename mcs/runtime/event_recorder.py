@@ -32,11 +32,13 @@ from mcs.runtime.timestamps import format_meta_time
 MAX_QUEUED: Final = 2_000
 # The maximum write rate. kube-scheduler uses the same limit for all of its requests.
 PER_SECOND: Final = 50.0
-# Normal Events are delayed by this long. A pod that is placed immediately is running by then.
+# Events of type Normal are written after this delay, by which time a pod that was placed
+# immediately is already running.
 DELAY_S: Final = 1.0
-# Events are written this many times more slowly while more important writes are pending.
+# While more important API writes are pending, the rate of Event writes is divided by this factor.
 BUSY_FACTOR: Final = 10
-# The number of Event names that are cached, so that a repeated notice updates its first Event.
+# The number of Event names to cache, so that a repeated Event updates the existing object instead
+# of creating a new one.
 MAX_NAMES: Final = 10_000
 # The pod's name is truncated to this length, which limits the Event's name to 249 characters.
 _MAX_POD_NAME_LENGTH: Final = 220
@@ -125,7 +127,7 @@ class EventRecorder:
             _log(logging.DEBUG, "created", event)
 
     async def _update_count(self, event: RecordedEvent, name: str, manifest: Manifest) -> None:
-        """Update the count and timestamp of an existing Event if its notice has occurred again."""
+        """Update the count and timestamp of a Kubernetes Event that has occurred again."""
         if event.notice.count > 1:
             change = {key: manifest[key] for key in ("count", "lastTimestamp")}
             await self._cluster.patch(EVENTS, name, change, namespace=event.pod.namespace)
@@ -137,14 +139,14 @@ def _log(level: int, action: str, event: RecordedEvent, suffix: str = "") -> Non
 
 
 def compute_content_digest(event: RecordedEvent) -> str:
-    """Return a digest that is the same for all repetitions of a notice."""
+    """Return a digest of a Kubernetes Event that is the same each time the Event repeats."""
     notice = event.notice
     content = f"{event.uid}\n{notice.reason}\n{notice.about}\n{notice.message}"
     return hashlib.blake2b(content.encode(), digest_size=8).hexdigest()
 
 
 def build_event_name(event: RecordedEvent, digest: str) -> str:
-    """Return a name for the Event object that sorts a pod's Events by time."""
+    """Return a name for a Kubernetes Event, chosen so that a pod's Events sort by time."""
     pod_name = event.pod.name[:_MAX_POD_NAME_LENGTH].rstrip("-.")
     return f"{pod_name}.{int(event.at_s * 1000):012x}{digest}"
 

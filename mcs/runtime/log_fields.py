@@ -32,7 +32,7 @@ def get_placement_log_fields(placement: Placement | None) -> LogFields:
 
 
 def get_decision_log_fields(event: Decision) -> LogFields:
-    """Return the logging fields for a decision, which are empty unless it is about a pod."""
+    """Return the structured logging fields of a decision's pod, or none if it has no pod."""
     if not isinstance(event, PlacementDecision | ProxyDecision):
         return {}
     fields = {"pod": f"{event.namespace}/{event.name}", "uid": event.uid}

@@ -62,7 +62,7 @@ class WorkQueue(Generic[K]):
         self._describe = describe
         # The keys that need processing, with the monotonic time at which each was added.
         self._dirty: dict[K, float] = {}
-        # The dirty keys that no worker is currently processing.
+        # The keys that need processing and that no worker is currently processing.
         self._ready: asyncio.Queue[K] = asyncio.Queue()
         self._processing: set[K] = set()
         self._failures: dict[K, int] = {}
@@ -84,7 +84,7 @@ class WorkQueue(Generic[K]):
 
     @property
     def oldest(self) -> tuple[str, float] | None:
-        """The description and waiting time in seconds of the oldest key, or None if none waits."""
+        """The description and seconds waited of the longest-waiting key, or None if none waits."""
         if not self._dirty:
             return None
         key, added_s = next(iter(self._dirty.items()))
@@ -138,7 +138,8 @@ class WorkQueue(Generic[K]):
             except McsError:
                 raise
             except Exception as error:
-                # A bug that affects one key must not delay the other keys (invariant I8).
+                # An exception for one key must not delay the other keys (invariant I8 in
+                # docs/architecture.md).
                 text, fields = self._describe(key)
                 _logger.exception("%s: unexpected error, a bug in mcs", text, extra=fields)
                 delay_s = self._back_off(key, error)

@@ -42,11 +42,11 @@ INSTALLS_BY_NAME = re.compile(
         ("pip install 'mcs[demo] @ file:///src'", False),
     ],
 )
-def test_advice_to_install_mcs_by_name_is_recognized(text, is_wrong):
+def test_the_search_pattern_recognizes_advice_to_pip_install_mcs_by_package_name(text, is_wrong):
     assert bool(INSTALLS_BY_NAME.search(text)) == is_wrong
 
 
-def test_no_source_file_or_page_advises_to_install_mcs_by_name():
+def test_no_source_file_or_documentation_advises_to_pip_install_mcs_by_package_name():
     files = [file for pattern in SEARCHED for file in ROOT.glob(pattern)]
     for folder in SEARCHED_FOLDERS:
         files += [file for file in (ROOT / folder).rglob("*") if file.suffix in TEXT_SUFFIXES]
@@ -60,7 +60,7 @@ def test_no_source_file_or_page_advises_to_install_mcs_by_name():
     assert wrong == []
 
 
-def test_only_one_module_gives_advice_on_pip():
+def test_only_the_extras_module_mentions_pip_install():
     files = (ROOT / "mcs").rglob("*.py")
 
     assert [file.name for file in files if "pip install" in file.read_text()] == ["extras.py"]
@@ -80,7 +80,9 @@ def test_the_advised_requirements_match_pyproject():
         (False, ["uv", "pip", "install", "--python", "/my env/python"]),
     ],
 )
-def test_the_advice_installs_into_the_environment_of_mcs(monkeypatch, has_pip, installer):
+def test_the_advised_install_command_targets_the_python_environment_that_runs_mcs(
+    monkeypatch, has_pip, installer
+):
     monkeypatch.setattr(sys, "executable", "/my env/python")
     monkeypatch.setattr(extras, "find_spec", lambda _: has_pip)
 

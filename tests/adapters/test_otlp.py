@@ -73,7 +73,9 @@ async def test_spans_that_are_refused_are_not_sent_again(collector):
 
 
 @pytest.mark.parametrize("status", [429, 502, 503, 504])
-async def test_a_retryable_status_is_unavailable_and_reports_retry_after(collector, status):
+async def test_a_retryable_http_status_raises_unavailable_and_reports_retry_after(
+    collector, status
+):
     collector.status, collector.retry_after = status, "70"
     sender = SpanSender()
 
@@ -88,7 +90,7 @@ async def test_a_retryable_status_is_unavailable_and_reports_retry_after(collect
     sender.close()
 
 
-async def test_an_unresponsive_collector_is_unavailable(monkeypatch):
+async def test_an_unresponsive_collector_raises_unavailable(monkeypatch):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         monkeypatch.setenv(VARIABLE, f"http://127.0.0.1:{silent.getsockname()[1]}")
         monkeypatch.setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "0.2")

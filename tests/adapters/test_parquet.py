@@ -118,7 +118,9 @@ def test_a_long_log_is_written_in_several_row_groups(tmp_path, monkeypatch):
     assert [row["uid"] for row in rows(tmp_path, "pod.gone")] == [each.uid for each in GONE]
 
 
-def test_the_same_log_gives_the_same_files_and_a_longer_one_replaces_them(tmp_path):
+def test_exporting_the_same_log_gives_identical_files_and_a_longer_log_replaces_the_tables(
+    tmp_path,
+):
     def files():
         return {path.name: path.read_bytes() for path in tmp_path.iterdir()}
 
@@ -170,6 +172,6 @@ def test_tables_are_not_replaced_if_the_log_lacks_some_of_their_events(tmp_path,
     assert len(rows(tmp_path, "pod.gone")) == 1
 
 
-def test_two_exports_do_not_write_to_one_folder(tmp_path):
+def test_two_exports_cannot_write_to_the_same_folder_at_once(tmp_path):
     with open_tables(tmp_path, LOG), pytest.raises(BadSettings, match="wait until it ends"):
         write(tmp_path)

@@ -36,7 +36,7 @@ def test_the_default_is_a_local_server_without_credentials(folder):
     assert find_login(LogSource()) == (DEFAULT_URL, Credentials())
 
 
-def test_the_default_folder_has_address_and_credentials(folder):
+def test_the_default_credentials_folder_provides_the_nats_url_and_credentials(folder):
     own = initialize(folder).get_login(DEFAULT_OPERATOR)
 
     assert find_login(LogSource()) == ("tls://nats.example.com:4222", own.credentials)
@@ -48,7 +48,7 @@ def test_the_default_credentials_are_not_sent_to_an_explicit_url(folder):
     assert find_login(LogSource(url="nats://other")) == ("nats://other", Credentials())
 
 
-def test_a_named_folder_may_be_used_with_another_address(folder, tmp_path):
+def test_an_explicit_credentials_folder_can_be_combined_with_an_explicit_nats_url(folder, tmp_path):
     other = initialize(CredentialsFolder(tmp_path / "other"))
     source = LogSource(url="tls://127.0.0.1:5222", nats_dir=str(other.path))
 
@@ -84,7 +84,7 @@ def test_without_a_certificate_there_is_no_expiry_metric(folder):
     assert generate_latest(registry) == b""
 
 
-def test_the_reader_is_identified_by_its_certificate_or_other_credentials(folder, tmp_path):
+def test_the_nats_user_is_described_by_its_certificate_or_other_credentials(folder, tmp_path):
     initialize(folder)
     auditor = NatsMember(NatsRole.AUDITOR, "ann")
     folder.update(NOW, add=[auditor])
@@ -101,7 +101,7 @@ def test_the_reader_is_identified_by_its_certificate_or_other_credentials(folder
     assert describe_reader(LogSource(demo_dir="demo")) == "operator default"
 
 
-def test_an_unauthenticated_server_and_an_export_have_no_reader_identity(folder):
+def test_no_nats_user_is_reported_for_an_unauthenticated_server_or_an_exported_log(folder):
     assert describe_reader(LogSource()) == ""
     initialize(folder)
     assert describe_reader(LogSource(folder="/backup/mcs")) == ""

@@ -34,7 +34,7 @@ async def wait_for_output(process, text):
     assert text in process.tail()
 
 
-async def test_a_scheduler_waits_for_nats_and_its_streams_and_then_begins(tmp_path):
+async def test_a_scheduler_waits_for_nats_and_its_streams_before_it_starts_scheduling(tmp_path):
     server = NatsServer(tmp_path / "nats")
     process = program(
         tmp_path, "scheduler", "scheduler", "--nats", server.url, ready_pattern="waiting for"

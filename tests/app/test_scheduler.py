@@ -11,7 +11,9 @@ from tools.process.free_ports import reserve_port
 
 
 @pytest.mark.real_time
-async def test_a_rehearsal_serves_health_probes_while_it_waits_for_nats(monkeypatch):
+async def test_a_dry_run_scheduler_serves_health_probes_while_it_waits_for_nats(
+    monkeypatch,
+):
     waits = asyncio.Event()
 
     async def wait_for_log(*_):

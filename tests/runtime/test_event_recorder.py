@@ -105,7 +105,7 @@ async def test_a_repeated_event_updates_the_count():
         await eventually(counted)
 
 
-async def test_a_rejected_event_does_not_block_the_next():
+async def test_an_event_that_the_api_server_rejects_does_not_block_later_events():
     world = World()
 
     def refuse(request):

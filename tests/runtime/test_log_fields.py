@@ -33,5 +33,5 @@ def test_a_proxy_its_placement_and_its_decision_have_the_same_log_fields(world):
     ) == get_decision_log_fields(placed)
 
 
-def test_a_decision_about_a_cluster_has_no_log_fields():
+def test_a_decision_about_a_cluster_adds_no_pod_fields_to_structured_logs():
     assert get_decision_log_fields(ClusterLost(cluster="c1")) == {}

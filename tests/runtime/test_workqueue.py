@@ -125,7 +125,7 @@ async def test_a_key_is_processed_again_after_the_returned_delay():
     assert worker.seen == ["a", "a"]
 
 
-async def test_the_shortest_of_several_delays_wins():
+async def test_a_key_added_with_several_delays_is_processed_after_the_shortest_delay():
     worker = Worker()
     async with running(worker.queue):
         await settled()

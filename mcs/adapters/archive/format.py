@@ -54,7 +54,7 @@ _RAW_DECODER: Final = msgspec.json.Decoder(msgspec.Raw)
 
 
 class Segment(msgspec.Struct, frozen=True, kw_only=True):
-    """The manifest entry for one segment file, which holds consecutive messages of a stream.
+    """The manifest entry for one file of an exported log, with consecutive messages of a stream.
 
     Attributes:
         file: The file name within the export folder.
@@ -84,7 +84,7 @@ class Segment(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ExportedStream(msgspec.Struct, frozen=True, kw_only=True):
-    """The manifest entry for one stream.
+    """The part of an export's manifest that describes one JetStream stream.
 
     Attributes:
         identity: The random ID that the stream was created with.
@@ -100,7 +100,7 @@ class ExportedStream(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Manifest(msgspec.Struct, frozen=True, kw_only=True):
-    """The content of `manifest.json`.
+    """The content of `manifest.json`, which describes the files of an exported log.
 
     Attributes:
         format: A constant that identifies the file as an mcs export.
@@ -125,13 +125,13 @@ class Manifest(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def missing_messages(self) -> int:
-        """The number of messages that the last run did not export because it was interrupted."""
+        """The number of log messages that an interrupted `mcs export` has left unexported."""
         exported_ends = {stream: exported.last for stream, exported in self.streams.items()}
         return sum(max(0, end - exported_ends.get(stream, 0)) for stream, end in self.ends.items())
 
 
 class _Line(msgspec.Struct, frozen=True):
-    """The fields of a segment line, except for the frame."""
+    """The fields of one JSON line in an exported log, except for the frame itself."""
 
     sequence: int
     time_ns: int
@@ -183,18 +183,18 @@ class _ManifestHeader(msgspec.Struct):
     format: str = ""
     version: int = 0
     mcs: str = ""
-    # Only development versions before 0.1.0 wrote this field. They also used version 1, but with
-    # different fields.
+    # Only development versions of mcs before 0.1.0 wrote `token`. Their manifests also declare
+    # format version 1, but have different fields, so `token` is how to recognize them.
     token: str | None = None
 
 
 def format_segment_name(stream: Stream, first: int, last: int) -> str:
-    """Return the file name of the segment with messages `first` to `last` of a stream."""
+    """Return the name of the export file that holds messages `first` to `last` of a stream."""
     return f"{stream.lower()}-{first:012}-{last:012}.jsonl.gz"
 
 
 def encode_line(stored: Stored) -> bytes:
-    """Encode a log message as one line of a segment, including the newline."""
+    """Encode a log message as one JSON line of an exported log, including the newline."""
     head = (
         f'{{"sequence":{stored.sequence},"time":"{format_utc(stored.time_ns // 1_000_000_000)}",'
         f'"time_ns":{stored.time_ns},"subject":'
@@ -205,7 +205,7 @@ def encode_line(stored: Stored) -> bytes:
 
 
 def decode_line(line: bytes) -> Stored:
-    """Decode one line of a segment, given without its newline.
+    """Decode one JSON line of an exported log, given without its newline, into a log message.
 
     A malformed line raises one of the exceptions in `MALFORMED_LINE_ERRORS`.
     """
@@ -215,7 +215,7 @@ def decode_line(line: bytes) -> Stored:
     if frame:
         fields = _LINE_DECODER.decode(head + b"}")
         if data[-1:] != b"}":
-            raise ValueError("the line is truncated")
+            raise ValueError("a JSON line of the exported log is truncated")
         return Stored(fields.sequence, fields.subject, fields.time_ns, data[:-1])
     fields = _LINE_DECODER.decode(line)
     return Stored(
@@ -232,9 +232,9 @@ def compute_sha256(data: bytes) -> str:
 
 
 @lru_cache(maxsize=16)
-def format_utc(seconds: int) -> str:
+def format_utc(unix_s: int) -> str:
     """Format a Unix time as an RFC 3339 timestamp in UTC."""
-    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(seconds))
+    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(unix_s))
 
 
 MALFORMED_LINE_ERRORS: Final = (ValueError, msgspec.MsgspecError, binascii.Error)

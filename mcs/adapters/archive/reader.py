@@ -34,8 +34,8 @@ from mcs.events.subjects import matches
 from mcs.ports import Stored, Stream, StreamInfo
 
 _logger = logging.getLogger(__name__)
-# Each cached segment takes about 5 MB. The cache is large enough for two readers per stream plus
-# binary searches by time.
+# Each segment file of an export takes about 5 MB when it is cached. The cache is large enough for
+# two readers per stream, plus the binary searches that find a message by time.
 _CACHED_SEGMENTS: Final = 16
 
 
@@ -112,7 +112,7 @@ class FolderLog:
         return StreamInfo(first=exported.first, last=exported.last, identity=exported.identity)
 
     async def get(self, stream: Stream, sequence: int, subject: str = "") -> Stored | None:
-        """Return the message with a sequence, or None if it is missing or on another subject."""
+        """Return message number `sequence`, or None if it is missing or on another subject."""
         exported = self.get_exported_stream(stream)
         if not exported.first <= sequence <= exported.last:
             return None
@@ -203,7 +203,7 @@ class FolderReader:
 
     @property
     def position(self) -> int:
-        """The sequence up to which all matching messages have been returned."""
+        """The sequence up to which the reader has returned all messages that match its filter."""
         return self._position
 
     async def next(self, *, limit: int = 1000, timeout_s: float | None = None) -> list[Stored]:
@@ -232,7 +232,7 @@ class FolderReader:
         self._closed.set()
 
     def _take_messages(self, exported: ExportedStream, limit: int) -> list[Stored]:
-        """Return up to `limit` matching messages from one segment, and advance the position."""
+        """Return up to `limit` messages from one export file, and advance the read position."""
         segment = find_segment(exported, self._position + 1)
         taken: list[Stored] = []
         for stored in islice(self._log.messages(segment), self._position + 1 - segment.first, None):
@@ -255,8 +255,8 @@ class FolderReader:
     async def _wait_at_end(self, exported: ExportedStream, timeout_s: float | None) -> list[Stored]:
         if timeout_s is None:
             raise LogLost(
-                f"{self._stream} in {self._log.folder} ends at {exported.last}, and an exported "
-                "log gets no new messages"
+                f"cannot wait for more messages: {self._stream} in {self._log.folder} ends at "
+                f"sequence {exported.last}, and an exported log gets no new messages"
             )
         try:
             async with asyncio.timeout(timeout_s):
@@ -267,14 +267,17 @@ class FolderReader:
 
 
 def find_segment(exported: ExportedStream, sequence: int) -> Segment:
-    """Return the segment that contains a sequence, which must be within the exported range."""
+    """Return the manifest entry of the export file that holds message number `sequence`.
+
+    The sequence must be within the exported range.
+    """
     return exported.segments[
         bisect_left(exported.segments, sequence, key=lambda segment: segment.last)
     ]
 
 
 def read_segment(folder: Path, segment: Segment) -> tuple[Stored, ...]:
-    """Read the messages of a segment, and verify them against the manifest.
+    """Read the messages in one file of an exported log, and verify them against the manifest.
 
     Raises:
         LogLost: The file is missing or unreadable, or does not match the manifest.

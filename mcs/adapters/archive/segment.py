@@ -1,4 +1,4 @@
-"""In-memory buffer for the export segment that is being filled."""
+"""In-memory buffer for the messages of the next segment file of an exported log."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ GZIP_LEVEL: Final = 3
 
 
 class SegmentBuffer(msgspec.Struct):
-    """An export segment that is still being filled in memory.
+    """A buffer for the log messages that will be written to one segment file of an export.
 
     Attributes:
         previous: The stream's segments before this one.
@@ -39,14 +39,14 @@ class SegmentBuffer(msgspec.Struct):
     unsaved: bool = False
 
     def add(self, stored: Stored) -> None:
-        """Append a message to the segment."""
+        """Append a log message to the buffer."""
         self.messages.append(stored)
         self.lines.append(encode_line(stored))
         self.size += len(self.lines[-1])
         self.unsaved = True
 
     def encode(self, stream: Stream, exported: ExportedStream) -> tuple[Segment, bytes]:
-        """Return the segment's manifest entry and the compressed content of its file."""
+        """Return the manifest entry and the compressed file content for the buffered messages."""
         first, last = self.messages[0], self.messages[-1]
         before = self.previous[-1] if self.previous else None
         expected_first = before.last + 1 if before else exported.first
@@ -55,8 +55,8 @@ class SegmentBuffer(msgspec.Struct):
             expected_first + len(self.messages) - 1,
         )
         running = before.running_digest if before else ""
-        # The running digest covers all messages from sequence 1, so it cannot be computed for a
-        # trimmed stream.
+        # A checkpoint's running digest is a hash over all observations from sequence 1, so it
+        # cannot be computed if the start of the stream was trimmed.
         if stream is Stream.OBSERVATIONS and exported.first == 1:
             for message in self.messages:
                 running = running_digest(

@@ -87,7 +87,7 @@ def open_archive(
 
 
 class FolderArchive:
-    """An implementation of `mcs.ports.Archive` that writes segments to a folder."""
+    """An implementation of `mcs.ports.Archive` that exports the log to files in a folder."""
 
     def __init__(
         self,
@@ -106,11 +106,14 @@ class FolderArchive:
 
     @property
     def place(self) -> str:
-        """The path of the folder, for use in messages."""
+        """The path of the export folder, for use in error messages."""
         return str(self.folder)
 
     def archived(self, stream: Stream) -> Archived | None:
-        """Return the part of a stream that was exported so far, or None before `begin`."""
+        """Return the part of a stream that is already exported, or None for an unknown stream.
+
+        A stream is unknown until `begin` has added it to the manifest.
+        """
         exported = self.manifest.streams.get(stream)
         if exported is None:
             return None
@@ -127,7 +130,10 @@ class FolderArchive:
         return self.manifest.base
 
     async def begin(self, streams: Mapping[Stream, StreamInfo]) -> None:
-        """Add new streams to the manifest, and record the sequences that this run must reach."""
+        """Start an export by recording in the manifest where each stream currently ends.
+
+        Streams that the manifest does not list yet are added to it.
+        """
         ends = {stream: info.last for stream, info in streams.items()}
         new = {
             stream: ExportedStream(identity=info.identity, first=info.first, last=info.first - 1)
@@ -148,7 +154,7 @@ class FolderArchive:
             self._write_manifest(self.manifest.streams)
 
     async def add(self, stream: Stream, messages: Sequence[Stored]) -> None:
-        """Buffer the next messages of a stream, and write each segment that becomes full."""
+        """Buffer the next messages of a stream, and write a file whenever the buffer is full."""
         segment = self._buffers.get(stream) or self._open_segment(stream)
         for stored in messages:
             segment.add(stored)
@@ -182,7 +188,10 @@ class FolderArchive:
                     )
 
     def remove_leftovers(self) -> None:
-        """Remove temporary files, and unlisted segments whose messages are in the export.
+        """Remove temporary files, and segment files that the manifest has replaced with others.
+
+        A segment file counts as replaced if the manifest does not list it, but the export contains
+        its messages.
 
         Unlisted segments that belong to a different log are kept.
         """
@@ -211,7 +220,7 @@ class FolderArchive:
         )
 
     def _open_segment(self, stream: Stream) -> SegmentBuffer:
-        """Start a new segment, or continue the last segment if it is less than half full."""
+        """Return a buffer for a stream's next file, or for its last file if under half full."""
         exported = self.manifest.streams[stream]
         last = exported.segments[-1] if exported.segments else None
         if (
@@ -251,7 +260,7 @@ class FolderArchive:
         self.manifest = manifest
 
     def _write(self, name: str, data: bytes) -> None:
-        """Write a file atomically, and sync it so that it survives a power failure."""
+        """Write a file atomically, and sync it to disk so that it survives a power failure."""
         path = self.folder / name
         part = self.folder / f"{name}{TEMPORARY_SUFFIX}"
         # Only the owner may read the file, because the log contains names, status messages and
@@ -289,7 +298,7 @@ def _build_checkpoint(streams: Mapping[Stream, ExportedStream]) -> Checkpoint:
 
 @contextlib.contextmanager
 def lock_folder(folder: Path) -> Iterator[None]:
-    """Hold the export lock of a folder while the context is open.
+    """Lock a folder against other `mcs export` processes while the context is open.
 
     Raises:
         BadSettings: Another export holds the lock.

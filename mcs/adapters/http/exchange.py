@@ -28,7 +28,7 @@ class TcpConnection:
         self._writer = writer
 
     async def read(self) -> bytes:
-        """Return the next bytes, or empty bytes at the end of the stream.
+        """Return the next received bytes, or empty bytes once the peer has closed the connection.
 
         Raises:
             Unavailable: The connection broke.
@@ -55,7 +55,8 @@ class TcpConnection:
         self._writer.close()
         with contextlib.suppress(OSError, TimeoutError):
             async with asyncio.timeout(_CLOSE_S):
-                # All callers wait on one shared future, which this timeout must not cancel.
+                # All callers of `close` wait on the same future, so shield it from this caller's
+                # timeout.
                 await asyncio.shield(self._writer.wait_closed())
                 return
         self._writer.transport.abort()
@@ -78,7 +79,8 @@ class HttpConnection(TcpConnection):
     ) -> None:
         super().__init__(reader, writer)
         self._http = h11.Connection(role)
-        # These bytes of the upgraded protocol arrived together with the HTTP headers.
+        # After a protocol upgrade, this holds any bytes of the new protocol that arrived together
+        # with the HTTP headers.
         self._trailing_data: bytes | None = None
         self._upgraded = False
         self._body_ended = False
@@ -126,7 +128,9 @@ class HttpConnection(TcpConnection):
         self._set_response(response)
 
     async def read(self) -> bytes:
-        """Return the next bytes of the body or the upgraded stream, or empty bytes at the end.
+        """Return the next bytes of the body, or raw bytes after a protocol upgrade.
+
+        Empty bytes mean that the body or the upgraded connection has ended.
 
         Raises:
             Unavailable: The connection broke.

@@ -37,7 +37,7 @@ HEADER_TIMEOUT_S: Final = 10.0
 KEEPALIVE_IDLE_S: Final = 60
 # An agent that shuts down has this long to send an error to each connected client.
 SHUTDOWN_NOTICE_S: Final = 1.0
-# This limits the connections to one virtual node that have not received a response yet.
+# This is the maximum number of connections to one virtual node that may be waiting for a response.
 MAX_PENDING_CONNECTIONS: Final = 512
 _CERTIFICATE_LIFETIME: Final = dt.timedelta(days=3650)
 
@@ -261,8 +261,8 @@ async def _handle_request(
     try:
         await client.send_response(_filter_headers(upstream.response))
         to_client = asyncio.create_task(_relay_response(upstream, client))
-        # Without an upgrade, the client sends nothing more. Watch for its disconnect instead, so
-        # that a followed log stops when the client leaves.
+        # Unless the connection was upgraded, the client sends nothing after its request. Watch for
+        # its disconnect instead, so that `kubectl logs --follow` stops when the client leaves.
         from_client = asyncio.create_task(
             _copy_bytes(client, upstream)
             if upstream.response.upgraded
@@ -299,7 +299,7 @@ async def _relay_response(upstream: Exchange, client: HttpConnection) -> None:
 async def _end_response(
     client: HttpConnection, status: ExitStatusTracker | None, failure: str
 ) -> None:
-    """End the response, including an error message if it is incomplete.
+    """End the HTTP response, and send the client an error message if it was cut short.
 
     Args:
         client: The connection to the client.
@@ -324,7 +324,7 @@ async def _copy_bytes(origin: Exchange, sink: Exchange) -> None:
 
 
 def _filter_headers(response: HttpResponse) -> HttpResponse:
-    """Return the response status and headers to send to the client.
+    """Return the upstream's status with only those headers that the client should receive.
 
     Unless the connection is upgraded, only the content type is forwarded. The length of the body is
     unknown, and the connection closes after it.

@@ -12,7 +12,8 @@ from typing import Final
 
 from aiohttp import web
 
-# This matches the timeout of the webhook configurations, after which the API server gives up.
+# The time limit for reading a request body equals the timeout in the webhook configurations, after
+# which the API server gives up anyway.
 READ_S: Final = 10.0
 
 
@@ -29,8 +30,8 @@ class RequestBodyReader:
         self._body_max = body_max
         self._total_max = total_max
         self._read_s = read_s
-        # This maps the timeout of each unfinished request to its bytes so far, oldest request
-        # first.
+        # This holds the number of body bytes received so far for each unfinished request, oldest
+        # first. A request is identified by its timeout object.
         self._sizes: dict[asyncio.Timeout, int] = {}
 
     async def read(self, request: web.Request) -> bytes:

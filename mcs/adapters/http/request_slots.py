@@ -16,7 +16,7 @@ RETRY_AFTER_S: Final = 5
 def limit_concurrency(
     handler: Handler, slots: int, *, what: str, headers: Mapping[str, str]
 ) -> Handler:
-    """Wrap a handler so that it responds with 429 while all slots are taken.
+    """Wrap an HTTP handler so that it responds with 429 to requests beyond a concurrency limit.
 
     A request takes its slot before its body is read, and keeps it until `handler` returns.
 

@@ -32,8 +32,8 @@ from mcs.kubernetes.kinds import CA, CERTIFICATE, KEY
 CA_KEY: Final = "ca.key"
 CA_LIFETIME: Final = dt.timedelta(days=3650)
 SERVING_LIFETIME: Final = dt.timedelta(days=90)
-# This is the time that a new CA has to reach the API servers before it signs anything. The webhook
-# configurations are reconciled every minute.
+# A new CA signs nothing for this long, so that API servers receive it in the caBundle first. The
+# webhook configurations, which hold the caBundle, are reconciled every minute.
 CA_PROPAGATION_DELAY: Final = dt.timedelta(minutes=10)
 _SUBJECT: Final = build_subject("mcs webhook")
 

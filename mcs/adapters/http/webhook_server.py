@@ -20,7 +20,8 @@ from mcs.adapters.http.request_bodies import RequestBodyReader
 from mcs.adapters.http.server_tls import create_server_context, load_certificate
 from mcs.errors import BadSettings
 
-# An API server accepts objects of up to 3 MB, and a review can contain the old and the new object.
+# An API server accepts objects of up to 3 MB, and an AdmissionReview can contain both the old and
+# the new object.
 MAX_BODY_BYTES: Final = 8 * 1024 * 1024
 # This limits the bodies of all concurrent requests together. Most pods take only a few kB.
 MAX_TOTAL_BODY_BYTES: Final = 4 * MAX_BODY_BYTES
@@ -136,7 +137,7 @@ class WebhookServer:
         self.url_port = self._listener.sockets[0].getsockname()[1]
 
     def _accept(self) -> asyncio.Protocol:
-        """Return the protocol for a new connection, and abort the oldest one if at the limit."""
+        """Return the protocol for a new connection, aborting the oldest connection at the limit."""
         server = self._runner.server
         assert server is not None, "the runner is set up before the server listens"
         transports = [conn.transport for conn in server.connections if conn.transport]

@@ -27,7 +27,8 @@ T = TypeVar("T", bound=Object)
 
 PAGE_SIZE: Final = 500
 METADATA_LIST: Final = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
-# A list is restarted up to this many times if its snapshot is compacted between two pages.
+# A paginated list request is restarted up to this many times if its continue token expires between
+# two pages.
 MAX_RESTARTS: Final = 3
 # Server-side apply is forced, so that mcs takes over fields that other field managers changed.
 _APPLY_QUERY: Final = "?fieldManager=mcs&force=true"
@@ -181,7 +182,10 @@ class KubernetesCluster(Transport):
     def _describe_request(
         self, verb: str, kind: Kind[T], namespace: str, name: str = "", subresource: str = ""
     ) -> str:
-        """Describe a request for error messages. `Transport` also counts requests by this text."""
+        """Describe an API request by verb, resource, name and server, for error messages.
+
+        `Transport` also counts requests by this text.
+        """
         resource = f"{kind.plural}/{subresource}" if subresource else kind.plural
         return f"{verb} {resource} {namespace}/{name} at {self.url}"
 

@@ -65,7 +65,8 @@ class ApiServerClient(ApiClient):
             raise ValueError("the client key is encrypted: remove its passphrase")
         super().__init__(configuration)
         self.url = str(configuration.host)
-        # Keep the TLS context that the library built, but replace its session.
+        # Keep the TLS context that kubernetes_asyncio built, but replace the aiohttp session that
+        # it created.
         session = self.rest_client.pool_manager
         tls = session.connector._ssl if self.url.startswith("https") else None  # type: ignore[union-attr] # noqa: SLF001 - no public way
         # The session has no connections yet, so it does not need to be closed.
@@ -176,9 +177,9 @@ async def open_client(kubeconfig: str | None, context: str | None) -> ApiServerC
             f"cannot load the certificates for {configuration.host} from {source}: {error}"
         ) from error
     finally:
-        # The library writes inline keys to temporary files and remembers their names. Remove them,
-        # so that no key stays on disk and a later renewal does not depend on files that a cleanup
-        # job may have deleted.
+        # kubernetes_asyncio writes a kubeconfig's inline keys to temporary files and remembers
+        # their names. Remove these files, so that no key stays on disk and a later token renewal
+        # does not depend on files that a cleanup job may have deleted.
         kube_config._cleanup_temp_files()  # noqa: SLF001 - no public way
 
 
@@ -214,8 +215,8 @@ def _resolve_paths(kubeconfig: str | None) -> str:
 def _create_in_cluster_client(configuration: Configuration) -> ApiServerClient:
     try:
         incluster_config.load_incluster_config(configuration)
-        # Ignore proxy variables. Some platforms set them in every pod, although their proxy cannot
-        # reach the cluster's own API server.
+        # Ignore HTTPS_PROXY and similar environment variables. Some platforms set them in every
+        # pod, although that network proxy cannot reach the cluster's own API server.
         return ApiServerClient(configuration)
     except (ConfigException, OSError) as error:
         raise BadSettings(

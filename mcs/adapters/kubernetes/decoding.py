@@ -93,8 +93,8 @@ class KindDecoder(Generic[T]):
         try:
             event = self._event.decode(line)
         except msgspec.ValidationError as error:
-            # Bookmarks and errors do not match the kind's struct. They are rare, so they take the
-            # slow path.
+            # Bookmark and error events do not contain an object of the watched kind, so the line is
+            # decoded a second time. They are rare, so the cost does not matter.
             raw_event = _decode(_raw_event_decoder, line)
             if raw_event.type == Change.BOOKMARK:
                 bookmark = _decode(_object_decoder, raw_event.object)
@@ -110,7 +110,7 @@ class KindDecoder(Generic[T]):
         return Watched(event.type, item)
 
     def _copy_raw_fields(self, item: T) -> T:
-        """Copy the raw fields of an object, so that it does not keep the response buffer alive."""
+        """Copy an object's `msgspec.Raw` fields, which would keep the whole response in memory."""
         for path, name in self._raw_fields:
             holder = reduce(getattr, path, item)
             raw: msgspec.Raw = getattr(holder, name)

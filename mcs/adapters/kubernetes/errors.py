@@ -31,7 +31,7 @@ _INVALID_CODES: Final = frozenset({400, 405, 406, 413, 415, 422})
 
 
 class StatusCause(msgspec.Struct):
-    """One cause of a failed request (`v1.StatusCause`), reduced to the field that it refers to."""
+    """One cause of a failed request (`v1.StatusCause`), of which mcs reads only `field`."""
 
     field: str = ""
 

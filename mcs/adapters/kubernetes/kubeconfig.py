@@ -32,8 +32,8 @@ _RESOLVED_TAGS: Final = {
     "tag:yaml.org,2002:bool",
     "tag:yaml.org,2002:merge",
 }
-# Suppress the library's warning about a missing file, because `open_client` raises a more helpful
-# error.
+# Suppress the warning of kubernetes_asyncio about a missing kubeconfig, because `open_client`
+# raises a more helpful error.
 kube_config.logger.addFilter(lambda record: "Config not found" not in record.msg)
 
 
@@ -95,7 +95,8 @@ class Kubeconfig(KubeConfigMerger):
         """
         self._current = ""
         expanded = os.path.expanduser(paths)  # noqa: PTH111 - Path fails without a home folder
-        # A single file may have the list separator in its name. The library would split it.
+        # The name of a single kubeconfig file may contain a colon, which kubernetes_asyncio would
+        # mistake for the separator in a list of paths.
         has_colon = os.pathsep in paths and Path(expanded).is_file()
         super().__init__("" if has_colon else paths)
         if has_colon:
@@ -103,7 +104,10 @@ class Kubeconfig(KubeConfigMerger):
             self.load_config(expanded)
 
     def load_config(self, path: str) -> None:
-        """Merge one file into the configuration. The library calls this once per file."""
+        """Merge one kubeconfig file into the configuration, as kubernetes_asyncio requests.
+
+        The library calls this method once per file.
+        """
         try:
             config = msgspec.convert(_read_yaml(Path(path)), _Config)
         except msgspec.ValidationError as error:
@@ -119,8 +123,8 @@ class Kubeconfig(KubeConfigMerger):
                 for entry in entries
             ]
             self._merge(kind, converted, path)
-            # Name each node explicitly. The library's default name includes the node's content,
-            # which would leak into error messages.
+            # Give each kubeconfig entry an explicit name. The default name in kubernetes_asyncio
+            # includes the entry's content, which would leak credentials into error messages.
             for node in self.config_merged.value[kind]:
                 node.name = f"{entry_key} {node['name']!r}"
 
@@ -212,7 +216,7 @@ def _read_pipe(file: Path, _inode: int) -> bytes:
 
 
 def _to_library_dict(value: msgspec.Struct | None, path: str) -> dict[str, Any]:
-    """Convert a kubeconfig entry to a dict for the library, with absolute file paths."""
+    """Convert a kubeconfig entry to a dict for kubernetes_asyncio, with absolute file paths."""
     fields = {key: item for key, item in msgspec.to_builtins(value or {}).items() if item}
     for key in _PATH_FIELDS & fields.keys():
         fields[key] = _resolve_path(path, fields[key])

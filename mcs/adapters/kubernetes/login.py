@@ -74,8 +74,8 @@ class KubeconfigAuthenticator(KubeConfigLoader):
                 f"{self._source}: user {self._user_name!r} uses auth-provider {self.provider}, "
                 "which was removed from kubectl: use a credential plugin (exec)"
             )
-        # This is the Unix time at which the token expires. Until then, requests do not wait for a
-        # renewal.
+        # This is the Unix time at which the token expires. Until then, requests use the current
+        # token and do not wait while it is being renewed.
         self._expires_s = 0.0
         self._next_check_s = time.monotonic() + REFRESH_S
         self._renewal: asyncio.Task[None] | None = None
@@ -91,12 +91,12 @@ class KubeconfigAuthenticator(KubeConfigLoader):
         except BadSettings:
             raise
         except Exception as error:
-            # The library raises many unrelated exception types.
+            # kubernetes_asyncio raises many unrelated exception types, so convert them all to one.
             raise BadSettings(f"{self._source}: {error}") from error
         configuration.refresh_api_key_hook = self.refresh
 
     async def refresh(self, configuration: Configuration) -> None:
-        """Renew the token if it is about to expire. The library calls this before each request.
+        """Renew the token if it expires soon. kubernetes_asyncio calls this before each request.
 
         The renewal continues even if the request is cancelled, because an issuer may accept each
         refresh token only once.
@@ -119,7 +119,7 @@ class KubeconfigAuthenticator(KubeConfigLoader):
             self._set_config(configuration)
 
     async def load_from_exec_plugin(self) -> bool:
-        """Run the user's credential plugin, and use its output as if it were in the kubeconfig."""
+        """Run the user's credential plugin, and use the token or certificate that it prints."""
         assert self._user is not None
         credential = await CredentialPlugin(self._user["exec"], self._describe_cluster()).run()
         self._user.value["token"] = credential.token or ""

@@ -51,8 +51,8 @@ async def renew(provider: dict[str, str]) -> bool:
         return False
     if missing := {"idp-issuer-url", "client-id", "refresh-token"} - provider.keys():
         raise BadSettings(
-            f"the OIDC user in the kubeconfig has no valid id-token, and no {min(missing)} to "
-            "renew it: log in again"
+            f"the OIDC user in the kubeconfig has no valid id-token, and lacks the "
+            f"{min(missing)} field that is needed to renew it: log in again"
         )
     tokens = await _request_tokens(provider)
     provider["id-token"] = tokens.id_token

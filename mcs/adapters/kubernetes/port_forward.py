@@ -22,7 +22,8 @@ from mcs.errors import BadSettings, ClusterError
 
 _PROTOCOL: Final = "v4.channel.k8s.io"
 _DATA_CHANNEL: Final = b"\0"
-# The first message on a channel starts with one byte for the channel and two for the port number.
+# In the port-forward protocol, the first WebSocket message of each channel starts with one byte for
+# the channel number and two for the port number.
 _FIRST_PREFIX_BYTES: Final = 3
 _READ_BYTES: Final = 64 * 1024
 
@@ -56,7 +57,8 @@ async def open_port_forward(url: str) -> AsyncGenerator[str, None]:
     path = f"/api/v1/namespaces/{namespace}/pods/{pod}/portforward?ports={port}"
     forward = functools.partial(_forward, cluster, path)
     try:
-        # Connect once in advance, so that a failure is raised to the caller and not only logged.
+        # Open a test connection first, so that a failure is raised to the caller. Failures of later
+        # connections are only logged.
         async with cluster.open_websocket(path, _PROTOCOL):
             pass
         async with await asyncio.start_server(forward, "127.0.0.1", 0) as server:

@@ -218,7 +218,7 @@ def _matches(
             return False
     name, colon, entry_port = entry.rpartition(":")
     if not colon or (":" in name and not name.endswith("]")):
-        # The entry has no port. Any colons in it are part of an IPv6 address.
+        # This NO_PROXY entry has no port. Any colons in it are part of an IPv6 address.
         name, entry_port = entry, ""
     if entry_port and entry_port != str(port):
         return False

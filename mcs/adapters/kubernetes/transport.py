@@ -40,8 +40,8 @@ from mcs.ports import HttpRequest
 CONNECTIONS: Final = 64
 # The timeout exceeds the 30 s that an admission webhook may take.
 REQUEST_TIMEOUT_S: Final = 35.0
-# A read is resent if it gets no response for this long. The value leaves time to renew a Lease
-# within 10 s.
+# A read request is sent again if it gets no response for this long. The delay is short enough that
+# a Lease can still be renewed within 10 s.
 RESEND_AFTER_S: Final = 4.0
 # This is the minimum interval between reloads of credentials that keep being rejected.
 RELOAD_INTERVAL_S: Final = 5.0
@@ -69,8 +69,8 @@ class Transport:
         """The number of requests sent, by verb and resource, such as `create pods/binding`."""
         self._client = client
         self._retired: ApiServerClient | None = None
-        # This client's connections may be dead: a read timed out on them, and no request has
-        # succeeded on them since.
+        # This holds a replaced client whose connections may be dead, because a read timed out on
+        # them and no request has succeeded on them since.
         self._suspect: ApiServerClient | None = None
         self._open_client = open_client
         self._renewing = asyncio.Lock()
@@ -228,20 +228,21 @@ class Transport:
             async with asyncio.timeout(RESEND_AFTER_S):
                 response = await client.open(method, path, **request)
         except TimeoutError:
-            # Concurrent requests time out together. Only the first one replaces the client.
+            # Concurrent requests tend to time out together, and only the first of them should
+            # replace the client.
             if self._client is client:
                 self._suspect = client
                 await self._replace_client(client.clone_with_new_connections())
             client, sent_s = self._client, time.monotonic()
             response = await client.open(method, path, **request)
         # A prompt response on a new connection shows that the old connections are dead. A slow
-        # response suggests that the server is overloaded, so they are kept.
+        # response suggests that the server is merely overloaded, so the old connections are kept.
         if self._suspect not in {None, client} and time.monotonic() < sent_s + RESEND_AFTER_S:
             await self._close_suspect()
         return client, response
 
     async def _close_suspect(self) -> None:
-        """Close the connections that stopped responding while new connections work."""
+        """Close the old connections, on which a read timed out although new connections work."""
         suspect, self._suspect = self._suspect, None
         if suspect is not None and not suspect.session.closed:
             _logger.warning(
@@ -251,7 +252,10 @@ class Transport:
             await suspect.close()
 
     async def _reload_credentials(self, rejected: ApiServerClient) -> None:
-        """Replace a client whose credentials were rejected, unless another request just did so."""
+        """Create a client with reloaded credentials after a 401, unless that was just done.
+
+        Another request may have replaced the rejected client already.
+        """
         async with self._renewing:
             if self._client is rejected and time.monotonic() >= self._next_renewal:
                 self._next_renewal = time.monotonic() + RELOAD_INTERVAL_S
@@ -265,7 +269,7 @@ class Transport:
                 await self._replace_client(client)
 
     async def _replace_client(self, successor: ApiServerClient) -> None:
-        """Switch to a new client. The old client stays open until the next switch.
+        """Switch to a new API server client, and keep the old client open until the next switch.
 
         This gives requests in flight time to finish.
         """

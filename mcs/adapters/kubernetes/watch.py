@@ -25,8 +25,8 @@ T = TypeVar("T", bound=Object)
 
 WATCH_TIMEOUT_S: Final = 290
 _IDLE_TIMEOUT_S: Final = 150.0
-# A watch without bookmarks is considered dead if the server has not ended it this long after its
-# timeout.
+# A watch that receives no bookmarks is considered dead if it is still open this long after the API
+# server should have ended it (`timeoutSeconds`).
 _TIMEOUT_GRACE_S: Final = 15.0
 
 
@@ -47,7 +47,7 @@ async def read_events(
     lines = LineSplitter()
     while True:
         try:
-            # This raises RuntimeError if mcs itself has closed the connection.
+            # `readany` raises RuntimeError if mcs itself has closed the connection.
             chunk = await content.readany()
         except (aiohttp.ClientError, OSError, RuntimeError) as error:
             raise from_connection_error(error, where) from error
@@ -68,7 +68,7 @@ class LineSplitter:
         self._partial_line: list[bytes] = []
 
     def feed(self, chunk: bytes) -> list[bytes]:
-        """Add a chunk, and return the non-empty lines that it completes, without newlines."""
+        """Add a chunk of bytes, and return each complete, non-empty line without its newline."""
         *completed, rest = chunk.split(b"\n")
         if not completed:
             self._partial_line.append(chunk)

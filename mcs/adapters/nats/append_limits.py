@@ -1,4 +1,4 @@
-"""Validation of an append before it is sent, shared by the NATS log and the in-memory log.
+"""Validation of messages before they are appended to the NATS log or the in-memory log.
 
 An append to DECISIONS can have several messages, which form one cycle. An append to OBSERVATIONS
 has exactly one message. Only the scheduler needs atomic batches, and the server allows only 50 open
@@ -26,7 +26,7 @@ _PREFIXES: Final = {"mcs.obs.": Stream.OBSERVATIONS, "mcs.dec.": Stream.DECISION
 
 
 def check_append(messages: Sequence[tuple[str, bytes]], max_payload: int = MAX_PAYLOAD) -> Stream:
-    """Validate the subjects and sizes of an append, and return the stream that it belongs to.
+    """Validate the subjects and sizes of messages to append, and return their stream.
 
     Raises:
         BadSubject: A subject has wildcards or belongs to no stream, or the messages belong to
@@ -35,10 +35,10 @@ def check_append(messages: Sequence[tuple[str, bytes]], max_payload: int = MAX_P
             bytes.
     """
     if not messages:
-        raise ValueError("an append needs at least one message")
+        raise ValueError("cannot append an empty list of messages to the log")
     streams = {get_stream_for_subject(subject) for subject, _ in messages}
     if len(streams) > 1:
-        raise BadSubject("all messages of an append must belong to the same stream")
+        raise BadSubject("cannot append messages to more than one stream in a single call")
     stream = streams.pop()
     max_messages = MAX_BATCH if stream is Stream.DECISIONS else 1
     if len(messages) > max_messages:

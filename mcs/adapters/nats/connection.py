@@ -33,14 +33,15 @@ _NO_RESPONDERS: Final = "503"
 # Timeouts on subjects with these prefixes indicate a problem with the NATS server. Other requests
 # go to agents or schedulers, which can be down for reasons of their own.
 _JETSTREAM_PREFIXES: Final = ("$JS.API", "mcs.obs", "mcs.dec")
-# Two timeouts within this period cause a switch to another server, even if other requests succeed
-# in between.
+# Two JetStream request timeouts within this period cause a switch to another NATS server, even if
+# other requests succeed in between.
 _TIMEOUT_WINDOW_S: Final = 30.0
 # This is the minimum interval between two switches to another server.
 _SWITCH_INTERVAL_S: Final = 10.0
 _NO_LEADER_ERROR: Final = b'"err_code":10008,'
 """The error code in the response of a server that knows no JetStream leader."""
-# Only this many bytes at the start of a response are searched for the error code.
+# To detect JetStream's "no leader" error cheaply, only this many bytes at the start of each
+# response are searched.
 _ERROR_SEARCH_BYTES: Final = 200
 Headers = dict[str, str]
 
@@ -68,19 +69,19 @@ class NatsConnection:
         self._closing = False
 
     async def subscribe_inbox(self) -> None:
-        """Subscribe to the inbox for replies. Call this once, after the client has connected."""
+        """Subscribe to the NATS subject for replies. Call this once after connecting."""
         self._inbox = self.client.new_inbox()
         await self.client.subscribe(f"{self._inbox}.*", cb=self._receive_reply)
         self.connected.set()
 
     @property
     def unavailable_reason(self) -> str:
-        """A message that says that NATS is unreachable, or an empty string while connected."""
+        """An error message while NATS is unreachable, or an empty string while connected."""
         return "" if self.connected.is_set() else f"NATS at {self.redacted_url} is unreachable"
 
     @property
     def fatal_reason(self) -> str:
-        """A message that says that the client has stopped reconnecting, or an empty string."""
+        """An error message if the client has stopped reconnecting, or else an empty string."""
         reconnecting = self.client._reconnection_task  # noqa: SLF001 (no public way)
         if (
             self._closing
@@ -192,7 +193,7 @@ class NatsConnection:
         return message
 
     async def _record_timeout(self, subject: str) -> None:
-        """Record an unanswered JetStream request, and switch servers on the second one.
+        """Record a JetStream request timeout, and switch NATS servers if it is the second one.
 
         Successful requests in between do not reset the count, because a server that has lost only
         one of its peers still responds to some requests.
@@ -206,7 +207,7 @@ class NatsConnection:
             self._timeouts[prefix] = now_s
 
     async def switch_server(self, reason: str) -> None:
-        """Reconnect to another NATS server, because this one may be cut off from its cluster.
+        """Reconnect to another NATS server, because the current one may have lost its peers.
 
         This does nothing if there is no other server or if the client switched recently. During an
         election, all servers are briefly without a leader, and switching would not help.
@@ -269,7 +270,8 @@ class NatsConnection:
     async def on_disconnected(self) -> None:
         """Fail the requests in flight and drop unsent data, because the connection broke."""
         self.disconnects += 1
-        # After reconnecting, nats-py would send any data that it had not written yet.
+        # Discard the unsent data, because nats-py would otherwise send it after reconnecting, when
+        # the caller has already given up.
         self.client._pending.clear()  # noqa: SLF001 (no public API; a test guards this)
         self.client._pending_data_size = 0  # noqa: SLF001 (as above)
         if not self._closing:
@@ -299,12 +301,12 @@ class NatsConnection:
 
 
 def _get_subject_prefix(subject: str) -> str:
-    """Return the first two tokens of a subject, which identify the API or the stream."""
+    """Return the first two tokens of a NATS subject, such as `$JS.API` or `mcs.obs`."""
     return ".".join(subject.split(".", 2)[:2])
 
 
 def get_status_code(message: Msg) -> str:
-    """Return the code of a status message from the server, or an empty string for other messages.
+    """Return the code of a NATS status message, such as 503, or "" for any other message.
 
     A stored message has the headers of its writer, who could forge a status header. Such a message
     is recognized by the sequence header that the server adds.

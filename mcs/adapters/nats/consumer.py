@@ -53,7 +53,7 @@ _PULL_EXPIRY_S: Final = 60.0
 
 
 class PullConsumer:
-    """An ephemeral JetStream pull consumer. It is discarded once it is `broken`.
+    """An ephemeral JetStream pull consumer, which a reader replaces after any failure.
 
     Args:
         connection: The connection to NATS.
@@ -132,18 +132,18 @@ class PullConsumer:
             subject=self._subject,
         )
 
-    async def pull(self, buffered: int, buffered_bytes: int) -> None:
+    async def pull(self, buffered_count: int, buffered_bytes: int) -> None:
         """Request as many messages as fit in the reader's buffer.
 
         Args:
-            buffered: The number of messages that the reader has buffered.
+            buffered_count: The number of messages that the reader has buffered.
             buffered_bytes: The total size of these messages.
         """
-        free_slots = WINDOW - buffered - self.pulls.outstanding
+        free_slots = WINDOW - buffered_count - self.pulls.outstanding
         # Wait until a full batch fits, to avoid sending many small requests.
         if (
             self.broken
-            or free_slots < min(_PULL, WINDOW - buffered)
+            or free_slots < min(_PULL, WINDOW - buffered_count)
             or buffered_bytes > _BUFFER_BYTES
         ):
             return
@@ -168,7 +168,7 @@ class PullConsumer:
                 self.stop(str(error))
 
     def stop(self, reason: str) -> None:
-        """Stop delivering messages. Only the first reason is kept in `broken`."""
+        """Stop delivering messages, and store the reason in `broken` unless already stopped."""
         if not self.broken:
             self.broken = reason
             self._on_change()
@@ -187,7 +187,7 @@ class PullConsumer:
 
     @property
     def caught_up(self) -> bool:
-        """Whether no message is pending and the server would deliver a new one immediately."""
+        """Whether the consumer has received all messages and has a pull request open for more."""
         return self.pending == 0 and self.pulls.confirmed > 0
 
     async def _receive(self, message: Msg) -> None:
@@ -220,8 +220,8 @@ class PullConsumer:
                 self.pulls.confirm()
                 self._receive_heartbeat(headers)
             case "404" | "408" | "409" if "Nats-Pending-Messages" in headers:
-                # The pull request has expired or reached its byte limit. Release its remaining
-                # messages, and wake the reader to send the next request.
+                # The pull request has expired or reached its byte limit. Stop expecting the
+                # messages that it did not deliver, and wake the reader to send the next request.
                 self.pulls.subtract(int(headers["Nats-Pending-Messages"]))
                 self._on_change()
             case status:
@@ -233,7 +233,8 @@ class PullConsumer:
             return
         last = int(headers.get("Nats-Last-Stream", self.position))
         if self._subject:
-            # No undelivered message up to this sequence matches the filter.
+            # The heartbeat shows that no undelivered message up to sequence `last` matches the
+            # subject filter, so the position can move past those messages.
             self.position = max(self.position, last)
             self._advance_verified()
         elif max(last, self.claimed_last) > self.position:

@@ -119,7 +119,7 @@ async def delete_consumer(connection: NatsConnection, stream: Stream, name: str)
 async def get_on_subject(
     connection: NatsConnection, stream: Stream, sequence: int, subject: str
 ) -> Stored | None:
-    """Return the message with a sequence if it is on `subject`, and None otherwise.
+    """Return message number `sequence` of a stream if its subject matches, or else None.
 
     This works for members that lack permission to read the whole stream. A result of None is always
     confirmed by the stream leader.
@@ -156,15 +156,16 @@ async def get_last_on_subject(
 async def _find_message(
     connection: NatsConnection, stream: Stream, subject: str, sequence: int | None
 ) -> Stored | None:
-    """Read the message with a sequence, or the last message on `subject`, through consumers.
+    """Read message `sequence`, or else the last one on `subject`, using temporary consumers.
 
     Any replica can prove that a message exists, but only the leader can prove that it does not.
     NATS puts a consumer on a random replica, so this creates consumers until one of them delivers
     the message or is on the leader.
     """
     for _ in range(_MAX_CONSUMERS):
-        # The leader is identified before the read. A server that becomes the leader afterwards may
-        # have received the message in between.
+        # Identify the stream leader before reading. If it were identified afterwards, a server
+        # could report the message as missing, then receive it and become the leader, and its
+        # outdated result would be trusted.
         info = await fetch_stream_info(connection, stream)
         if sequence is not None and not info.state.first_seq <= sequence <= info.state.last_seq:
             return None
@@ -182,8 +183,8 @@ async def _find_message(
         if info.is_leader(server):
             return None
     raise Unavailable(
-        f"cannot read from the leader of stream {stream}: NATS placed all {_MAX_CONSUMERS} "
-        "consumers on other servers"
+        f"cannot read from the leader of stream {stream}: in {_MAX_CONSUMERS} attempts, NATS "
+        "always created the consumer on another server"
     )
 
 
@@ -208,7 +209,8 @@ async def _pull_one(connection: NatsConnection, stream: Stream, name: str) -> Ms
 
     inbox = connection.client.new_inbox()
     endpoint = f"$JS.API.CONSUMER.MSG.NEXT.{stream}.{name}"
-    # A request with an expiry could time out on a slow server that has the message.
+    # Use `no_wait` instead of an expiry time. With an expiry, the pull request could time out on a
+    # slow server even though the message exists.
     request = {"batch": 1, "no_wait": True}
     subscription = await connection.subscribe(inbox, receive)
     try:

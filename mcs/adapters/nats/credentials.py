@@ -83,14 +83,16 @@ def read_tls(credentials: Credentials) -> ssl.SSLContext:
     return load_tls_context(credentials.tls_ca, credentials.tls_cert, credentials.tls_key)
 
 
-def read_member(certificate: str) -> NatsMember | None:
-    """Return the member that a certificate file identifies.
+def read_member(certificate_path: str) -> NatsMember | None:
+    """Return the NATS user (role and name) that a client certificate file identifies.
 
     The result is None if the path is empty or if `mcs nats` did not issue the certificate.
     """
-    if not certificate:
+    if not certificate_path:
         return None
-    names = get_alternative_names(x509.load_pem_x509_certificate(Path(certificate).read_bytes()))
+    names = get_alternative_names(
+        x509.load_pem_x509_certificate(Path(certificate_path).read_bytes())
+    )
     members = map(parse_member, names.get_values_for_type(x509.DNSName))
     return next(filter(None, members), None)
 

@@ -1,4 +1,4 @@
-"""The folder in which `mcs nats` keeps the CA, the server's files and the members' credentials.
+"""The folder in which `mcs nats` keeps the CA, the server's files and all client credentials.
 
 A member is an identity that can connect to NATS, such as the agent of a cluster, a scheduler or an
 operator. The folder has this layout:
@@ -64,7 +64,7 @@ from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import CA, CERTIFICATE, KEY
 from mcs.names import parse_cluster_name
 
-# Both lifetimes are the same as kubeadm's defaults.
+# The lifetimes of the CA and of the certificates are the same as kubeadm's defaults.
 CA_LIFETIME: Final = dt.timedelta(days=3650)
 CERTIFICATE_LIFETIME: Final = dt.timedelta(days=365)
 PORT: Final = 4222
@@ -75,7 +75,8 @@ _URL: Final = "url"
 _LOCAL_URL: Final = "local-url"
 _CONTEXT: Final = "context"
 _LOCK: Final = "lock"
-# This is the data folder of nats-server. It may exist first if it was restored from a backup.
+# nats-server stores its data in this subfolder. It may exist before any credentials do, if it was
+# restored from a backup.
 _DATA: Final = "data"
 _SECRET: Final = "secret.json"  # noqa: S105 (a file's name)
 _VALUES: Final = "values.json"
@@ -102,7 +103,7 @@ class FolderUpdate(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MemberLogin(msgspec.Struct, frozen=True, kw_only=True):
-    """The server URL and the credentials with which a member connects to NATS."""
+    """The server URL and the credentials with which a cluster, scheduler or person logs in."""
 
     url: str
     credentials: Credentials
@@ -117,7 +118,7 @@ class CredentialsFolder:
 
     @property
     def url(self) -> str:
-        """The URL at which members reach the NATS server."""
+        """The URL at which agents and schedulers reach the NATS server."""
         return (self.path / _URL).read_text().strip()
 
     @property
@@ -128,7 +129,10 @@ class CredentialsFolder:
 
     @property
     def tag(self) -> str:
-        """The server tag that shows that a server has loaded this folder's current member list."""
+        """The tag that a NATS server reports once it has loaded this folder's configuration.
+
+        The tag shows that the server has the current list of members.
+        """
         configuration = json.loads((self.server / CONFIGURATION_FILE).read_text())
         return str(configuration["server_tags"][0])
 
@@ -137,11 +141,11 @@ class CredentialsFolder:
         return (self.path / CA).exists()
 
     def get_member_path(self, member: NatsMember) -> Path:
-        """Return the subfolder that holds a member's credentials."""
+        """Return the subfolder that holds the credentials of one NATS user."""
         return self.path / f"{member.role}s" / member.name
 
     def get_login(self, member: NatsMember) -> MemberLogin:
-        """Return the URL and the credentials with which a member connects.
+        """Return the server URL and the credentials with which a NATS user connects.
 
         If `path` is itself the subfolder of a single member, that member's credentials are
         returned.
@@ -170,7 +174,7 @@ class CredentialsFolder:
         )
 
     def read_member_secret(self, member: NatsMember) -> Json:
-        """Return the Kubernetes Secret with the credentials of a member that runs in a cluster."""
+        """Return the Kubernetes Secret with the NATS credentials of an agent or a scheduler."""
         return msgspec.json.decode((self.get_member_path(member) / _SECRET).read_bytes(), type=Json)
 
     def read_server_secret(self) -> Json:
@@ -189,7 +193,7 @@ class CredentialsFolder:
         return msgspec.json.decode((self.server / _SECRET).read_bytes(), type=Json)
 
     def list_members(self) -> dict[NatsMember, x509.Certificate]:
-        """Return all members with their certificates.
+        """Return all NATS users that have credentials in this folder, with their certificates.
 
         Raises:
             BadSettings: A certificate cannot be read.
@@ -209,7 +213,7 @@ class CredentialsFolder:
         server_hosts: Sequence[str] = (),
         port: int = PORT,
     ) -> FolderUpdate:
-        """Add and remove members, renew certificates that are due, and write all derived files.
+        """Add and remove NATS users, renew due certificates, and rewrite the server's files.
 
         The first call also creates the CA.
 
@@ -259,7 +263,7 @@ class CredentialsFolder:
 
     @property
     def context(self) -> str:
-        """The kubeconfig context where `mcs install` put the server, or an empty string."""
+        """The kubeconfig context in which `mcs install` installed NATS, or an empty string."""
         file = self.path / _CONTEXT
         return file.read_text() if file.exists() else ""
 
@@ -312,7 +316,7 @@ class CredentialsFolder:
         return _CA_NAME in issuer
 
     def _check_owner(self) -> None:
-        """Raise `BadSettings` if this is an unrelated folder, whose files could be overwritten."""
+        """Raise `BadSettings` if mcs did not create this folder, to protect the files in it."""
         names = {entry.name for entry in self.path.iterdir()} if self.path.exists() else set()
         unrelated = sorted(names - {CA, _CA_KEY, _LOCK, _DATA})
         if unrelated and not self._is_managed_by_mcs():
@@ -323,7 +327,7 @@ class CredentialsFolder:
 
     @contextlib.contextmanager
     def _lock(self) -> Iterator[None]:
-        """Lock the folder, because concurrent updates would overwrite each other's member list."""
+        """Lock the folder, so that concurrent updates do not overwrite each other's NATS users."""
         self.path.mkdir(mode=0o700, parents=True, exist_ok=True)
         with (self.path / _LOCK).open("a") as file:
             fcntl.flock(file, fcntl.LOCK_EX)
@@ -376,8 +380,8 @@ class CredentialsFolder:
 
     def _issue(self, member: NatsMember, ca: KeyPair, now: dt.datetime) -> None:
         directory, old = self.get_member_path(member), self.list_members().get(member)
-        # A renewed certificate keeps the member's random ID. A member that was removed and added
-        # again gets a new ID, so that the server rejects its old certificate.
+        # A renewed certificate keeps the random ID of its NATS user. A user that was removed and
+        # added again gets a new ID, so that the server rejects the user's old certificate.
         id = _get_member_id(old) if old else secrets.token_hex(4)
         user = msgspec.structs.replace(member, id=id).user
         pair = issue_certificate(
@@ -391,7 +395,7 @@ class CredentialsFolder:
         _write_pair(directory, pair, ca)
 
     def _write_derived_files(self) -> bool:
-        """Write the files that depend on the member list, and return whether nats.conf changed."""
+        """Write the files that depend on the NATS users, and return whether nats.conf changed."""
         url, local = self.path / _URL, self.path / _LOCAL_URL
         for member in self.list_members():
             directory, uses_local_url = (
@@ -436,7 +440,7 @@ def _can_keep(
 
 
 def _get_member_id(certificate: x509.Certificate) -> str:
-    """Return a member's random ID, which is the first part of its certificate's user name."""
+    """Return the random ID at the start of the NATS user name in a client certificate."""
     return get_alternative_names(certificate).get_values_for_type(x509.DNSName)[0].partition(".")[0]
 
 

@@ -1,4 +1,4 @@
-"""The event log and request-reply between processes, over one NATS connection.
+"""The NATS implementation of the event log, and of request-reply between mcs processes.
 
 An append of one message is a publish that waits for its acknowledgement. An append of several
 messages is an atomic batch publish (NATS ADR-50). All messages of a batch are sent at once, the
@@ -107,7 +107,8 @@ async def connect(
     await guard.wait(attempt, timeout_s)
     if "tls" in options:
         client.read_tls = functools.partial(read_tls, credentials)
-    # Without shuffling, the client tries the other servers before the one that it just lost.
+    # Keep the list of NATS servers in order, so that a reconnecting client tries all other servers
+    # before the one that it just lost.
     client.options["dont_randomize"] = True
     if is_unauthenticated_remote(client):
         logger.warning(
@@ -157,7 +158,8 @@ class JetStream:
             raise await self._translate_append_error(ack.error, stream, expected_last)
         if ack.stream != stream:
             raise Uncertain(
-                f"the append to stream {stream} was acknowledged by stream {ack.stream!r}"
+                f"the append to stream {stream} was acknowledged by the wrong stream, "
+                f"{ack.stream!r}: check which stream is configured for its subjects"
             )
         return ack.seq
 
@@ -190,7 +192,7 @@ class JetStream:
         return (await fetch_stream_info(self.connection, stream)).idle_s
 
     async def get(self, stream: Stream, sequence: int, subject: str = "") -> Stored | None:
-        """Return the message with a sequence, or None if it is missing or on another subject."""
+        """Return message number `sequence`, or None if it is missing or on another subject."""
         if sequence <= 0:
             return None
         if subject:
@@ -220,11 +222,12 @@ class JetStream:
     async def answer(
         self, subject: str, reply: Callable[[str, bytes], Awaitable[bytes]]
     ) -> Callable[[], Awaitable[None]]:
-        """Handle requests on a subject with `reply`, and return a function that stops doing so."""
+        """Start handling requests on a subject with `reply`, and return a function to stop."""
         responder = Responder(self.connection, reply)
 
         async def stop() -> None:
-            # Drop the responder, because its handler keeps all state of a leader term in memory.
+            # Drop the reference to the responder. Its handler would otherwise keep in memory all
+            # the state that the process built up while it was the leader.
             self._responders.discard(responder)
             await responder.stop()
 
@@ -232,7 +235,8 @@ class JetStream:
         try:
             await responder.start(subject)
         except BaseException:
-            # The caller cannot stop a responder that has subscribed but failed to start.
+            # The responder may have subscribed before it failed. Stop it here, because the caller
+            # never receives the `stop` function.
             await stop()
             raise
         return stop
@@ -261,12 +265,14 @@ class JetStream:
                 elif number == last:
                     headers["Nats-Batch-Commit"] = "1"
                     reply = commit_reply
-                # If this fails, the commit was not sent, and the server stores nothing.
+                # If publishing fails, the batch's final (commit) message was not sent, so the
+                # server stores none of the batch.
                 await self.connection.publish(subject, data, reply=reply, headers=headers)
             ack = _decode_ack(await self.connection.wait_for_reply(commit_ack, messages[-1][0]))
             if ack.error is not None and first_ack.done():
                 first = first_ack.result()
-                # The acknowledgement of the first message has the real cause of the failed commit.
+                # If the server rejected the first message of the batch, that rejection explains the
+                # failure better than the error for the final (commit) message.
                 if first is not None and first.data:
                     return _decode_ack(first)
             return ack
@@ -283,8 +289,10 @@ class JetStream:
             last = (await fetch_stream_info(self.connection, stream)).state.last_seq
         except LogError:
             last = None
-        # A stream that ends too early has lost messages, unless a deposed leader sent the
-        # rejection. In that case, the present leader may have stored the messages.
+        # A rejection that reports a last sequence below the expected one normally means that the
+        # stream lost messages. But it may come from a former stream leader with outdated data,
+        # while the current leader has stored the messages. So the outcome is uncertain unless the
+        # current leader confirms the loss.
         if actual is not None and (last is None or last >= expected_last):
             return Uncertain(
                 f"{stream}: a server reports that the stream ends at {actual}, "
@@ -308,8 +316,8 @@ class _FirstConnectGuard:
         """Handle a background error of nats-py, during the first connection attempt or later."""
         if self._connection.connected.is_set() or self._connection.client.is_connected:
             await self._connection.on_error(error)
-        # Keep an error about the connection limit, because it is the cause of the errors that
-        # follow.
+        # Never overwrite a recorded "connection limit" error, because it is the cause of the errors
+        # that follow it.
         if _CONNECTION_LIMIT_ERROR not in str(self._last_error):
             self._last_error = error
         url = self._connection.redacted_url
@@ -324,7 +332,7 @@ class _FirstConnectGuard:
             )
             self._fatal.set_result(BadSettings(remedy))
         elif "authorization" in str(error).lower():
-            # nats-py has no exception class for this error, so the text is matched.
+            # nats-py has no exception class for this server error, so it is recognized by its text.
             remedy = (
                 f"NATS at {url} rejected the credentials: check them, or run `mcs nats add` to "
                 "add this cluster and reload the server"

@@ -39,42 +39,41 @@ _ZERO_TIME: Final = "0001-01-01T00:00:00Z"
 STREAM_NOT_FOUND: Final = 10059
 MESSAGE_NOT_FOUND: Final = 10037
 NOT_ENABLED_CODES: Final = frozenset({10076, 10039})
-# These codes mean that another append came first. The comments quote or summarize the server's
-# descriptions.
+# These JetStream error codes mean that the append lost a race with another append.
 REJECTED_CODES: Final = frozenset(
     {
-        10071,  # wrong last sequence: {seq}
-        10164,  # wrong last sequence, while another append with the same expectation is in flight
-        10201,  # an earlier copy of the batch is stored
+        10071,  # The stream's last sequence is not the expected one.
+        10164,  # Another append that expects the same last sequence is in flight.
+        10201,  # An earlier copy of this batch of messages is already stored.
     }
 )
 _TOO_LARGE: Final = frozenset({10054, 10097, 10199})
 _ATOMIC_DISABLED: Final = 10174
 _FULL: Final = frozenset(
     {
-        10002,  # resource limits exceeded for account
-        10023,  # insufficient resources
-        10047,  # insufficient storage resources
+        10002,  # The NATS account has exceeded its resource limits.
+        10023,  # The NATS server has insufficient resources.
+        10047,  # The NATS server has insufficient storage.
     }
 )
 _NOT_STORED: Final = frozenset(
     {
-        10028,  # insufficient memory resources
-        10039,  # JetStream not enabled for account
-        10076,  # JetStream not enabled
-        10109,  # sealed stream
-        10167,  # too many requests
-        10175,  # batch sequence missing
-        10176,  # batch incomplete
-        10177,  # unsupported header in a batch
-        10179,  # invalid batch id
-        10200,  # invalid batch commit
-        10210,  # too many batches in flight
+        10028,  # The NATS server has insufficient memory.
+        10039,  # JetStream is not enabled for the NATS account.
+        10076,  # JetStream is not enabled on the server.
+        10109,  # The JetStream stream is read-only ("sealed").
+        10167,  # The NATS server is receiving too many requests.
+        10175,  # A message of an atomic batch lacks its sequence header.
+        10176,  # The server did not receive all messages of an atomic batch.
+        10177,  # A message of an atomic batch has an unsupported header.
+        10179,  # The ID of an atomic batch is invalid.
+        10200,  # The commit header of an atomic batch is invalid.
+        10210,  # Too many atomic batches are in flight.
     }
 )
 
-# NATS servers wait at least four seconds for an unresponsive leader before they elect a new one.
-# Contact within the last three seconds therefore rules out a newer leader.
+# NATS servers wait at least four seconds for an unresponsive leader before they elect a new one. So
+# a leader that had contact with a majority in the last three seconds cannot have been replaced.
 _ELECTION_NS: Final = 3_000_000_000
 
 T = TypeVar("T", bound="ApiResponse")
@@ -187,11 +186,14 @@ class StreamInfoResponse(ApiResponse, frozen=True):
         return (parse_time_ns(self.ts) - parse_time_ns(self.state.last_ts)) / 1e9
 
     def is_leader(self, server: str) -> bool:
-        """Return whether a server leads the stream. An empty name means an unclustered server."""
+        """Return whether the named NATS server is the stream's leader.
+
+        An empty name means an unclustered server, which always is the leader.
+        """
         return not server or server == self.cluster.leader
 
     def has_caught_up(self, server: str, *, max_lag: int = 0) -> bool:
-        """Return whether the replica on a server is current, or lags by at most `max_lag`.
+        """Return whether a server's replica is up to date or at most `max_lag` operations behind.
 
         A replica that is new or was offline may serve readers while it is still catching up
         (observed with nats-server 2.15).
@@ -279,7 +281,8 @@ async def fetch_stream_info(
     if not response.cluster.has_quorum:
         await connection.switch_server("the server is cut off from its peers")
         raise Unavailable(f"stream {stream}: the responding NATS server is cut off from its peers")
-    # During an election, a follower or a leader that is still catching up may also respond.
+    # During a leader election, the response may come from a follower or from a new leader that is
+    # still catching up. Neither reports `leader_since`.
     if response.cluster.replicas and not response.cluster.leader_since:
         raise Unavailable(
             f"stream {stream}: the responding NATS server is not the established leader"
@@ -288,7 +291,7 @@ async def fetch_stream_info(
 
 
 def find_gap(state: StreamState, stream: Stream) -> LogLost | None:
-    """Return an error if a stream has fewer messages than its sequence range, or else None.
+    """Return a `LogLost` error if messages are missing in the middle of a stream, or else None.
 
     mcs removes messages only from the start of a stream. A server whose files were damaged while it
     was stopped may report sequences for messages that it does not have. This was observed with
@@ -317,7 +320,8 @@ async def get_last_from_replica(
     try:
         reply = await connection.request(f"$JS.API.DIRECT.GET.{stream}.{subject}")
     except NoResponders:
-        # If the cause is a missing stream, this call raises the more specific `NoStream`.
+        # A missing stream also causes `NoResponders`. In that case, `fetch_stream_info` raises the
+        # more specific `NoStream`.
         await fetch_stream_info(connection, stream)
         raise
     except Uncertain as error:
@@ -347,8 +351,9 @@ async def get_message(
     """
     if (message := await _request_message(connection, stream, query)) is not None:
         return message
-    # A deposed leader keeps responding until it notices the election, and this response does not
-    # name its sender. So confirm that an established leader responds, and repeat the request.
+    # "Not found" may come from a former stream leader, which keeps responding until it notices the
+    # election, and the response does not name its sender. So confirm that the stream has an
+    # established leader, and repeat the request.
     await fetch_stream_info(connection, stream)
     return await _request_message(connection, stream, query)
 
@@ -393,7 +398,10 @@ def to_append_error(error: ApiError, stream: Stream) -> LogError:
 
 
 def parse_last_sequence(error: ApiError) -> int | None:
-    """Extract the stream's last sequence from the text of error 10071, or return None."""
+    """Extract the stream's last sequence from a "wrong last sequence" error, or return None.
+
+    This is JetStream error 10071.
+    """
     match = re.search(r"(\d+)$", error.description)
     return int(match[1]) if match else None
 

@@ -44,8 +44,8 @@ _NO_STORE: Final = (
 _CHUNK_BYTES: Final = 128 * 1024
 # This zlib level is ten times as fast as level 9, and its output is a third larger.
 _ZLIB_LEVEL: Final = 1
-# Chunks without metadata are purged only after this time, because newer ones may belong to a save
-# in progress.
+# Snapshot chunks without a metadata message are purged only at this age, because newer chunks may
+# belong to an upload in progress.
 _ORPHAN_AGE_NS: Final = 600 * 1_000_000_000
 
 
@@ -136,7 +136,7 @@ class JetStreamSnapshots:
             await self._purge(CHUNK_PREFIX + meta.nuid)
 
     async def _purge_orphans(self, saved: str) -> None:
-        """Purge old chunks that have no metadata because their save was interrupted.
+        """Delete old snapshot chunks that an interrupted upload left without a metadata message.
 
         `saved` names the snapshot that was just saved. Its timestamp serves as the current time, so
         that only the server's clock is used.
@@ -218,4 +218,7 @@ def _raise_for_error(error: ApiError | None) -> None:
         return
     if error.err_code == STREAM_NOT_FOUND:
         raise Unavailable(_NO_STORE)
-    raise Unavailable(f"{STREAM}: {error.description} ({error.err_code})")
+    raise Unavailable(
+        f"a request to the snapshot store {STREAM} failed: {error.description} "
+        f"(JetStream error {error.err_code})"
+    )

@@ -12,12 +12,13 @@ from collections import deque
 
 
 class PullRequests:
-    """The open pull requests of one JetStream consumer, counted in messages."""
+    """A count of the messages that a JetStream consumer has requested but not yet received."""
 
     def __init__(self) -> None:
         self.confirmed = 0
         """The number of messages still due from requests that the server has received."""
-        # These are the batch sizes of the requests that may not have arrived yet, oldest first.
+        # These are the batch sizes of the pull requests that the server may not have received yet,
+        # oldest first.
         self._unconfirmed: deque[int] = deque()
 
     @property
@@ -35,8 +36,9 @@ class PullRequests:
             self.confirmed = self._unconfirmed.popleft()
 
     def subtract(self, count: int = 1) -> None:
-        """Deduct messages that arrived, or that an ended request will never deliver."""
-        # This is the fast path, which almost every message takes.
+        """Reduce the number of outstanding messages, after they arrived or their request ended."""
+        # Almost every message belongs to a pull request that is already confirmed, so handle that
+        # case first.
         if count <= self.confirmed:
             self.confirmed -= count
             return

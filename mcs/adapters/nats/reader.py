@@ -56,7 +56,7 @@ _MAX_BACKOFF_S: Final = 2.0
 
 
 class _IncompleteReplicaError(Unavailable):
-    """An error that means that NATS put a consumer on a replica that is still catching up."""
+    """An error raised when NATS creates a consumer on a replica that is still catching up."""
 
 
 class JetStreamReader:
@@ -74,18 +74,19 @@ class JetStreamReader:
         self._buffer: deque[Stored] = deque()
         self._buffer_bytes = 0
         self._position = after
-        # This carries `PullConsumer.verified` over from one consumer to the next.
+        # The reader has verified that it missed no message up to this sequence. The value is passed
+        # on whenever the consumer is replaced.
         self._verified = after
         self._identity: str | None = None
         self._newest: Stored | None = None
         self._gap_at: int | None = None
-        # These are the consumer's position and the leader's last sequence at the previous
-        # comparison.
+        # These are the consumer's position and the stream leader's last sequence at the previous
+        # call of `_compare_with_leader`.
         self._compared_position, self._leader_last = -1, 0
         self._consumer: PullConsumer | None = None
         # This event wakes up a pending call to `next`.
         self._readable = asyncio.Event()
-        # This event wakes up the background task.
+        # This event wakes up the background task that manages the consumer.
         self._changed = asyncio.Event()
         self._failure: BaseException | None = None
         self._connection.on_change.append(self._changed.set)
@@ -94,7 +95,7 @@ class JetStreamReader:
 
     @property
     def position(self) -> int:
-        """The sequence up to which all matching messages have been returned."""
+        """The sequence up to which the reader has returned all messages that match its filter."""
         if self._buffer:
             return self._buffer[0].sequence - 1
         if not self._subject:
@@ -124,7 +125,7 @@ class JetStreamReader:
             await consumer.pull(len(self._buffer) - count, self._buffer_bytes - taken_bytes)
         # There must be no await below this point, so that a cancelled call never loses messages.
         if not self._buffer:
-            # The reader was closed during the pull.
+            # The buffer can be empty only if the reader was closed while `pull` was awaited.
             assert self._failure is not None
             raise self._failure
         taken = [self._buffer.popleft() for _ in range(count)]
@@ -133,7 +134,7 @@ class JetStreamReader:
 
     @property
     def closed(self) -> bool:
-        """Whether the reader has stopped, because it was closed or the log is lost."""
+        """Whether the reader has stopped, because it was closed or the log has lost messages."""
         return self._task.done()
 
     async def close(self) -> None:
@@ -146,7 +147,7 @@ class JetStreamReader:
         await asyncio.wait([self._task])
 
     async def _count_verified(self, limit: int) -> int:
-        """Return how many buffered messages are proven to have no missing message before them."""
+        """Return how many buffered messages can be returned without risk of skipping a message."""
         consumer = self._consumer
         if not self._subject:
             return min(limit, len(self._buffer))
@@ -173,7 +174,7 @@ class JetStreamReader:
         self._readable.set()
 
     async def _run(self) -> None:
-        """Create and replace consumers until the reader is closed or the log is lost."""
+        """Keep a JetStream consumer running until the reader is closed or detects lost messages."""
         backoff_s, last_loss, last_warning = _FIRST_BACKOFF_S, "", ""
         while self._failure is None:
             try:
@@ -183,14 +184,15 @@ class JetStreamReader:
                 backoff_s, last_loss = _FIRST_BACKOFF_S, ""
                 await self._watch(consumer)
             except LogLost as error:
-                # A server that has just started may report outdated data, so the same error must
-                # occur twice in a row.
+                # A NATS server that has just started may report outdated data. So the reader fails
+                # only if the same loss of messages is reported twice in a row.
                 if str(error) == last_loss:
                     self._fail(error)
                 last_loss = str(error)
                 await asyncio.sleep(_CONFIRM_LOSS_S)
             except _IncompleteReplicaError as error:
-                # The next consumer gets a random server again, so a longer wait would not help.
+                # NATS creates each consumer on a random replica, so retry soon. A longer back-off
+                # would not improve the chance of getting an up-to-date replica.
                 logger.info("cannot read stream %s: %s; trying another server", self._stream, error)
                 await asyncio.sleep(_FIRST_BACKOFF_S)
             except LogError as error:
@@ -217,7 +219,7 @@ class JetStreamReader:
         return True
 
     async def _open_consumer(self) -> PullConsumer:
-        """Create a consumer at the position, check the stream, and send the first pull request."""
+        """Create a consumer at the read position, validate the stream, and request messages."""
         consumer = PullConsumer(
             self._connection,
             self._stream,
@@ -229,14 +231,15 @@ class JetStreamReader:
         )
         try:
             await consumer.open()
-            # Check after opening the consumer. Any earlier message that the stream has now was also
-            # there when the consumer was created.
+            # Validate the stream only after the consumer exists. If the stream still has the older
+            # messages now, then it also had them when the consumer was created.
             await self._check_stream(consumer)
         except BaseException:
             await consumer.close()
             raise
         self._consumer = consumer
-        # Wake up `next`, because the check may have verified messages in the buffer.
+        # Wake up a pending `next` call, because validating the stream may have made buffered
+        # messages safe to return.
         self._readable.set()
         await consumer.pull(len(self._buffer), self._buffer_bytes)
         return consumer
@@ -252,7 +255,8 @@ class JetStreamReader:
         if info.state.last_seq < self._position:
             last = info.state.last_seq
             raise LogLost(
-                f"{self._stream} ends at {last}, before position {self._position}; {LOST}"
+                f"stream {self._stream} ends at sequence {last}, but the reader has already "
+                f"reached sequence {self._position}; {LOST}"
             )
         if not info.has_caught_up(consumer.server, max_lag=_MAX_LAG):
             raise _IncompleteReplicaError(
@@ -265,7 +269,7 @@ class JetStreamReader:
         consumer.claimed_last = info.state.last_seq if find_gap(info.state, self._stream) else 0
 
     async def _watch(self, consumer: PullConsumer) -> None:
-        """Keep sending pull requests and monitor the consumer, until it breaks."""
+        """Keep requesting messages and monitoring the consumer, until the consumer fails."""
         received, idle_checks = -1, 0
         now_s = asyncio.get_running_loop().time
         compare_s = now_s() + _COMPARE_S
@@ -310,7 +314,7 @@ class JetStreamReader:
             self._leader_last = info.state.last_seq
 
     async def _check_gap(self, consumer: PullConsumer) -> None:
-        """Fail when the leader has skipped the same position twice.
+        """Handle a gap in the delivered sequences, failing if the stream leader shows it twice.
 
         The first gap may be a message that was lost in transit. A gap on a follower only shows
         that this follower's copy is damaged.
@@ -338,7 +342,8 @@ class JetStreamReader:
             info = await fetch_stream_info(self._connection, self._stream)
             self._check_first(info.state.first_seq, consumer.verified)
         except LogError as error:
-            # The next consumer starts with a full check of the stream.
+            # Stopping the consumer is enough, because the reader validates the whole stream again
+            # when it creates a replacement.
             consumer.stop(str(error))
             if isinstance(error, LogLost):
                 self._fail(error)
@@ -366,15 +371,16 @@ class JetStreamReader:
     def _check_first(self, first: int, position: int) -> None:
         if first > position + 1:
             raise LogLost(
-                f"{self._stream} begins at {first}, but the reader needs message {position + 1}"
+                f"stream {self._stream} was trimmed and begins at message {first}, but the reader "
+                f"needs message {position + 1}"
             )
 
     async def _close_consumer(self) -> None:
         consumer, self._consumer = self._consumer, None
         if consumer is None:
             return
-        # With a filter, the consumer's position can be past its last message, because no later
-        # message matched.
+        # With a subject filter, the consumer's position can be past the last message that it
+        # delivered, because the later messages did not match.
         self._position = max(self._position, consumer.position)
         self._verified = consumer.verified if self._subject else self._position
         await consumer.close()

@@ -59,12 +59,13 @@ class Responder:
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def start(self, subject: str) -> None:
-        """Subscribe to a subject, and wait until the server delivers its requests here.
+        """Subscribe to a subject, and wait until the NATS server has confirmed the subscription.
 
         Raises:
             Unavailable: The server did not confirm the subscription.
         """
-        # Requests arrive on the first subject if NATS has no accounts, and on the second if it has.
+        # Requests arrive on `subject` itself if the NATS server has no accounts configured. With
+        # accounts, they arrive on `subjects.incoming(subject)`.
         for variant in (subject, subjects.incoming(subject)):
             subscription = await self._connection.subscribe(variant, self._receive)
             self._subscriptions.append(subscription)
@@ -97,7 +98,9 @@ class Responder:
         try:
             data, headers = await self._handler(subject, message.data), None
         except Exception as error:  # noqa: BLE001 (reported to the requester)
-            logger.warning("request on %s failed: %s", subject, type(error).__name__)
+            logger.warning(
+                "handling a request on subject %s failed: %s", subject, type(error).__name__
+            )
             data, headers = b"", {_ERROR: f"the request failed: {type(error).__name__}"}
         await self._reply(message.reply, data, headers)
 

@@ -37,8 +37,8 @@ MIN_SERVER: Final = (2, 12)
 _CONSUMERS: Final = "consumer_limits"
 _METADATA_IDENTITY: Final = f"metadata.{IDENTITY_KEY}"
 _NAME_IN_USE: Final = 10058
-# This is the smallest window that the server allows. mcs sets no message IDs, so it does not need
-# deduplication.
+# This is the smallest deduplication window that JetStream allows. mcs sets no message IDs, so it
+# does not need deduplication.
 _DUPLICATE_WINDOW_NS: Final = 100_000_000
 
 Config = dict[str, object]
@@ -47,8 +47,8 @@ _COMMON_CONFIG: Final[Config] = {
     "storage": "file",
     "retention": "limits",
     "discard": "new",
-    # There is no size limit, because each server would reserve that much storage. Instead, the
-    # scheduler trims the log and keeps only a few snapshots.
+    # The streams have no size limit, because each NATS server would reserve storage for the full
+    # limit. Instead, the scheduler trims the log and keeps only a few snapshots.
     "max_msgs": -1,
     "max_bytes": -1,
     "max_age": 0,
@@ -68,7 +68,7 @@ _LOG_CONFIG: Final = _COMMON_CONFIG | {
 _SNAPSHOTS_CONFIG: Final = _COMMON_CONFIG | {
     "max_msg_size": -1,
     "deny_delete": False,
-    # An object store replaces the metadata of an object with a rollup.
+    # A NATS object store uses the rollup header to replace an object's previous metadata message.
     "allow_rollup_hdrs": True,
     "subjects": [CHUNK_PREFIX + ">", METADATA_PREFIX + ">"],
 }
@@ -83,7 +83,7 @@ _UNSAFE_FIELDS: Final = {"storage", "retention", "sealed", "allow_msg_ttl"}
 
 
 class ConfigDifference(msgspec.Struct, frozen=True, kw_only=True):
-    """A field of a stream's configuration that differs from what mcs needs.
+    """A field of a JetStream stream's configuration that differs from what mcs needs.
 
     Attributes:
         field: The name of the field.
@@ -102,7 +102,7 @@ class ConfigDifference(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class AppliedStream(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of creating or validating one stream.
+    """The result of creating or validating one JetStream stream.
 
     Attributes:
         stream: The name of the stream, or the name of the bucket for the object store.
@@ -118,12 +118,12 @@ class AppliedStream(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def correct(self) -> bool:
-        """Whether the stream has no uncorrected differences."""
+        """Whether the stream's configuration now matches what mcs requires."""
         return all(difference.applied for difference in self.differences)
 
 
 class AppliedStreams(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of `apply_streams` for both streams and the object store."""
+    """The result of creating or validating both log streams and the snapshot store."""
 
     server_version: str
     streams: tuple[AppliedStream, ...]
@@ -131,7 +131,7 @@ class AppliedStreams(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def correct(self) -> bool:
-        """Whether no stream has uncorrected differences."""
+        """Whether the configurations of all streams now match what mcs requires."""
         return all(stream.correct for stream in (*self.streams, self.snapshots))
 
 
@@ -170,7 +170,9 @@ async def apply_streams(
 
 
 async def compare_streams(log: JetStream) -> dict[str, tuple[ConfigDifference, ...] | None]:
-    """Return how each stream differs from the required configuration, or None if it is missing.
+    """Compare the configuration of each JetStream stream with the one that mcs requires.
+
+    The value for a missing stream is None.
 
     Any number of replicas is accepted.
 

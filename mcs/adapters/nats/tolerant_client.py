@@ -57,7 +57,7 @@ class _PromptTransport(TcpTransport):
         self.abort_soon()
 
     async def wait_closed(self) -> None:
-        """Wait until the transport is closed, ignoring the cancellation of other waiters.
+        """Wait until the transport is closed, even if another task that waits is cancelled.
 
         All waiters share one future, so cancelling any of them raises `CancelledError` in all.
         """

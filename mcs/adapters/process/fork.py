@@ -34,8 +34,8 @@ class ProcessFork:
         read_fd, write_fd = os.pipe()
         child_pid = os.fork()
         if not child_pid:
-            # The child closes its copy of the read end, so that writing fails if the parent is
-            # killed. Otherwise the child would block forever on a full pipe.
+            # The child closes its copy of the pipe's read end, so that writing fails if the parent
+            # is killed. Otherwise the child would block forever on a full pipe.
             os.close(read_fd)
             _run_in_child(work, write_fd)
         os.close(write_fd)
@@ -47,7 +47,7 @@ class ProcessFork:
 
 
 def _run_in_child(work: Callable[[], bytes], write_fd: int) -> None:
-    """Run `work` in the child process, write its result to the pipe, and exit."""
+    """Run `work` in the forked child, write its result to the pipe to the parent, and exit."""
     status = 1
     try:
         # Drop the inherited signal handling. The wakeup file descriptor is shared with the parent,
@@ -93,7 +93,7 @@ async def _read_result(child_pid: int, read_fd: int) -> bytes:
 
 
 def _clean_up(child_pid: int, read_fd: int, result: asyncio.Future[bytes]) -> None:
-    """Close the pipe, and kill the child process if the task that awaits it was cancelled."""
+    """Close the pipe from the forked child, and kill the child if the caller was cancelled."""
     if result.cancelled():
         os.kill(child_pid, signal.SIGKILL)
         _reap(child_pid)

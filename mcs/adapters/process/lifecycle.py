@@ -86,7 +86,7 @@ def freeze_gc() -> None:
 
 
 class _PlainFormatter(logging.Formatter):
-    """A formatter that writes each record as a line of plain text."""
+    """A formatter that writes each logging record as a line of plain text."""
 
     def __init__(self, process_name: str) -> None:
         super().__init__()

@@ -28,7 +28,10 @@ class LogRateLimit(logging.Filter):
         self._windows: dict[tuple[str, int], tuple[float, int]] = {}
 
     def filter(self, record: logging.LogRecord) -> bool:
-        """Return whether to write the record. Its message may be truncated or annotated."""
+        """Return whether to write a logging record, whose message this filter may modify.
+
+        A long message is truncated, and a message after dropped lines reports their number.
+        """
         if record.levelno < logging.WARNING:
             return True
         location = record.pathname, record.lineno

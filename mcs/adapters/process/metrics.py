@@ -48,8 +48,8 @@ if TYPE_CHECKING:
 
 _BUCKETS: Final = (0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0)
 _WRITE_VERBS: Final = ("create", "patch", "delete")
-# An idle scheduler appends a heartbeat seconds after its last read, so a heartbeat must not count
-# as a cycle.
+# An idle scheduler appends a heartbeat several seconds after it last read observations. Timing that
+# append as a cycle would distort the cycle duration metric.
 _HEARTBEAT: Final = "scheduler.heartbeat"
 # This maps each counter in `mcs.runtime.counters` to its metric name, label and help text.
 _SERVICE_COUNTERS: Final = {
@@ -216,19 +216,19 @@ class _MeteredLog:
         return sequence
 
     async def read(self, stream: Stream, *, after: int = 0, subject: str = "") -> Reader:
-        """Return a reader for a stream. Reads of observations start the cycle timer."""
+        """Return a reader for a stream. Reading observations starts timing a scheduler cycle."""
         reader = await self._log.read(stream, after=after, subject=subject)
         if stream is Stream.DECISIONS:
             return reader
         return cast("Reader", _MeteredReader(reader, self))
 
     def start_cycle_timer(self) -> None:
-        """Start timing a cycle, which ends when the next decisions are stored."""
+        """Start timing a scheduler cycle, which ends when the next decisions are stored."""
         self._observed_s = self._clock.monotonic()
 
 
 class _MeteredReader:
-    """A wrapper around a `Reader` of observations that starts the cycle timer."""
+    """A wrapper around a `Reader` of observations that starts timing a scheduler cycle."""
 
     def __init__(self, reader: Reader, log: _MeteredLog) -> None:
         self._reader = reader
@@ -238,7 +238,7 @@ class _MeteredReader:
         return getattr(self._reader, name)
 
     async def next(self, *, limit: int = 1000, timeout_s: float | None = None) -> list[Stored]:
-        """Return the next messages, and start the cycle timer if there are any."""
+        """Return the next messages, and start timing a scheduler cycle if there are any."""
         messages = await self._reader.next(limit=limit, timeout_s=timeout_s)
         if messages:
             self._log.start_cycle_timer()
@@ -293,7 +293,7 @@ def register_controller_metrics(
 
 
 def register_log_size_metrics(
-    used: Callable[[], Mapping[Stream, int]], limit: int, registry: CollectorRegistry
+    used_bytes: Callable[[], Mapping[Stream, int]], limit: int, registry: CollectorRegistry
 ) -> None:
     """Register gauges for the disk usage of each stream and for their combined limit."""
 
@@ -303,7 +303,7 @@ def register_log_size_metrics(
         family = GaugeMetricFamily(
             "mcs_log_bytes", "Disk usage of a stream in bytes", labels=["stream"]
         )
-        for stream, size in sorted(used().items()):
+        for stream, size in sorted(used_bytes().items()):
             family.add_metric([stream], size)
         yield family
 
@@ -341,6 +341,7 @@ def _collect_state_metrics(state: State, now_s: float) -> Iterator[Metric]:
     )
     for name, member in sorted(state.membership.members.items()):
         if not member.removed:
-            # The state's clock stops at the newest observation, so add the time since then.
+            # Time in the scheduler's state advances only with observations, so add the time that
+            # has passed since the newest observation (`lag_s`).
             age.add_metric([name], (state.elapsed_ms - member.last_seen_ms) / 1000 + lag_s)
     yield age

@@ -33,7 +33,7 @@ class HpkeSealing:
         return base64.b64encode(self._private.public_key().public_bytes_raw()).decode()
 
     def seal(self, data: bytes, key: str, context: bytes) -> bytes:
-        """Encrypt data for the owner of a public key, and bind it to a context.
+        """Encrypt data for the owner of a public key. Decryption requires the same `context`.
 
         Raises:
             BadSeal: `key` is not a valid public key.
@@ -47,7 +47,7 @@ class HpkeSealing:
         return _SUITE.encrypt(data, public, info=context)
 
     def open(self, sealed: bytes, context: bytes) -> bytes:
-        """Decrypt data that was encrypted for the current key pair with the same context.
+        """Decrypt data that `seal` encrypted for the current public key with the same `context`.
 
         Raises:
             BadSeal: The key or the context does not match, or the data was modified.

@@ -1,1 +1,1 @@
-"""Control requests from the scheduler to agents, with the sending and the receiving side."""
+"""Requests that the scheduler sends to agents outside the log, with senders and handlers."""

@@ -1,4 +1,4 @@
-"""Delivery of start time forecasts for waiting pods from the scheduler to each source cluster.
+"""Delivery of estimated start times of waiting pods from the scheduler to source clusters.
 
 Forecasts are only shown to users, so they are not stored in the log. A lost message is not resent,
 because the next one follows soon.
@@ -28,7 +28,7 @@ _logger = logging.getLogger(__name__)
 
 
 async def send_forecasts(requests: Requests, cluster: str, forecasts: Forecasts) -> None:
-    """Send forecasts to the agent of a source cluster, ignoring delivery failures.
+    """Send estimated pod start times to the agent of a source cluster, ignoring failures.
 
     Agents of older versions do not subscribe to forecasts.
     """
@@ -42,7 +42,7 @@ async def send_forecasts(requests: Requests, cluster: str, forecasts: Forecasts)
 async def receive_forecasts(
     requests: Requests, cluster: str, on_forecasts: Callable[[Forecasts], None]
 ) -> None:
-    """Pass the forecasts that a scheduler sends to `on_forecasts`, until cancelled.
+    """Call `on_forecasts` with the pod start times that a scheduler estimates, until cancelled.
 
     Raises:
         Unavailable: There is no connection to NATS.

@@ -1,4 +1,4 @@
-"""A server for the control requests that other agents and schedulers send on one topic."""
+"""A server for one type of NATS request that an agent receives from schedulers or agents."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ The handler must return only data that the sender is allowed to see.
 async def serve_requests(
     requests: Requests, cluster: str, topic: str, reply: RequestHandler
 ) -> None:
-    """Respond with `reply` to all requests to `cluster` on `topic`, until cancelled.
+    """Handle a cluster's incoming requests on one topic by calling `reply`, until cancelled.
 
     Raises:
         Unavailable: There is no connection to NATS.

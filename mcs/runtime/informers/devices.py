@@ -29,10 +29,11 @@ from mcs.runtime.informers.informer import Informer
 from mcs.runtime.informers.nodes import NodeInformer
 from mcs.runtime.informers.pods import PodInformer
 
-# The delay before the next probe if the device API is missing or the agent may not read it.
+# The delay before checking the DRA API again, if it is missing or the agent may not read it.
 API_PROBE_INTERVAL_S: Final = 60.0
 RETRY_S: Final = 1.0
-# The minimum interval between two counts, because each count processes all devices.
+# The minimum interval between two recounts of the DRA devices, because each recount processes all
+# devices.
 RECOUNT_INTERVAL_S: Final = 0.5
 
 T = TypeVar("T", bound=Object)
@@ -58,7 +59,8 @@ class DeviceInformer:
         self._nodes = nodes
         self._pods = pods
         self._changed = asyncio.Event()
-        # The cached device offers. None means that they must be recomputed.
+        # The cached devices that ResourceSlices offer, classified by DeviceClass. None means that
+        # they must be recomputed.
         self._offers: Mapping[DeviceId, ClassifiedDevice] | None = None
         self._classes = self._create_informer(
             DEVICE_CLASSES, parse_device_class, self._invalidate_offers
@@ -98,7 +100,8 @@ class DeviceInformer:
             for kind in DEVICE_KINDS:
                 await self._cluster.list(kind, fields="metadata.name=none")
         except (NotFound, Forbidden):
-            # Kubernetes is too old, or an administrator has not granted the RBAC permission.
+            # The DRA API is unavailable, because Kubernetes is too old or the agent lacks the RBAC
+            # permission. Do not make the other controllers wait for it.
             self.synced.set()
             return API_PROBE_INTERVAL_S
         except ClusterError as error:

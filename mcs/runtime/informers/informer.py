@@ -55,7 +55,7 @@ class Informer(Generic[T, V]):
         await self._reflector.run()
 
     def replace(self, items: Sequence[Any]) -> None:
-        """Replace the cache with a full list, whose items `_to_entry` has already transformed."""
+        """Replace the cache with the result of a list request, already converted by `_to_entry`."""
         listed = dict(items)
         cached = [
             (namespace, name) for namespace, by_name in self.objects.items() for name in by_name

@@ -19,7 +19,8 @@ def skip_object_on_error(kind: Kind[Any], item: Metadata) -> Iterator[None]:
     try:
         yield
     except Exception:
-        # Users control the content of objects, so no content may crash the agent (invariant I8).
+        # Users control the content of Kubernetes objects, so a bad object must never crash the
+        # agent (invariant I8 in docs/architecture.md).
         COUNTERS["objects_skipped", kind.plural] += 1
         name = f"{item.namespace}/{item.name}".lstrip("/")
         _logger.exception("%s %s is skipped: unexpected error, a bug in mcs", kind.name, name)

@@ -1,4 +1,4 @@
-"""A namespace informer, with which the executor checks whether a namespace accepts delegates."""
+"""A namespace informer, with which the agent checks whether a namespace accepts delegates."""
 
 from __future__ import annotations
 

@@ -29,7 +29,7 @@ _OPTED_IN: Final = f"{NAMESPACE_LABEL}={NAMESPACE_ENABLED}"
 
 
 class ObjectInformer:
-    """A cache of the objects that delegates can depend on, such as ServiceAccounts and claims.
+    """A cache of the objects that delegates can depend on, such as ServiceAccounts and PVCs.
 
     All namespaces are watched, so that the objects of a namespace are already cached when mcs is
     enabled for it.
@@ -56,24 +56,27 @@ class ObjectInformer:
                 yield from by_name.values()
 
     def get_values(self, kind: Kind[Any]) -> dict[str, str] | None:
-        """Return the values of a cluster-scoped kind by name, or None until it has been listed."""
+        """Return the placement-relevant properties of each object of a cluster-scoped kind.
+
+        The keys are the object names. The result is None until the kind has been listed.
+        """
         informer = self._informers[REPORTED_KINDS.index(kind)]
         if not informer.synced.is_set():
             return None
         return {name: item.value for name, item in informer.objects.get("", {}).items()}
 
     def add_event_handler(self, handler: ObjectHandler) -> None:
-        """Call `handler` for every future change of an object."""
+        """Call `handler` for every future change of an object that delegates can depend on."""
         self._handlers.append(handler)
 
     async def run(self) -> None:
-        """List and watch all kinds until cancelled."""
+        """List and watch all kinds of objects that delegates can depend on, until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             for informer in self._informers:
                 tasks.create_task(informer.run())
 
     async def wait_until_synced(self) -> None:
-        """Wait until every kind has been listed once."""
+        """Wait until the initial list of every watched kind has been cached."""
         for informer in self._informers:
             await informer.synced.wait()
 

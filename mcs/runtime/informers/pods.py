@@ -40,7 +40,7 @@ from mcs.runtime.pod_writes import get_pod_key
 
 
 class PodEvent(NamedTuple):
-    """A change of a proxy, a delegate or a foreign pod.
+    """A change of a proxy, a delegate, or a foreign pod (any other pod for a virtual node).
 
     A local pod counts as a delegate. When it is placed, `before` is its last state as a proxy.
 
@@ -76,14 +76,15 @@ UnelectedHandler = Callable[[Pod], None]
 It is called whenever such a pod is listed or modified.
 """
 
-# The placeholder for the deletionTimestamp of a pod that was deleted without ever showing one.
+# This placeholder is used as the deletionTimestamp of a pod that the API server removed without
+# ever setting that field.
 _UNSEEN_DELETION: Final = "unseen"
 
 _logger = logging.getLogger(__name__)
 
 
 class ClassifiedPod(NamedTuple):
-    """A proxy, delegate or foreign pod, with the role and owner parsed from its metadata."""
+    """A cached pod with its role, such as proxy or delegate, and a delegate's placement."""
 
     role: PodRole
     owner: DelegateOwner | None
@@ -91,7 +92,7 @@ class ClassifiedPod(NamedTuple):
 
     @property
     def key(self) -> str:
-        """The pod's key in its table: the placement id for a delegate, and otherwise the uid."""
+        """The pod's key in the cache: the placement ID for a delegate, and otherwise the UID."""
         return self.owner.placement if self.owner else self.pod.metadata.uid
 
 
@@ -135,7 +136,7 @@ class PodInformer:
             PodRole.LOCAL: self.delegates,
             PodRole.FOREIGN: self.foreign,
         }
-        # An index of all pods in these tables by uid.
+        # An index by UID of all pods in `proxies`, `delegates` and `foreign`.
         self._by_uid: dict[str, ClassifiedPod] = {}
         self._handlers: list[PodEventHandler] = []
         self._usage_handlers: list[UsageHandler] = []
@@ -143,15 +144,15 @@ class PodInformer:
         self._reflector = Reflector(cluster, PODS.keeping(self._transform_or_skip), clock, self)
 
     def add_event_handler(self, handler: PodEventHandler) -> None:
-        """Call `handler` for every future change of a proxy, a delegate or a foreign pod."""
+        """Call `handler` for every future change of a proxy, delegate or `PodRole.FOREIGN` pod."""
         self._handlers.append(handler)
 
     def add_usage_handler(self, handler: UsageHandler) -> None:
-        """Call `handler` for every future change in the resource usage of an ordinary pod."""
+        """Call `handler` whenever the resource usage of a pod that mcs does not manage changes."""
         self._usage_handlers.append(handler)
 
     def add_unelected_handler(self, handler: UnelectedHandler) -> None:
-        """Call `handler` for pods that request a cluster but were not turned into proxies."""
+        """Call `handler` for pods that are annotated for mcs but were not turned into proxies."""
         self._unelected_handlers.append(handler)
 
     async def run(self) -> None:
@@ -159,7 +160,7 @@ class PodInformer:
         await self._reflector.run()
 
     def get(self, uid: str) -> Pod | None:
-        """Return the proxy, delegate or foreign pod with this uid, or None."""
+        """Return the cached proxy, delegate or `PodRole.FOREIGN` pod with this UID, or None."""
         cached = self._by_uid.get(uid)
         return cached.pod if cached else None
 
@@ -169,11 +170,17 @@ class PodInformer:
         return cached.owner if cached else None
 
     def list_as_events(self) -> list[PodEvent]:
-        """Return an event with equal old and new state for each proxy, delegate and foreign pod."""
+        """Return a `PodEvent` for each cached proxy, delegate and `PodRole.FOREIGN` pod.
+
+        The old and the new state of each event are equal.
+        """
         return [PodEvent(role, owner, pod, pod) for role, owner, pod in self._by_uid.values()]
 
     def list_delegates_from(self, source: str) -> list[PodEvent]:
-        """Return an event with equal old and new state for each delegate from cluster `source`."""
+        """Return a `PodEvent` for each cached delegate whose source cluster is `source`.
+
+        The old and the new state of each event are equal.
+        """
         return [
             event for event in self.list_as_events() if event.owner and event.owner.source == source
         ]
@@ -184,7 +191,7 @@ class PodInformer:
         return None
 
     def transform(self, pod: Pod) -> ClassifiedPod | PodObserved | None:
-        """Return the value to cache for a pod, or None if the pod is irrelevant."""
+        """Convert a pod to the form in which it is cached, or return None to leave it uncached."""
         pod_owner = find_delegate_owner(pod, self._keys)
         if pod_owner is not None:
             return ClassifiedPod(PodRole.DELEGATE, pod_owner, pod)
@@ -201,7 +208,7 @@ class PodInformer:
         )
 
     def replace(self, items: Sequence[Any]) -> None:
-        """Replace the cache with a full list, whose items `transform` has already converted."""
+        """Replace the cache with the result of a list request, already converted by `transform`."""
         pods: list[ClassifiedPod | PodObserved] = [pod for pod in items if pod is not None]
         listed = {_uid(pod) for pod in pods}
         for uid in [*self._by_uid, *self.others]:
@@ -241,7 +248,10 @@ class PodInformer:
         self._remove(uid)
 
     def reclassify(self) -> None:
-        """Recompute which pods are foreign, after a virtual node was created or deleted."""
+        """Recompute the roles of the cached pods, after a virtual node was created or deleted.
+
+        The set of virtual nodes determines which pods are `PodRole.FOREIGN`.
+        """
         moved = [
             _to_minimal_pod(usage)
             for usage in self.others.values()
@@ -300,7 +310,8 @@ class PodInformer:
         table, former_delegate = self._tables[entry.role], None
         before = table.get(entry.key)
         if cached.role is PodRole.PROXY and entry.role is PodRole.LOCAL:
-            # The pod was placed locally and becomes its own delegate. This is not a deletion.
+            # The proxy was placed in its own cluster and becomes its own delegate. Report that as
+            # an update, and not as a deletion of the proxy.
             before = self.proxies.pop(uid)
         elif cached.role is PodRole.LOCAL and entry.role is PodRole.PROXY:
             # The pod was placed locally, but is now moving to another cluster.
@@ -347,7 +358,7 @@ def _uid(entry: ClassifiedPod | PodObserved) -> str:
 
 
 def _compute_usage(pod: Pod) -> PodObserved | None:
-    """Return the resource usage of an ordinary pod, or None if it uses no node capacity.
+    """Return the resource usage of a pod that mcs does not manage, or None if it uses none.
 
     The values are interned, because thousands of pods share a few namespaces, nodes and requests.
     """
@@ -367,7 +378,7 @@ def _compute_usage(pod: Pod) -> PodObserved | None:
 
 
 def _to_minimal_pod(usage: PodObserved) -> Pod:
-    """Rebuild a minimal pod from its cached usage, for a pod that turned out to be foreign."""
+    """Rebuild a minimal pod from its cached usage, once its node turns out to be virtual."""
     return Pod(
         metadata=Metadata(name=usage.name, namespace=usage.namespace, uid=usage.uid),
         spec=PodSpec(node_name=usage.node),

@@ -43,7 +43,7 @@ class ReflectorStore(Protocol[T_contra]):
     """The cache that a reflector updates, whose methods must not block or raise."""
 
     def replace(self, items: Sequence[T_contra], /) -> None:
-        """Replace the content with a full list, treating objects that are not in it as deleted."""
+        """Replace the cache with the result of a list request, dropping all other objects."""
 
     def update(self, item: T_contra, /) -> None:
         """Store an object that was created or modified."""

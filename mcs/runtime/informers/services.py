@@ -68,8 +68,8 @@ class ServiceInformer(Informer[Service, CachedService]):
                 pods_by_label[item].append(labels)
         for name, cached in self.objects.get(namespace, {}).items():
             selector = cached.spec.selector or {}
-            # A matching pod has every label of the selector, so it is enough to test the pods that
-            # have the rarest one.
+            # A matching pod has every label of the selector. So it is enough to test the pods that
+            # have the selector's least common label.
             candidates = min(
                 (pods_by_label.get(item, ()) for item in selector.items()), key=len, default=()
             )

@@ -48,7 +48,7 @@ async def test_an_append_is_rejected_and_the_error_names_the_live_log(tmp_path):
         await open_folder(tmp_path).append([("mcs.obs.c1.cluster", b"")])
 
 
-async def test_a_read_without_timeout_fails_at_the_end_of_the_log(tmp_path):
+async def test_a_read_without_a_timeout_fails_at_the_end_of_an_exported_log(tmp_path):
     await exported(tmp_path)
     reader = await open_folder(tmp_path).read(OBS, after=10)
 
@@ -56,7 +56,7 @@ async def test_a_read_without_timeout_fails_at_the_end_of_the_log(tmp_path):
         await reader.next()
 
 
-async def test_closing_a_reader_ends_its_wait(tmp_path):
+async def test_closing_a_reader_ends_a_pending_read(tmp_path):
     await exported(tmp_path)
     log = open_folder(tmp_path)
     reader = await log.read(OBS, after=10)
@@ -72,7 +72,7 @@ async def test_closing_a_reader_ends_its_wait(tmp_path):
         await log.get(OBS, 1)
 
 
-async def test_only_a_few_segments_stay_in_memory(tmp_path):
+async def test_only_a_few_segment_files_are_cached_in_memory(tmp_path):
     await exported(tmp_path, observations=60)
     log = open_folder(tmp_path)
 
@@ -140,7 +140,7 @@ def intact_export(tmp_path_factory):
 
 
 @given(at=st.integers(0, 10_000), flip=st.integers(1, 255))
-def test_each_changed_byte_is_detected(intact_export, at, flip):
+def test_a_change_to_any_byte_of_an_export_is_detected(intact_export, at, flip):
     segment = open_folder(intact_export).manifest.streams[OBS].segments[0]
     path = intact_export / segment.file
     content = path.read_bytes()

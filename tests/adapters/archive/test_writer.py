@@ -38,7 +38,7 @@ def named(folder):
     return {each.file for kept in streams.values() for each in kept.segments}
 
 
-async def test_an_export_has_a_manifest_a_lock_and_segments(tmp_path):
+async def test_an_export_consists_of_a_manifest_a_lock_file_and_segment_files(tmp_path):
     made = create_broker(7, 2)
     await export_to_folder(made, tmp_path)
 
@@ -96,7 +96,7 @@ async def test_the_manifest_has_sequences_times_and_digests(tmp_path):
     )
 
 
-async def test_a_trimmed_log_has_no_running_digest(tmp_path):
+async def test_the_checkpoint_of_a_trimmed_log_covers_no_observations(tmp_path):
     made = create_broker(7, 2)
     made.trim(OBS, 4)
     await export_to_folder(made, tmp_path)
@@ -217,7 +217,7 @@ def test_an_export_resumes_after_being_killed_at_any_write(tmp_path, monkeypatch
     ),
     segment_messages=st.integers(1, 8),
 )
-def test_any_sequence_of_killed_runs_keeps_each_message_once(
+def test_repeatedly_killed_exports_store_each_message_exactly_once(
     tmp_path_factory, steps, segment_messages
 ):
     folder = tmp_path_factory.mktemp("export")
@@ -280,7 +280,7 @@ async def test_unrelated_files_in_an_export_folder_are_kept(tmp_path):
     assert (tmp_path / "README.part").read_text() == "mine"
 
 
-async def test_segments_of_another_log_are_kept(tmp_path):
+async def test_an_export_does_not_delete_segment_files_of_another_log(tmp_path):
     made = create_broker(3)
     await export_to_folder(made, tmp_path / "mine")
     await export_to_folder(create_broker(2, identity="other"), tmp_path / "other")
@@ -308,7 +308,7 @@ async def test_a_folder_that_cannot_be_created_is_reported(tmp_path):
         (lambda path: path.write_bytes(path.read_bytes()[:-5]), "bytes instead of"),
     ],
 )
-async def test_an_incomplete_export_is_not_continued(tmp_path, damage, words):
+async def test_an_export_with_a_missing_or_truncated_file_is_not_continued(tmp_path, damage, words):
     made = create_broker(9)
     await export_to_folder(made, tmp_path)
     first = open_folder(tmp_path).manifest.streams[OBS].segments[0]
@@ -321,7 +321,7 @@ async def test_an_incomplete_export_is_not_continued(tmp_path, damage, words):
     assert files_of(tmp_path) == before
 
 
-async def test_a_damaged_last_segment_is_not_continued(tmp_path):
+async def test_an_export_whose_last_file_is_damaged_is_not_continued(tmp_path):
     made = create_broker(4)
     await export_to_folder(made, tmp_path, segment_messages=100)
     (name,) = named(tmp_path)

@@ -158,7 +158,7 @@ SUCCESS = b"\x00\x00\x00\x01\x00\x00\x00\x02{}"
         ([SUCCESS], ""),
     ],
 )
-async def test_an_interrupted_command_reports_a_failure_status(end, why):
+async def test_an_interrupted_exec_session_reports_a_failure_status(end, why):
     async with Node(Command(OUTPUT, *end)) as node:
         reader, writer = await node.ask(UPGRADE + SPDY)
         _, _, frames = (await reader.read(-1)).partition(b"\r\n\r\n")
@@ -169,7 +169,7 @@ async def test_an_interrupted_command_reports_a_failure_status(end, why):
     assert why.encode() in frames
 
 
-async def test_an_agent_that_stops_ends_commands_with_an_error():
+async def test_an_agent_that_stops_ends_exec_sessions_with_an_error():
     class Endless(Command):
         async def read(self):
             return await super().read() or await asyncio.get_running_loop().create_future()
@@ -249,7 +249,7 @@ def test_the_node_address_must_be_an_ip_address():
         TcpNodeServers("node.example", 10250)
 
 
-async def test_the_gateway_accepts_plain_connections_on_its_own_port():
+async def test_the_gateway_accepts_plain_tcp_connections_on_its_own_port():
     async def accept(client, address):
         await client.write(address.encode() + await client.read())
 

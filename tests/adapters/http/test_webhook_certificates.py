@@ -107,7 +107,7 @@ def test_an_expired_ca_is_removed_from_the_bundle():
 
 @pytest.mark.parametrize("key", [CA, CA_KEY, CERTIFICATE, KEY])
 @pytest.mark.parametrize("value", [None, b"", b"nonsense"])
-def test_missing_or_unreadable_data_is_replaced(key, value):
+def test_missing_or_unreadable_certificates_in_the_secret_are_replaced(key, value):
     broken = {name: FRESH[name] for name in FRESH if name != key}
     if value is not None:
         broken[key] = value

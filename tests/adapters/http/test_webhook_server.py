@@ -72,7 +72,7 @@ async def test_only_registered_paths_are_served():
     assert asked == [b"x"]
 
 
-async def test_health_is_served():
+async def test_the_webhook_server_serves_a_health_endpoint():
     data = material()
 
     async with serving(data) as (_, url), aiohttp.ClientSession() as session:

@@ -73,7 +73,7 @@ async def test_a_list_restarts_only_a_limited_number_of_times(tmp_path):
     assert len(server.asked) == adapter.MAX_RESTARTS + 1
 
 
-async def test_an_empty_list_may_be_null(tmp_path):
+async def test_a_list_response_with_null_items_is_an_empty_list(tmp_path):
     async def answer(request, body):
         return web.json_response({"metadata": {"resourceVersion": "1"}, "items": None})
 

@@ -67,7 +67,7 @@ def test_the_contexts_of_all_files_are_listed(tmp_path, monkeypatch):
         ({"username": "u", "password": "p"}, "Basic dTpw"),
     ],
 )
-async def test_a_kubeconfig_names_the_server_and_the_user(tmp_path, user, header):
+async def test_the_client_uses_the_server_and_the_user_from_the_kubeconfig(tmp_path, user, header):
     assert await opened(written(tmp_path, user)) == ("http://main:1", header)
 
 
@@ -102,7 +102,9 @@ async def test_an_invalid_context_is_reported_with_the_reason(tmp_path, context,
         await opened(written(tmp_path, current=current), context)
 
 
-async def test_the_error_for_an_incomplete_plugin_does_not_leak_its_environment(tmp_path):
+async def test_the_error_for_an_incomplete_credential_plugin_does_not_leak_its_environment(
+    tmp_path,
+):
     user = {"exec": {"command": "x", "env": [{"name": "A", "value": "hidden"}]}}
     with pytest.raises(BadSettings, match=r"kubeconfig .*exec: .*'apiVersion'") as refused:
         await opened(written(tmp_path, user))
@@ -155,7 +157,7 @@ async def test_loading_a_client_certificate_leaves_no_temporary_files(tmp_path, 
         assert list(scratch.iterdir()) == []
 
 
-async def test_a_rotated_token_file_is_read_again_and_the_last_token_kept(tmp_path):
+async def test_a_token_file_is_reread_and_the_last_token_is_kept_if_the_file_disappears(tmp_path):
     token = tmp_path / "token"
     token.write_text("one\n")
     file = written(tmp_path, {"tokenFile": "token", "token": "old"})
@@ -191,7 +193,9 @@ async def test_a_plugin_runs_again_when_its_token_expires(tmp_path, end, runs):
     assert plugin.runs == runs
 
 
-async def test_a_service_account_is_used_inside_a_pod_without_a_proxy(tmp_path, monkeypatch):
+async def test_inside_a_pod_the_service_account_is_used_and_proxy_variables_are_ignored(
+    tmp_path, monkeypatch
+):
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "fd00::1")
     monkeypatch.setenv("KUBERNETES_SERVICE_PORT", "443")
     # Some platforms set this variable in every pod.

@@ -65,7 +65,7 @@ def test_the_status_code_and_reason_determine_the_exception_class(code, reason, 
         (503, {"Retry-After": "2"}, None, 2.0),
     ],
 )
-def test_a_busy_error_carries_the_retry_delay(code, headers, details, wait_s):
+def test_a_429_error_carries_the_retry_delay(code, headers, details, wait_s):
     error = from_response(code, headers, answer(code, details=details), WHERE)
 
     assert type(error) is Busy

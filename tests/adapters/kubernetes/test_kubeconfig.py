@@ -125,7 +125,7 @@ def test_a_kubeconfig_from_a_pipe_can_be_loaded_twice():
         os.close(reading)
 
 
-def test_a_user_without_a_home_has_no_kubeconfig(monkeypatch):
+def test_no_default_kubeconfig_is_found_without_a_home_directory(monkeypatch):
     monkeypatch.delenv("HOME")
     # OpenShift runs pods with a UID that has no passwd entry.
     monkeypatch.setattr(os, "getuid", lambda: 2**31 - 7)

@@ -84,7 +84,7 @@ async def test_a_valid_token_is_not_renewed():
 @pytest.mark.parametrize("old", [{}, {"id-token": jwt(60)}], ids=["none", "ends soon"])
 @pytest.mark.parametrize("in_form", [False, True])
 @pytest.mark.parametrize("rotates", [False, True])
-async def test_renewal_works_with_either_client_authentication_and_token_rotation(
+async def test_oidc_renewal_works_with_header_or_form_credentials_and_with_rotating_refresh_tokens(
     tmp_path, old, in_form, rotates
 ):
     issuer = Issuer(tmp_path)
@@ -109,7 +109,7 @@ async def test_no_request_is_sent_to_an_issuer_with_an_untrusted_certificate(tmp
     ("change", "words"),
     [
         ({"refresh-token": "stolen"}, "refused to renew the token .*; log in again"),
-        ({"refresh-token": None}, "no valid id-token, and no refresh-token"),
+        ({"refresh-token": None}, "no valid id-token, and lacks the refresh-token"),
         ({"id-token": "odd"}, "not a JSON Web Token"),
         ({"id-token": "a.b.c"}, "not a JSON Web Token"),
     ],

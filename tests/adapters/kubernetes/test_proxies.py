@@ -57,7 +57,7 @@ async def send_each_request_kind(cluster):
 @pytest.mark.parametrize("scheme", ["http", "https", "socks5", "socks5h"])
 @pytest.mark.parametrize("login", ["", "u:s%3Ap%40%3As@"])
 @pytest.mark.parametrize("origin", ["kubeconfig", "HTTPS_PROXY", "https_proxy"])
-async def test_every_request_uses_the_same_proxy_as_kubectl(
+async def test_every_request_uses_the_same_network_proxy_as_kubectl(
     tmp_path, monkeypatch, scheme, login, origin
 ):
     tls, cluster = create_tls_setup(tmp_path)
@@ -149,7 +149,7 @@ async def test_an_oidc_issuer_is_reached_through_a_proxy(tmp_path, monkeypatch):
         ("", "[::1]:6443", True),
     ],
 )
-def test_no_proxy_is_interpreted_as_in_go(monkeypatch, exceptions, host, direct):
+def test_the_no_proxy_variable_is_interpreted_as_in_go(monkeypatch, exceptions, host, direct):
     monkeypatch.setenv("HTTPS_PROXY", "proxy:3128")
     monkeypatch.setenv("no_proxy", exceptions)
     found = find_proxy(f"https://{host}")

@@ -125,7 +125,7 @@ async def test_a_credential_reload_does_not_switch_to_another_cluster(tmp_path):
     assert there.asked == []
 
 
-async def test_a_connection_that_breaks_is_unreachable(tmp_path):
+async def test_a_request_whose_connection_breaks_raises_unreachable(tmp_path):
     async def answer(request, body):
         request.transport.abort()
         return web.Response()
@@ -135,7 +135,7 @@ async def test_a_connection_that_breaks_is_unreachable(tmp_path):
             await cluster.create(LEASES, lease("a"), namespace="n")
 
 
-async def test_a_refused_connection_is_unreachable(tmp_path):
+async def test_a_refused_connection_raises_unreachable(tmp_path):
     server = FakeServer(tmp_path, None)
     server.port = 1
     server.write_kubeconfig()
@@ -194,7 +194,9 @@ async def watched(folder):
         yield link, cluster, events
 
 
-async def test_one_stalled_read_closes_all_dead_connections(tmp_path, monkeypatch, caplog):
+async def test_one_stalled_read_request_causes_all_dead_connections_to_be_closed(
+    tmp_path, monkeypatch, caplog
+):
     monkeypatch.setattr(transport, "RESEND_AFTER_S", 1.0)
 
     async def answer(request, body):
@@ -260,7 +262,7 @@ async def test_a_pending_watch_read_fails_when_its_connection_is_closed(tmp_path
             await asyncio.wait_for(waiting, 60)
 
 
-async def test_a_server_that_is_only_slow_keeps_its_connections(tmp_path, monkeypatch):
+async def test_connections_to_a_slow_but_responsive_server_are_kept(tmp_path, monkeypatch):
     monkeypatch.setattr(transport, "RESEND_AFTER_S", 0.2)
     release = asyncio.Event()
 

@@ -83,7 +83,7 @@ async def test_an_error_event_ends_the_watch(tmp_path, code, expected):
     assert caught.value.where.startswith("watch leases")
 
 
-async def test_a_broken_connection_is_unreachable(tmp_path):
+async def test_a_watch_whose_connection_breaks_raises_unreachable(tmp_path):
     with pytest.raises(Unreachable):
         await watched(tmp_path, line("ADDED", lease("a")), broken=True)
 
@@ -105,6 +105,6 @@ async def test_opening_a_watch_at_an_old_resource_version_raises_expired(tmp_pat
                 pass
 
 
-def test_only_watches_of_events_may_be_idle_until_the_server_ends_them():
+def test_only_watches_of_kubernetes_events_have_an_idle_timeout_longer_than_the_watch_timeout():
     """API servers send no bookmarks for Events."""
     assert get_idle_timeout_s(PODS) < WATCH_TIMEOUT_S < get_idle_timeout_s(EVENTS)

@@ -23,7 +23,7 @@ from mcs.ports import Stream
         ("mcs.dec._._", Stream.DECISIONS),
     ],
 )
-def test_the_subject_selects_the_stream(subject, stream):
+def test_the_subject_of_a_message_determines_its_stream(subject, stream):
     assert get_stream_for_subject(subject) is stream
     assert check_append([(subject, b"")]) is stream
 
@@ -44,5 +44,5 @@ def test_the_size_limit_reserves_space_for_headers():
 
 
 def test_an_empty_append_is_rejected():
-    with pytest.raises(ValueError, match="needs at least one message"):
+    with pytest.raises(ValueError, match="cannot append an empty list"):
         check_append([])

@@ -81,7 +81,9 @@ async def test_both_forms_of_ack_subjects_are_parsed(form):
         ("x", [(4, 1), (4, 2)], [4]),
     ],
 )
-async def test_only_the_next_message_is_delivered(subject, messages, delivered):
+async def test_a_consumer_delivers_messages_only_while_they_arrive_in_sequence(
+    subject, messages, delivered
+):
     case = Case(subject=subject)
     for sequence, number in messages:
         await case.message(sequence, number)
@@ -117,7 +119,7 @@ async def test_a_heartbeat_reveals_lost_messages(subject, last_consumer, last_st
         assert case.consumer.position == last_stream
 
 
-async def test_an_ended_pull_request_is_replaced():
+async def test_a_new_pull_request_is_sent_when_the_previous_request_ends():
     case = Case()
     await case.consumer.pull(0, 0)
     assert [pull["batch"] for pull in case.connection.pulls] == [1000, 1000, 1000]
@@ -159,7 +161,7 @@ async def test_a_pull_request_without_a_connection_breaks_the_consumer():
     assert case.consumer.broken == "cut"
 
 
-async def test_a_consumer_stays_behind_until_the_trim_check():
+async def test_a_lagging_consumer_verifies_no_messages_until_the_stream_is_checked_for_trimming():
     case = Case(subject="x", after=3)
     case.consumer.behind = False
     case.consumer.pulls.add(100)

@@ -17,7 +17,7 @@ SEED = "SUACSSL3UAHUDXKFSNVUZRF5UHPMWZ6BFDTJ7M6USDXIEDNPPQYYYCU3VY"
 PUBLIC = "UDXU4RCSJNZOIQHZNWXHXORDPRTGNJAHAHFRGZNEEJCPQTT2M7NLCNF4"
 
 
-def test_the_public_key_of_a_seed_is_the_one_in_the_nats_documentation(tmp_path):
+def test_the_public_key_derived_from_an_nkey_seed_matches_the_nats_documentation(tmp_path):
     file = tmp_path / "user.nk"
     file.write_text(SEED + "\n")
     options, public = build_connect_options(Credentials(nkey_file=str(file)))
@@ -48,12 +48,12 @@ def test_an_error_names_a_missing_or_malformed_file(tmp_path, field):
             build_connect_options(Credentials(**{field: str(file)}))
 
 
-def test_two_kinds_of_credentials_are_rejected():
+def test_combining_two_authentication_methods_is_rejected():
     with pytest.raises(BadSettings):
         build_connect_options(Credentials(user="ann", nkey_file="x"))
 
 
-def test_without_credentials_there_are_no_options():
+def test_empty_credentials_produce_no_connection_options():
     assert build_connect_options(Credentials()) == ({}, "")
     assert build_connect_options(Credentials(user="ann", password="p")) == (
         {"user": "ann", "password": "p"},

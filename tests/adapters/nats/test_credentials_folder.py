@@ -91,7 +91,7 @@ def test_an_update_adds_the_missing_secret_of_an_auditor(folder):
     assert not (folder.get_member_path(ANN) / "secret.json").exists()
 
 
-def test_a_member_whose_key_was_moved_away_gets_no_new_certificate_or_secret(folder):
+def test_a_nats_user_whose_private_key_was_moved_away_gets_no_new_certificate_or_secret(folder):
     for name in ("tls.key", "secret.json"):
         (folder.get_member_path(C1) / name).unlink()
 
@@ -99,7 +99,7 @@ def test_a_member_whose_key_was_moved_away_gets_no_new_certificate_or_secret(fol
     assert not (folder.get_member_path(C1) / "secret.json").exists()
 
 
-def test_a_second_update_changes_nothing(folder):
+def test_updating_the_credentials_folder_a_second_time_changes_nothing(folder):
     before = {file: file.read_bytes() for file in folder.path.rglob("*") if file.is_file()}
 
     change = folder.update(NOW, add=[C1, ANN])
@@ -110,7 +110,7 @@ def test_a_second_update_changes_nothing(folder):
     assert before == {file: file.read_bytes() for file in before}
 
 
-def test_a_removed_member_that_is_added_again_gets_a_new_user_name(folder):
+def test_a_removed_cluster_that_is_added_again_gets_a_new_nats_user_name(folder):
     before = users(folder)
 
     assert folder.update(NOW, remove=[C1]).removed == (C1,)
@@ -190,14 +190,14 @@ def test_a_server_host_must_be_a_dns_name_or_an_ip_address(folder, host):
         folder.update(NOW, server_hosts=[host])
 
 
-def test_a_server_without_its_key_gets_another_certificate(folder):
+def test_the_server_certificate_is_reissued_if_its_private_key_is_missing(folder):
     (folder.server / "tls.key").unlink()
 
     assert folder.update(NOW).server_certificate
     assert (folder.server / "tls.key").exists()
 
 
-def test_concurrent_updates_lose_no_member(folder):
+def test_concurrent_updates_of_the_folder_lose_no_nats_user(folder):
     names = [NatsMember(NatsRole.CLUSTER, f"t{number}") for number in range(8)]
     threads = [
         threading.Thread(target=folder.update, args=(NOW,), kwargs={"add": [n]}) for n in names
@@ -210,7 +210,7 @@ def test_concurrent_updates_lose_no_member(folder):
     assert len(users(folder)) == 10
 
 
-def test_a_member_subfolder_can_be_used_as_the_credentials_folder(folder):
+def test_the_subfolder_of_one_nats_user_can_be_used_as_the_credentials_folder(folder):
     assert CredentialsFolder(folder.get_member_path(C1)).get_login(ANN) == folder.get_login(C1)
 
 
@@ -303,13 +303,13 @@ def test_a_folder_that_mcs_did_not_write_is_neither_used_nor_deleted(tmp_path, n
     assert (tmp_path / name).exists()
 
 
-def test_a_new_folder_may_already_contain_the_server_data(tmp_path):
+def test_a_new_credentials_folder_may_already_contain_jetstream_data(tmp_path):
     (tmp_path / "data" / "jetstream").mkdir(parents=True)
 
     assert CredentialsFolder(tmp_path).update(NOW, add=[C1]).issued == (C1,)
 
 
-def test_an_interrupted_first_update_is_completed(folder):
+def test_the_next_update_completes_an_interrupted_initialization_of_the_folder(folder):
     for file in (folder.server / "nats.conf", folder.server / "values.json", folder.path / "url"):
         file.unlink()
 

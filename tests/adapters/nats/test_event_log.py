@@ -86,7 +86,9 @@ async def test_each_message_is_stored_once_while_the_server_is_killed(tmp_path):
         await log.close()
 
 
-async def test_an_append_without_an_acknowledgement_is_uncertain_and_may_be_stored(tmp_path):
+async def test_an_append_without_an_acknowledgement_raises_uncertain_and_may_have_been_stored(
+    tmp_path,
+):
     async with embedded_server(tmp_path) as server:
         log = await connected_with_timeout(server, 0.3)
         server.pause()
@@ -204,7 +206,7 @@ async def test_a_client_authenticates_by_nkey_or_password(tmp_path):
             assert "wrong" not in str(failure.value)
 
 
-async def test_a_message_is_found_even_if_its_consumer_becomes_reachable_late(
+async def test_a_message_is_found_even_if_the_new_consumer_does_not_respond_at_first(
     tmp_path, monkeypatch
 ):
     """In a NATS cluster, a consumer may not be routable yet when its creation is confirmed."""

@@ -90,7 +90,7 @@ async def open_log():
         yield log
 
 
-async def test_a_replica_that_catches_up_just_after_a_read_hides_no_message(tmp_path):
+async def test_a_stored_message_is_found_even_while_a_replica_is_catching_up(tmp_path):
     async with (
         NatsCluster(tmp_path, configuration=SLOW_CATCH_UP) as cluster,
         connect_to(cluster) as log,
@@ -147,7 +147,7 @@ async def damage_follower(cluster, log, last_messages):
     await wait_for_replicas(log)
 
 
-async def test_a_damaged_follower_hides_no_message_that_the_leader_has(tmp_path, caplog):
+async def test_a_message_that_the_leader_has_is_found_even_if_a_follower_lost_it(tmp_path, caplog):
     async with NatsCluster(tmp_path, configuration=ALWAYS) as cluster, connect_to(cluster) as log:
         await retry(lambda: apply_streams(log, replicas=3))
         await wait_for_replicas(log)
@@ -179,7 +179,9 @@ async def test_a_damaged_follower_hides_no_message_that_the_leader_has(tmp_path,
         assert await retry(lambda: log.last(OBS, "mcs.obs.c2.cluster")) is None
 
 
-async def test_a_reader_does_not_back_off_from_replicas_that_catch_up(monkeypatch):
+async def test_a_reader_retries_without_growing_back_off_while_replicas_are_catching_up(
+    monkeypatch,
+):
     # With a growing back-off, 25 attempts would take 40 seconds.
     complete = iter([False] * 25)
     monkeypatch.setattr(StreamInfoResponse, "has_caught_up", lambda *_, **__: next(complete, True))
@@ -201,21 +203,21 @@ async def test_the_credentials_of_a_cluster_suffice_to_confirm_that_a_message_is
         assert await log.last(OBS, f"{prefix}.proxy") is None
 
 
-async def test_a_deposed_leader_hides_no_message():
+async def test_a_message_is_found_even_if_a_former_stream_leader_reports_it_missing():
     async with open_log() as log:
         sequence = await log.append([(SUBJECT, b"new")])
         respond_once(log, "STREAM.MSG.GET", NOT_FOUND)
         assert await log.get(OBS, sequence) is not None
 
 
-async def test_a_deposed_leader_hides_no_snapshot():
+async def test_a_snapshot_is_found_even_if_a_former_stream_leader_reports_it_missing():
     async with open_log() as log:
         await log.snapshots.save("base-1", b"state")
         respond_once(log, "STREAM.MSG.GET", NOT_FOUND)
         assert await log.snapshots.load("base-1") == b"state"
 
 
-async def test_a_rejection_by_a_deposed_leader_does_not_report_a_shorter_stream():
+async def test_an_append_rejected_by_a_former_stream_leader_raises_uncertain_instead_of_log_lost():
     async with open_log() as log:
         last = await log.append([("mcs.dec.a.b", b"1"), ("mcs.dec.a.b", b"2")])
         rejection = {"code": 400, "err_code": 10071, "description": "wrong last sequence: 1"}
@@ -233,7 +235,7 @@ async def test_a_rejection_by_a_deposed_leader_does_not_report_a_shorter_stream(
     ],
     ids=["no leader", "follower", "new leader that has not applied its log"],
 )
-async def test_only_an_established_leader_reports_an_empty_stream(cluster):
+async def test_stream_info_is_accepted_only_from_an_established_stream_leader(cluster):
     async with open_log() as log:
         respond_once(log, "STREAM.INFO", {"cluster": cluster})
         with pytest.raises(Unavailable):

@@ -33,7 +33,7 @@ DEC = Stream.DECISIONS
         (99999, Uncertain),  # a code of a later version
     ],
 )
-def test_the_code_of_an_append_error_decides_its_type(code, meaning):
+def test_the_jetstream_error_code_of_a_failed_append_determines_the_exception_class(code, meaning):
     error = to_append_error(
         ApiError(code=400, err_code=code, description="wrong last sequence"), DEC
     )
@@ -41,11 +41,11 @@ def test_the_code_of_an_append_error_decides_its_type(code, meaning):
     assert str(code) in str(error)
 
 
-def test_three_codes_mean_that_another_append_was_first():
+def test_exactly_three_jetstream_error_codes_mean_a_conflict_with_another_append():
     assert sorted(REJECTED_CODES) == [10071, 10164, 10201]
 
 
-def test_a_missing_stream_differs_from_an_unavailable_server():
+def test_a_missing_stream_and_an_unavailable_server_raise_different_errors():
     assert type(to_read_error(ApiError(err_code=10059), DEC)) is NoStream
     assert type(to_read_error(ApiError(err_code=10008), DEC)) is Unavailable
 
@@ -64,7 +64,7 @@ def test_the_actual_last_sequence_is_read_from_the_error_text():
         ("2026-01-02T05:04:05.123456789+02:00", 1_767_323_045_123_456_789),
     ],
 )
-def test_times_keep_their_nanoseconds(text, expected):
+def test_parsed_timestamps_keep_their_nanoseconds(text, expected):
     assert parse_time_ns(text) == expected
 
 

@@ -37,7 +37,7 @@ async def test_without_a_bucket_the_error_names_the_command_that_creates_it(tmp_
         await log.close()
 
 
-async def test_a_changed_chunk_is_detected(tmp_path):
+async def test_a_modified_chunk_of_a_snapshot_is_detected(tmp_path):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
         await apply_streams(log)
@@ -52,7 +52,9 @@ async def test_a_changed_chunk_is_detected(tmp_path):
         await log.close()
 
 
-async def test_a_save_purges_old_chunks_without_metadata(tmp_path, monkeypatch):
+async def test_saving_a_snapshot_purges_old_chunks_left_by_interrupted_uploads(
+    tmp_path, monkeypatch
+):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
         await apply_streams(log)

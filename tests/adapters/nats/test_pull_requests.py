@@ -3,7 +3,7 @@
 from mcs.adapters.nats.pull_requests import PullRequests
 
 
-def test_the_first_response_confirms_the_oldest_request():
+def test_the_first_delivered_message_marks_the_oldest_pull_request_as_received_by_the_server():
     pulls = PullRequests()
     pulls.add(3)
     pulls.add(2)
@@ -16,7 +16,7 @@ def test_the_first_response_confirms_the_oldest_request():
     assert (pulls.outstanding, pulls.confirmed) == (2, 2)
 
 
-def test_messages_of_an_ended_request_are_not_outstanding():
+def test_undelivered_messages_of_an_ended_pull_request_are_no_longer_expected():
     pulls = PullRequests()
     pulls.add(3)
     pulls.add(3)
@@ -26,7 +26,7 @@ def test_messages_of_an_ended_request_are_not_outstanding():
     assert (pulls.outstanding, pulls.confirmed) == (1, 1)
 
 
-def test_unrequested_messages_are_not_counted():
+def test_unrequested_messages_do_not_change_the_outstanding_count():
     pulls = PullRequests()
     pulls.subtract(2)
     pulls.confirm()

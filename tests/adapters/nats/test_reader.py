@@ -195,7 +195,7 @@ async def test_a_filtered_reader_advances_over_messages_on_other_subjects(tmp_pa
         await log.close()
 
 
-async def test_the_buffer_is_limited(tmp_path):
+async def test_the_read_buffer_holds_a_limited_number_of_messages(tmp_path):
     async with embedded_server(tmp_path) as server:
         log = await connected(server)
         reader = await log.read(DEC)
@@ -207,7 +207,7 @@ async def test_the_buffer_is_limited(tmp_path):
         await log.close()
 
 
-async def test_the_buffer_is_limited_in_bytes(tmp_path):
+async def test_the_read_buffer_holds_a_limited_number_of_bytes(tmp_path):
     async with embedded_server(tmp_path) as server:
         log = await connected(server)
         for _ in range(60):

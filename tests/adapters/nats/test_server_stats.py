@@ -19,7 +19,7 @@ from tests.attacks.federation import AUDITOR, OPERATOR, running_server
 pytestmark = pytest.mark.live
 
 
-async def test_an_operator_gets_clock_and_disk_of_each_server(tmp_path):
+async def test_an_operator_can_read_the_time_and_disk_usage_of_each_nats_server(tmp_path):
     async with running_server(tmp_path) as federation:
         connection = (await federation.connect(OPERATOR)).connection
         (server,) = await fetch_server_stats(connection)
@@ -65,7 +65,7 @@ def answer_of(name, active_servers, routes):
     ],
     ids=["one server counts too few", "only the routes name all servers"],
 )
-async def test_all_servers_are_listed_although_new_ones_have_not_counted_their_peers(
+async def test_all_nats_servers_are_listed_even_if_a_new_server_reports_too_few_active_servers(
     tmp_path, answers
 ):
     async with embedded_server(tmp_path) as server:

@@ -38,7 +38,7 @@ async def test_missing_streams_are_created_correctly(tmp_path):
         await log.close()
 
 
-async def test_the_object_store_is_created_compared_and_corrected(tmp_path):
+async def test_apply_streams_creates_the_object_store_and_corrects_its_configuration(tmp_path):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
         made = (await apply_streams(log)).snapshots
@@ -116,7 +116,7 @@ async def foreign_stream(log):
     )
 
 
-async def test_differences_are_reported_and_not_corrected_by_default(tmp_path):
+async def test_stream_configuration_differences_are_reported_but_not_corrected_by_default(tmp_path):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
         await foreign_stream(log)
@@ -133,7 +133,7 @@ async def test_differences_are_reported_and_not_corrected_by_default(tmp_path):
         await log.close()
 
 
-async def test_only_safe_differences_are_corrected_on_request(tmp_path):
+async def test_apply_streams_corrects_only_the_settings_that_are_safe_to_change(tmp_path):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
         await foreign_stream(log)
@@ -179,7 +179,7 @@ async def old_server(reader, writer):
     writer.close()
 
 
-async def test_an_old_server_is_rejected():
+async def test_an_outdated_nats_server_version_is_rejected():
     port = reserve_port().port
     async with await asyncio.start_server(old_server, "127.0.0.1", port):
         log = await connect(f"nats://127.0.0.1:{port}")
@@ -199,7 +199,7 @@ async def test_apply_streams_fails_if_the_server_is_unresponsive(tmp_path):
 
 
 @pytest.mark.parametrize(("found", "safe"), [(1, True), (5, False)])
-def test_more_replicas_are_safe_and_fewer_are_not(found, safe):
+def test_adding_stream_replicas_is_a_safe_change_and_removing_replicas_is_not(found, safe):
     config = build_required_config(DEC, 3) | {"metadata": {"mcs.identity": "x"}}
     (difference,) = find_differences(config, config | {"num_replicas": found})
     assert (difference.field, difference.safe) == ("num_replicas", safe)
@@ -210,7 +210,7 @@ def test_streams_with_replicas_are_not_compressed(replicas, compression):
     assert build_required_config(DEC, replicas)["compression"] == compression
 
 
-def test_a_field_that_the_server_omits_counts_as_false():
+def test_a_stream_setting_that_the_server_omits_counts_as_false():
     config = build_required_config(OBS, 1) | {"metadata": {"mcs.identity": "x"}}
     without = {field: value for field, value in config.items() if field != "allow_atomic"}
     assert find_differences(config, without) == ()

@@ -62,7 +62,7 @@ def test_a_certificate_that_expires_soon_is_reported(tmp_path, caplog):
 
 
 @pytest.mark.live
-async def test_each_kind_of_wrong_client_credential_has_a_specific_remedy(tmp_path):
+async def test_the_error_for_each_kind_of_wrong_client_credential_says_how_to_fix_it(tmp_path):
     home, other = federation(tmp_path / "home", C1), federation(tmp_path / "other", C1)
     own, foreign = home.get_login(C1).credentials, other.get_login(C1).credentials
     mixed = Credentials(tls_ca=own.tls_ca, tls_cert=foreign.tls_cert, tls_key=foreign.tls_key)
@@ -88,7 +88,9 @@ async def test_each_kind_of_wrong_client_credential_has_a_specific_remedy(tmp_pa
         ("elsewhere", dt.timedelta(0), "certificate for other host names.*mcs nats init --host"),
     ],
 )
-async def test_an_invalid_server_certificate_has_a_specific_remedy(tmp_path, host, made, remedy):
+async def test_the_error_for_an_invalid_server_certificate_says_how_to_fix_it(
+    tmp_path, host, made, remedy
+):
     folder = federation(tmp_path, C1)
     authority = load_key_pair(*((tmp_path / name).read_bytes() for name in ("ca.crt", "ca.key")))
     wrong = issue_certificate(

@@ -28,7 +28,7 @@ LINES = {
 
 @pytest.mark.live
 @pytest.mark.parametrize("line", LINES.values(), ids=LINES)
-async def test_a_malformed_message_and_the_next_one_are_read(tmp_path, line):
+async def test_a_malformed_nats_message_does_not_stop_the_client_from_reading(tmp_path, line):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
         await apply_streams(log)
@@ -109,7 +109,7 @@ async def test_a_reconnect_that_fails_unexpectedly_is_repeated(monkeypatch):
 
 
 @pytest.mark.live
-async def test_close_succeeds_after_another_waiter_was_cancelled(tmp_path):
+async def test_close_succeeds_after_another_task_waiting_for_the_close_was_cancelled(tmp_path):
     async with embedded_server(tmp_path) as server:
         client = TolerantClient()
         await client.connect(server.url)

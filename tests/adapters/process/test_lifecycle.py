@@ -160,7 +160,9 @@ def test_a_flood_of_errors_is_rate_limited_without_dropping_other_lines(restore_
     assert lines[-1].endswith("another problem")
 
 
-def test_the_first_line_after_a_flood_counts_the_dropped_lines(restore_logging, capsys):
+def test_the_first_log_line_after_rate_limiting_reports_how_many_lines_were_dropped(
+    restore_logging, capsys
+):
     configure_logging(form="plain", level="info", component="agent", cluster="c1")
     for created in [0.0] * 150 + [61.0]:
         fields = {"msg": "skipped", "levelno": logging.ERROR, "levelname": "ERROR", "name": "mcs"}

@@ -71,7 +71,7 @@ async def test_handlers_get_each_change():
     assert bench.changes == [(None, "n1"), ("n1", "n1"), ("n1", None)]
 
 
-async def test_a_full_list_removes_nodes_that_are_not_in_it():
+async def test_a_relist_removes_cached_nodes_that_no_longer_exist():
     bench = Bench()
     for name in "ab":
         await bench.create(name)
@@ -86,7 +86,7 @@ async def test_a_full_list_removes_nodes_that_are_not_in_it():
     assert bench.changes == [("a", None)]
 
 
-async def test_a_node_that_becomes_virtual_is_no_longer_real():
+async def test_a_node_that_becomes_virtual_is_removed_from_the_cache_of_real_nodes():
     bench = Bench()
     await bench.create("n1")
     async with bench.running() as nodes:

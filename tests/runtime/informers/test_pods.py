@@ -86,7 +86,7 @@ async def test_pods_are_cached_in_a_separate_table_for_each_role():
         assert list(pods.others) == [other.metadata.uid]
 
 
-async def test_only_the_resource_usage_of_ordinary_pods_is_cached():
+async def test_only_the_resource_usage_is_cached_for_pods_that_mcs_does_not_manage():
     bench = Bench()
     other = await bench.create(pod_manifest("other", nodeName="n1"))
     await bench.create(pod_manifest("unbound"))
@@ -144,7 +144,7 @@ async def test_handlers_get_the_pod_before_and_after_each_change():
     assert bench.changes[-1] == (PodRole.PROXY, "a", None)
 
 
-async def test_handlers_get_a_deleted_pods_last_state_first():
+async def test_handlers_get_the_final_state_of_a_pod_before_its_deletion():
     bench = Bench()
     states = []
     bench.pods.add_event_handler(lambda event: states.append(event.after))
@@ -185,7 +185,7 @@ async def test_a_pod_recreated_with_the_same_name_is_treated_as_a_new_pod():
     assert (PodRole.PROXY, "a", None) in bench.changes
 
 
-async def test_a_pod_that_changes_its_role_moves_to_the_other_table():
+async def test_a_pod_whose_role_changes_moves_to_the_cache_for_its_new_role():
     bench = Bench()
     await bench.create(pod_manifest("a", nodeName="n1"))
     async with bench.running() as pods:
@@ -198,7 +198,7 @@ async def test_a_pod_that_changes_its_role_moves_to_the_other_table():
     assert bench.used[-1][1] is None
 
 
-async def test_a_pod_with_copied_labels_does_not_replace_the_delegate(caplog):
+async def test_a_pod_that_copies_the_labels_of_a_delegate_does_not_replace_it_in_the_cache(caplog):
     bench = Bench()
     await bench.create(delegate_manifest("a"))
     await bench.create(delegate_manifest("b-copied-for-debugging", nodeName="n1"))

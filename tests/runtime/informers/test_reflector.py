@@ -89,7 +89,7 @@ async def watching(world):
     await eventually(lambda: world.cluster.watches, interval_s=0)
 
 
-async def test_a_full_list_comes_before_changes():
+async def test_the_store_receives_the_initial_list_before_any_watch_event():
     world = World()
     await world.create("a")
     assert not world.reflector.synced.is_set()
@@ -104,7 +104,7 @@ async def test_a_full_list_comes_before_changes():
     assert world.store.lists == 1
 
 
-async def test_an_ended_watch_is_resumed_at_its_position():
+async def test_an_ended_watch_is_resumed_from_the_last_resource_version():
     world = World()
     async with world.running():
         await watching(world)
@@ -115,7 +115,7 @@ async def test_an_ended_watch_is_resumed_at_its_position():
     assert world.store.lists == 1
 
 
-async def test_a_broken_watch_loses_nothing():
+async def test_no_change_is_lost_when_a_watch_breaks():
     world = World()
     async with world.running():
         await watching(world)
@@ -296,7 +296,7 @@ async def test_the_store_converges_after_random_faults():
             await world.store.shows(*(item.metadata.name for item in listed.items))
 
 
-async def test_only_new_skips_existing_objects():
+async def test_a_reflector_with_the_only_new_option_skips_existing_objects():
     world = World(only_new=True)
     await world.create("old")
     async with world.running():
