@@ -42,6 +42,9 @@ def open_history(
         Unavailable: NATS is unavailable.
     """
     if folder and (nats or nats_dir):
-        raise BadSettings("open_history takes either a folder, or nats and nats_dir")
+        raise BadSettings(
+            "open_history takes either a folder or the NATS options (nats, nats_dir), "
+            "but both were given: pass only one of the two"
+        )
     source = LogSource(folder=os.fspath(folder), url=nats, nats_dir=os.fspath(nats_dir))
     return connect_history(source, name="mcs.history", on_progress=on_progress, on_notice=on_notice)

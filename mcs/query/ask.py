@@ -21,7 +21,7 @@ from mcs.projections.state import State
 
 
 class AskResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of a simulated submission.
+    """The result of `mcs ask`: whether and where the pods of manifests would start.
 
     Attributes:
         answers: Whether and where the pods would start, for each pod template.
@@ -35,7 +35,7 @@ class AskResult(msgspec.Struct, frozen=True, kw_only=True):
 def simulate_submission(
     state: State, documents: Sequence[object], *, namespace: str, cluster: str
 ) -> AskResult:
-    """Simulate creating the pods of manifests. This modifies the state.
+    """Simulate creating the pods that manifests describe. This function modifies `state`.
 
     Args:
         state: A state that the caller does not need afterwards.
@@ -53,8 +53,10 @@ def simulate_submission(
     return AskResult(answers=dry_run_pods(state, templates, source, Keys()), source=source)
 
 
-def parse_documents(data: bytes, name: str) -> list[object]:
-    """Parse YAML or JSON in any of its encodings. `name` identifies the text in error messages.
+def parse_documents(data: bytes, source_name: str) -> list[object]:
+    """Parse YAML or JSON documents, in any text encoding that YAML allows.
+
+    `source_name` identifies the text in error messages.
 
     Raises:
         BadManifest: The text is invalid.
@@ -62,7 +64,7 @@ def parse_documents(data: bytes, name: str) -> list[object]:
     try:
         return load_documents(data)
     except BadManifest as error:
-        raise BadManifest(f"{name}: {error}") from error
+        raise BadManifest(f"{source_name}: {error}") from error
     except yaml.YAMLError as error:
         problem = " ".join(str(error).replace('in "<file>",', "at").split())
-        raise BadManifest(f"{name} is not valid YAML: {problem}") from error
+        raise BadManifest(f"{source_name} is not valid YAML: {problem}") from error

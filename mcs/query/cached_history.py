@@ -30,7 +30,7 @@ _RETRY_S: Final = 1.0
 
 
 class PeriodUsage(msgspec.Struct, frozen=True, kw_only=True):
-    """The usage between two Unix times. The field names are JSON keys of the web UI."""
+    """The resource usage of pods in a period. The field names are JSON keys of the web UI."""
 
     from_ms: int
     to_ms: int
@@ -45,7 +45,7 @@ class DecisionSummary(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class CachedHistory:
-    """Answers queries about any point in time quickly, while `follow` fills the cache.
+    """Fast queries about past states, answered from an in-memory cache that `follow` fills.
 
     A query waits until the part of the log that it needs has been read.
 
@@ -58,7 +58,7 @@ class CachedHistory:
         self.cache = cache
 
     async def follow(self) -> None:
-        """Fill the cache, and keep it current until cancelled unless the log is an export."""
+        """Fill the cache and, for a log in NATS, keep adding new messages until cancelled."""
         await self.cache.follow(live=self._reader.export is None)
 
     async def fill(self) -> None:
@@ -116,7 +116,8 @@ class CachedHistory:
             stored = await self._reader.log.get(Stream.DECISIONS, sequence)
             if stored is None:
                 continue
-            # The web UI counts in milliseconds, so going back must reach an earlier one.
+            # The web UI identifies a point in time by its millisecond. When stepping backward, skip
+            # decisions in the current millisecond, or the view would not move.
             time_ms = stored.time_ns // _NS_PER_MS
             if backward and time_ms >= moment.time_ns // _NS_PER_MS:
                 continue
@@ -135,7 +136,9 @@ class CachedHistory:
         with_forecast: bool = False,
         with_evidence: bool = False,
     ) -> list[PodExplanation]:
-        """Explain each pod that had a name. `PodExplainer.explain` describes the arguments.
+        """Explain the placement of each pod that has had the name `pod`.
+
+        `PodExplainer.explain` describes the arguments.
 
         Raises:
             NotInLog: There is no such pod.

@@ -1,4 +1,4 @@
-"""The errors of queries that are not errors of the log itself."""
+"""Errors for queries about something that the log does not contain."""
 
 from __future__ import annotations
 

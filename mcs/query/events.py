@@ -47,7 +47,7 @@ class LogEntry(msgspec.Struct, frozen=True, kw_only=True):
         return to_plain_text(self.line.words)
 
     def to_cloud_event(self) -> bytes:
-        """Encode a readable event as a CloudEvent in JSON."""
+        """Encode the event as a CloudEvent in JSON. The `event` attribute must not be None."""
         return encode_cloud_event(self.line, self.index, self.stream_identities)
 
 
@@ -82,7 +82,7 @@ def parse_pod(text: str) -> PodKey:
     """
     namespace, slash, name = text.partition("/")
     if not slash or not namespace or not name or "/" in name:
-        raise BadName(f"{text!r} is not a pod: use NAMESPACE/NAME, such as default/step-3")
+        raise BadName(f"{text!r} is not a pod name: use NAMESPACE/NAME, such as default/step-3")
     return PodKey(namespace, name)
 
 
@@ -95,7 +95,9 @@ async def build_filter(
     since: str,
     follow: bool,
 ) -> EventFilter:
-    """Build a filter. In an exported log, a relative `since` refers to the end of the log.
+    """Build an event filter from the options of `mcs log` or `mcs trace`.
+
+    In an exported log, a duration in `since` counts back from the last message.
 
     Raises:
         BadName: `pod` is not `NAMESPACE/NAME`.

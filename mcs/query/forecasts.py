@@ -1,4 +1,4 @@
-"""Measures how accurate forecasts were in a log, for `mcs status --forecasts`."""
+"""Measures the accuracy of forecasts of pod start times, for `mcs status --forecasts`."""
 
 from __future__ import annotations
 
@@ -19,12 +19,13 @@ from mcs.text.amounts import format_clock_time
 from mcs.text.rich_text import to_rich_text
 from mcs.text.styled_text import build_text, quiet
 
-# Each forecast takes a second or two, and longer in a large federation.
+# The review makes at most this many forecasts, because each one takes a second or two, and longer
+# in a large federation.
 _MAX_FORECASTS: Final = 40
 
 
 class ForecastAccuracy(msgspec.Struct, frozen=True, kw_only=True):
-    """Forecasts for past states of a log, compared with the actual waits.
+    """Forecasts of pod start times at past points in the log, compared with the actual waits.
 
     Attributes:
         begin_ns: The Unix time at which the log begins.
@@ -40,7 +41,7 @@ class ForecastAccuracy(msgspec.Struct, frozen=True, kw_only=True):
 
 
 async def review_forecasts(reader: StateReader) -> ForecastAccuracy:
-    """Make forecasts at even intervals over the whole log, and compare them with what happened."""
+    """Forecast pod start times at regular points in the log, and compare with actual starts."""
     end = await reader.locate()
     begin_ns = await reader.first_time_ns(Stream.OBSERVATIONS)
     reviewer = ForecastReviewer(every_s=(end.time_ns - begin_ns) / 1e9 / _MAX_FORECASTS)
@@ -62,7 +63,7 @@ def accuracy_to_json(accuracy: ForecastAccuracy) -> dict[str, object]:
 
 
 def format_accuracy(accuracy: ForecastAccuracy) -> RenderableType:
-    """Format how many forecasts were made, and how many of them were met."""
+    """Format the number of forecasts, and how often pods started within the forecast time."""
     count = len(accuracy.forecasts)
     if not count:
         text = "No forecast could be made: no pod waited after enough earlier pods had ended."

@@ -61,18 +61,18 @@ class History:
         self._fork = fork
         self._storage = storage
 
-    # States
+    # The following methods return the scheduler's state at a point in time.
 
     async def locate(self, at: PointInTime = "") -> ResolvedPointInTime:
         """Resolve a point in time to a fixed position, so that several queries can share it."""
         return await self._reader.locate(at)
 
     async def at(self, at: PointInTime = "") -> State:
-        """Return the scheduler's state at a point in time. The caller may change it."""
+        """Return the scheduler's state at a point in time, as a copy the caller may modify."""
         return await self._reader.state_at((await self.locate(at)).ends)
 
     async def catch_up(self, state: State) -> None:
-        """Update a state that `at` returned with the messages that were appended since then."""
+        """Fold newly appended messages into a state that `History.at` returned earlier."""
         await self._reader.fold(state, await StreamPositions.from_log(self._reader.log))
 
     async def fold(
@@ -86,7 +86,7 @@ class History:
         await self._reader.fold(state, end.ends)
         return state
 
-    # The federation
+    # The following methods report on the whole federation.
 
     async def status(self, at: PointInTime = "") -> FederationStatus:
         """Return the clusters, and the running, waiting and stuck pods (`mcs status`)."""
@@ -111,7 +111,7 @@ class History:
         *,
         by: Sequence[str] = ("source", "target"),
     ) -> UsageReport:
-        """Return the hours of pods, cores, memory and GPUs in a period (`mcs usage`).
+        """Return the pod, core, memory and GPU hours used in a period (`mcs usage`).
 
         The rows are grouped `by` any of `source`, `namespace`, `user` and `target`.
         """
@@ -136,7 +136,7 @@ class History:
             raise BadSettings("--since is later than --at: swap the two values")
         return await prepare_player(self._reader, start, end, speed)
 
-    # Pods
+    # The following methods report on individual pods.
 
     async def explain(
         self, pod: str, *, cluster: str = "", at: str = "", compare: PointInTime = ""
@@ -154,7 +154,8 @@ class History:
         """
         reader = self._reader
         earlier = await self.locate(compare) if compare else None
-        # The index is not limited, because the pod's events may be the oldest ones in the log.
+        # Do not limit the size of the message index. A limit drops the oldest entries, which may be
+        # the events of the requested pod.
         cache = LogCache(reader.log, reader.snapshots, self._fork, indexed=sys.maxsize)
         cached = CachedHistory(reader, cache)
         await cached.fill()
@@ -163,7 +164,7 @@ class History:
         )
 
     async def pod_history(self, pod: str, *, cluster: str = "", at: str = "") -> list[PodHistory]:
-        """Return the events and the stages of each pod that had a name (`mcs history`).
+        """Return the events and life cycle stages of each pod named `pod` (`mcs history`).
 
         Raises:
             NotInLog: There is no such pod.
@@ -176,7 +177,7 @@ class History:
         """Iterate over batches of trace spans, one for each stage of a pod (`mcs trace`)."""
         return read_spans(self._reader, pod=pod, since=since, follow=follow)
 
-    # Simulations
+    # The following methods run simulations.
 
     async def ask(
         self, documents: Sequence[object], *, namespace: str = "default", cluster: str = ""
@@ -185,14 +186,17 @@ class History:
         return simulate_submission(await self.at(), documents, namespace=namespace, cluster=cluster)
 
     async def record(self, since: PointInTime = "", until: PointInTime = "") -> RecordedPeriod:
-        """Record a period, so that its `what_if` can simulate alternatives (`mcs what-if`)."""
+        """Read the pods and nodes of a period as input for simulations (`mcs what-if`).
+
+        Call `what_if` on the result to run the simulations.
+        """
         return await record_period(self._reader, *await self._locate_period(since, until))
 
     async def review_forecasts(self) -> ForecastAccuracy:
-        """Measure how accurate forecasts were in this log (`mcs status --forecasts`)."""
+        """Compare forecasts of pod start times with the log (`mcs status --forecasts`)."""
         return await review_forecasts(self._reader)
 
-    # The log itself
+    # The following methods verify, export and inspect the stored log.
 
     async def verify(self, expect: str = "") -> Verification:
         """Check that the log is complete and unchanged, and recompute its decisions (`mcs verify`).
@@ -212,12 +216,16 @@ class History:
 
     async def streams(self) -> dict[Stream, StreamInfo]:
         """Return the identity and the first and last sequence of each stream."""
-        # Decisions refer to earlier observations, so this order includes all that they refer to.
+        # Query DECISIONS first. The last sequence of OBSERVATIONS then covers every observation
+        # that those decisions are based on.
         order = Stream.DECISIONS, Stream.OBSERVATIONS
         return {stream: await self._reader.log.info(stream) for stream in order}
 
     def messages(self, streams: dict[Stream, StreamInfo]) -> AsyncGenerator[Stored, None]:
-        """Iterate over the undecoded messages, oldest first, up to the result of `streams`."""
+        """Iterate over the undecoded messages of the log, oldest first.
+
+        The iteration ends at the last sequences in `streams`, a result of `History.streams`.
+        """
         ends = StreamPositions(streams[Stream.DECISIONS].last, streams[Stream.OBSERVATIONS].last)
         return read_chronologically(self._reader.log, ends)
 
@@ -226,7 +234,10 @@ class History:
         return None if self._storage is None else await read_log_size(self._reader, self._storage)
 
     async def agent_schema(self, cluster: str) -> int:
-        """Return the schema version that a cluster's agent writes, by default the current one."""
+        """Return the event schema version that a cluster's agent writes.
+
+        If the log does not show the agent's version, return the version that this mcs writes.
+        """
         subject = subjects.observation(cluster, subjects.CLUSTER)
         last = await self._reader.log.last(Stream.OBSERVATIONS, subject)
         try:
@@ -235,7 +246,7 @@ class History:
             return SCHEMA
 
     def cached(self, previous: CachedHistory | None = None) -> CachedHistory:
-        """Return an in-memory cache for many queries about the past, as the web UI makes them.
+        """Return a view of the log with an in-memory cache, for fast repeated queries.
 
         After a reconnect, pass the `previous` result to continue with what it has already read.
         """
@@ -249,7 +260,8 @@ class History:
         self, since: PointInTime, until: PointInTime
     ) -> tuple[ResolvedPointInTime, ResolvedPointInTime]:
         begin, end = await self._reader.locate_period(since, until)
-        # Without `until`, the order can only be wrong because the clocks of hosts differ.
+        # If `until` is empty, the period ends now. It can then seem to end before it begins only
+        # because of clock skew between hosts, which is not the user's error.
         if until and end.time_ns < begin.time_ns:
             raise BadSettings("--until is before --since: swap the two values")
         return begin, end

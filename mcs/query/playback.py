@@ -30,7 +30,8 @@ from mcs.query.reader import StateReader
 from mcs.text.log_lines import LogFormatter, LogLine
 
 _POLL_S: Final = 1.0
-# Messages are buffered until the next visible event, which determines the length of the pause.
+# Playback buffers messages until the next event that it displays, because that event's time
+# determines how long to pause. The buffer holds at most this many messages.
 _MAX_BUFFERED: Final = 10_000
 # Other tasks get to run at least this often, even if playback is late.
 _YIELD_S: Final = 0.05
@@ -104,12 +105,13 @@ class LogPlayer:
         self._streams = MergedStreams(log, self.state)
         self._due_s = self._yielded_s = 0.0
         self._played = 0
-        # These are the sequence, the `based_on` and the digest of the decision that was read ahead.
+        # Playback reads one decision frame ahead. `_next` holds that frame's sequence and the
+        # sequence of the last observation it is based on, and `_tip` holds the frame's digest.
         self._next = 0, 0
         self._tip = ""
 
     async def fast_forward(self, progress: FoldProgressCallback) -> None:
-        """Fold everything before the start at full speed.
+        """Fold all messages before the playback's start time, without any delay.
 
         Raises:
             LogLost: The log is incomplete or damaged.
@@ -122,7 +124,7 @@ class LogPlayer:
             progress(state.decided.sequence + state.observed.sequence, start.total)
 
     async def play(self) -> AsyncGenerator[PlaybackStep, None]:
-        """Yield one step for each message when it is due, up to the end of the period.
+        """Yield each message of the period as a `PlaybackStep`, at its playback time.
 
         Raises:
             LogLost: The log is incomplete or damaged.
@@ -141,7 +143,8 @@ class LogPlayer:
                 async for stored in messages:
                     lines = tuple(formatter.format_message(stored))
                     if stored.time_ns < self._pace.since_ns:
-                        # Earlier messages are only read so that the formatter learns pod names.
+                        # Messages from before the start time are not played. They are read only to
+                        # collect pod names for the formatter.
                         continue
                     buffered.append(PlaybackStep(stored=stored, lines=lines))
                     if any(not line.quiet for line in lines) or len(buffered) >= _MAX_BUFFERED:
@@ -158,7 +161,10 @@ class LogPlayer:
     async def _play_buffered(
         self, buffered: Sequence[PlaybackStep], decisions: DecisionIterator
     ) -> AsyncGenerator[PlaybackStep, None]:
-        """Fold and yield buffered steps when they are due. Only the last one can be visible."""
+        """Fold and yield each buffered message at its playback time.
+
+        Only the last buffered message can contain an event that is displayed.
+        """
         if not buffered:
             return
         begun_ns = self.now_ns or buffered[0].stored.time_ns
@@ -178,7 +184,10 @@ class LogPlayer:
                 yield step
 
     async def _wait(self, due_s: float) -> None:
-        """Sleep until `due_s`. If playback is late, only yield to other tasks occasionally."""
+        """Sleep until the monotonic time `due_s`.
+
+        If that time has passed, do not sleep, but let other tasks run occasionally.
+        """
         self._due_s = due_s
         now_s = self._clock.monotonic()
         if due_s > now_s or now_s - self._yielded_s > _YIELD_S:
@@ -186,7 +195,10 @@ class LogPlayer:
             self._yielded_s = self._clock.monotonic()
 
     async def _fold(self, stored: Stored, decisions: DecisionIterator) -> None:
-        """Fold up to a message, except for observations that the next cycle was not based on."""
+        """Fold the log up to the message `stored`.
+
+        Observations that the next cycle was decided without are folded after that cycle.
+        """
         if Stream.of(stored.subject) is Stream.DECISIONS:
             while self.state.decided.sequence < stored.sequence:
                 await self._streams.fold_next_decisions(timeout_s=_POLL_S, upto=stored.sequence)
@@ -217,7 +229,10 @@ class LogPlayer:
 async def prepare_player(
     reader: StateReader, start: ResolvedPointInTime | None, end: ResolvedPointInTime, speed: float
 ) -> LogPlayer:
-    """Create a player, and fold the log up to `start`. Without `start`, it plays the whole log."""
+    """Create a player, and fold the log up to `start`, where playback begins.
+
+    If `start` is None, playback begins with the first message of the log.
+    """
     begin = start.ends if start is not None else StreamPositions(0, 0)
     state = await reader.snapshot_before(begin)
     pace = PlaybackSpeed(speed=speed, since_ns=start.time_ns if start else 0)

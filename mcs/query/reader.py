@@ -1,4 +1,4 @@
-"""Finds points in time in a log, and folds states up to them. All queries build on this."""
+"""Finds points in time in a log, and builds the state at those points for all queries."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ PointInTime = str | ResolvedPointInTime
 
 
 class ExportInfo(msgspec.Struct, frozen=True, kw_only=True):
-    """The folder and the completeness of an exported log.
+    """The folder of an exported log, and whether the export has finished.
 
     Attributes:
         is_complete: False if the export was interrupted or is still running.
@@ -34,7 +34,7 @@ class ExportInfo(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class StateReader(msgspec.Struct, frozen=True, kw_only=True):
-    """A log with its snapshots, and the callbacks through which queries report.
+    """The shared input of all queries: a log, its snapshots, and progress callbacks.
 
     Attributes:
         export: The details of an exported log. It is None for a log in NATS.
@@ -86,7 +86,7 @@ class StateReader(msgspec.Struct, frozen=True, kw_only=True):
                 return await self.locate(since), end
         except BeforeLog:
             pass
-        # A log without observations begins at its end.
+        # If the log has no observations, use the time of the log's end as the period's beginning.
         begins_ns = await self.first_time_ns(Stream.OBSERVATIONS) or (await self.locate()).time_ns
         if since:
             is_trimmed = (await self.log.info(Stream.OBSERVATIONS)).first > 1 and not self.export
@@ -103,21 +103,23 @@ class StateReader(msgspec.Struct, frozen=True, kw_only=True):
             self.log, self.snapshots, StreamPositions(0, 0), whole=True
         )
 
-    async def snapshot_before(self, ends: StreamPositions) -> State:
-        """Return the state of the newest snapshot before a position, or the first state."""
-        return await load_starting_state(self.log, self.snapshots, ends, whole=not ends.total)
+    async def snapshot_before(self, position: StreamPositions) -> State:
+        """Load the newest snapshot before a position, or else the log's initial state."""
+        return await load_starting_state(
+            self.log, self.snapshots, position, whole=not position.total
+        )
 
-    async def state_at(self, ends: StreamPositions) -> State:
-        """Return a new state at a position, from which the rest of the log can be folded."""
-        state = await self.snapshot_before(ends)
-        if ends.total:
-            await self.fold(state, ends)
+    async def state_at(self, position: StreamPositions) -> State:
+        """Build the state at a position. The caller can fold later messages into the state."""
+        state = await self.snapshot_before(position)
+        if position.total:
+            await self.fold(state, position)
         return state
 
-    async def fold(self, state: State, ends: StreamPositions) -> None:
+    async def fold(self, state: State, position: StreamPositions) -> None:
         """Fold the log into a state up to a position, and report the progress."""
 
         def report(done: int, total: int) -> None:
             self.on_progress(QueryProgress("folding", done, total))
 
-        await fold(self.log, state, ends, progress=report)
+        await fold(self.log, state, position, progress=report)

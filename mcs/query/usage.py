@@ -35,7 +35,7 @@ _HEADINGS: Final = {
 
 
 class UsageReport(msgspec.Struct, frozen=True, kw_only=True):
-    """The usage between two Unix times.
+    """The resources that elected pods held in a period, as `mcs usage` reports them.
 
     Attributes:
         checkpoint: The checkpoint of the log at the end, for `mcs verify --expect`.

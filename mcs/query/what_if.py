@@ -27,7 +27,8 @@ from mcs.query.progress import ProgressCallback, QueryProgress, ignore_report
 from mcs.query.reader import StateReader
 from mcs.text.amounts import format_clock_time, format_iso_time
 
-# These two names of outcomes appear in the JSON output, where programs select by them.
+# These are the names of the baseline simulations. They appear in the JSON output, where programs
+# match them, so they must not change.
 _UNCHANGED_LOG: Final = "decided again"
 _UNCHANGED_WORKLOAD: Final = "as it is"
 _ADDED_NODES: Final = re.compile(r"(.+)=([0-9]{1,5})")
@@ -35,7 +36,7 @@ _NS_PER_MS: Final = 1_000_000
 
 
 class Alternatives(msgspec.Struct, frozen=True, kw_only=True):
-    """The conditions to simulate in addition to the actual ones.
+    """The changed conditions that `mcs what-if` simulates, such as another policy.
 
     Attributes:
         changes: What differs in each simulation, by the name of its column.
@@ -54,7 +55,7 @@ class Alternatives(msgspec.Struct, frozen=True, kw_only=True):
         add: Sequence[str] = (),
         load: float = 1.0,
     ) -> Alternatives:
-        """Create one simulation for each policy from the options of `mcs what-if`.
+        """Create the alternatives from the options of `mcs what-if`, one for each policy.
 
         Raises:
             BadSettings: A policy is unknown, or an item of `add` is invalid.
@@ -62,7 +63,7 @@ class Alternatives(msgspec.Struct, frozen=True, kw_only=True):
         added = {}
         for text in add:
             if (match := _ADDED_NODES.fullmatch(text)) is None:
-                raise BadSettings(f"--add {text!r}: use CLUSTER=N, such as gpu-west=20")
+                raise BadSettings(f"--add {text!r} is invalid: use CLUSTER=N, such as gpu-west=20")
             added[match[1]] = int(match[2])
         if both := sorted(added.keys() & set(without)):
             raise BadSettings(f"cluster {both[0]} is in both --without and --add: use only one")
@@ -83,7 +84,7 @@ class Alternatives(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RecordedPeriod(msgspec.Struct, frozen=True, kw_only=True):
-    """The pods and nodes of the log between two Unix times.
+    """The pods and nodes of a period of the log, as input for what-if simulations.
 
     Simulations can take minutes, and need no connection to the log.
     """
@@ -95,7 +96,7 @@ class RecordedPeriod(msgspec.Struct, frozen=True, kw_only=True):
     def what_if(
         self, alternatives: Alternatives, on_progress: ProgressCallback = ignore_report
     ) -> WhatIfReport:
-        """Compare what happened with simulations under the same and under other conditions.
+        """Simulate the period unchanged and under each alternative, and compare with the log.
 
         Raises:
             NotInLog: An alternative names a cluster that had no nodes in this period.
@@ -126,7 +127,7 @@ class RecordedPeriod(msgspec.Struct, frozen=True, kw_only=True):
 async def record_period(
     reader: StateReader, begin: ResolvedPointInTime, end: ResolvedPointInTime
 ) -> RecordedPeriod:
-    """Record the pods and nodes between two points in time."""
+    """Collect the pods and nodes of a period from the log, as input for simulations."""
     state, recorder = await reader.state_at(begin.ends), WhatIfRecorder(begin.time_ns // _NS_PER_MS)
     state.add_listener(recorder)
     await reader.fold(state, end.ends)
@@ -139,7 +140,9 @@ def simulate_workload(
     alternatives: Alternatives,
     on_progress: ProgressCallback = ignore_report,
 ) -> WhatIfReport:
-    """Compare a simulation of a trace or a model with simulations under other conditions.
+    """Simulate a workload unchanged and under each alternative, and compare the results.
+
+    The workload comes from a trace or a model instead of the log.
 
     Raises:
         NotInLog: An alternative names a cluster that has no nodes in the workload.
@@ -176,7 +179,8 @@ def _check_clusters(recording: Recording, alternatives: Alternatives) -> None:
             if name not in supplied:
                 known = ", ".join(sorted(supplied)) or "none"
                 raise NotInLog(
-                    f"no cluster {name!r} had nodes in that period; clusters with nodes: {known}"
+                    f"no cluster {name!r} had nodes in the simulated period; "
+                    f"clusters with nodes: {known}"
                 )
 
 

@@ -20,7 +20,7 @@ _LATEST_S: Final = 253_402_300_000
 
 
 def format_amount(resource: str, value: int) -> str:
-    """Format an amount of a resource, rounding bytes to three digits and keeping others exact."""
+    """Format an amount of a resource. Only byte amounts are rounded, to three digits."""
     if resource not in _BYTES:
         return render(resource, value)
     size, unit = float(value), 0

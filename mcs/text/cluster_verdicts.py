@@ -52,7 +52,9 @@ class ClusterVerdict(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def explain_verdicts_in_queue_order(state: State, uid: str) -> tuple[ClusterVerdict, ...]:
-    """Return each cluster's verdict on a waiting proxy, after placing the pods queued before it.
+    """Return each cluster's verdict on a waiting proxy, given the pods ahead in the queue.
+
+    Capacity is reserved for those pods first, as a scheduling cycle would reserve it.
 
     The result is empty if the proxy is not waiting.
     """
@@ -73,23 +75,26 @@ def explain_verdicts_in_queue_order(state: State, uid: str) -> tuple[ClusterVerd
 
 
 def explain_verdicts(
-    state: State, selection: ClusterSelector, proxy: Proxy
+    state: State, selector: ClusterSelector, proxy: Proxy
 ) -> tuple[ClusterVerdict, ...]:
-    """Return each cluster's verdict on a waiting proxy under `selection`, sorted by cluster."""
+    """Return each cluster's verdict on a waiting proxy, sorted by cluster name.
+
+    The verdicts take into account the reservations that `selector` has made.
+    """
     line = state.backlog.queue.get_class(proxy.uid)
     if line is None or proxy.source not in state.membership.members:
         return ()
-    verdicts, ranking = selection.reasons(line), selection.ranking(line)
+    verdicts, ranking = selector.reasons(line), selector.ranking(line)
     best = min(ranking, key=lambda name: (-ranking[name], name), default="")
-    weights = selection.scores.weights(line.constraints)
+    weights = selector.scores.weights(line.constraints)
     tied = [name for name in sorted(ranking) if ranking[name] == ranking[best]]
     return tuple(
         ClusterVerdict(
             cluster=name,
             verdict=verdicts[name],
-            score=selection.fit(proxy, name).total if name in ranking else 0,
+            score=selector.fit(proxy, name).total if name in ranking else 0,
             words=build_text(
-                *_describe_verdict(state, selection, proxy, name, verdicts[name]),
+                *_describe_verdict(state, selector, proxy, name, verdicts[name]),
                 f", preferred with weight {weight}" if (weight := weights.get_weight(name)) else "",
             ),
             chosen=name == best,
@@ -139,7 +144,7 @@ def _reserve_group(
     proxy: Proxy,
     reservations: dict[str, list[Reservation]],
 ) -> None:
-    """Reserve capacity for a whole group if `proxy` is its first waiting member."""
+    """Reserve capacity for a whole pod group if `proxy` is the group's first waiting pod."""
     # A queue entry is a tuple whose last item is the pod's uid.
     if state.backlog.queue.groups[proxy.gang].waiting[0][2] != proxy.uid:
         return
@@ -184,7 +189,7 @@ def _describe_verdict(
 def _describe_shortage(
     state: State, selection: ClusterSelector, proxy: Proxy, name: str, resource: str
 ) -> StyledText:
-    """Describe a resource shortage by comparing the request with the node that has most free."""
+    """Describe how much of a resource a pod requests, and the most that any node has free."""
     free = get_free_by_node(state, selection, proxy, name, resource)
     summary = build_text(wait(f"not enough {resource}"))
     if not free:

@@ -205,20 +205,22 @@ def encode_log_line(line: LogLine) -> bytes:
     return _encoder.encode({**log_line_to_dict(line), "subject": line.subject, "event": line.event})
 
 
-def encode_cloud_event(line: LogLine, item: int, identities: Mapping[Stream, str]) -> bytes:
+def encode_cloud_event(
+    line: LogLine, event_index: int, stream_identities: Mapping[Stream, str]
+) -> bytes:
     """Encode a line's event as a JSON CloudEvent 1.0 (github.com/cloudevents/spec).
 
     Args:
         line: The line, which must have a decoded event.
-        item: The index of the event within its message.
-        identities: The identity of each stream, which distinguishes federations.
+        event_index: The index of the event within its message.
+        stream_identities: The identity of each stream, which distinguishes federations.
     """
     assert line.event is not None
     subject = replace_control_characters("/".join(line.proxy or line.clusters[:1]))
     fields = {
         "specversion": "1.0",
-        "id": f"{line.sequence}.{item}",
-        "source": f"mcs://{identities[line.stream]}/{line.stream}",
+        "id": f"{line.sequence}.{event_index}",
+        "source": f"mcs://{stream_identities[line.stream]}/{line.stream}",
         "type": f"{_CLOUD_EVENT_TYPE_PREFIX}.{line.event.__struct_config__.tag}",
         "time": format_iso_time(line.time_ns),
         **({"subject": subject} if subject else {}),
@@ -244,12 +246,13 @@ def _pad(words: StyledText, width: int) -> StyledText:
 
 
 def _parse_clusters(subject: str) -> tuple[str, ...]:
-    """Return the clusters that a subject names, for a frame that cannot be decoded."""
+    """Return the cluster names in a NATS subject, for a frame that cannot be decoded."""
     try:
         if Stream.of(subject) is Stream.DECISIONS:
             target, source = subjects.parse_decision(subject)
             return tuple(name for name in (source, target) if name)
         return (parse_cluster_name(subject.split(".")[2]),)
     except (BadName, BadSubject):
-        # The subject belongs to the clock or an operator, or is invalid.
+        # The subject names no cluster, because it is the subject of clock ticks or operator
+        # commands, or is invalid.
         return ()

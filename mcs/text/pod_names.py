@@ -42,7 +42,7 @@ class PodNameIndex:
         self._pods: dict[tuple[str, str], tuple[str, str]] = {}
 
     def record_state(self, state: State) -> None:
-        """Record the names of all proxies in the state at the start of a trimmed log."""
+        """Record the names of all proxies in a state, whose events may have been trimmed."""
         for uid, proxy in state.backlog.proxies.items():
             self.proxies[uid] = ProxyName(proxy.source, proxy.namespace, proxy.name)
         self._in_place |= {

@@ -8,7 +8,7 @@ from mcs.text.styled_text import StyledText
 
 
 def to_rich_text(words: StyledText, *, cut: bool = False) -> Text:
-    """Convert styled text to a `rich` Text, which is truncated to one line if `cut` is set."""
+    """Convert styled text to a `rich.text.Text`. With `cut`, it is truncated, not wrapped."""
     text = Text(no_wrap=cut, overflow="ellipsis" if cut else "fold")
     for span in words:
         text.append(*span)

@@ -1,4 +1,4 @@
-"""Styled text, represented as spans whose style depends on their meaning."""
+"""Styled text, made of spans that are colored by their meaning, such as a cluster name."""
 
 from __future__ import annotations
 
@@ -32,7 +32,8 @@ class TextSpan(NamedTuple):
     style: str = ""
 
 
-# Each of these functions creates a span in the style for one kind of content.
+# Each of the following functions styles a piece of text by its meaning, such as a cluster name, a
+# node name or an error.
 cluster: Final = partial(TextSpan, style="bold cyan")
 node: Final = partial(TextSpan, style="blue")
 quantity: Final = partial(TextSpan, style="magenta")

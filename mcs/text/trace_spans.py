@@ -8,7 +8,7 @@ import msgspec
 
 
 class SpanEvent(msgspec.Struct, frozen=True, kw_only=True):
-    """A log event that is attached to a trace span, with the event's tag as its `name`."""
+    """An event of the log that is attached to a trace span. `name` is the event's type."""
 
     time_ns: int
     name: str

@@ -27,7 +27,8 @@ from mcs.ui.updates import LogReadStatus, UpdateBroadcaster
 _MAX_CPU_SHARE = 0.5
 # The interval between checks of the connection to NATS.
 _POLL_S = 1.0
-# Agents and schedulers send heartbeats, so a log that has no new message for this long is not live.
+# Agents and schedulers send regular heartbeats. If no message arrives for this long, the web UI
+# stops showing the log as live.
 _LIVE_TIMEOUT_S = 10.0
 
 
@@ -48,7 +49,7 @@ async def serve(
     """
     host, colon, port = listen.rpartition(":")
     if not colon or not port.isdecimal() or int(port) > 65535:
-        raise BadSettings(f"--listen {listen!r}: use HOST:PORT, such as 127.0.0.1:8440")
+        raise BadSettings(f"--listen {listen!r} is invalid: use HOST:PORT, such as 127.0.0.1:8440")
     backend = _Backend(source)
     simulations = Simulations(source, backend.get_current_state, ProcessFork())
     lookups = {
@@ -95,7 +96,7 @@ class _Backend:
         self._problem = ""
         self._is_lost = False
         self._position = 0
-        # The monotonic time at which the newest message arrived.
+        # The monotonic time at which the newest message of the log arrived.
         self._last_message_s = 0.0
 
     @property
@@ -113,7 +114,10 @@ class _Backend:
             self.updates.publish(self._get_log_status(self._history.cache), self._view)
 
     async def follow(self, log: Log) -> None:
-        """Serve from a log until cancelled, or until the NATS server of a demo has stopped."""
+        """Answer requests from `log` until cancelled.
+
+        For the log of `mcs demo`, also return when the demo's NATS server stops.
+        """
         if self._is_lost:
             self._is_lost, self._position, previous = False, 0, None
         else:
@@ -138,7 +142,7 @@ class _Backend:
             await asyncio.gather(*tasks, return_exceptions=True)
 
     async def _publish_views(self, cache: LogCache) -> None:
-        """Build and publish a view whenever the current state changes."""
+        """Send browsers an updated view of the federation whenever the current state changes."""
         await cache.changed.wait()
         while True:
             changed, began_s = cache.changed, time.process_time()
@@ -158,7 +162,8 @@ class _Backend:
             _get_unavailable_reason(self._log) if self._log is not None else ""
         )
         if cache.state.position != self._position:
-            # On the first read, the newest message may be old, so use its timestamp.
+            # When the log is first read, its newest message may be old, so compute the age from the
+            # message's timestamp. Later messages count as having just arrived.
             age_s = 0.0 if self._position else max(0.0, time.time() - cache.state.now_ns / 1e9)
             self._last_message_s = time.monotonic() - age_s
             if cache.is_current:
@@ -185,7 +190,7 @@ class _Backend:
         return msgspec.json.encode(await history.usage(*_get_period(query)))
 
     async def next_decision(self, query: Mapping[str, str]) -> bytes:
-        """Return the decision after `at`, or with `back` the one before it.
+        """Return the first decision after the time `at`, or the last before it if `back` is set.
 
         The decision concerns a `cluster`, or a `namespace` in the form `SOURCE/NAMESPACE`.
         """

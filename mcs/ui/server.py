@@ -43,7 +43,8 @@ MAX_STREAMING_REQUESTS: Final = 4
 MAX_LOOKUPS: Final = 32
 # The limit on browser tabs that receive live updates.
 MAX_LIVE_CONNECTIONS: Final = 256
-# A lookup may have to wait until the log is read, which takes about a minute per million events.
+# The timeout of a GET request. A request may have to wait until the log is read, which takes about
+# a minute per million events.
 LOOKUP_TIMEOUT_S: Final = 300.0
 
 _CONTENT_TYPES: Final = {"html": "text/html", "js": "text/javascript", "css": "text/css"}
@@ -55,7 +56,7 @@ _HEADERS: Final = {
     "Referrer-Policy": "no-referrer",
     "Cache-Control": "no-store",
 }
-# An API server accepts no larger object.
+# The size limit of a request body. It equals the Kubernetes API server's limit for an object.
 _BODY_MAX: Final = 3 * 1024 * 1024
 _BODIES_MAX: Final = MAX_STREAMING_REQUESTS * _BODY_MAX
 _LOOPBACK: Final = frozenset({"127.0.0.1", "localhost", "::1"})
@@ -154,7 +155,8 @@ def _create_json_handler(lookup: LookupHandler) -> Handler:
             )
             return web.json_response({"error": text}, status=503, headers=_HEADERS)
         response = web.Response(body=body, content_type="application/json", headers=_HEADERS)
-        # The response is sent here so that it counts against the limit while it is in memory.
+        # Send the response inside the handler, so that the request counts against the concurrency
+        # limit for as long as its response is in memory.
         with contextlib.suppress(ConnectionResetError):
             await response.prepare(request)
             await write_with_timeout(request, response.write_eof())

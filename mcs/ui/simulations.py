@@ -1,4 +1,4 @@
-"""The web UI's simulations: dry runs of manifests, forecasts of start times, and what-ifs.
+"""The web UI's simulations: manifest dry runs, start time forecasts and `mcs what-if`.
 
 Each simulation runs in a child process, so that the web UI stays responsive. Simulations change
 neither the log nor any cluster.
@@ -42,12 +42,13 @@ DRY_RUN_TIMEOUT_S: Final = 120.0
 # The interval between progress reports. Writing a report also detects that the browser has
 # disconnected.
 _PROGRESS_INTERVAL_S: Final = 1.0
-# The time that a new what-if waits for a cancelled what-if to end.
+# A new what-if simulation waits this long for a cancelled simulation to end.
 _CANCEL_GRACE_S: Final = 3.0
 _WHAT_IF_OPTIONS: Final = ("since", "until", "policy", "without", "add", "load")
 _NICE: Final = 10
 _NS_PER_MS: Final = 1_000_000
-# The worker's answer is one line, with a timeline and figures for every cluster.
+# The size limit of an output line of the what-if process. Its whole result is one line, with a
+# timeline and statistics for every cluster.
 _MAX_LINE_BYTES: Final = 2**30
 
 
@@ -75,7 +76,7 @@ class Simulations:
         return msgspec.json.encode(list(PLAIN))
 
     async def forecast(self, query: Mapping[str, str]) -> bytes:
-        """Return the forecast start times of the first waiting pods, and of the pod `uid`.
+        """Return expected start times for the pods at the head of the queue and the pod `uid`.
 
         In the JSON response, `pods` maps each UID to a sentence. The sentence is empty if there is
         no forecast, and `unknown` then gives the reason.
@@ -134,7 +135,8 @@ class Simulations:
             BadSettings: Another what-if is running, or an option is invalid.
         """
         try:
-            # A cancelled what-if may hold the lock for a moment longer, so wait briefly.
+            # A cancelled what-if simulation may still hold the lock for a moment, so wait briefly
+            # before rejecting the request.
             async with asyncio.timeout(_CANCEL_GRACE_S):
                 await self._what_if_lock.acquire()
         except TimeoutError:
@@ -156,7 +158,8 @@ class _RecentForecasts:
     def __init__(self, fork: Fork) -> None:
         self._fork = fork
         self._forecasts: dict[str, Forecast] = {}
-        # The time of the last computation, on the monotonic clock and on the log's clock.
+        # The time at which the forecasts were last computed, as monotonic seconds and as the log's
+        # Unix time in milliseconds.
         self._computed_s = 0.0
         self._computed_ms = 0
         self._lock = asyncio.Lock()
@@ -168,7 +171,7 @@ class _RecentForecasts:
 
         The forecasts are recomputed if they are too old, or if they lack the pod `needed`.
         """
-        # Concurrent requests wait here and then reuse the new forecasts.
+        # The lock makes concurrent requests wait for one computation and then share its forecasts.
         async with self._lock:
             is_missing = needed in uids and needed not in self._forecasts
             if is_missing or time.monotonic() - self._computed_s >= FORECAST_MAX_AGE_S:
@@ -194,7 +197,7 @@ def _dry_run(state: State, query: Mapping[str, str], body: bytes) -> bytes:
 
 
 async def _run_worker(request: WhatIfRequest) -> AsyncGenerator[bytes, None]:
-    """Run a what-if in a child process, and yield its progress and then its answer.
+    """Run `mcs what-if` in a child process, and yield progress reports and then the result.
 
     Closing the generator terminates the process.
 
@@ -237,10 +240,14 @@ async def _run_worker(request: WhatIfRequest) -> AsyncGenerator[bytes, None]:
 async def _exchange(
     process: asyncio.subprocess.Process, request: WhatIfRequest, progress: deque[str]
 ) -> bytes:
-    """Send the request to a worker, collect its progress, and return its last line."""
+    """Send a request to the what-if process, collect its progress, and return its result.
+
+    The result is the last line that the process writes.
+    """
     assert process.stdin is not None
     assert process.stdout is not None
-    # The request contains credentials, which other users could read in the process's arguments.
+    # Pass the request on standard input, because it contains credentials and other users can read a
+    # process's command line.
     process.stdin.write(msgspec.json.encode(request))
     process.stdin.close()
     line = b""

@@ -15,7 +15,7 @@ from mcs.query.status.web_view import WebView
 
 
 class LogReadStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """The status of reading the log, which shows how current a view is.
+    """The server's progress in reading the log, which tells browsers if their data is current.
 
     The field names are JSON keys that the browser reads.
 
@@ -46,16 +46,19 @@ class UpdateBroadcaster:
         self._subscribers = 0
         self._version = 0
         self._status = b""
-        # For each part, the version in which it last changed and its JSON.
+        # For each part of the view (a field or a cluster), the version of the view in which the
+        # part last changed, and the part's JSON.
         self._parts: dict[tuple[str, str], tuple[int, bytes]] = {}
-        # The encoded updates to the current version, by the version that a browser has.
+        # A cache of encoded updates. The key is the view version that a browser has, and the value
+        # brings that browser to the current version.
         self._encoded_updates: dict[int, bytes] = {}
         self._changed = asyncio.Event()
 
     def publish(self, status: LogReadStatus, view: WebView) -> None:
         """Publish a new view to all connected browsers."""
         self._version += 1
-        # Strip the braces, so that the fields can be inserted into each update.
+        # Strip the braces from the status JSON, so that its fields can be inserted into the JSON
+        # object of each update.
         self._status = msgspec.json.encode(status)[1:-1]
         parts = {}
         for key, value in _split_view(view):
@@ -97,7 +100,10 @@ class UpdateBroadcaster:
         return self._encoded_updates[version]
 
     def _list_changed_fields(self, version: int) -> Iterator[tuple[str, bytes]]:
-        """Yield the fields that changed after `version`. `clusters` has only changed clusters."""
+        """Yield the name and the JSON of each field of the view that changed after `version`.
+
+        The field `clusters` lists only the clusters that changed.
+        """
         new = {key: text for key, (changed, text) in self._parts.items() if changed > version}
         yield from ((name, text) for (name, cluster), text in new.items() if not cluster)
         clusters = [text for (_, cluster), text in new.items() if cluster]

@@ -1,4 +1,4 @@
-"""The child process that runs one what-if for the web UI.
+"""The child process that runs one `mcs what-if` simulation for the web UI.
 
 A simulation can take minutes and much memory. In its own process, it neither blocks nor endangers
 the server, and it can be cancelled at any time. The process reads a `WhatIfRequest` from standard
@@ -40,14 +40,17 @@ class WhatIfRequest(msgspec.Struct, frozen=True):
 
 
 class WorkerLine(msgspec.Struct, frozen=True):
-    """A line of the worker's output. Both fields are empty in the line with the answer."""
+    """A line of the what-if process's output, with a progress report or an error.
+
+    The line with the simulation's result decodes with both fields empty.
+    """
 
     progress: str = ""
     error: str = ""
 
 
 def main() -> None:
-    """Answer the request on standard input."""
+    """Read a `WhatIfRequest` from standard input, run the simulation, and print the result."""
     # Ctrl-C in the terminal of `mcs ui` also reaches this process, which should end silently.
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     request = msgspec.json.decode(sys.stdin.buffer.read(), type=WhatIfRequest)

@@ -133,7 +133,7 @@ async def test_long_pauses_are_shortened_and_reported():
     assert at_s[id(ended)] - at_s[id(running)] == pytest.approx(2, abs=0.01)
 
 
-async def test_messages_before_the_start_are_folded_at_once():
+async def test_messages_before_the_playback_start_are_folded_without_delay():
     world = history()
     since_ns = world.observations[8][2]
 
@@ -162,7 +162,7 @@ async def test_playback_of_an_empty_log_ends_at_once():
     assert (await Played(world).run()).beats == []
 
 
-async def test_the_clocks_of_the_streams_may_differ():
+async def test_playback_tolerates_clock_skew_between_the_two_streams():
     """A decision whose timestamp is older than those of its observations."""
     world = history()
     log = WorldLog(world)

@@ -14,7 +14,7 @@ def verdicts(world, uid="u1"):
     }
 
 
-def test_a_scarce_resource_is_explained_with_the_node_that_has_most_of_it():
+def test_a_resource_shortage_names_the_node_with_the_most_free_capacity():
     world = World()
     world.join("c1", node("n1", cpu=940), node("n2", cpu=940), pod("a", "n1", 800))
     world.capacity("c1", pod("b", "n2", 820))
@@ -42,7 +42,7 @@ def test_a_verdict_reports_how_many_replicas_fit_and_which_cluster_is_chosen():
     ]
 
 
-def test_a_preference_is_shown_with_its_weight():
+def test_a_preferred_cluster_is_shown_with_its_preference_weight():
     near = Term(labels=(Requirement(key="zone", operator="In", values=("a",)),))
     preferred = Constraints(preferred=(Preference(weight=80, term=near),))
     world = World()
@@ -56,7 +56,7 @@ def test_a_preference_is_shown_with_its_weight():
     }
 
 
-def test_pods_ahead_in_the_queue_are_placed_first():
+def test_verdicts_account_for_the_pods_ahead_in_the_queue():
     world = World()
     world.join("c1", node("n1", cpu=300))
     world.proxies("c1", proxy("u1", cpu=200), proxy("u2", cpu=200))
@@ -77,7 +77,7 @@ def test_a_verdict_reports_a_node_that_reached_its_pod_limit():
     )
 
 
-def test_verdicts_report_pinning_and_cordons():
+def test_verdicts_say_when_a_pod_is_pinned_elsewhere_or_a_cluster_is_cordoned():
     world = World()
     world.join("c1", node("n1"))
     world.join("c2", node("n1"))

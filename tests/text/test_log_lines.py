@@ -122,7 +122,7 @@ def test_a_frame_on_an_unknown_subject_has_no_cluster():
         assert line.clusters == ()
 
 
-def test_the_columns_add_up_to_the_full_line():
+def test_the_joined_columns_of_a_log_line_equal_the_full_line():
     line = lines_of(busy())[0]
 
     parts = [to_plain_text(column) for column in format_log_columns(line)]

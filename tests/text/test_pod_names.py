@@ -27,7 +27,7 @@ def test_an_event_resolves_to_the_proxy_that_it_is_about():
     assert names.find_proxy(pod("p", "n1", 1)) == ("", None)
 
 
-def test_a_forgotten_pod_is_shown_by_its_uid():
+def test_a_pod_removed_from_the_name_index_is_shown_by_its_uid():
     names = PodNameIndex()
     event = pod("p1", "n1", 1)
     assert isinstance(event, PodObserved)

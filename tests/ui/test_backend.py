@@ -64,7 +64,7 @@ async def wait_for_update(client, matches):
     raise AssertionError("the stream of updates ended")
 
 
-async def test_an_exported_log_serves_usage_and_decisions_and_is_not_live(tmp_path):
+async def test_the_web_ui_serves_queries_on_an_exported_log_and_shows_it_as_not_live(tmp_path):
     with open_archive(tmp_path / "log", SystemClock()) as archive:
         await export(WorldLog(history()).connection, archive)
     async with served("--log", str(tmp_path / "log")) as client:
@@ -92,7 +92,7 @@ async def test_an_exported_log_serves_usage_and_decisions_and_is_not_live(tmp_pa
             ("moment", {"at": "yesterday"}, "yesterday"),
             ("moment", {"at": "obs:999"}, "no observation 999"),
             ("pod", {"pod": "u1"}, "is not a pod"),
-            ("pod", {"pod": "default/pod-u3"}, "similar: default/pod-u2"),
+            ("pod", {"pod": "default/pod-u3"}, "similar pod names: default/pod-u2"),
         ):
             status, answer = await ask(client, what, **parameters)
             assert status == 400

@@ -82,7 +82,7 @@ class Server:
 
 
 @pytest.mark.parametrize(("method", "path"), ROUTES)
-async def test_requests_beyond_the_limit_get_429_and_other_kinds_are_served(method, path):
+async def test_requests_beyond_a_routes_limit_get_429_while_other_routes_are_served(method, path):
     async with Server().run() as server:
         await server.take_all_slots(method, path)
 
@@ -113,7 +113,9 @@ async def test_a_client_that_disconnects_frees_its_slot(method, path):
 
 
 @pytest.mark.parametrize(("method", "path"), ROUTES)
-async def test_a_client_that_does_not_read_loses_its_slot(monkeypatch, method, path):
+async def test_a_client_that_does_not_read_the_response_loses_its_request_slot(
+    monkeypatch, method, path
+):
     monkeypatch.setattr(request_slots, "WRITE_S", 0.1)
     async with Server().run() as server:
         await server.take_all_slots(method, path)
@@ -135,7 +137,7 @@ async def test_a_client_that_does_not_send_its_body_loses_its_slot(monkeypatch):
         await server.wait_for_a_slot("POST", "/api/ask")
 
 
-async def test_a_lookup_that_never_ends_gets_503(monkeypatch):
+async def test_a_get_request_that_times_out_gets_503(monkeypatch):
     monkeypatch.setattr(server_module, "LOOKUP_TIMEOUT_S", 0.01)
     async with Server().run() as server:
         late = await server.client.get("/api/usage")

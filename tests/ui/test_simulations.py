@@ -118,7 +118,7 @@ async def test_concurrent_forecast_requests_share_one_computation(monkeypatch):
         LogSource(folder="log"),
     ],
 )
-def test_the_what_if_worker_receives_the_same_log_source(source):
+def test_a_what_if_request_keeps_its_log_source_through_json_encoding(source):
     request = msgspec.json.encode(WhatIfRequest(source))
 
     assert msgspec.json.decode(request, type=WhatIfRequest).source == source

@@ -37,14 +37,15 @@ from mcs.query.audit.findings import (
 )
 from mcs.query.audit.frame_chain import FrameChain, FrameError
 
-# Further differences are only counted.
+# The auditor lists at most this many differences, and only counts any further ones.
 _MAX_LISTED_DIFFERENCES: Final = 20
-# Heartbeats report the last decision that an agent has read, so recent digests are kept to compare.
+# A heartbeat reports the digest of the last decision that its agent has read. The auditor keeps
+# this many recent decision digests to compare with such reports.
 _MAX_KEPT_DIGESTS: Final = 100_000
 
 
 class VerificationFailed(Exception):
-    """The log has a difference after which verification cannot continue."""
+    """The log is damaged in a way that prevents verifying any later message."""
 
     def __init__(self, difference: LogDifference) -> None:
         super().__init__(difference.message)
@@ -58,13 +59,16 @@ class _FrameForwarder(Listener):
         self._auditor = auditor
 
     def before_observation(self, _state: State, message: DecodedObservation) -> None:
-        """Pass the frame to the auditor, unless the clock or an operator wrote it."""
+        """Pass an observation frame to the auditor if an agent wrote the frame.
+
+        Frames with clock ticks or operator commands are not passed on.
+        """
         if message.frame.cluster not in {CLOCK, OPERATOR}:
             self._auditor.check_origin(message.frame, message.sequence, message.digest)
 
 
 class Auditor:
-    """A checker that receives each message once, in the order in which schedulers fold them.
+    """A verifier of the log, which is fed each message in the order that schedulers fold.
 
     Attributes:
         findings: The counts and the differences so far.
@@ -101,13 +105,16 @@ class Auditor:
         self._expected = expected or Checkpoint()
         self._start = start
         self._state: State | None = State(_FrameForwarder(self)) if heads == (1, 1) else None
-        # After a trim, the running digest of observations is unknown until a cycle provides it.
+        # If OBSERVATIONS was trimmed, its cumulative digest is unknown until the auditor reads a
+        # decision frame, which records that digest.
         self._is_digest_known = heads[1] == 1
         self._origins = FrameOriginChecker(heads[1])
-        # These are the latest messages of DECISIONS, if they did not continue the chain.
+        # Suspects are messages of DECISIONS that do not continue the digest chain. The next frame
+        # shows whether they are harmless writes by another client or a sign of damage.
         self._suspects: list[LogDifference] = []
         self._digests: dict[int, str] = {}
-        # These two attributes describe the cycle that is being verified.
+        # The recomputed messages of the cycle that is being verified, and whether this version of
+        # mcs can recompute that cycle.
         self._recomputed: tuple[tuple[str, bytes], ...] | None = None
         self._reproducibility = Reproducibility.FOREIGN_RULES
         # After a frame with decisions that this version cannot read, the folded state may differ
@@ -142,9 +149,10 @@ class Auditor:
             self._compare_checkpoint(Stream.OBSERVATIONS, self.observed, self._expected.observed)
 
     def open(self, stored: Stored) -> DecisionFrame | None:
-        """Decode the next message of DECISIONS, and check that it continues the digest chains.
+        """Decode the next message of DECISIONS, and check its digests of earlier frames.
 
-        Afterwards, call `observe` up to the frame's `based_on`, and then call `decide`.
+        Afterwards, call `verify_observation` up to the frame's `based_on`, and then call
+        `verify_decision`.
 
         Returns:
             The frame, or None if the message does not continue the chain. Later messages show
@@ -172,7 +180,8 @@ class Auditor:
                 raise self._build_failure(error) from error
             self._add_suspect(stored, frame, self._build_difference(error))
             return None
-        # This frame continues the chain without the suspects, so the scheduler ignored them too.
+        # This frame links to the last valid frame, so the scheduler also ignored the invalid
+        # messages between the two. Report those messages as writes by another client.
         for difference in self._suspects:
             message = f"decision {difference.sequence} was not written by a scheduler "
             message += "and has no effect: "
@@ -187,7 +196,9 @@ class Auditor:
         return frame
 
     def decide(self, stored: Stored, frame: DecisionFrame) -> None:
-        """Compare the frame that `open` returned with the recomputed frame, and fold it.
+        """Compare a stored decision frame with the recomputed frame, and then fold it.
+
+        `frame` is the result of `read_decision` for the message `stored`.
 
         Raises:
             VerificationFailed: The frame or the expected checkpoint differs.
@@ -241,7 +252,7 @@ class Auditor:
         return findings
 
     def check_origin(self, frame: ObservationFrame, sequence: int, frame_digest: str) -> None:
-        """Check that an agent wrote an observation frame, and count retries and gaps."""
+        """Check that an observation frame came from an agent, and count retries and gaps."""
         judgement, counts = (
             self._origins.classify(frame, sequence, frame_digest),
             self.findings.counts,
@@ -275,7 +286,9 @@ class Auditor:
     def _add_suspect(
         self, stored: Stored, frame: DecisionFrame | None, difference: LogDifference
     ) -> None:
-        """Skip a message of DECISIONS that does not continue the chain, and keep it as a suspect.
+        """Skip a message of DECISIONS that breaks the digest chain, and remember it.
+
+        Such a message is a suspect until a later frame shows whether the log is damaged.
 
         Raises:
             VerificationFailed: The message is chained to the previous suspect. A scheduler
@@ -296,7 +309,10 @@ class Auditor:
             self._compare_checkpoint(Stream.DECISIONS, self.chain.decided, self._expected.decided)
 
     def _advance_without_state(self, stored: Stored) -> None:
-        """Advance the position and the running digest of OBSERVATIONS without a state."""
+        """Update the position and cumulative digest of OBSERVATIONS without folding.
+
+        This is needed in a trimmed log until a snapshot provides a state.
+        """
         seen = ""
         if self._is_digest_known:
             message = (stored.sequence, stored.subject, stored.time_ns, stored.data)
@@ -304,7 +320,10 @@ class Auditor:
         self.observed = LogPosition(sequence=stored.sequence, digest=seen)
 
     def _check_without_state(self, stored: Stored) -> None:
-        """Decode an observation and check its origin while there is no state to fold it into."""
+        """Check that an agent wrote an observation, without folding the observation.
+
+        This is needed in a trimmed log until a snapshot provides a state.
+        """
         try:
             frame, _ = codec.decode_observation(stored.subject, stored.data)
         except BadFrame:
@@ -333,7 +352,10 @@ class Auditor:
                 return
             case Reproducibility.CLAIMED:
                 if problem := find_claim_problem(self._state, frame):
-                    raise FrameError(DifferenceKind.CLAIM, f"cycle {frame.cycle}: {problem}")
+                    raise FrameError(
+                        DifferenceKind.CLAIM,
+                        f"cycle {frame.cycle} is not a valid first cycle of a term: {problem}",
+                    )
             case Reproducibility.DECIDED:
                 pass
         self._recomputed = recompute_cycle(self._state, frame).messages
@@ -341,7 +363,8 @@ class Auditor:
     def _check_observed(self, frame: DecisionFrame) -> None:
         """Check that the cycle was based on the same observations that the log contains."""
         if not self._is_digest_known:
-            # The digest of trimmed observations cannot be recomputed, so trust the first cycle.
+            # The digest of trimmed observations cannot be recomputed, so trust the digest that the
+            # first remaining cycle has recorded.
             self.observed = LogPosition(sequence=frame.based_on, digest=frame.observations_digest)
             self._is_digest_known = True
         elif frame.observations_digest != self.observed.digest:
@@ -355,10 +378,11 @@ class Auditor:
             raise FrameError(DifferenceKind.OBSERVED, message, codec.encode(expected))
 
     def _adopt_snapshot(self, frame: DecisionFrame) -> None:
-        """Switch to the snapshot's state if it is the state in which this cycle was decided."""
+        """Start folding from the snapshot if the frame's cycle was decided in its state."""
         start, position = self._start, self.chain.decided
         if not position.digest:
-            # This is the first frame after a trim, so only it has the digest of its predecessor.
+            # The previous frame was trimmed from the log, so take its digest from this frame's
+            # `previous` field.
             position = LogPosition(sequence=position.sequence, digest=frame.previous)
         if self._state is not None or start is None or start.decided != position:
             return
@@ -403,7 +427,7 @@ class Auditor:
             )
 
     def _record_digest(self) -> None:
-        """Record the last decision's digest, and compare it with an earlier heartbeat's report."""
+        """Remember the last decision's digest, and check any heartbeat that reported it."""
         sequence, stored_digest = self.chain.decided.sequence, self.chain.decided.digest
         self._digests[sequence] = stored_digest
         self._digests.pop(sequence - _MAX_KEPT_DIGESTS, None)
@@ -433,7 +457,7 @@ class Auditor:
     def _compare_checkpoint(
         self, stream: Stream, position: LogPosition, wanted: LogPosition
     ) -> None:
-        """Compare a stream's digest with the expected checkpoint at the checkpoint's position."""
+        """Check that a stream's digest equals the digest in the expected checkpoint."""
         if position == wanted:
             return
         if not position.digest:
@@ -509,7 +533,7 @@ def _only_state_differs(expected: DecisionFrame, found: DecisionFrame) -> bool:
 
 
 def _format_range(since: int, until: int) -> str:
-    """Format the range of observations after `since`, or of all observations if it is empty."""
+    """Format the sequences `since + 1` to `until`, or 1 to `until` if the two are equal."""
     match until - since:
         case 0:
             return f"1 to {until}"

@@ -33,7 +33,8 @@ from mcs.runtime.timestamps import format_micro_time
 
 _logger = logging.getLogger(__name__)
 _PAGE_SIZE = 1000
-# The ends of the streams are read at most this often to find a pause between two decisions.
+# An export needs the last sequences of both streams from a moment in which no decision arrives. It
+# makes at most this many attempts to read them.
 _MAX_END_READS = 100
 
 
@@ -87,7 +88,7 @@ async def export(
 
 
 async def _add_base(archive: Archive, snapshots: Snapshots | None) -> None:
-    """Copy the base snapshot if the archive begins with a trimmed log and has no base yet."""
+    """Copy the base snapshot into an archive of a trimmed log, unless the archive has it."""
     archived = archive.archived(Stream.DECISIONS)
     assert archived is not None, "Archive.begin() must be called first"
     if snapshots is None or archived.info.first == 1 or archive.base:
@@ -98,8 +99,9 @@ async def _add_base(archive: Archive, snapshots: Snapshots | None) -> None:
     except (BadSnapshot, Unavailable) as error:
         # Continue, because an export without its base snapshot is better than no export.
         _logger.warning(
-            "%s begins with decision %d, but the snapshot for that position could not be copied "
-            "(%s: %s), so only `mcs log` can read it: run the export again, or use another folder",
+            "the export in %s begins with decision %d, but the snapshot for that position could "
+            "not be copied (%s: %s). Without the snapshot, only `mcs log` can read the export. "
+            "Run the export again, or export to another folder",
             archive.place,
             archived.info.first,
             name,
@@ -108,7 +110,7 @@ async def _add_base(archive: Archive, snapshots: Snapshots | None) -> None:
 
 
 async def _read_ends(log: EventLog) -> dict[Stream, StreamInfo]:
-    """Read the ends of both streams while no new decision arrives.
+    """Read the last sequences of both streams, retrying if a decision arrives meanwhile.
 
     If decisions never pause, the end of OBSERVATIONS is slightly newer than the end of DECISIONS.
     """
@@ -165,15 +167,15 @@ async def _check_continuity(
         )
     if info.last < exported.last:
         raise LogLost(
-            f"{stream} ends at {info.last}, but {place} has it up to {exported.last}: messages "
-            f"{info.last + 1} to {exported.last}{_describe_newest(archived)} are lost in NATS; "
-            f"{advice}"
+            f"stream {stream} ends at message {info.last}, but the export in {place} ends at "
+            f"message {exported.last}: messages {info.last + 1} to {exported.last}"
+            f"{_describe_newest(archived)} are lost in NATS; {advice}"
         )
     if info.first > exported.last + 1:
         raise LogLost(
-            f"{stream} now begins at {info.first}, but {place} ends at {exported.last}: messages "
-            f"{exported.last + 1} to {info.first - 1} were trimmed before they were exported; "
-            f"{advice}"
+            f"stream {stream} now begins at message {info.first}, but the export in {place} ends "
+            f"at message {exported.last}: messages {exported.last + 1} to {info.first - 1} were "
+            f"trimmed before they were exported; {advice}"
         )
     last_match = max(exported.first, info.first) - 1
     for mark in archived.marks:

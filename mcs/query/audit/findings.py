@@ -11,7 +11,7 @@ from mcs.ports import Stream
 
 
 class DifferenceKind(StrEnum):
-    """The kind of a difference that verification found in a log.
+    """The type of a problem that `mcs verify` found in a log, such as a missing message.
 
     Attributes:
         MISSING: A stream has a gap in its sequences.
@@ -156,12 +156,17 @@ class VerificationFindings(msgspec.Struct, kw_only=True):
 
     @property
     def has_no_differences(self) -> bool:
-        """Whether there are no differences."""
+        """Whether verification found no difference between the stored and the expected log."""
         return not self.differences
 
     @property
     def is_fully_verified(self) -> bool:
-        """Whether the log has no differences, and trims or other rules prevented no check."""
+        """Whether the log has no differences and no check had to be skipped.
+
+        Checks are skipped for cycles whose observations were trimmed, or that were decided under
+        another version of the scheduling rules. A trim can also prevent the comparison with the
+        expected checkpoint.
+        """
         counts = self.counts
         out_of_reach = self.checkpoint_check is CheckpointCheck.OUT_OF_REACH
         return self.has_no_differences and not (

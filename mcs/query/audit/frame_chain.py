@@ -22,7 +22,7 @@ _CYCLE_FIELDS = ("term", "cycle", "count", "based_on", "observations_digest", "s
 
 
 class FrameError(Exception):
-    """A frame failed a check.
+    """A message of the log failed one of the checks of `mcs verify`.
 
     Attributes:
         expected: The encoded frame that should be in its place, if that is known.
@@ -45,7 +45,7 @@ class FrameChain:
     """
 
     def __init__(self, head: int = 1) -> None:
-        """Begin an empty chain for a stream whose first sequence is `head`."""
+        """Create an empty digest chain for a stream whose oldest message has sequence `head`."""
         self.decided = self.tip = LogPosition(sequence=head - 1)
         self.frame: DecisionFrame | None = None
         self._first_of_cycle: DecisionFrame | None = None
@@ -64,7 +64,7 @@ class FrameChain:
 
     @property
     def is_in_cycle(self) -> bool:
-        """Whether frames of the last cycle are still to come."""
+        """Whether the last cycle is incomplete, because some of its frames were not added yet."""
         return self.frame is not None and self.frame.index + 1 < self.frame.count
 
     @property
@@ -73,7 +73,9 @@ class FrameChain:
         return self.cycle - self.is_in_cycle
 
     def check(self, stored: Stored, frame: DecisionFrame, *, end: int) -> None:
-        """Check that a frame may come next. `end` is the last sequence of OBSERVATIONS.
+        """Check that a decision frame is a valid successor of the frames added so far.
+
+        `end` is the last sequence of OBSERVATIONS.
 
         Raises:
             FrameError: The frame does not continue the chain.
@@ -93,7 +95,7 @@ class FrameChain:
             self._first_of_cycle = frame
 
     def skip(self, stored: Stored) -> None:
-        """Advance past a message without adding it to the chain."""
+        """Move the read position past a message without adding it to the digest chain."""
         found = digest(stored.subject, stored.data)
         self.decided = LogPosition(sequence=stored.sequence, digest=found)
 
@@ -106,7 +108,8 @@ class FrameChain:
 
     def _check_digests(self, stored: Stored, frame: DecisionFrame) -> None:
         label, tip = f"decision frame {stored.sequence}", self.tip
-        # After a trim, the digest of the frame before the first one is unknown.
+        # In a trimmed stream, the predecessor of the oldest frame is gone, so the oldest frame's
+        # `previous` digest cannot be checked.
         if tip.digest != frame.previous and (tip.digest or self._head == 1):
             message = (
                 f"{label} does not follow frame {tip.sequence}: it refers to the digest "
@@ -132,7 +135,8 @@ class FrameChain:
     def _check_begin(self, frame: DecisionFrame, end: int) -> None:
         if problem := self.describe_incomplete_cycle():
             raise FrameError(
-                DifferenceKind.INCOMPLETE, f"{problem}, then cycle {frame.cycle} begins"
+                DifferenceKind.INCOMPLETE,
+                f"a cycle in the log is incomplete: {problem}, then cycle {frame.cycle} begins",
             )
         if self.frame is not None or self._head == 1:
             claims = bool(frame.events) and isinstance(frame.events[0], SchedulerClaimed)
@@ -155,7 +159,8 @@ class FrameChain:
     def _check_continuation(self, frame: DecisionFrame) -> None:
         before, first = self.frame, self._first_of_cycle
         if before is None and self._head > 1:
-            # The stream was trimmed in the middle of a cycle, so there is nothing to compare with.
+            # The earlier frames of this cycle were trimmed from the stream, so this frame cannot be
+            # compared with them.
             return
         if before is not None and self.is_in_cycle:
             wanted = {name: getattr(first or before, name) for name in _CYCLE_FIELDS}

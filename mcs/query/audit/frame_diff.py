@@ -8,7 +8,7 @@ from typing import Final
 import msgspec
 
 _EXCERPT_WIDTH: Final = 72
-# An excerpt begins this many characters before the first difference.
+# The excerpt of a long value begins this many characters before the first differing character.
 _CONTEXT_WIDTH: Final = 24
 _MAX_FIELDS: Final = 40
 _encoder = msgspec.json.Encoder()
@@ -31,7 +31,8 @@ def diff_frames(expected: bytes | None, found: bytes | None) -> tuple[FieldDiffe
     readable = all(isinstance(each, dict) for each in trees)
     fields = [_shorten(*each) for each in _walk("", *trees)] if readable else []
     if not fields:
-        # A frame is not a JSON object, or both encode the same data differently.
+        # Show the raw bytes, because either one frame is not a JSON object, or the two frames
+        # encode the same data in different ways.
         fields = [_shorten("(bytes)", repr(expected)[2:-1], repr(found)[2:-1])]
     if len(fields) > _MAX_FIELDS:
         more = len(fields) - _MAX_FIELDS

@@ -97,7 +97,10 @@ class ReportedDifference(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class VerificationReport(msgspec.Struct, frozen=True, kw_only=True):
-    """The output of `mcs verify --json`. Rates are per second of verification."""
+    """The output of `mcs verify --json`.
+
+    The rates are the numbers of messages and decisions that were verified per second.
+    """
 
     verdict: VerificationVerdict
     counts: VerificationCounts
@@ -115,7 +118,7 @@ class VerificationReport(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def get_verification_verdict(findings: VerificationFindings) -> VerificationVerdict:
-    """Return whether the findings are clean, partial, or contain a difference."""
+    """Return the overall result: fully verified, partly verified, or differences found."""
     if not findings.has_no_differences:
         return VerificationVerdict.DIFFERS
     return VerificationVerdict.CLEAN if findings.is_fully_verified else VerificationVerdict.PARTIAL
@@ -123,12 +126,15 @@ def get_verification_verdict(findings: VerificationFindings) -> VerificationVerd
 
 def build_verification_report(
     findings: VerificationFindings,
-    preceding: Sequence[Sequence[LogLine]],
+    preceding_events: Sequence[Sequence[LogLine]],
     *,
     seconds: float,
     exported: bool = False,
 ) -> VerificationReport:
-    """Build the JSON report. `preceding` has the events before each difference."""
+    """Build the output of `mcs verify --json`.
+
+    `preceding_events` has one list for each difference, with the events that led to it.
+    """
     counts, per = findings.counts, max(seconds, 1e-9)
     return VerificationReport(
         verdict=get_verification_verdict(findings),
@@ -146,7 +152,7 @@ def build_verification_report(
                 found=_decode_frame(difference.found),
                 led=tuple(to_plain_text(format_log_line(line)) for line in lines),
             )
-            for difference, lines in zip(findings.differences, preceding, strict=True)
+            for difference, lines in zip(findings.differences, preceding_events, strict=True)
         ),
         more=findings.more,
         expected=findings.checkpoint_check,
@@ -163,14 +169,14 @@ def build_verification_report(
 
 def format_verification(
     findings: VerificationFindings,
-    preceding: Sequence[Sequence[LogLine]],
+    preceding_events: Sequence[Sequence[LogLine]],
     *,
     seconds: float,
     exported: bool = False,
 ) -> RenderableType:
     """Format the counts, the differences and the overall result for a terminal."""
     parts: list[RenderableType] = [_format_counts(findings.counts, seconds)]
-    for difference, lines in zip(findings.differences, preceding, strict=True):
+    for difference, lines in zip(findings.differences, preceding_events, strict=True):
         parts += [*_format_difference(difference, lines), Text()]
     if findings.more:
         parts.append(to_rich_text(build_text(bad(f"and {findings.more} more differences"))))
@@ -249,7 +255,7 @@ def _describe_trim(findings: VerificationFindings) -> StyledText:
 
 
 def _describe_scheduler(findings: VerificationFindings, *, exported: bool) -> StyledText:
-    """Describe whether the active scheduler's state equals the replayed state.
+    """Describe whether the active scheduler's state equals the state folded from the log.
 
     The newest cycle contains the digest of that scheduler's state, so it was already compared.
     """

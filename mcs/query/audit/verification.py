@@ -52,7 +52,10 @@ class Verification(msgspec.Struct, frozen=True, kw_only=True):
 
 
 async def verify_log(reader: StateReader, expected: Checkpoint | None) -> Verification:
-    """Verify a log. Without `expected`, an export is compared with its manifest's checkpoint."""
+    """Verify a log, and check that it contains the `expected` checkpoint.
+
+    If `expected` is None, an exported log is checked against the checkpoint in its manifest file.
+    """
 
     def report(done: int, total: int, _: VerificationFindings) -> None:
         reader.on_progress(QueryProgress("verifying", done, total))
@@ -65,7 +68,8 @@ async def verify_log(reader: StateReader, expected: Checkpoint | None) -> Verifi
     )
     is_complete = export is None or export.is_complete
     if not is_complete:
-        # Agents have read decisions that are not exported yet, which does not mean they are lost.
+        # In an unfinished export, heartbeats can refer to decisions that are not exported yet. Do
+        # not report those decisions as lost.
         findings.differences = [
             each for each in findings.differences if each.flaw is not DifferenceKind.LOST
         ]
@@ -106,13 +110,14 @@ async def read_preceding_events(log: EventLog, difference: LogDifference) -> lis
                     elif line.uid in uids or not (uids or line.quiet):
                         decided.append(line)
     except LogLost:
-        # Missing messages are reported as a difference of their own.
+        # The log has a gap, which verification reports separately. Return the events that were read
+        # before the gap.
         pass
     return sorted([*observed, *decided], key=lambda line: line.time_ns)
 
 
 def _find_uids(difference: LogDifference) -> set[str]:
-    """Return the uids of the pods in the expected and in the stored frame."""
+    """Return the uids of the pods that either version of a differing frame mentions."""
     found: set[str] = set()
     for data in (difference.expected, difference.found):
         if data is None or difference.stream is not Stream.DECISIONS:

@@ -94,7 +94,7 @@ async def load_earliest_snapshot(snapshots: Snapshots | None, log: EventLog) -> 
 
 
 class _AuditReader:
-    """A reader that gives an auditor each decision after the observations it is based on."""
+    """A reader that feeds both streams to an auditor, in the order that schedulers fold them."""
 
     def __init__(
         self,
@@ -168,7 +168,10 @@ class _AuditReader:
 
 
 async def _check_reported_decisions(log: EventLog, auditor: Auditor) -> None:
-    """Check the decisions that heartbeats report as read but that this pass did not reach."""
+    """Check that the log contains each decision that a heartbeat reports as read.
+
+    This covers the decisions after the position at which the auditor stopped reading.
+    """
     for sequence, (wanted, heartbeat) in sorted(auditor.reported_ahead.items()):
         try:
             stored = await log.get(Stream.DECISIONS, sequence)

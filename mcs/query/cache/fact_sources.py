@@ -46,7 +46,7 @@ class MessageRef(NamedTuple):
 
 
 class FactSources:
-    """An index from each fact to the messages that changed it."""
+    """An index from each fact, such as a node's capacity, to the messages that changed it."""
 
     def __init__(self) -> None:
         self._sequences: dict[Fact, tuple[Stream, list[int]]] = {}
@@ -64,7 +64,10 @@ class FactSources:
         return self._placed.get(placement, 0)
 
     def find_source(self, fact: Fact, position: StreamPositions) -> MessageRef | None:
-        """Return the last message that changed a fact up to a position, if there is one."""
+        """Return the last message up to `position` that changed a fact behind a verdict.
+
+        The result is None if no such message was indexed.
+        """
         if fact not in self._sequences:
             return None
         stream, sequences = self._sequences[fact]
@@ -74,14 +77,17 @@ class FactSources:
 
 
 def get_line_facts(line: LogLine) -> tuple[Fact, ...]:
-    """Return the facts that the event of a log line changes."""
+    """Return the facts, such as a node's capacity, that a log line's event changes."""
     if line.event is None:
         return ()
     return get_event_facts(line.event, line.clusters[0] if line.clusters else "", line.subject)
 
 
 def get_event_facts(event: Observation | Decision, source: str, subject: str) -> tuple[Fact, ...]:
-    """Return the facts that an event changes. `source` is the cluster that observed it."""
+    """Return the facts, such as a node's capacity, that an event changes.
+
+    `source` is the cluster that observed the event.
+    """
     if isinstance(event, PodsObserved):
         return tuple(("charge", f"{source}/{uid}") for uid in event.uid)
     fact = _get_fact(event, source, subject)
@@ -89,7 +95,7 @@ def get_event_facts(event: Observation | Decision, source: str, subject: str) ->
 
 
 def _get_fact(event: Observation | Decision, source: str, subject: str) -> Fact | None:
-    """Return the fact that an event changes, or None if no verdict depends on the event."""
+    """Return the input of verdicts that an event changes, or None if it changes none."""
     fact: Fact | None = None
     match event:
         case NodeObserved() | NodeGone():

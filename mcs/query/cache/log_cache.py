@@ -42,15 +42,18 @@ MAX_TIMELINE_BYTES: Final = 32 * 2**20
 """The memory limit for the samples of the timeline."""
 MAX_INDEX_ENTRIES: Final = 10_000_000
 """The limit of the message index. Entries take 12 bytes, and this covers about 4 million events."""
-# Reading and folding this many messages takes about 50 ms.
+# The cache initially saves one state per this many messages. Reading and folding that many messages
+# takes about 50 ms.
 _MESSAGES_PER_STATE: Final = 1000
 _MIN_SAMPLE_GAP_MS: Final = 100
-# The initial interval between samples is chosen so that the whole log has at most this many.
+# The initial interval between the samples of the web UI's timeline is chosen so that the whole log
+# has at most this many samples.
 _INITIAL_SAMPLES: Final = 50_000
 _DECISIONS_PER_BATCH: Final = 16
 # A detailed timeline is only built if it requires reading at most this many messages again.
 _MAX_REREAD_MESSAGES: Final = 10 * _MESSAGES_PER_STATE
-# This is also the longest delay before a new observation appears in the current state.
+# The time to wait for new decisions in each poll. It is also the longest delay before a new
+# observation appears in the current state.
 _POLL_S: Final = 0.05
 _RETRY_S: Final = 1.0
 _TRIM_CHECK_S: Final = 60.0
@@ -88,7 +91,8 @@ class LogCache:
         self._head = StreamPositions(0, 0)
         self._begins_ms = 0
         self._spacing = CacheSpacing(_MIN_SAMPLE_GAP_MS, _MESSAGES_PER_STATE)
-        # The segments are ordered oldest first, although they are read newest first.
+        # Each segment caches one contiguous part of the log. The list is ordered oldest first,
+        # although the segments are read newest first.
         self._segments: list[CacheSegment] = []
         self._is_complete = False
         self._present: SegmentIndexer | None = None
@@ -133,7 +137,7 @@ class LogCache:
                 task.cancel()
             await asyncio.wait(reading)
 
-    async def at(self, ends: StreamPositions) -> State:
+    async def at(self, position: StreamPositions) -> State:
         """Return the state at a position, after waiting until that part of the log was read.
 
         The cache reuses the state object, so the caller must neither change nor keep it.
@@ -142,7 +146,7 @@ class LogCache:
             LogLost: The log was replaced, or cannot be folded up to the position.
             Unavailable: The log cannot be read.
         """
-        return (await self._fold_to(ends)).state
+        return (await self._fold_to(position)).state
 
     async def read_usage(self, moment: ResolvedPointInTime) -> UsageTotals:
         """Return the cumulative resource usage of pods up to a point in time.
@@ -156,7 +160,8 @@ class LogCache:
         """
         while not self._is_complete and len(self._segments) > 1:
             if moment.ends.total >= self._segments[1].begin.total:
-                # Only the oldest segment can be incomplete, and the point in time is after it.
+                # Only the oldest cached part of the log can still be loading. The requested time is
+                # later than that part, so there is no need to wait.
                 break
             await self.changed.wait()
         metered = await self._fold_to(moment.ends)
@@ -167,7 +172,10 @@ class LogCache:
         return sums
 
     def get_timeline(self, from_ms: int = 0, to_ms: int = 2**62) -> Timeline:
-        """Return the cached timeline between two Unix times, by default for the whole log."""
+        """Return the timeline of pod counts and cluster changes between two Unix times.
+
+        By default, the timeline covers the whole log.
+        """
         texts = [
             text
             for segment in self._segments
@@ -185,7 +193,9 @@ class LogCache:
     async def read_detailed_timeline(
         self, begin: ResolvedPointInTime, end: ResolvedPointInTime
     ) -> Timeline:
-        """Return the timeline of a period, and reread a short period to get more samples.
+        """Return the web UI's timeline for a period, at a higher resolution if it is short.
+
+        The additional samples come from reading the period's messages again.
 
         Raises:
             LogLost: The period cannot be folded.
@@ -204,11 +214,17 @@ class LogCache:
         return msgspec.structs.replace(line, samples=samples, gap_ms=gap_ms)
 
     def find_messages(self, key: str) -> list[tuple[Stream, int]]:
-        """Return the messages with a key of `MessageIndex`, and possibly some false matches."""
+        """Return the stream and the sequence of each message that is indexed under `key`.
+
+        `MessageIndex` describes the keys. The result can include false matches.
+        """
         return [message for segment in self._segments for message in segment.index.find(key)]
 
     def find_source(self, fact: Fact, position: StreamPositions) -> MessageRef | None:
-        """Return the last message that changed a fact up to a position, if there is one."""
+        """Return the last message up to `position` that changed a fact behind a verdict.
+
+        The result is None if no such message was indexed.
+        """
         places = [MessageRef(*message) for message in self.find_messages(build_fact_key(fact))]
         upto = StreamPositions(*position)
         return max(
@@ -220,34 +236,37 @@ class LogCache:
             default=None,
         )
 
-    async def _fold_to(self, ends: StreamPositions) -> MeteredState:
-        """Fold the nearest cached state up to a position."""
-        while not (self._is_complete or any(each.covers(ends) for each in self._segments)):
+    async def _fold_to(self, position: StreamPositions) -> MeteredState:
+        """Return the state at a position, by folding from the nearest earlier cached state."""
+        while not (self._is_complete or any(each.covers(position) for each in self._segments)):
             await self.changed.wait()
         async with self._fold_lock:
             await self._refresh_bounds()
             packing = [each.packing for each in self._segments if each.packing is not None]
-            if packing and self._find_packed_before(ends) is None:
+            if packing and self._find_packed_before(position) is None:
                 await asyncio.wait(packing)
-            metered, self._recent = self._find_nearest(ends), None
+            metered, self._recent = self._find_nearest(position), None
             if metered is None:
-                state = await load_starting_state(self._log, self._snapshots, ends, whole=True)
+                state = await load_starting_state(self._log, self._snapshots, position, whole=True)
                 metered = MeteredState(state, CacheSegment(self._spacing, self._fork))
-            await fold(self._log, metered.state, ends)
+            await fold(self._log, metered.state, position)
             self._recent = metered
             return metered
 
-    async def _begin_segment(self, ends: StreamPositions) -> SegmentIndexer:
-        """Begin a segment at the newest snapshot before `ends`, or at the start of the log."""
+    async def _begin_segment(self, position: StreamPositions) -> SegmentIndexer:
+        """Start caching a part of the log, from the newest snapshot before `position`.
+
+        Without such a snapshot, the new segment begins at the start of the log.
+        """
         segment = CacheSegment(self._spacing, self._fork)
-        state = await load_starting_state(self._log, self._snapshots, ends, whole=False)
+        state = await load_starting_state(self._log, self._snapshots, position, whole=False)
         indexer = SegmentIndexer(MeteredState(state, segment))
         indexer.begin()
         self._segments.insert(0, segment)
         return indexer
 
     async def _follow(self, indexer: SegmentIndexer, ends: StreamPositions, *, live: bool) -> None:
-        """Read the newest segment. With `live`, continue to fold new messages."""
+        """Read the newest part of the log. With `live`, continue to fold new messages."""
         streams = MergedStreams(self._log, indexer.state)
         await streams.open()
         try:
@@ -269,7 +288,10 @@ class LogCache:
             await streams.close()
 
     async def _fill(self, *, live: bool) -> None:
-        """Read the older segments, newest first. With `live`, then check regularly for trims."""
+        """Read the older parts of the log into the cache, newest part first.
+
+        With `live`, then check regularly whether the log was trimmed.
+        """
         while not self.is_current:
             await self.changed.wait()
         while not self._is_complete:
@@ -280,8 +302,8 @@ class LogCache:
                 else:
                     self._is_complete = True
             except (LogLost, NewerFormat):
-                # The older part cannot be folded, usually because it was trimmed and no snapshot
-                # of that time is left.
+                # The older part of the log cannot be folded, usually because it was trimmed and no
+                # snapshot of that time is left. Stop reading older messages.
                 self._is_complete = True
             except Unavailable:
                 await asyncio.sleep(_RETRY_S)
@@ -291,46 +313,48 @@ class LogCache:
             with contextlib.suppress(Unavailable):
                 await self._refresh_bounds()
 
-    async def _read_before(self, ends: StreamPositions) -> None:
-        """Read the segment that ends at `ends`."""
-        indexer = await self._begin_segment(ends)
+    async def _read_before(self, position: StreamPositions) -> None:
+        """Cache the part of the log between `position` and the last snapshot before it."""
+        indexer = await self._begin_segment(position)
         streams = MergedStreams(self._log, indexer.state)
         await streams.open()
         try:
-            await self._read(streams, ends)
-            await streams.fold_observations_up_to(ends.observations)
+            await self._read(streams, position)
+            await streams.fold_observations_up_to(position.observations)
             indexer.end()
         except BaseException:
-            # Drop the incomplete segment, because the next attempt reads it from its beginning.
+            # Discard the partly read segment of the log, because the next attempt reads the whole
+            # segment again.
             self._segments.remove(indexer.segment)
             raise
         finally:
             await streams.close()
 
-    async def _read(self, streams: MergedStreams, ends: StreamPositions) -> None:
-        """Fold the decisions up to `ends` in small batches, so that other tasks can run."""
-        while (done := streams.state.decided.sequence) < ends.decisions:
+    async def _read(self, streams: MergedStreams, position: StreamPositions) -> None:
+        """Fold the decisions up to `position` in small batches, so that other tasks can run."""
+        while (done := streams.state.decided.sequence) < position.decisions:
             await streams.fold_next_decisions(
-                timeout_s=_POLL_S, upto=min(ends.decisions, done + _DECISIONS_PER_BATCH)
+                timeout_s=_POLL_S, upto=min(position.decisions, done + _DECISIONS_PER_BATCH)
             )
             self._notify()
             await asyncio.sleep(0)
 
     async def _refresh_bounds(self) -> StreamPositions:
-        """Return the current ends of the log, and drop cached data that was trimmed from it.
+        """Return the last sequence of each stream, and drop cached data of trimmed messages.
 
         Raises:
             LogLost: The log was replaced, or has lost its end.
             Unavailable: The log cannot be read.
         """
         known = StreamPositions.from_state(self.state)
-        # Read DECISIONS first, so that the ends include all observations that decisions refer to.
+        # Read the last sequence of DECISIONS first. The last sequence of OBSERVATIONS then covers
+        # every observation that those decisions are based on.
         decisions = await self._log.info(Stream.DECISIONS)
         observations = await self._log.info(Stream.OBSERVATIONS)
         ends = StreamPositions(decisions.last, observations.last)
         identities = [decisions.identity, observations.identity]
         if self._identities not in ([], identities) or not known.is_at_or_before(ends):
-            raise LogLost("the log was replaced, or has lost its end")
+            raise LogLost("the event log was replaced, or has lost messages that were already read")
         self._identities = identities
         head = StreamPositions(decisions.first - 1, observations.first - 1)
         if not self._begins_ms or head.total > self._head.total:
@@ -344,19 +368,24 @@ class LogCache:
                 each.forget(head, self._begins_ms)
         return ends
 
-    def _find_nearest(self, ends: StreamPositions) -> MeteredState | None:
-        """Return the closest state before `ends`, which is a packed state or the last result."""
-        kept, recent = self._find_packed_before(ends), self._recent
-        if recent is None or not StreamPositions.from_state(recent.state).is_at_or_before(ends):
+    def _find_nearest(self, position: StreamPositions) -> MeteredState | None:
+        """Return the cached state that is closest before `position`, if there is one.
+
+        The candidates are the compressed states and the state from the previous query.
+        """
+        kept, recent = self._find_packed_before(position), self._recent
+        if recent is None or not StreamPositions.from_state(recent.state).is_at_or_before(position):
             return kept and MeteredState.unpack(*kept)
         is_near = kept is None or recent.state.position >= kept[0].ends.total
         return recent if is_near else kept and MeteredState.unpack(*kept)
 
-    def _find_packed_before(self, ends: StreamPositions) -> tuple[PackedState, CacheSegment] | None:
-        """Return the last packed state before `ends`, together with its segment."""
+    def _find_packed_before(
+        self, position: StreamPositions
+    ) -> tuple[PackedState, CacheSegment] | None:
+        """Return the last compressed state before `position`, and the segment that holds it."""
         for segment in reversed(self._segments):
             for kept in reversed(segment.kept):
-                if kept.ends.is_at_or_before(ends):
+                if kept.ends.is_at_or_before(position):
                     return kept, segment
         return None
 
@@ -367,7 +396,11 @@ class LogCache:
         self.changed = asyncio.Event()
 
     def _enforce_limits(self) -> None:
-        """Drop every second packed state or sample, or old index entries, if over their limit."""
+        """Shrink the cache if it exceeds a memory limit.
+
+        This drops every second compressed state, every second timeline sample, or the oldest index
+        entries, depending on the limit that is exceeded.
+        """
         kept = [(segment, packed) for segment in self._segments for packed in segment.kept]
         if sum(len(packed.data) for _, packed in kept) > MAX_PACKED_STATE_BYTES:
             for segment, packed in kept[1::2]:

@@ -1,4 +1,4 @@
-"""An index that finds the messages about a pod, a cluster or a fact without reading the log.
+"""An index that finds the messages about a pod, a node or a cluster without reading the log.
 
 Each entry takes 12 bytes: the hash of a key, and the position of a message. Different keys can have
 the same hash, so callers must check the messages that they get.
@@ -51,7 +51,7 @@ _DELEGATE: Final = (
 
 
 def build_fact_key(fact: Fact) -> str:
-    """Return the index key of the events that change a fact."""
+    """Return the index key of the events that change a fact, such as a node's capacity."""
     return "/".join(fact)
 
 
@@ -71,7 +71,7 @@ def get_scopes(event: Observation | Decision) -> set[str]:
 
 
 class MessageIndex:
-    """An index from keys to the messages of one segment of the log.
+    """An index from keys, such as a pod's uid, to the messages in one cached part of the log.
 
     The keys of an elected pod are its `NAMESPACE/NAME` and its uid. Other keys come from
     `build_fact_key` and `build_scope_key`.
@@ -87,7 +87,8 @@ class MessageIndex:
     def add(self, sequence: int, subject: str, frame: DecisionFrame | ObservationFrame) -> None:
         """Index the events of one message."""
         source = frame.cluster if isinstance(frame, ObservationFrame) else ""
-        # The lowest bit identifies the stream. It is 1 for decisions, which have no source.
+        # Pack the sequence and the stream into one integer. The lowest bit is 0 for an observation,
+        # and 1 for a decision, for which `source` is empty.
         position = 2 * sequence + (not source)
         for event in frame.events:
             for key in _list_keys(event, source, subject):
@@ -95,7 +96,11 @@ class MessageIndex:
                 self._positions.append(position)
 
     def find(self, key: str) -> list[tuple[Stream, int]]:
-        """Return each message that matches a key's hash once, in the order of indexing."""
+        """Return the stream and the sequence of each message that is indexed under `key`.
+
+        Each message appears once, in the order of indexing. Only hashes of keys are compared, so
+        the result can include false matches.
+        """
         keys = np.frombuffer(self._keys, np.uint32)
         found = np.flatnonzero(keys == crc32(key.encode())).tolist()
         positions = dict.fromkeys(self._positions[each] for each in found)
@@ -103,7 +108,7 @@ class MessageIndex:
         return [(streams[position % 2], position // 2) for position in positions]
 
     def forget(self, count: int) -> None:
-        """Remove the `count` oldest entries."""
+        """Remove the `count` oldest entries from the index."""
         del self._keys[:count], self._positions[:count]
 
 

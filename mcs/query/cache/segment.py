@@ -1,4 +1,4 @@
-"""A segment of the log that is read in one pass, and what the cache keeps of it.
+"""The cached data of a segment, which is a contiguous part of the log read in one pass.
 
 `SegmentIndexer` is the listener that fills a segment. It samples the timeline, indexes the messages
 and packs the state at intervals, so that a later position can be folded from there.
@@ -33,7 +33,7 @@ _sums = msgspec.json.Decoder(list[tuple[UsageKey, Resources]])
 
 
 class CacheSpacing(msgspec.Struct):
-    """The intervals at which the cache samples the timeline and packs the state.
+    """The intervals at which the cache saves timeline samples and compressed states.
 
     Attributes:
         gap_ms: The log time between two samples.
@@ -45,7 +45,7 @@ class CacheSpacing(msgspec.Struct):
 
 
 class PackedState(msgspec.Struct, frozen=True):
-    """A serialized and compressed state from between two cycles, with its position."""
+    """A compressed copy of the state between two cycles, with its position in the log."""
 
     ends: StreamPositions
     data: bytes
@@ -66,7 +66,7 @@ class CacheSegment:
     """
 
     def __init__(self, spacing: CacheSpacing, fork: Fork) -> None:
-        """Create an empty segment.
+        """Create the empty cache for one contiguous part of the log.
 
         `fork` packs states in a child process, because a large state would block this process for
         seconds.
@@ -82,37 +82,45 @@ class CacheSegment:
         self.used: UsageTotals = {}
         self._fork = fork
 
-    def keep(self, metered: MeteredState) -> None:
-        """Start packing a state in the background, and add it to the segment when it is done."""
-        data = self._fork.start(metered.pack)
+    def keep(self, metered_state: MeteredState) -> None:
+        """Compress a state in the background, and then store the result in this segment."""
+        data = self._fork.start(metered_state.pack)
         self.packing = asyncio.create_task(
-            self._keep(StreamPositions.from_state(metered.state), data)
+            self._keep(StreamPositions.from_state(metered_state.state), data)
         )
 
     async def _keep(self, ends: StreamPositions, packed: Awaitable[bytes]) -> None:
-        # A failure only makes some queries slower, because they fold from an earlier state.
+        # If the child process fails to compress the state, go on without that state. Some queries
+        # are then slower, because they fold from an earlier state.
         with contextlib.suppress(Unavailable):
             self.kept.append(PackedState(ends, await packed))
         self.packing = None
 
-    def covers(self, ends: StreamPositions) -> bool:
-        """Return whether a position lies in the part of this segment that was read."""
-        return self.begin.total <= ends.total <= self.reached
+    def covers(self, position: StreamPositions) -> bool:
+        """Return whether this cached segment of the log has been read as far as `position`.
+
+        The result is False for a position before the beginning of the segment.
+        """
+        return self.begin.total <= position.total <= self.reached
 
     def forget(self, head: StreamPositions, begins_ms: int) -> None:
-        """Drop the states, samples and marks from before a trim, after which the log begins."""
+        """Drop the cached data about messages that were trimmed from the log.
+
+        `head` is the position of the last trimmed message, and `begins_ms` is the Unix time of the
+        oldest remaining message.
+        """
         self.kept = [each for each in self.kept if head.is_at_or_before(each.ends)]
         self.samples.drop_before(begins_ms)
         self.marks = [each for each in self.marks if each.time_ms >= begins_ms]
 
 
 class MeteredState:
-    """A state with the usage of its pods since the beginning of its segment."""
+    """A state with the resources that its pods have used in one cached segment of the log."""
 
     def __init__(
         self, state: State, segment: CacheSegment, sums: UsageTotals | None = None
     ) -> None:
-        """Attach a meter to `state`, which continues from `sums`."""
+        """Start measuring the resource usage of pods in `state`, from the totals `sums`."""
         self.state = state
         self.segment = segment
         self.usage = UsageMeter(sums)
@@ -120,31 +128,37 @@ class MeteredState:
 
     @classmethod
     def unpack(cls, packed: PackedState, segment: CacheSegment) -> Self:
-        """Restore a state and its usage from the result of `pack`."""
+        """Restore a state and its resource usage totals from the result of `pack`."""
         sums, _, data = zlib.decompress(packed.data).partition(b"\n")
         return cls(restore(data), segment, dict(_sums.decode(sums)))
 
     def pack(self) -> bytes:
-        """Serialize and compress the state and its usage."""
+        """Serialize and compress the state and its resource usage totals."""
         sums = self.usage.get_totals(self.state.now_ns // 1_000_000)
         return zlib.compress(msgspec.json.encode(list(sums.items())) + b"\n" + dump(self.state), 1)
 
 
 class SegmentIndexer(Listener):
-    """A listener that records the timeline, the message index and packed states in a segment."""
+    """A listener that fills the cache for one segment of the log while it is folded.
+
+    It records timeline samples, the message index and compressed states.
+    """
 
     def __init__(self, metered: MeteredState) -> None:
-        """Attach the indexer to the state."""
+        """Register the indexer as a listener of the state that is being folded."""
         self._metered = metered
         self.state = metered.state
         self.segment = metered.segment
-        # The last marked condition of each cluster.
+        # For each cluster, the condition that the timeline showed last, such as "is lost".
         self._conditions: dict[str, str] = {}
         self._packed_position = self._digested_position = 0
         self.state.add_listener(self)
 
     def begin(self) -> None:
-        """Begin the segment with the current state, which may come from a snapshot."""
+        """Record the current state as the starting point of the cached part of the log.
+
+        The state may come from a snapshot.
+        """
         state = self.state
         self.segment.begin = StreamPositions.from_state(state)
         self.segment.reached = self._digested_position = state.position
@@ -154,14 +168,14 @@ class SegmentIndexer(Listener):
         self._keep_state()
 
     def end(self) -> None:
-        """Complete the segment after its last message."""
+        """Record the final resource usage totals, after the segment's last message is folded."""
         self.record_if_due()
         self.segment.used = self._metered.usage.get_totals(self.state.now_ns // 1_000_000)
 
     def after_observation(
         self, _state: State, message: DecodedObservation, _admission: FrameAdmission | None
     ) -> None:
-        """Index the message, and mark a change of its cluster's condition."""
+        """Index an observation, and note cluster changes, such as a join, on the timeline."""
         frame = message.frame
         if frame.cluster != CLOCK:
             self.segment.index.add(message.sequence, message.subject, frame)
@@ -169,19 +183,19 @@ class SegmentIndexer(Listener):
             self._mark(frame.cluster)
 
     def before_decision(self, state: State, message: DecodedDecision) -> None:
-        """Sample the state in which a cycle was decided."""
+        """At the first frame of a cycle, save a timeline sample or the state if one is due."""
         if message.frame.index == 0:
             self.record_if_due(exact=state.observed.sequence <= message.frame.based_on)
 
     def after_decision(self, state: State, message: DecodedDecision) -> None:
-        """Index the message, and mark the clusters whose condition it has changed."""
+        """Index a decision, and note cluster changes, such as a loss, on the timeline."""
         self.segment.index.add(message.sequence, message.subject, message.frame)
         if message.subject == subjects.GLOBAL_DECISIONS:
             for name in state.membership.members:
                 self._mark(name)
 
     def record_if_due(self, *, exact: bool = True) -> None:
-        """Add a sample to the timeline and pack the state, if either is due.
+        """Save a timeline sample and a compressed state, each if its interval has passed.
 
         Args:
             exact: Whether the scheduler had exactly this state. Only such states are packed.
@@ -207,7 +221,10 @@ class SegmentIndexer(Listener):
         self.segment.keep(self._metered)
 
     def _mark(self, cluster: str) -> None:
-        """Add a mark to the timeline if the condition of a cluster has changed."""
+        """Note on the timeline if a cluster joined, left, or was lost, cordoned or removed.
+
+        The end of such a condition is noted too.
+        """
         member = self.state.membership.members.get(cluster)
         if member is None:
             return

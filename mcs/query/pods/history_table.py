@@ -79,7 +79,7 @@ def _format_heading(history: PodHistory, number: int, count: int) -> StyledText:
 
 
 def _format_steps(history: PodHistory) -> Table:
-    """Format one row for each step, with a horizontal line between attempts."""
+    """Format a pod's events as table rows, with a line between placement attempts."""
     several = history.attempts > 1
     headings = (
         "time (UTC)",
@@ -115,7 +115,7 @@ def _format_cells(step: PodStep, *, date: bool) -> tuple[Text, Text, Text, Text]
 
 
 def _format_stages(history: PodHistory) -> Table:
-    """Format the duration of each stage on one line."""
+    """Format the time that a pod spent in each life cycle stage, all on one line."""
     table = Table.grid(padding=(0, 3, 0, 0))
     cells = [
         Text.assemble((f"{stage} ", _STYLES[stage]), (format_short_duration(seconds), "bold"))

@@ -13,7 +13,7 @@ _MAX_SUGGESTIONS: Final = 10
 
 
 def find_uids(names: PodNameIndex, key: PodKey, cluster: str, at: str) -> list[str]:
-    """Return the uids of the pods with a name, oldest first.
+    """Return the uids of all elected pods that have had the name `key`, oldest first.
 
     Args:
         names: The names that were collected from the log.
@@ -39,4 +39,4 @@ def find_uids(names: PodNameIndex, key: PodKey, cluster: str, at: str) -> list[s
     if not known:
         raise NotInLog(f"there is no elected pod {key}{where}; the log has no elected pods")
     suggestions = ", ".join(similar or known[:_MAX_SUGGESTIONS])
-    raise NotInLog(f"there is no elected pod {key}{where}; similar: {suggestions}")
+    raise NotInLog(f"there is no elected pod {key}{where}; similar pod names: {suggestions}")

@@ -113,19 +113,19 @@ class PodHistory(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_gone(self) -> bool:
-        """Whether the pod is gone."""
+        """Whether the pod has been deleted."""
         return bool(self.steps) and self.steps[-1].stage is PodStage.OVER
 
     @property
     def total_s(self) -> float:
-        """The seconds from the pod's creation to its deletion, or to `until_ns` if it exists."""
+        """The pod's lifetime in seconds, counted up to `until_ns` if it is not deleted yet."""
         return sum(self.stages.values())
 
 
 async def read_pod_histories(
     reader: StateReader, key: PodKey, cluster: str, at: str
 ) -> list[PodHistory]:
-    """Read the history of each pod that had a name up to a point in time, oldest pod first.
+    """Read the history up to the time `at` of each pod named `key`, oldest pod first.
 
     Raises:
         NotInLog: There is no such pod.
@@ -136,7 +136,9 @@ async def read_pod_histories(
     wanted, done = (key.namespace, key.name), 0
     async with aclosing(read_chronologically(reader.log, moment.ends)) as messages:
         async for stored in messages:
-            # An event may precede the one that names its pod, so unnamed pods are kept as well.
+            # Some events have only a pod's uid, and can precede the event that gives the pod's
+            # name. Keep the events of pods whose name is still unknown, because they may match
+            # later.
             lines += [
                 line
                 for line in formatter.format_message(stored)
@@ -154,7 +156,10 @@ async def read_pod_histories(
 def build_pod_history(
     uid: str, pod: ProxyName, lines: Sequence[LogLine], until_ns: int
 ) -> PodHistory:
-    """Build one pod's history from chronologically ordered events about any pods."""
+    """Build the history of the pod `uid`, ignoring the events of other pods in `lines`.
+
+    `lines` must be in chronological order.
+    """
     pod_lines = [line for line in lines if line.uid == uid]
     first_ns = pod_lines[0].time_ns if pod_lines else until_ns
     created_ns = get_creation_ns(pod_lines)
@@ -195,7 +200,8 @@ class StageTracker:
     def __init__(self) -> None:
         self.stage = PodStage.WAITING
         self.attempt = 0
-        # If a placement is withdrawn to try another cluster, the pod outlives its delegate.
+        # This flag is set while a placement is being withdrawn to try another cluster. The deletion
+        # of the delegate then does not end the pod.
         self._is_relocating = False
 
     def apply(self, line: LogLine) -> PodStage:
@@ -247,7 +253,7 @@ class StageTracker:
 
 
 def get_attempt(line: LogLine) -> int:
-    """Return the number of the placement that an event concerns, or 0 if it concerns none."""
+    """Return the attempt number of the placement that an event is about, or 0 if none."""
     return split_placement_leniently(getattr(line.event, "placement", ""))[1]
 
 

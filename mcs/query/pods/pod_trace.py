@@ -44,7 +44,7 @@ _SERVICES: Final = {
 }
 _IN_TARGET: Final = {PodStage.PLACING, PodStage.STARTING, PodStage.RUNNING}
 _STARTED: Final = {PodStage.RUNNING, PodStage.ENDING, PodStage.ENDED, PodStage.OVER}
-# OpenTelemetry's own batch processor sends as many spans at once.
+# The number of spans per batch, which is the default of OpenTelemetry's batch processor.
 _BATCH_SIZE: Final = 512
 _MAX_DELAY_S: Final = 1.0
 # A span keeps only its newest events, because a pod can wait or restart for days.
@@ -54,7 +54,7 @@ _MAX_EVENTS: Final = 32
 async def read_spans(
     reader: StateReader, *, pod: str, since: str, follow: bool
 ) -> AsyncGenerator[list[PodSpan], None]:
-    """Yield the spans that ended since a time, in batches.
+    """Yield batches of the trace spans that ended at or after the time `since`.
 
     A batch is only yielded when a message arrives. That causes no long delay, because the active
     scheduler appends a message every few seconds.
@@ -79,13 +79,16 @@ async def read_spans(
 class PodTraces:
     """A converter from the events of all pods to trace spans."""
 
-    def __init__(self, older: Container[str] = ()) -> None:
-        """Ignore the pods whose uids are in `older`, because their first events were trimmed."""
-        self._older = older
+    def __init__(self, trimmed_uids: Container[str] = ()) -> None:
+        """Create a converter that ignores the pods whose uids are in `trimmed_uids`.
+
+        The first events of those pods were trimmed from the log.
+        """
+        self._older = trimmed_uids
         self._pods: dict[str, _PodTrace] = {}
 
     def apply(self, line: LogLine) -> list[PodSpan]:
-        """Apply the next event, and return the spans that end with it."""
+        """Process the log's next event, and return the trace spans that the event completes."""
         pod = self._pods.get(line.uid)
         if pod is not None:
             spans = pod.apply(line)
@@ -113,11 +116,11 @@ class _PodTrace:
 
     @property
     def is_gone(self) -> bool:
-        """Whether the pod is gone."""
+        """Whether the pod has been deleted."""
         return self._tracker.stage is PodStage.OVER
 
     def apply(self, line: LogLine) -> list[PodSpan]:
-        """Apply the pod's next event, and return the spans that end with it."""
+        """Process the pod's next event, and return the trace spans that the event completes."""
         before = self._tracker.stage, self._tracker.attempt
         stage = self._tracker.apply(line)
         spans = []

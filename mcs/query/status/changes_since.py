@@ -61,7 +61,10 @@ class NodeSetChange(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ClusterStateChange(msgspec.Struct, frozen=True, kw_only=True):
-    """A cluster's states at both ends of a period. `before` is empty if it joined meanwhile."""
+    """A cluster's status, such as `ok` or `lost`, at the start and at the end of a period.
+
+    `before` is empty if the cluster joined during the period.
+    """
 
     cluster: str
     before: tuple[str, ...]

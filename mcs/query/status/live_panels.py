@@ -1,4 +1,4 @@
-"""Draws a `LiveScene` with rich, adapting it to the size of the terminal."""
+"""Draws the live terminal view of a federation with the `rich` library, to fit the terminal."""
 
 from __future__ import annotations
 
@@ -19,7 +19,8 @@ from mcs.text.rich_text import to_rich_text
 _MIN_BAR_WIDTH: Final = 6
 _MAX_BAR_WIDTH: Final = 40
 _MIN_PANEL_WIDTH: Final = 44
-# The text and the border of a cluster's panel take this many columns beside the bar.
+# In a cluster's panel, the text and the border take this many terminal columns. The rest of the
+# width is available for each node's CPU bar.
 _NODE_TEXT_WIDTH: Final = 27
 _HEADING_LINES: Final = 3
 _BORDER_LINES: Final = 2
@@ -38,15 +39,16 @@ _PHASES: Final = {
 
 
 def draw(scene: LiveScene, width: int, height: int) -> RenderableType:
-    """Lay out a scene in `width` columns and `height` lines."""
+    """Lay out the live view for a terminal with `width` columns and `height` lines."""
     colours = {
         cluster.cluster: _PALETTE[number % len(_PALETTE)]
         for number, cluster in enumerate(scene.places)
     }
     per_row = max(1, min(len(scene.places), width // _MIN_PANEL_WIDTH))
     panel_rows = math.ceil(len(scene.places) / per_row)
-    # The pods and the events get their minimum height first. The cluster panels then take what
-    # they need, the pods take what they need of the rest, and the events get all remaining lines.
+    # First reserve the minimum height of the pod list and the event list. Then give the cluster
+    # panels the lines that they need, and then the pod list. The event list gets all remaining
+    # lines.
     free_lines = height - _HEADING_LINES - 1 - _MIN_EVENT_LINES - _BORDER_LINES - _MIN_POD_LINES
     nodes = max(_MIN_NODE_LINES, free_lines // max(1, panel_rows) - _BORDER_LINES)
     most = max((len(cluster.gauges) for cluster in scene.places), default=0)
@@ -71,18 +73,21 @@ def draw(scene: LiveScene, width: int, height: int) -> RenderableType:
 
 
 def _draw_cluster(
-    cluster: ClusterPanel, scene: LiveScene, nodes: int, bar: int, colours: dict[str, str]
+    cluster: ClusterPanel, scene: LiveScene, max_rows: int, bar_width: int, colours: dict[str, str]
 ) -> Panel:
-    """Draw a cluster's panel in at most `nodes` rows, combining surplus nodes in the last row."""
+    """Draw a cluster's panel with one row per node, in at most `max_rows` rows.
+
+    If the cluster has more nodes, the last row shows the sum of the remaining nodes.
+    """
     grid = Table.grid(padding=(0, 1))
     gauges = list(cluster.gauges)
-    if len(gauges) > nodes:
-        rest = gauges[nodes - 1 :]
-        gauges[nodes - 1 :] = [_combine_nodes(rest)]
+    if len(gauges) > max_rows:
+        rest = gauges[max_rows - 1 :]
+        gauges[max_rows - 1 :] = [_combine_nodes(rest)]
     for gauge in gauges:
         count = f"{gauge.pods} {scene.unit}{'s' if gauge.pods != 1 else ''}"
         name = gauge.node.removeprefix(f"{cluster.cluster}-")
-        drawn = _draw_bar(bar, gauge, colours[cluster.cluster])
+        drawn = _draw_bar(bar_width, gauge, colours[cluster.cluster])
         grid.add_row(Text(name, no_wrap=True), drawn, f"{gauge.free}m free", count)
     title = f"[bold]{cluster.cluster}[/]" + (f" [red]{cluster.note}[/]" if cluster.note else "")
     return Panel(grid, title=title, border_style=colours[cluster.cluster], box=box.ROUNDED)
@@ -103,7 +108,7 @@ def _combine_nodes(gauges: list[NodeGroup]) -> NodeGroup:
 
 
 def _draw_bar(width: int, gauge: NodeGroup, colour: str) -> Text:
-    """Draw a bar of other pods, delegates, reservations and unused CPU."""
+    """Draw a node's CPU as a bar, split into other pods, delegates, reserved and free."""
     bar, drawn, amount = Text(), 0, 0
     bound = max(0, sum(gauge.used.values()) - gauge.reserved)
     parts = ((gauge.others, "█", "bright_black"), (bound, "█", colour))

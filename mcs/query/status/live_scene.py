@@ -118,7 +118,7 @@ def _build_row(state: State, proxy: Proxy) -> PodRow:
 
 
 def _describe_proxy(proxy: Proxy, latest: Placement | None) -> str:
-    """Return the proxy's phase, or a word for what it waits for."""
+    """Return the word shown as a proxy's status, such as `Running`, `gated` or `placed`."""
     if proxy.gone:
         return "gone"
     if proxy.released:

@@ -1,4 +1,4 @@
-"""Redraws a scene on the terminal while a program runs.
+"""Keeps a live view of the federation up to date in the terminal while a command runs.
 
 Drawing happens in the event loop and not in a thread, so it never reads half-updated data.
 """
@@ -26,7 +26,7 @@ class LiveView:
     """A terminal view that is redrawn eight times a second, and erased when its context exits."""
 
     def __init__(self, console: Console, get_scene: Callable[[], LiveScene | None]) -> None:
-        """Create a view that draws the result of `get_scene`, or nothing while that is None."""
+        """Create a view that draws what `get_scene` returns. A result of None draws nothing."""
         self._console = console
         self._get_scene = get_scene
 
@@ -45,7 +45,8 @@ class LiveView:
     async def __aexit__(self, *_: object) -> None:
         self._task.cancel()
         await asyncio.wait({self._task})
-        # When it stops, rich draws once more without cropping, so give it nothing to draw.
+        # When the `rich` library stops a live display, it draws once more without cropping to the
+        # terminal's height. Make that last drawing empty.
         self._get_scene = lambda: None
         self._live.stop()
 

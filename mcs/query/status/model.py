@@ -97,7 +97,10 @@ class WaitingPod(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RunningPods(msgspec.Struct, frozen=True, kw_only=True):
-    """The number of placed, unfinished pods from one source in one target, also by phase."""
+    """The number of placed, unfinished pods from one source in one target.
+
+    The pods are also counted by phase.
+    """
 
     source: str
     target: str
@@ -157,7 +160,7 @@ def build_status(
     decided_ns: int = 0,
     forecasts: Mapping[str, Forecast] = MappingProxyType({}),
 ) -> FederationStatus:
-    """Build the complete status of a state.
+    """Build the federation status that `mcs status` shows from the scheduler's state.
 
     Args:
         state: The state to describe.
@@ -188,7 +191,10 @@ def build_status(
 
 
 def summarize_clusters(state: State, *, behind_s: float = 0.0) -> tuple[MemberStatus, ...]:
-    """Return the status of each cluster, by name. `behind_s` is the age of the state."""
+    """Return the status of each cluster, sorted by name.
+
+    `behind_s` is the age of the state, which is added to the time since each cluster was last seen.
+    """
     members = state.membership.members
     return tuple(_summarize_cluster(state, members[name], behind_s) for name in sorted(members))
 
@@ -237,7 +243,7 @@ def describe_cluster_states(state: State, member: ClusterMember) -> tuple[str, .
 
 
 def list_waiting_proxies(state: State) -> list[Proxy]:
-    """Return the proxies that wait to be placed in queue order, followed by the gated ones."""
+    """Return the waiting proxies in queue order, then the proxies with scheduling gates."""
     queue = [state.backlog.proxies[uid] for _, _, uid in state.backlog.queue.waiting]
     gated = [proxy for proxy in state.backlog.proxies.values() if proxy.gated]
     return [*queue, *sorted(gated, key=lambda proxy: proxy.order)]
@@ -253,7 +259,7 @@ def count_deferred(state: State) -> int:
 
 
 def sum_target_capacity(state: State) -> Resources:
-    """Sum the current and the autoscalable capacity that all reachable targets report."""
+    """Sum the allocatable resources of reachable targets, plus what autoscalers can add."""
     total: Resources = {}
     for member in state.membership.members.values():
         if TARGET in member.roles and not (member.lost or member.removed):

@@ -23,9 +23,10 @@ SHOWN_RESOURCES: Final = (CPU, MEMORY)
 
 
 class NodeGroup(msgspec.Struct, kw_only=True):
-    """The CPU of one node, or of several nodes that are adjacent by name, in millicores.
+    """The CPU capacity and usage of one node, or the sums for several nodes, in millicores.
 
-    The field names are JSON keys of the web UI.
+    The nodes of one group are consecutive in name order. The field names are JSON keys of the web
+    UI.
 
     Attributes:
         node: The name of the first node.
@@ -62,7 +63,7 @@ class ElectedPodUsage(NamedTuple):
 
 
 class ClusterNodes:
-    """The nodes of one cluster. Each array has one entry for each name in `names`."""
+    """The capacity and usage of one cluster's nodes, as arrays in the order of `names`."""
 
     def __init__(
         self,
@@ -74,7 +75,10 @@ class ClusterNodes:
         cordoned: npt.NDArray[np.bool_],
         index: Mapping[str, int] | None = None,
     ) -> None:
-        """Keep the arrays. Pass `index`, the position of each name, to avoid rebuilding it."""
+        """Store the per-node arrays, and compute each node's free capacity.
+
+        `index` maps each node name to its position in the arrays. It is built if it is omitted.
+        """
         self.names = names
         self._allocatable = allocatable
         self._used = used
@@ -102,8 +106,10 @@ class ClusterNodes:
         """The resources that are available to new pods."""
         return {resource: _sum(column) for resource, column in self._free.items()}
 
-    def group(self, elected: Iterable[ElectedPodUsage], size: int = 1) -> tuple[NodeGroup, ...]:
-        """Return the CPU usage of the nodes in groups of `size`."""
+    def group(
+        self, elected_pods: Iterable[ElectedPodUsage], size: int = 1
+    ) -> tuple[NodeGroup, ...]:
+        """Return the CPU capacity and usage, summed over each `size` consecutive nodes."""
         starts = np.arange(0, len(self.names), size)
         sums = (
             np.add.reduceat(columns[CPU], starts).tolist()
@@ -114,10 +120,11 @@ class ClusterNodes:
             NodeGroup(node=self.names[start], nodes=count, whole=whole, free=free, others=used)
             for start, count, whole, free, used in zip(starts.tolist(), counts, *sums, strict=True)
         ]
-        for pod in elected:
+        for pod in elected_pods:
             if pod.node in self._index:
                 group = groups[self._index[pod.node] // size]
-                # So far, `others` includes the elected pods.
+                # `others` starts as the requests of all pods on the nodes, so subtract each elected
+                # pod.
                 group.others -= pod.millicores
                 group.pods += 1
                 group.reserved += pod.millicores * pod.is_reservation

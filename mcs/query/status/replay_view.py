@@ -19,7 +19,7 @@ _MAX_EVENTS: Final = 60
 
 
 class ReplayView(LiveView):
-    """A live view of a player's clusters, pods and latest events."""
+    """A live terminal view of the clusters, pods and latest events during `mcs replay`."""
 
     def __init__(
         self, console: Console, player: LogPlayer, speed: float, end: ResolvedPointInTime
@@ -32,7 +32,7 @@ class ReplayView(LiveView):
         self._events = 0
 
     def add_step(self, step: PlaybackStep) -> None:
-        """Keep the events of a step for the next redraw."""
+        """Add the events of a played message to the view, which shows them at the next redraw."""
         self._events += len(step.lines)
         self._tail.extend(format_step(step))
 
@@ -54,7 +54,10 @@ class ReplayView(LiveView):
 
 
 def format_step(step: PlaybackStep) -> list[StyledText]:
-    """Format a step's events except routine ones, after a note if a pause was shortened."""
+    """Format the events of a played message, omitting routine events such as heartbeats.
+
+    If playback shortened the pause before the message, a note about the pause comes first.
+    """
     pause = f"          … {format_duration(step.shortened_s)} without events, shortened"
     notes = [build_text(quiet(pause))] if step.shortened_s else []
     return notes + [format_log_line(line) for line in step.lines if not line.quiet]

@@ -31,7 +31,8 @@ from mcs.text.tables import create_table
 
 _MAX_STUCK: Final = 20
 _MAX_WRITERS: Final = 5
-# The growth rate of a log that is younger than about an hour says little.
+# The daily growth is shown only for a log that is at least this old (about an hour), because the
+# estimate is unreliable for a younger log.
 _MIN_DAYS_FOR_RATE: Final = 0.04
 _STATE_STYLES: Final = {"ok": "green", "cordoned": "yellow", "left": "yellow", "removed": "dim"}
 

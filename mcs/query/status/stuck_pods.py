@@ -40,7 +40,7 @@ CHECK_COMMAND: Final = "mcs check"
 
 
 def find_stuck_items(state: State) -> tuple[StuckItem, ...]:
-    """Return the blocked placements, releases and agents, in a deterministic order."""
+    """Return the stuck pods, pod deletions and agents, in a deterministic order."""
     items = [
         stuck
         for id in sorted(state.ledger.placements)
@@ -68,7 +68,7 @@ def get_unreachable_reason(member: ClusterMember | None) -> str:
 
 
 def _check_placement(state: State, placement: Placement) -> StuckItem | None:
-    """Return an item if the placement's delegate cannot be created, observed or deleted."""
+    """Report a placement as stuck if its delegate cannot be created, observed or deleted."""
     target = placement.target
     reason = get_unreachable_reason(state.membership.members.get(target))
     pod = f"{placement.source}/{placement.namespace}/{placement.name}"
@@ -97,7 +97,7 @@ def _check_placement(state: State, placement: Placement) -> StuckItem | None:
 
 
 def _check_released(state: State, uid: str) -> StuckItem | None:
-    """Return an item if a proxy is released but its unreachable source has not deleted it."""
+    """Report a released proxy as stuck if its source is unreachable and has not deleted it."""
     proxy = state.backlog.proxies[uid]
     reason = get_unreachable_reason(state.membership.members.get(proxy.source))
     if not proxy.released or proxy.gone or not reason or reason == "removed":
@@ -110,7 +110,7 @@ def _check_released(state: State, uid: str) -> StuckItem | None:
 def _build_item(
     what: str, waits_for: str, cluster: str, costs: dict[str, str] | None = None
 ) -> StuckItem:
-    """Build an item that suggests repairing a cluster or, as a last resort, removing it."""
+    """Build a `StuckItem` that suggests repairing a cluster or, failing that, removing it."""
     # Quote the name for the shell, because it comes from the log and is not trusted.
     remove = shlex.join(["mcs", "cluster", "remove", cluster])
     warning = f"only if {cluster} is gone for good: pods that still run there would run twice"

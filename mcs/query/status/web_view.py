@@ -1,4 +1,4 @@
-"""The view model of the web UI: the status at one point in time, in the form that it draws.
+"""The data that the web UI displays: the status of the federation at one point in time.
 
 The field names of the structs are JSON keys. Amounts are millicores and bytes.
 """
@@ -29,7 +29,8 @@ MAX_NODE_CELLS: Final = 3000
 """The number of node cells for all clusters together. With more nodes, several share a cell."""
 _MAX_LISTED_PODS: Final = 50
 _MAX_ALLOCATIONS: Final = 100
-# With more clusters than this, a reason does not say which cluster gave which verdict.
+# The web UI names each cluster in a pod's reason for waiting only if there are at most this many
+# clusters.
 _MAX_NAMED_CLUSTERS: Final = 4
 _GATED_REASON: Final = "blocked by a scheduling gate"
 _NEW_REASON: Final = "not considered yet"
@@ -68,7 +69,10 @@ class ClusterView(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class WaitingGroup(msgspec.Struct, frozen=True, kw_only=True):
-    """The pods that wait for the same reason. `pods` lists only the first of them."""
+    """The pods that wait for the same reason.
+
+    `count` counts all of these pods, but `pods` lists at most `_MAX_LISTED_PODS`.
+    """
 
     reason: str
     count: int
@@ -76,7 +80,10 @@ class WaitingGroup(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class StartingPod(msgspec.Struct, frozen=True, kw_only=True):
-    """A pod that is placed in `target` but has not started. `problem` says why, if known."""
+    """A pod that is placed in the cluster `target` but has not started.
+
+    The field `problem` holds the reason for the delay, if it is known.
+    """
 
     pod: PodIdentity
     target: str
@@ -131,7 +138,7 @@ _reason_cache: WeakKeyDictionary[State, dict[str, _CachedReason]] = WeakKeyDicti
 
 
 def build_web_view(state: State, time_ns: int) -> WebView:
-    """Build the view of a state at the Unix time `time_ns`."""
+    """Build the data that the web UI displays for a state at the Unix time `time_ns`."""
     live = [each for each in state.ledger.placements.values() if each.holds_capacity]
     moving = [each for each in live if each.stage < PlacementStage.STARTED]
     held = _sum_allocations(live, state.backlog.users)
@@ -192,7 +199,10 @@ def _group_waiting(state: State) -> tuple[WaitingGroup, ...]:
 
 
 def _summarize_verdicts(verdicts: Mapping[str, Verdict]) -> str:
-    """Summarize why a pod waits, naming clusters only if there are few and they differ."""
+    """Summarize why a pod waits.
+
+    The summary names the clusters only if there are few clusters and their verdicts differ.
+    """
     words = Counter(format_verdict(verdict) for verdict in verdicts.values())
     if len(words) == 1:
         return next(iter(words))

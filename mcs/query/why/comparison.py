@@ -1,4 +1,4 @@
-"""Compares a pod's placement options with an earlier point in time, for `mcs why`.
+"""Compares where a pod fits now with where it fit at an earlier time, for `mcs why`.
 
 The result shows on how many nodes the pod would have fit, and which namespaces use those nodes now.
 """
@@ -42,7 +42,7 @@ class PlacementOptions(msgspec.Struct, frozen=True):
 
 
 class NodeHolder(msgspec.Struct, frozen=True, kw_only=True):
-    """A namespace whose pods now use nodes on which the explained pod would have fit.
+    """A namespace whose pods have filled nodes on which a waiting pod would have fit earlier.
 
     The field names are JSON keys. `source` and `namespace` are empty for nodes that were filled by
     something other than newly placed elected pods.
@@ -102,7 +102,7 @@ def find_placement_options(state: State, proxy: Proxy) -> PlacementOptions:
 def compare_placement_options(
     before: PlacementOptions, state: State, proxy: Proxy
 ) -> list[ClusterChange]:
-    """Compare a pod's earlier placement options with its options in a state, by cluster."""
+    """Compare where a pod fit earlier with where it fits in `state`, for each cluster."""
     now, taken = (
         find_placement_options(state, proxy),
         defaultdict[tuple[str, str], list[Placement]](list),
@@ -136,7 +136,7 @@ def compare_placement_options(
 def add_decision_times(
     changes: Sequence[ClusterChange], times: Mapping[int, int]
 ) -> list[ClusterChange]:
-    """Return the changes with the `since` time of each holder filled in.
+    """Return the changes with the time at which each namespace began to fill the nodes.
 
     `times` maps the sequence of a decision to its Unix time in nanoseconds, or to 0 if it was
     trimmed.
@@ -195,7 +195,7 @@ def _format_node_count(count: int) -> str:
 
 
 def _find_holders(nodes: Sequence[Sequence[Placement]]) -> tuple[NodeHolder, ...]:
-    """Attribute each node to the namespace with the most new pods on it, and count the nodes."""
+    """Count, for each namespace, the nodes on which it has the most newly placed pods."""
     counts: Counter[tuple[str, str]] = Counter()
     first: dict[tuple[str, str], int] = {}
     for placements in nodes:

@@ -1,4 +1,4 @@
-"""Reads the few messages and states that explain a pod, with the help of the log cache."""
+"""Explains a pod's placement, using the log cache to read only the relevant messages."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ from mcs.text.log_lines import LogFormatter, LogLine
 
 
 class PodComparison(msgspec.Struct, frozen=True, kw_only=True):
-    """What has changed for a pod in each cluster since the Unix time `since_ns`."""
+    """The changes, since the Unix time `since_ns`, in where a pod fits in each cluster."""
 
     since_ns: int
     clusters: list[ClusterChange]
@@ -62,7 +62,7 @@ class PodExplanation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PodExplainer:
-    """Explains the pods with one name at one point in time. Create one for each request."""
+    """The implementation of one `mcs why` request. Create a new instance for each request."""
 
     def __init__(
         self, log: EventLog, cache: LogCache, moment: ResolvedPointInTime, at: str = ""
@@ -87,7 +87,7 @@ class PodExplainer:
         with_evidence: bool = False,
         compare: ResolvedPointInTime | None = None,
     ) -> list[PodExplanation]:
-        """Explain each pod that had the name, oldest first.
+        """Explain the placement of each pod that has had the name `key`, oldest pod first.
 
         Args:
             key: The namespace and the name of the pod.
@@ -136,8 +136,9 @@ class PodExplainer:
         ]
 
     async def _read_pod_events(self, key: PodKey, cluster: str) -> tuple[list[str], list[LogLine]]:
-        """Return the uids of the pods with a name, and the events in the messages about them."""
-        # The first pass finds the uids. Events of delegates are only indexed by uid.
+        """Return the uids of the pods named `key`, and the events of all messages about them."""
+        # First look up the pod's name to find its uids, because the events of delegates are indexed
+        # only by uid.
         by_name, first_pass = self._cache.find_messages(str(key)), LogFormatter()
         lines = [
             line
@@ -149,13 +150,15 @@ class PodExplainer:
         if not self._at:
             first_pass.names.record_state(self._cache.state)
         elif not any(each[1:] == wanted and cluster in {"", each[0]} for each in named.values()):
-            # The messages that name the pod may have been trimmed.
+            # No indexed message has the pod's name, possibly because the log was trimmed. Look for
+            # the name in the state at the requested time.
             first_pass.names.record_state(await self._cache.at(self._moment.ends))
         uids = find_uids(first_pass.names, key, cluster, self._at)
         if not named.keys() >= set(uids):
             self._formatter.names = first_pass.names
 
-        # The formatter needs the names of the pods that these pods preempt.
+        # Read the messages about the pods that the explained pods preempted, so that the formatter
+        # can print the names of those victims.
         victims = {uid for line in lines for uid in get_preempted_uids(line)}
         for stored in await self._read(self._find_messages(victims)):
             self._formatter.format_message(stored)
@@ -165,13 +168,14 @@ class PodExplainer:
         ]
 
     async def _replay_last_decision(self, builder: ExplanationBuilder) -> None:
-        """Compute the verdicts in the state before the last cycle that decided on the pod."""
+        """Recompute the clusters' verdicts that led to the last decision about the pod."""
         last = max(builder.decisions)
         frame = await read_decision_frame(self._log, last)
         first = last - frame.index
         state = await self._cache.at(StreamPositions(first - 1, frame.based_on))
         builder.record_verdicts(state, frame)
-        # Verdicts mention other pods, and reservations that the same cycle made earlier.
+        # The verdicts can mention other pods, and reservations made earlier in the same cycle.
+        # Collect the names of those pods and the decisions behind those reservations.
         self._formatter.names.record_state(state)
         for sequence in range(first, first + frame.count):
             stored = await self._log.get(Stream.DECISIONS, sequence)
@@ -203,7 +207,8 @@ class PodExplainer:
         if proxy is None:
             return PodComparison(since_ns=earlier.time_ns, clusters=[])
         proxy = msgspec.structs.replace(proxy, backoff={})
-        # The cache may fold the same state object further, so each is used before the next call.
+        # The cache can reuse and modify the state that it returned last, so finish using the
+        # earlier state before requesting the later one.
         before = find_placement_options(await self._cache.at(earlier.ends), proxy)
         clusters = compare_placement_options(before, await self._cache.at(self._moment.ends), proxy)
         decisions = {holder.decision for row in clusters for holder in row.holders}
@@ -216,7 +221,7 @@ class PodExplainer:
         return [message for uid in uids for message in self._cache.find_messages(uid)]
 
     async def _read(self, messages: Iterable[tuple[Stream, int]]) -> list[Stored]:
-        """Read the messages that precede the point in time, in the order of `chronicle`."""
+        """Read the given messages in chronological order, up to the time being explained."""
         by_stream: dict[Stream, list[Stored]] = {stream: [] for stream in Stream}
         for stream, sequence in sorted(set(messages)):
             if sequence <= self._moment.ends.get_sequence(stream):

@@ -75,13 +75,16 @@ class ExplanationBuilder:
 
     @classmethod
     def of(cls, uid: str, pod: ProxyName, lines: Sequence[LogLine]) -> ExplanationBuilder:
-        """Create a builder with the proxy's own events and the placements that preempt it."""
+        """Create a builder from the events in `lines` that concern or preempt the proxy `uid`."""
         return cls(
             uid, pod, [each for each in lines if uid in {each.uid, *get_preempted_uids(each)}]
         )
 
     def record_verdicts(self, state: State, frame: DecisionFrame) -> None:
-        """Record the verdicts in the state before a cycle, if the cycle decides on the proxy."""
+        """Record the clusters' verdicts if the cycle of `frame` places or defers the proxy.
+
+        `state` is the state in which that cycle was decided.
+        """
         first = state.decided.sequence + 1
         for sequence in range(first, first + frame.count):
             if line := self.decisions.get(sequence):
@@ -93,7 +96,7 @@ class ExplanationBuilder:
 
 
 def get_preempted_uids(line: LogLine) -> set[str]:
-    """Return the uids of the proxies that a placement preempts. Other events have none."""
+    """Return the uids of the proxies that the line's event preempts, if it is a placement."""
     event = line.event
     return (
         {split_placement_leniently(id)[0] for id in event.victims}
@@ -136,7 +139,7 @@ def explain(
     past: bool = False,
     forecast: Forecast | None = None,
 ) -> ProxyExplanation:
-    """Complete a pod's explanation with the state at the Unix time `time_ns`."""
+    """Build a pod's explanation from its collected events and the state at `time_ns`."""
     now = VerdictsAtPosition(
         line=None,
         position=StreamPositions.from_state(state),
@@ -160,7 +163,7 @@ def explain(
 def _add_reservation_sequences(
     decision: VerdictsAtPosition, sources: FactSources
 ) -> VerdictsAtPosition:
-    """Add the sequence of its decision to each reservation that the same cycle made earlier."""
+    """Link each reservation made earlier in the same cycle to the decision that made it."""
     replace = msgspec.structs.replace
     rows = []
     for row in decision.verdicts:
@@ -197,7 +200,7 @@ def describe_pod_state(state: State, uid: str) -> StyledText:
 
 
 def _describe_placement(state: State, proxy: Proxy, placement: Placement) -> StyledText:
-    """Describe a pod that has a live placement."""
+    """Describe the target and the progress of a pod whose placement has not ended."""
     where: list[TextPiece] = [" in ", cluster(placement.target)]
     where += [" as ", style_pod_name(placement.namespace, placement.delegate)]
     problem = get_unreachable_reason(state.membership.members.get(placement.target))

@@ -1,4 +1,4 @@
-"""Builds the output of `mcs why --json`, which has the same content as `why_table`."""
+"""Builds the output of `mcs why --json`, which has the same content as the terminal output."""
 
 from __future__ import annotations
 
@@ -46,7 +46,10 @@ def explanation_to_json(
 def get_evidence_lines(
     row: ClusterVerdict, verdicts: VerdictsAtPosition, evidence: VerdictEvidence
 ) -> list[LogLine]:
-    """Return the events on which a verdict is based, without duplicates, in the order of facts."""
+    """Return the events on which one cluster's verdict is based, without duplicates.
+
+    The events have the order of `row.basis.facts`.
+    """
     keys = ((fact, verdicts.position) for fact in row.basis.facts)
     lines = [evidence[key] for key in keys if key in evidence]
     return list(

@@ -30,7 +30,8 @@ from mcs.text.styled_text import (
 )
 from mcs.text.tables import create_table
 
-# This limit applies to each cluster. The JSON output is not limited.
+# The terminal output lists at most this many lines of evidence for each cluster's verdict. The JSON
+# output lists all evidence.
 _MAX_EVIDENCE_LINES: Final = 8
 
 
@@ -124,7 +125,7 @@ def _format_reservation(reservation: Reservation) -> tuple[StyledText, StyledTex
 
 
 def _create_grid(fixed_columns: int) -> Table:
-    """Create a grid with some columns that do not wrap, followed by one that does."""
+    """Create a borderless table with `fixed_columns` unwrapped columns and a wrapping one."""
     table = Table.grid(padding=(0, 2, 0, 0))
     for _ in range(fixed_columns):
         table.add_column(no_wrap=True)

@@ -16,7 +16,7 @@ def world():
     return made
 
 
-def audited(made):
+def audited(made) -> tuple[Auditor, Stored]:
     """Return an auditor that has checked everything except the last decision."""
     auditor = Auditor(end=len(made.observations))
     *before, last = [
@@ -29,7 +29,7 @@ def audited(made):
     return auditor, last
 
 
-def test_the_checkpoint_covers_the_log_so_far():
+def test_the_auditors_checkpoint_is_at_the_last_verified_message_of_each_stream():
     made = world()
     auditor, stored = audited(made)
     auditor.decide(stored, auditor.open(stored))
@@ -47,7 +47,7 @@ def test_a_cycle_is_counted_only_after_it_was_verified():
     assert (auditor.findings.counts.claims, auditor.findings.counts.derived) == (1, 1)
 
 
-def test_a_cycle_with_more_observations_than_it_was_based_on_differs():
+def test_a_cycle_fails_verification_if_the_auditor_folded_an_extra_observation():
     made = world()
     auditor, stored = audited(made)
     message = (len(made.observations) + 1, "mcs.obs._clock", made.now_ns, b"{}")

@@ -48,16 +48,17 @@ async def test_an_export_into_the_folder_of_another_log_is_rejected(tmp_path):
     assert "another log" in why and "test-observations" in why and "other-observations" in why
 
 
-async def test_an_export_of_a_log_that_lost_its_end_is_rejected(tmp_path):
+async def test_an_export_is_rejected_if_the_log_has_lost_already_exported_messages(tmp_path):
     made = create_broker(9, 9)
     await export_to_folder(made, tmp_path)
     made.lose_tail(OBS, 7)
 
     why = await refused(made, tmp_path)
-    assert "OBSERVATIONS ends at 7" in why and "messages 8 to 9 (the newest is from 20" in why
+    assert "OBSERVATIONS ends at message 7" in why
+    assert "messages 8 to 9 (the newest is from 20" in why
 
 
-async def test_an_export_of_a_log_that_grew_again_after_a_loss_is_rejected(tmp_path):
+async def test_an_export_is_rejected_if_new_messages_replaced_already_exported_messages(tmp_path):
     made = create_broker(9, 9)
     await export_to_folder(made, tmp_path)
     made.lose_tail(DEC, 4)
@@ -68,7 +69,7 @@ async def test_an_export_of_a_log_that_grew_again_after_a_loss_is_rejected(tmp_p
     assert "message 6 or earlier (it matches at message 3)" in why
 
 
-async def test_an_export_of_a_log_trimmed_beyond_the_last_export_is_rejected(tmp_path):
+async def test_an_export_is_rejected_if_messages_were_trimmed_before_being_exported(tmp_path):
     made = create_broker(9)
     await export_to_folder(made, tmp_path)
     fill(made, 5)
@@ -129,7 +130,7 @@ async def test_progress_and_the_number_of_copied_messages_are_reported(tmp_path)
     ]
 
 
-async def test_messages_stored_during_an_export_are_left_to_the_next_one(tmp_path):
+async def test_messages_appended_during_an_export_are_left_for_the_next_export(tmp_path):
     made = create_broker(5, 3)
     log = made.connect()
     with open_archive(tmp_path, SystemClock()) as archive:
@@ -165,7 +166,7 @@ async def test_a_decision_named_by_an_exported_heartbeat_is_exported_too(tmp_pat
     assert found.has_no_differences, found.differences
 
 
-async def test_the_state_folded_from_an_export_equals_the_live_one(tmp_path):
+async def test_an_export_folds_to_the_same_state_as_the_original_log(tmp_path):
     world = World()
     world.join("c1", node("n1", cpu=300))
     world.proxies("c1", proxy("u1"), proxy("u2"))

@@ -43,14 +43,14 @@ def broken(count, **fields):
     return caught.value
 
 
-def test_an_unchanged_chain_is_valid():
+def test_an_unmodified_digest_chain_is_valid():
     chain = chain_after(len(GOOD))
 
     assert chain.decided.sequence == len(GOOD) == 4
     assert (chain.cycle, chain.based_on, chain.describe_incomplete_cycle()) == (3, END, "")
 
 
-def test_a_chain_is_valid_wherever_it_was_trimmed():
+def test_a_digest_chain_stays_valid_after_a_trim_at_any_position():
     for head in range(1, len(GOOD) + 1):
         assert chain_after(len(GOOD), head).decided.sequence == len(GOOD)
 
@@ -105,13 +105,15 @@ def test_an_incomplete_cycle_is_reported():
         ),
     ],
 )
-def test_each_break_of_the_chain_is_reported_with_its_kind(count, fields, flaw, words):
+def test_each_way_of_breaking_the_digest_chain_is_reported_with_the_right_error_type(
+    count, fields, flaw, words
+):
     found = broken(count, **fields)
 
     assert found.flaw is flaw
     assert words in found.message
 
 
-def test_a_chain_error_includes_the_expected_frame():
+def test_the_error_for_a_broken_digest_chain_includes_the_expected_frame():
     assert broken(1, previous="x").expected == GOOD[1][0].data
     assert broken(2, state_digest="x").expected == GOOD[2][0].data

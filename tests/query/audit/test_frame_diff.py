@@ -13,7 +13,7 @@ def test_equal_frames_do_not_differ():
     assert of({"a": 1}, {"a": 1}) == ()
 
 
-def test_a_frame_without_a_counterpart_has_no_differences():
+def test_comparing_a_frame_with_a_missing_frame_lists_no_fields():
     assert diff_frames(None, b"{}") == ()
 
 
@@ -27,7 +27,7 @@ def test_only_differing_fields_are_shown_with_their_paths():
     )
 
 
-def test_a_field_on_one_side_only_is_empty_on_the_other():
+def test_a_field_that_one_frame_lacks_is_shown_as_empty_for_that_frame():
     assert of({"events": [1]}, {"events": [1, 2], "more": True}) == (
         FieldDifference("events[1]", "", "2"),
         FieldDifference("more", "", "true"),
@@ -59,7 +59,7 @@ def test_invalid_json_is_shown_as_bytes():
     assert (field.path, field.found) == ("(bytes)", "\\xff{")
 
 
-def test_a_long_list_of_fields_is_shortened():
+def test_a_long_list_of_differing_fields_is_truncated():
     fields = of({str(n): 0 for n in range(100)}, {str(n): 1 for n in range(100)})
 
     assert len(fields) == 41

@@ -77,7 +77,7 @@ def test_a_log_with_cycles_that_cannot_be_recomputed_is_partly_verified(counts, 
     assert "could not be compared" in text
 
 
-def test_a_difference_is_shown_with_both_versions():
+def test_a_differing_field_is_shown_with_its_expected_and_stored_values():
     text = shown(findings(differences=[DIFFERENCE], more=2))
 
     assert "✗ cycle 4 has decisions that differ from the recomputed ones" in text
@@ -99,7 +99,7 @@ def test_a_difference_is_shown_with_both_versions():
         (CheckpointCheck.OUT_OF_REACH, "was trimmed from the log"),
     ],
 )
-def test_the_result_for_the_expected_checkpoint_is_printed(held, words):
+def test_the_report_says_whether_the_log_contains_the_expected_checkpoint(held, words):
     assert words in shown(findings(checkpoint_check=held))
 
 
@@ -111,14 +111,14 @@ def test_the_result_for_the_expected_checkpoint_is_printed(held, words):
         (90.0, True, "An exported log has no live scheduler to compare with."),
     ],
 )
-def test_a_missing_live_scheduler_is_reported(newest_s, exported, words):
+def test_the_report_says_when_no_scheduler_is_active(newest_s, exported, words):
     found = findings()
     found.newest_s = newest_s
 
     assert words in shown(found, exported=exported)
 
 
-def test_each_verdict_has_its_own_exit_code():
+def test_each_verification_result_has_its_own_exit_code():
     assert {EXIT_CODES[verdict] for verdict in VerificationVerdict} == {0, 7, 8}
 
 

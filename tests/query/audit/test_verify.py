@@ -219,7 +219,7 @@ def test_a_changed_log_fails_verification(tampering):
 
 @settings(max_examples=200, deadline=None)
 @given(tamperings())
-def test_without_a_checkpoint_changes_before_the_last_cycle_are_found(tampering):
+def test_tampering_before_the_last_cycle_is_detected_without_a_checkpoint(tampering):
     kind, stream, number, log = tampering
     last = len(WORLD.decisions) - 1
     known = WORLD.decisions[-1][3].based_on
@@ -280,7 +280,7 @@ def test_an_unreadable_decision_is_reported():
     assert "cannot be read" in found.message
 
 
-def test_a_frame_with_a_wrong_previous_digest_is_shown_with_the_expected_one():
+def test_a_wrong_digest_of_the_previous_frame_is_reported_with_the_expected_digest():
     found = first(changed_decision(2, previous="0" * 32))
 
     assert (found.flaw, found.sequence) == (DifferenceKind.CHAIN, 3)
@@ -288,7 +288,7 @@ def test_a_frame_with_a_wrong_previous_digest_is_shown_with_the_expected_one():
     assert b'"previous":"0000' in found.found
 
 
-def test_a_frame_with_a_wrong_previous_position_on_its_subject_is_reported():
+def test_a_wrong_link_to_the_previous_frame_on_the_same_subject_is_reported():
     position = next(
         number
         for number, (_, _, _, frame) in enumerate(WORLD.decisions)
@@ -310,7 +310,7 @@ def test_a_cycle_out_of_order_is_reported(fields):
     assert found.flaw is DifferenceKind.CYCLE
 
 
-def test_a_cycle_based_on_fewer_observations_than_the_one_before_is_reported():
+def test_a_cycle_based_on_fewer_observations_than_the_previous_cycle_is_reported():
     found = first(changed_decision(5, based_on=1))
 
     assert (found.flaw, found.sequence) == (DifferenceKind.BASED_ON, 6)
@@ -327,7 +327,7 @@ def test_a_cycle_based_on_missing_observations_is_reported():
     assert "OBSERVATIONS ends at 20: its end is missing" in found.message
 
 
-def test_a_changed_observation_is_found_by_the_next_cycle():
+def test_a_modified_observation_is_detected_by_the_digest_in_the_next_cycle():
     log = LOG.copy()
     messages = log.streams[Stream.OBSERVATIONS]
     position = next(n for n, each in enumerate(messages) if b'"u2"' in each.data)
@@ -340,7 +340,7 @@ def test_a_changed_observation_is_found_by_the_next_cycle():
     assert found.since < position + 1 <= found.until
 
 
-def test_a_different_state_and_a_different_decision_are_distinguished():
+def test_a_wrong_state_digest_and_a_wrong_decision_are_reported_as_distinct_problems():
     position = 3
 
     state = first(changed_decision(position, state_digest="0" * 32))
@@ -364,7 +364,7 @@ def test_an_incomplete_last_cycle_is_found_without_a_checkpoint():
     assert "has 1 of its 2 frames" in found.message
 
 
-def test_a_lost_end_is_found_by_the_expected_checkpoint():
+def test_the_expected_checkpoint_reveals_that_the_newest_messages_were_lost():
     log = LOG.copy()
     del log.streams[Stream.DECISIONS][-1]
 
@@ -379,7 +379,7 @@ def test_a_lost_end_is_found_by_the_expected_checkpoint():
     )
 
 
-def test_a_lost_end_is_found_by_the_positions_in_heartbeats():
+def test_agent_heartbeats_reveal_that_the_newest_decisions_were_lost():
     world = eventful()
     world.heartbeat("c1", decision=world.state.decided)
     log = StoredLog.of(world)
@@ -391,7 +391,7 @@ def test_a_lost_end_is_found_by_the_positions_in_heartbeats():
     assert "DECISIONS lost its end" in found.message
 
 
-def test_a_checkpoint_after_the_first_difference_is_not_reached():
+def test_a_checkpoint_after_damage_in_the_log_is_reported_as_not_reached():
     log = LOG.copy()
     del log.streams[Stream.DECISIONS][2]
 
@@ -400,7 +400,7 @@ def test_a_checkpoint_after_the_first_difference_is_not_reached():
     assert found.checkpoint_check is CheckpointCheck.NOT_REACHED
 
 
-def test_a_checkpoint_before_the_first_difference_agrees():
+def test_a_checkpoint_from_before_damage_in_the_log_still_matches():
     _, subject, data, _ = WORLD.decisions[0]
     early = Checkpoint(decided=LogPosition(sequence=1, digest=digest(subject, data)))
 
@@ -419,7 +419,7 @@ def test_a_cycle_is_verified_only_if_all_of_its_frames_are():
     assert found.cycle == frames[position].cycle - 1
 
 
-def test_the_checkpoint_of_another_log_differs():
+def test_the_checkpoint_of_another_log_does_not_match():
     other = msgspec.structs.replace(CHECKPOINT.observed, digest="0" * 32)
 
     found = verified(LOG, expected=msgspec.structs.replace(CHECKPOINT, observed=other))
@@ -428,7 +428,7 @@ def test_the_checkpoint_of_another_log_differs():
     assert found.differences[0].flaw is DifferenceKind.CHECKPOINT
 
 
-def test_an_earlier_checkpoint_agrees_with_a_longer_log():
+def test_a_checkpoint_still_matches_after_the_log_has_grown():
     world = eventful()
     checkpoint = Checkpoint(decided=world.state.decided, observed=world.state.observed)
     world.tick()
@@ -440,7 +440,7 @@ def test_an_earlier_checkpoint_agrees_with_a_longer_log():
     assert found.checkpoint_check is CheckpointCheck.AGREES
 
 
-def test_retries_and_gaps_are_legal_and_counted():
+def test_resent_frames_and_gaps_in_a_channel_are_counted_but_pass_verification():
     world = eventful()
     heartbeats = [message for message in world.observations if b"heartbeat" in message[3]]
     world.store(heartbeats[-1][1], heartbeats[-1][3])
@@ -456,7 +456,7 @@ def test_retries_and_gaps_are_legal_and_counted():
     assert sum(found.counts.skipped.values()) == 1
 
 
-def test_a_frame_that_no_agent_wrote_is_a_difference():
+def test_an_observation_frame_that_no_agent_wrote_fails_verification():
     world = eventful()
     heartbeats = [message for message in world.observations if b"heartbeat" in message[3]]
     _, subject, _, data = heartbeats[-1]
@@ -503,7 +503,7 @@ def other_rules(world):
     return world
 
 
-def test_cycles_of_newer_rules_are_counted_separately():
+def test_cycles_decided_under_a_newer_rules_version_are_counted_separately():
     found = verified(StoredLog.of(other_rules(eventful())))
 
     assert found.has_no_differences, found.differences
@@ -511,7 +511,7 @@ def test_cycles_of_newer_rules_are_counted_separately():
     assert found.counts.other_rules == {99: 3}
 
 
-def test_the_chain_of_cycles_by_newer_rules_is_verified():
+def test_the_digest_chain_is_verified_for_cycles_of_a_newer_rules_version():
     log = StoredLog.of(other_rules(eventful()))
     messages = log.streams[Stream.DECISIONS]
     messages[-2] = msgspec.structs.replace(messages[-2], data=messages[-2].data + b" ")
@@ -519,7 +519,7 @@ def test_the_chain_of_cycles_by_newer_rules_is_verified():
     assert first(log).flaw is DifferenceKind.CHAIN
 
 
-def test_with_trimmed_observations_only_the_chain_is_verified():
+def test_with_trimmed_observations_only_the_digest_chain_is_verified():
     log = LOG.copy()
     log.trim(Stream.OBSERVATIONS, 12)
 
@@ -531,7 +531,7 @@ def test_with_trimmed_observations_only_the_chain_is_verified():
     assert found.checkpoint_check is CheckpointCheck.AGREES
 
 
-def test_with_trimmed_observations_a_changed_one_is_found_by_the_running_digest():
+def test_a_modified_observation_is_detected_even_if_older_observations_were_trimmed():
     log = LOG.copy()
     log.trim(Stream.OBSERVATIONS, 12)
     messages = log.streams[Stream.OBSERVATIONS]
@@ -562,7 +562,7 @@ def test_cycles_after_a_snapshot_are_recomputed():
     assert found.counts.chain_only == found.counts.cycles - 2
 
 
-async def test_verification_starts_from_the_oldest_valid_snapshot_that_reaches_the_head():
+async def test_verification_uses_the_oldest_valid_snapshot_covering_all_trimmed_messages():
     world = eventful()
     snapshots = MemorySnapshots()
     states = {}
@@ -582,7 +582,7 @@ async def test_verification_starts_from_the_oldest_valid_snapshot_that_reaches_t
     assert (await verify(log, now_s=0, start=found)).counts.derived == 2
 
 
-async def test_verification_does_not_start_from_a_snapshot_of_older_rules(monkeypatch):
+async def test_verification_ignores_a_snapshot_from_an_older_rules_version(monkeypatch):
     world, snapshots = eventful(), MemorySnapshots()
     world.tick()
     state = world.replay()
@@ -613,7 +613,7 @@ async def test_a_snapshot_of_another_log_is_not_used():
     assert found.counts.derived == 0
 
 
-def test_an_empty_log_is_clean():
+def test_an_empty_log_passes_verification():
     found = verified(StoredLog([], []), expected=Checkpoint())
 
     assert found.has_no_differences

@@ -19,7 +19,7 @@ def sources_of(world):
     return sources
 
 
-def test_the_source_of_a_fact_is_its_last_event_before_a_position():
+def test_the_evidence_for_a_fact_is_the_last_event_that_changed_the_fact():
     world = World()
     world.join("c1", node("n1"))
     first = world.capacity("c1", node("n1", ready=False))
@@ -34,7 +34,7 @@ def test_the_source_of_a_fact_is_its_last_event_before_a_position():
     assert sources.find_source(("node", "c1", "n2"), EVERYTHING) is None
 
 
-def test_the_source_of_a_fact_may_be_a_decision():
+def test_the_evidence_for_a_verdict_can_be_a_decision():
     world = World()
     world.join("c1", node("n1"))
     world._append((ClusterLost(cluster="c1"),))
@@ -47,7 +47,7 @@ def test_the_source_of_a_fact_may_be_a_decision():
     assert sources.find_source(("lost", "c1"), EVERYTHING).sequence == 3
 
 
-def test_every_event_that_verdicts_are_based_on_has_a_fact():
+def test_every_event_that_can_affect_a_verdict_is_indexed_as_evidence():
     world = World()
     world.join("c1", node("n1"), pod("a", "n1", 100))
     world.proxies("c1", proxy("u1"))

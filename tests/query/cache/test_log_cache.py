@@ -79,7 +79,7 @@ async def test_each_cached_state_equals_the_state_that_the_scheduler_had():
     await check_moments(log, past)
 
 
-async def test_the_current_state_is_read_first_and_then_older_segments_newest_first():
+async def test_the_cache_reads_the_newest_part_of_the_log_first_and_the_oldest_last():
     log = WorldLog(history()).connection
     cycles = await cycles_of(log)
     past = LogCache(log, await snapshots_at(log, cycles[8], cycles[20]), InlineFork())
@@ -108,7 +108,7 @@ def decoded(past, *span):
     return msgspec.json.decode(msgspec.json.encode(past.get_timeline(*span).samples))
 
 
-async def test_a_query_waits_until_its_position_is_read():
+async def test_a_query_waits_until_the_cache_has_read_the_requested_part_of_the_log():
     log = WorldLog(history()).connection
     cycles = await cycles_of(log)
     past = LogCache(log, await snapshots_at(log, cycles[20]), InlineFork())
@@ -168,7 +168,7 @@ async def test_the_cache_detects_that_the_log_was_replaced():
     world = World()
     world.mark()
     past.reopen(WorldLog(world).connection, None)
-    with pytest.raises(LogLost, match="replaced, or has lost its end"):
+    with pytest.raises(LogLost, match="replaced, or has lost messages"):
         await past.follow(live=False)
 
 

@@ -22,7 +22,7 @@ def shown(*histories):
     return [line.rstrip() for line in console.file.getvalue().splitlines()]
 
 
-def test_each_step_has_its_time_position_and_text():
+def test_each_event_is_printed_with_its_time_log_position_and_description():
     lines = [" ".join(line.split()) for line in shown(history(whole_life()))]
 
     assert lines[0] == "default/pod-u1 of c1 (uid u1)"
@@ -34,7 +34,7 @@ def test_each_step_has_its_time_position_and_text():
     ) in lines
 
 
-def test_a_note_explains_the_time_of_creation():
+def test_a_note_explains_where_the_pods_creation_time_comes_from():
     text = " ".join(shown(history(born())))
 
     assert "The time of creation is the pod's creation" in text
@@ -52,7 +52,7 @@ def test_pods_with_the_same_name_are_printed_separately():
     assert "API server's clock is at least" in text
 
 
-def test_dates_are_shown_if_days_differ():
+def test_dates_are_shown_if_a_pods_history_spans_several_days():
     world = born()
     world.tick(100_000)
     world.cycle()
@@ -60,7 +60,7 @@ def test_dates_are_shown_if_days_differ():
     assert any("2026-01-02 03:46:" in line for line in shown(history(world)))
 
 
-def test_json_output_has_numbers():
+def test_json_output_gives_durations_and_attempts_as_numbers():
     found = json.loads(msgspec.json.encode(history_to_json(history(whole_life()))))
 
     assert found["stages_s"]["running"] == pytest.approx(10, abs=0.1)
@@ -79,5 +79,5 @@ def test_json_output_has_numbers():
 @pytest.mark.parametrize(
     ("seconds", "text"), [(0.0, "0ms"), (0.0184, "18ms"), (1.2, "1.2s"), (125, "2m 5s")]
 )
-def test_short_times_are_in_milliseconds(seconds, text):
+def test_durations_below_a_second_are_shown_in_milliseconds(seconds, text):
     assert format_short_duration(seconds) == text

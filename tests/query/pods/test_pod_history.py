@@ -17,7 +17,7 @@ def seconds(found):
     return {str(stage): round(each, 1) for stage, each in found.stages.items()}
 
 
-def test_a_history_goes_from_creation_to_end():
+def test_a_pods_history_covers_its_whole_life_cycle():
     found = history(whole_life())
 
     assert [str(step.stage) for step in found.steps] == [
@@ -29,7 +29,7 @@ def test_a_history_goes_from_creation_to_end():
     assert found.is_gone
 
 
-def test_times_between_steps_add_up_to_the_total():
+def test_the_intervals_between_a_pods_events_add_up_to_its_lifetime():
     found = history(whole_life(), later_s=1000)
 
     assert [round(step.after_s, 1) for step in found.steps] == [
@@ -66,7 +66,7 @@ def test_time_behind_a_scheduling_gate_does_not_count_as_waiting():
     assert seconds(history(world)) == {"gated": 5.0, "waiting": 3.0, "placing": 0.0}
 
 
-def test_attempts_are_numbered():
+def test_placement_attempts_are_numbered():
     world = born()
     world.join("c2", node("n1", cpu=900))
     world.cycle()
@@ -107,7 +107,7 @@ def test_a_withdrawal_before_another_attempt_does_not_end_the_pod():
     assert [str(step.stage) for step in found.steps[-3:]] == ["starting", "starting", "waiting"]
 
 
-def test_the_history_ends_when_a_pod_disappears_unobserved():
+def test_a_pod_enters_the_ending_stage_when_its_running_delegate_disappears():
     world = born()
     world.cycle()
     world.delegates("c1", "c1", delegate("u1.1", node="n1", phase=Phase.RUNNING))

@@ -30,7 +30,7 @@ def test_a_pod_has_a_span_for_each_stage():
     assert spans[0].begun_ns == BORN_NS
 
 
-def test_all_spans_have_the_startup_as_parent():
+def test_the_startup_span_is_the_parent_of_all_other_spans():
     spans = spans_of(whole_life())
     (root,) = (span for span in spans if span.name == "startup")
 
@@ -53,7 +53,7 @@ def test_the_same_log_gives_the_same_spans():
     assert spans_of(whole_life()) == spans_of(whole_life())
 
 
-def test_each_span_names_the_service_and_the_cluster_where_the_time_passed():
+def test_each_span_names_the_component_and_the_cluster_responsible_for_its_stage():
     world = born(cpu=100)  # too small for the pod
     world.join("c2", node("n1"))
     world.cycle()
@@ -82,7 +82,7 @@ def test_each_span_names_the_service_and_the_cluster_where_the_time_passed():
     }
 
 
-def test_a_rejected_placement_is_an_error_and_the_next_one_has_spans_of_its_own():
+def test_a_rejected_placement_has_an_error_span_and_the_retry_has_separate_spans():
     world = born()
     world.join("c2", node("n1", cpu=900))
     world.cycle()

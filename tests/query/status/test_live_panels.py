@@ -67,7 +67,7 @@ def test_the_view_fits_the_terminal(clusters, nodes, pairs, width, height):
     assert "event 99" in "\n".join(lines)
 
 
-def test_nodes_that_do_not_fit_are_summarised():
+def test_nodes_that_do_not_fit_on_the_screen_are_combined_in_one_row():
     text = "\n".join(drawn(scene(clusters=1, nodes=40), height=24))
 
     assert "free" in text
@@ -77,14 +77,14 @@ def test_nodes_that_do_not_fit_are_summarised():
     assert f"{count * 2} pods" in rest
 
 
-def test_pods_that_do_not_fit_are_counted():
+def test_pods_that_do_not_fit_on_the_screen_are_shown_as_a_count():
     lines = drawn(scene(pairs=50), height=24)
 
     shown = sum("→" in line for line in lines)
     assert any(f"and {50 - shown} more: {50 - shown} Running" in line for line in lines)
 
 
-def test_the_note_about_a_cluster_is_on_its_border():
+def test_a_lost_cluster_is_labeled_on_the_border_of_its_panel():
     places = (ClusterPanel(cluster="c1", gauges=(), note="lost"),)
 
     assert any(" c1 lost " in line for line in drawn(scene_with(places)))
@@ -96,5 +96,5 @@ def scene_with(places):
     )
 
 
-def test_a_scene_without_clusters_can_be_drawn():
+def test_a_live_view_without_clusters_can_be_drawn():
     assert any("events: 0" in line for line in drawn(scene_with(())))

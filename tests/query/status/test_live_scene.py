@@ -38,7 +38,7 @@ def test_a_reservation_becomes_usage_when_its_delegate_is_observed_as_bound():
     assert gauge(world, 1) == ("n2", 0, 0, 0, 1000, 0)
 
 
-def test_a_cluster_has_a_note_about_its_state():
+def test_the_panel_of_a_cordoned_cluster_says_cordoned():
     world = world_with()
     world.command(id="1", verb=Verb.CORDON, cluster="c1")
 
@@ -89,7 +89,7 @@ def test_a_rejected_pod_waits_again():
     assert pair(world) == ("c1 default/pod-u1", "waiting", "", "", "")
 
 
-def test_ended_pods_come_last_and_the_newest_of_them_first():
+def test_finished_pods_are_listed_after_unfinished_pods_and_sorted_newest_first():
     world = world_with(*(proxy(f"u{n}", created=f"2026-01-0{n}T00:00:00Z") for n in (1, 2, 3)))
     world.cycle()
     for uid in ("u1", "u2"):

@@ -15,7 +15,7 @@ def seen(world, **fields):
     return build_status(world.state, **fields)
 
 
-def test_free_capacity_counts_ready_nodes_that_take_pods():
+def test_free_capacity_counts_only_ready_and_schedulable_nodes():
     world = World()
     world.join(
         "c1",
@@ -32,7 +32,7 @@ def test_free_capacity_counts_ready_nodes_that_take_pods():
     assert row.total == {"cpu": 2820, "memory": 6 * GIB}
 
 
-def test_a_cluster_shows_the_states_that_prevent_placement():
+def test_a_clusters_status_lists_the_conditions_that_prevent_placement():
     world = World()
     world.join("c1", node("n1"))
     world.join("c2", node("n1"))
@@ -55,7 +55,7 @@ def test_an_operator_command_appears_in_the_status_immediately(verb, state):
     assert seen(world).clusters[0].states == (state,)
 
 
-def test_the_age_of_the_last_message_is_shown():
+def test_the_status_shows_the_time_since_each_clusters_last_message():
     world = World()
     world.join("c1", node("n1"))
     world.tick(1, 3)
@@ -99,7 +99,7 @@ def test_running_pods_are_counted_by_source_and_target():
     assert (row.source, row.target, row.count, row.phases) == ("c1", "c1", 1, {"Running": 1})
 
 
-def test_a_scheduler_is_active_while_it_appends():
+def test_a_scheduler_is_shown_as_active_only_if_its_last_decision_is_recent():
     world = World()
     now_s = world.now_ns / 1e9
 

@@ -41,7 +41,7 @@ def test_a_delegate_that_the_kubelet_refused_does_not_count_as_running():
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_all_views_agree_in_random_histories(seed):
+def test_status_web_ui_and_live_view_show_the_same_numbers_for_random_logs(seed):
     def compare(state, _):
         status, web = build_status(state, now_s=0), build_web_view(state, 0)
         rows = [row for row in status.clusters if not row.is_removed]

@@ -28,7 +28,7 @@ def summed(state, cluster):
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_node_cells_show_the_correct_usage_after_every_change(seed):
+def test_the_web_ui_shows_the_correct_node_usage_after_every_change(seed):
     compared = []
 
     def compare(state, _):
@@ -51,7 +51,7 @@ def test_node_cells_show_the_correct_usage_after_every_change(seed):
     assert max(compared) > 1
 
 
-def test_adjacent_nodes_share_a_cell(monkeypatch):
+def test_grouping_nodes_in_the_web_ui_preserves_node_count_and_total_cpu(monkeypatch):
     monkeypatch.setattr(module, "MAX_NODE_CELLS", 2)
     world = RandomWorld(1).run(100)
     for cluster in build_web_view(world.state, 0).clusters:

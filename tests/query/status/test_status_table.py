@@ -56,7 +56,7 @@ def test_no_line_is_wider_than_the_terminal():
     assert max(map(len, shown(lost()).splitlines())) <= 80
 
 
-def test_long_names_leave_every_word_readable():
+def test_long_cluster_and_pod_names_do_not_cause_truncated_output():
     source, target = "production-europe-west-1", "research-gpu-cluster-frankfurt-2"
     pod = "nightly-training-of-the-large-model-7f9c4d8b6d-"
 
@@ -70,7 +70,7 @@ def test_long_names_leave_every_word_readable():
     assert f"mcs cluster remove {target}\n" in text
 
 
-def test_the_status_of_an_empty_federation_names_the_next_step():
+def test_the_status_of_an_empty_federation_says_that_no_cluster_has_joined():
     world = World()
 
     text = shown(world, decided_ns=world.now_ns)

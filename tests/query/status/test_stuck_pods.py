@@ -26,7 +26,7 @@ def test_nothing_is_stuck_while_all_agents_send_heartbeats():
     assert find_stuck_items(placed_on_c2().state) == ()
 
 
-def test_a_pod_on_a_lost_cluster_waits_for_its_return():
+def test_a_pod_in_a_lost_cluster_is_stuck_until_the_cluster_returns():
     world = placed_on_c2()
     silence(world, "c1")
 
@@ -38,7 +38,7 @@ def test_a_pod_on_a_lost_cluster_waits_for_its_return():
     assert "would run twice" in stuck.costs["mcs cluster remove c2"]
 
 
-def test_a_pod_that_cannot_be_created_waits_for_its_cluster():
+def test_a_pod_is_stuck_if_its_target_cannot_create_the_delegate():
     world = World()
     world.join("c1", node("n1", cpu=100))
     world.join("c2", node("n1"))
@@ -54,7 +54,7 @@ def test_a_pod_that_cannot_be_created_waits_for_its_cluster():
     assert stuck.costs == {}
 
 
-def test_a_stuck_deletion_can_be_released():
+def test_mcs_release_is_suggested_for_a_stuck_pod_deletion():
     world = placed_on_c2()
     silence(world, "c1")
     world.proxies("c1", deleted("u1"))
@@ -117,7 +117,7 @@ def test_a_cleanly_stopped_agent_blocks_only_deletions():
     ]
 
 
-def test_a_released_proxy_waits_for_its_own_agent():
+def test_a_released_proxy_is_stuck_while_its_source_cluster_is_lost():
     world = placed_on_c2()
     world.proxies("c1", deleted("u1"))
     world.command(id="1", verb=Verb.RELEASE, cluster="c1", namespace="default", name="pod-u1")
@@ -129,7 +129,7 @@ def test_a_released_proxy_waits_for_its_own_agent():
     ]
 
 
-def test_a_name_conflict_is_listed():
+def test_an_agent_that_uses_another_clusters_name_is_listed_as_stuck():
     world = placed_on_c2()
     world.join("c2", id="other", uid="another-cluster")
 

@@ -61,7 +61,7 @@ def test_a_placed_pod_is_listed_as_starting_until_it_runs():
     assert build_web_view(world.state, world.state.now_ns).moving == ()
 
 
-def test_many_nodes_share_cells(monkeypatch):
+def test_the_web_ui_groups_nodes_if_there_are_too_many_to_draw_separately(monkeypatch):
     monkeypatch.setattr(module, "MAX_NODE_CELLS", 2)
     world = World()
     world.join("c1", *(node(f"n{number}") for number in range(5)))

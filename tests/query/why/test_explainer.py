@@ -63,7 +63,9 @@ async def explain_from_whole_log(log, moment, key, at):
 
 
 @pytest.mark.parametrize("seed", range(3))
-async def test_indexed_messages_give_the_same_explanation_as_the_whole_log(seed, monkeypatch):
+async def test_explaining_a_pod_from_the_index_gives_the_same_result_as_reading_the_whole_log(
+    seed, monkeypatch
+):
     monkeypatch.setattr(module, "_MESSAGES_PER_STATE", 50)
     world = RandomWorld(seed).run(200)
     log = WorldLog(world).connection

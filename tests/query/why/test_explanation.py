@@ -82,7 +82,7 @@ def behind(world, explanation):
     return found
 
 
-def test_the_verdicts_are_those_at_the_time_of_the_decision():
+def test_an_explanation_shows_the_verdicts_from_the_time_of_the_decision():
     world = world_with(proxy("u1"), proxy("u2"), cpu=450)
     world.cycle()
     world.join("c2", node("n1", cpu=900))  # after the decision

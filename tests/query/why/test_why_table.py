@@ -18,7 +18,7 @@ def shown(world, uid):
     return "\n".join(line.rstrip() for line in console.file.getvalue().splitlines())
 
 
-def test_a_proxy_is_explained_up_to_its_end():
+def test_a_waiting_pod_is_explained_with_its_last_deferral_and_its_current_verdicts():
     world = World()
     world.join("c1", node("n1", cpu=100))
     world.proxies("c1", proxy("u1"))
