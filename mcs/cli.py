@@ -107,7 +107,7 @@ class LazyGroup(click.Group):
     """A command group that imports each command only when it is used."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:  # noqa: ARG002 (click's signature)
-        """Return the command names in the order of the help."""
+        """Return the command names in the order in which `mcs --help` lists them."""
         return list(_COMMANDS)
 
     def get_command(
@@ -124,7 +124,7 @@ class LazyGroup(click.Group):
         return command
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem[str]]:
-        """Complete command names without importing the commands, or else complete options."""
+        """Return shell completions for command names and options, without importing commands."""
         commands = [
             CompletionItem(name, help=summary)
             for name, summary in _COMMANDS.items()
@@ -137,8 +137,8 @@ class LazyGroup(click.Group):
         try:
             return super().invoke(ctx)
         except BrokenPipeError:
-            # click would exit with code 1. Redirect standard output, because Python flushes it at
-            # exit and would hit the closed pipe again.
+            # By default, click exits with code 1 on a closed pipe. Redirect standard output to
+            # /dev/null, because Python flushes it at exit and would hit the closed pipe again.
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
             return 0
         except NotInLog as error:
@@ -171,7 +171,7 @@ def main(arguments: list[str] | None = None) -> None:
     """Run a command line, and turn expected errors into a message and an exit code."""
     program = "kubectl mcs" if Path(sys.argv[0]).name == "kubectl-mcs" else "mcs"
     for stream in (sys.stdout, sys.stderr):
-        # The terminal's encoding may not support every character.
+        # Replace characters that the terminal's encoding does not support, instead of failing.
         if isinstance(stream, io.TextIOWrapper):
             stream.reconfigure(errors="replace")
     try:
@@ -209,7 +209,8 @@ def complete_for_kubectl() -> None:
     for item in items:
         if item.type == "plain":
             click.echo(f"{item.value}\t{item.help}" if item.help else item.value)
-    # cobra's directives: 0 also completes files, 16 only directories, and 4 no paths.
+    # kubectl reads the last line as a cobra completion directive: `:0` also completes file names,
+    # `:16` completes only directories, and `:4` completes no paths.
     click.echo(":0" if "file" in kinds else ":16" if "dir" in kinds else ":4")
 
 

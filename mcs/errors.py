@@ -63,7 +63,10 @@ class BadFrame(McsError):
 
 
 class BadManifest(McsError):
-    """An unparsable YAML text, or an unparsable pod that was saved on a proxy or in a decision."""
+    """A YAML text or a saved pod manifest that cannot be parsed.
+
+    Pod manifests are saved on proxies and in decisions.
+    """
 
 
 class BadGroup(McsError):
@@ -79,7 +82,7 @@ class BadSeal(McsError):
 
 
 class NotReady(McsError):
-    """An installed component is not running.
+    """An installed component of mcs, such as the agent or NATS, is not running.
 
     The error message gives the reason and the remedy.
     """
@@ -126,7 +129,7 @@ class LogFull(Unavailable):
 
 
 class Refused(Unavailable):
-    """The receiver of a request responded that it failed or that it denies the request."""
+    """The receiver of a NATS request responded with an error, or denied the request."""
 
 
 class NoResponders(Unavailable):
@@ -146,15 +149,15 @@ LOST: Final = f"the log lost acknowledged messages; {REMEDY}"
 
 
 class LogLost(LogError):
-    """The log lost messages that it had acknowledged, or was replaced by a different log."""
+    """The event log lost acknowledged messages, or was replaced by a different log."""
 
 
 class NoStream(LogLost):
-    """The stream has not been created yet, or has been deleted."""
+    """A JetStream stream of the log has not been created yet, or has been deleted."""
 
 
 class TooLarge(LogError):
-    """A message is larger than the server accepts."""
+    """A message is larger than the NATS server accepts."""
 
 
 class BadSnapshot(LogError):
@@ -184,7 +187,7 @@ class ClusterError(McsError):
 
 
 class NotFound(ClusterError):
-    """The object or its kind does not exist (HTTP 404)."""
+    """The Kubernetes object or its resource type does not exist (HTTP 404)."""
 
 
 class AlreadyExists(ClusterError):

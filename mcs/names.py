@@ -24,7 +24,8 @@ MAX_POD_NAME: Final = 253
 # Reserved cluster names for observations that come from the scheduler's clock or an operator.
 CLOCK: Final = ClusterName("_clock")
 OPERATOR: Final = ClusterName("_operator")
-# The placeholder in the subject of a decision that has no target or no source.
+# The placeholder for the cluster name in the NATS subject of a decision that has no target or no
+# source.
 NO_CLUSTER: Final = ClusterName("_")
 
 # The `spec.schedulerName` of proxies, which makes kube-scheduler ignore them.
@@ -55,11 +56,11 @@ OPEN_NAMESPACE: Final = {
 VIRTUAL_NODE_TAINT: Final = "virtual-kubelet.io/provider"
 PROVIDER: Final = "mcs"
 DEFAULT_DOMAIN: Final = "multicluster.admiralty.io"
-# The name of the annotation `Keys.placement`, without the domain.
+# The key of the annotation that holds a local pod's placement id, without the domain prefix.
 PLACEMENT: Final = "placement"
 
 _LABEL = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?\Z")
-# Leading zeros are rejected, so that each attempt has exactly one placement id.
+# An attempt number must not have leading zeros, so that each attempt has exactly one placement id.
 _ATTEMPT = re.compile(r"(0|[1-9][0-9]{0,8})\Z")
 
 
@@ -94,7 +95,7 @@ class Keys(msgspec.Struct, frozen=True):
 
     @property
     def prefer(self) -> str:
-        """The Namespace annotation that lists its pods' preferred clusters, best first."""
+        """The annotation that lists the preferred targets for a Namespace's pods, best first."""
         return self.key("prefer")
 
     @property
@@ -114,7 +115,7 @@ class Keys(msgspec.Struct, frozen=True):
 
     @property
     def set_aside(self) -> str:
-        """The proxy annotation that saves the pod spec fields that the webhook removed (JSON)."""
+        """The proxy annotation that stores, as JSON, the pod fields that the webhook removed."""
         return self.key("set-aside")
 
     @property
@@ -134,7 +135,7 @@ class Keys(msgspec.Struct, frozen=True):
 
     @property
     def force_local(self) -> str:
-        """The annotation with which an administrator deliberately removes the gate of mcs."""
+        """The pod annotation that lets an administrator remove the scheduling gate of mcs."""
         return self.key("force-local")
 
     @property
@@ -174,7 +175,7 @@ class Keys(msgspec.Struct, frozen=True):
 
     @property
     def delegate_name(self) -> str:
-        """The annotation that a `fieldRef` can read to get the name of the pod that runs.
+        """The annotation that gives a `fieldRef` the name of the pod that runs the containers.
 
         Only local pods have this annotation. Delegates read their own name instead.
         """
@@ -182,17 +183,20 @@ class Keys(msgspec.Struct, frozen=True):
 
     @property
     def proxy_labels(self) -> str:
-        """The delegate annotation that holds its proxy's labels for a downward API volume."""
+        """The delegate annotation that exposes the proxy's labels to a downward API volume."""
         return self.key("proxypod-labels")
 
     @property
     def mirrored(self) -> str:
-        """The annotation with digests of what mcs copied between a proxy and its delegate."""
+        """The annotation that tracks which values mcs copied between a proxy and its delegate.
+
+        It holds a digest of each copied value.
+        """
         return self.key("mirrored")
 
     @property
     def updated(self) -> str:
-        """The delegate annotation with the digest of the user's pod at the last update."""
+        """The annotation with the digest of the pod manifest last applied to a delegate."""
         return self.key("updated")
 
     def get_creator_keys(self) -> tuple[str, str]:
@@ -201,12 +205,15 @@ class Keys(msgspec.Struct, frozen=True):
 
     @property
     def replicas(self) -> str:
-        """The delegate annotation that records a change of its DelegateSet's replica count."""
+        """The annotation that mcs updates on one delegate when its DelegateSet's size changes.
+
+        The update makes Kubernetes recompute the PodDisruptionBudgets that select the delegate.
+        """
         return self.key("replicas")
 
     @property
     def copies(self) -> str:
-        """The delegate annotation that lists the ConfigMap and Secret copies it uses, as JSON."""
+        """The annotation with a JSON list of the copied ConfigMaps and Secrets of a delegate."""
         return self.key("copies")
 
     @property
@@ -216,7 +223,7 @@ class Keys(msgspec.Struct, frozen=True):
 
     @property
     def own(self) -> str:
-        """The label that marks a ConfigMap or Secret as per-cluster, so no copy replaces it."""
+        """The label that stops mcs from replacing a ConfigMap or Secret with a source's copy."""
         return self.key("own")
 
     @property

@@ -1,4 +1,4 @@
-"""Ports: the protocols through which mcs accesses NATS, API servers, snapshots and the clock.
+"""The interfaces ("ports") through which mcs accesses NATS, API servers, snapshots and the clock.
 
 Each port has a real adapter and an in-memory adapter, and both pass the same contract tests
 (`tests/contracts`). The exception is `Archive`, which is a folder and needs no in-memory adapter.
@@ -30,12 +30,12 @@ class Stream(StrEnum):
 
     @classmethod
     def of(cls, subject: str) -> Stream:
-        """Return the stream that stores the messages on a subject of the log."""
+        """Return the JetStream stream in which messages with this NATS subject are stored."""
         return cls.DECISIONS if subject.startswith("mcs.dec.") else cls.OBSERVATIONS
 
 
 class Stored(msgspec.Struct, frozen=True, gc=False):
-    """A message that is stored in a stream.
+    """A message that is stored in a JetStream stream of the log.
 
     Attributes:
         sequence: The message's position in its stream, starting at 1.
@@ -51,7 +51,7 @@ class Stored(msgspec.Struct, frozen=True, gc=False):
 
 
 class StreamInfo(msgspec.Struct, frozen=True):
-    """The sequence range and the identity of a stream.
+    """The first and last sequence of a JetStream stream, and an id that changes if it is recreated.
 
     Attributes:
         first: The sequence of the oldest message. It is `last + 1` if the stream is empty.
@@ -69,7 +69,7 @@ class Reader(Protocol):
 
     @property
     def position(self) -> int:
-        """The sequence up to which `next` has returned every matching message.
+        """The stream sequence up to which this reader has returned all messages on its subject.
 
         After messages on other subjects, the position may lag behind by a second.
         """
@@ -96,7 +96,7 @@ class EventLog(Protocol):
 
     @property
     def disconnects(self) -> int:
-        """The number of times that the connection has broken.
+        """The number of times that the connection to NATS has broken.
 
         A server can only lose messages in a restart, which breaks the connection. So when this
         number changes, check the log for lost messages before the next append.
@@ -127,7 +127,7 @@ class EventLog(Protocol):
         """Open a reader for the messages after sequence `after`, optionally filtered by subject."""
 
     async def info(self, stream: Stream) -> StreamInfo:
-        """Return the current sequence range and identity of a stream, as its leader reports them.
+        """Return a stream's sequence range and identity, as the JetStream leader reports them.
 
         Raises:
             Unavailable: There was no response.
@@ -201,7 +201,7 @@ class Snapshots(Protocol):
 
 
 class Fork(Protocol):
-    """A runner that calls a function on a copy of this process's memory, as `os.fork` creates it.
+    """An interface for running a function in a forked child process, on a copy of the memory.
 
     The parent process can keep changing its state while the function runs.
     """
@@ -218,7 +218,10 @@ class Fork(Protocol):
 
 
 class Mark(msgspec.Struct, frozen=True):
-    """A fingerprint of a stored message: its sequence, time, and digest of subject and payload."""
+    """The sequence, time and digest that identify a stored message.
+
+    The digest covers the subject and the payload.
+    """
 
     sequence: int
     time_ns: int
@@ -226,7 +229,7 @@ class Mark(msgspec.Struct, frozen=True):
 
 
 class Archived(msgspec.Struct, frozen=True):
-    """A summary of the part of a stream that an archive contains.
+    """A summary of the messages of one stream that `mcs export` has written to an archive.
 
     Attributes:
         info: The archived sequence range and the identity of the stream.
@@ -245,14 +248,14 @@ class Archive(Protocol):
 
     @property
     def place(self) -> str:
-        """The location of the archive, for use in messages."""
+        """The location of the archive, for use in output and error messages."""
 
     @property
     def base(self) -> str:
-        """The name of the snapshot at which the archived streams begin, or an empty string."""
+        """The name of the snapshot from which the archived log starts, or "" if there is none."""
 
     def archived(self, stream: Stream) -> Archived | None:
-        """Return a summary of the archived part of a stream, or None before `begin` is called."""
+        """Summarize the archived messages of a stream, or return None if no export has started."""
 
     async def begin(self, streams: Mapping[Stream, StreamInfo]) -> None:
         """Start an export, and record where each stream currently ends.
@@ -262,14 +265,14 @@ class Archive(Protocol):
         """
 
     async def add_base(self, name: str, data: bytes) -> None:
-        """Add the snapshot at which the archived streams begin.
+        """Add the snapshot from which the archived log starts.
 
         Raises:
             BadSettings: The snapshot cannot be written.
         """
 
     async def add(self, stream: Stream, messages: Sequence[Stored]) -> None:
-        """Append messages that directly follow the archived ones.
+        """Append a stream's next messages to the archive, without a gap after the last one.
 
         Raises:
             BadSettings: The messages cannot be written.
@@ -373,7 +376,7 @@ class Exchange(Connection, Protocol):
 
 
 class NodeServers(Protocol):
-    """A factory of HTTPS servers for virtual nodes and of plain TCP servers.
+    """A factory for the HTTPS servers of virtual nodes, and for plain TCP servers.
 
     Attributes:
         address: The address of this process, at which all of the servers are reachable.

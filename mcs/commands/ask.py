@@ -20,7 +20,7 @@ from mcs.errors import BadSettings
 
 EXIT_WOULD_WAIT: Final = 10
 EXIT_CANNOT_RUN: Final = 11
-# An API server accepts no larger object.
+# The size limit for an input file. A Kubernetes API server accepts no object larger than this.
 MAX_BYTES: Final = 3 * 1024 * 1024
 
 
@@ -72,7 +72,7 @@ def ask(
 
     source = pop_log_source(options)
     documents = [each for file in files for each in parse_documents(_read_file(file), file)]
-    # Reject documents without a pod before connecting.
+    # Reject manifests that contain no pod or pod template before connecting to the log.
     find_pod_templates(documents, namespace)
     result = run_query(
         source, lambda history: history.ask(documents, namespace=namespace, cluster=cluster)

@@ -47,7 +47,8 @@ def check(*, as_json: bool, **options: Any) -> None:
     from mcs.install.diagnosis import run_all_checks as run_checks
     from mcs.text.rich_text import to_rich_text
 
-    # This removes the NATS options, so that only the arguments of the checks remain.
+    # `pop_log_source` removes the NATS options from `options`, so that the remaining options can be
+    # passed to the checks.
     source = pop_log_source(options)
     results = asyncio.run(run_checks(source, **options))
     if as_json:

@@ -125,8 +125,8 @@ def scheduler(**options: Any) -> None:
     scoring(options["score"])
     source = pop_log_source(options, "scheduler")
     if (policy := options.pop("rehearse")) or is_on_command_line("rehearse"):
-        # This rejects an empty policy, so that `--rehearse "$POLICY"` with an unset variable cannot
-        # start a scheduler that places pods.
+        # Validate the policy even if it is empty. Otherwise `--rehearse "$POLICY"` with an unset
+        # variable would start a real scheduler that places pods.
         scoring(policy)
         run_until_stopped(
             "scheduler", options, run_rehearsal(source, policy, to_process_settings(options))

@@ -47,7 +47,10 @@ def usage(*, since: str, by: str, as_json: bool, **options: Any) -> None:
 
     fields = tuple(each.strip() for each in by.split(","))
     if invalid := [each for each in fields if each not in GROUP_FIELDS]:
-        raise click.UsageError(f"--by {invalid[0]!r}: use one or more of {', '.join(GROUP_FIELDS)}")
+        raise click.UsageError(
+            f"cannot group usage with --by {invalid[0]!r}: use one or more of "
+            f"{', '.join(GROUP_FIELDS)}"
+        )
     source = pop_log_source(options)
     check_points_in_time(since)
     report = run_query(source, lambda history: history.usage(since, by=fields))

@@ -6,7 +6,7 @@ from mcs.ports import Clock
 
 
 class ScaledClock:
-    """A `Clock` that runs `speed` times as fast as another clock, starting at its creation."""
+    """A `Clock` that starts at the time of another clock and then runs `speed` times as fast."""
 
     def __init__(self, clock: Clock, speed: float) -> None:
         self._clock = clock

@@ -1,4 +1,4 @@
-"""The two in-memory clusters of the demo, modelled on Admiralty's published example.
+"""The demo's two in-memory clusters, modelled on an example from the Admiralty project.
 
 Each cluster has three nodes with 940m of CPU. System pods leave 980m free in cluster1 and 1080m in
 cluster2. Because this capacity is split across nodes, three steps of 200m fit into cluster1 and

@@ -86,7 +86,7 @@ class DemoFederation:
         await self.wait_until(self.is_settled, "the agents to join")
 
     async def play(self, scenario: DemoScenario) -> list[Outcome]:
-        """Create a scenario's steps in cluster1, and wait until all of them have finished.
+        """Create a scenario's pods in cluster1, and wait until all of them have finished.
 
         Raises:
             Unavailable: The log has stalled.
@@ -123,7 +123,7 @@ class DemoFederation:
             await asyncio.sleep(_STALL_POLL_S)
             idle_polls = idle_polls + 1 if self.watcher.appended == appended else 0
             appended = self.watcher.appended
-        raise Unavailable(f"no event was appended for {STALLED_S:g} s")
+        raise Unavailable(f"the demo stalled: no event was appended to the log for {STALLED_S:g} s")
 
     async def _await_or_fail(self, wait: Coroutine[Any, Any, T]) -> T:
         """Await a coroutine, but raise the error of any background task that fails meanwhile."""
@@ -153,7 +153,8 @@ class DemoFederation:
         )
         active = [pod for cluster in clusters for pod in cluster.list_active_pods()]
         steps = any(pod.metadata.namespace == NAMESPACE for pod in active)
-        # When the scheduler counts only system pods, the end of every step has reached the log.
+        # If the scheduler's inventory has no more pods than the system pods that are still running,
+        # the log has recorded the end of every workflow step.
         only_system_pods = len(state.inventory.charges) == len(active)
         return all_joined and only_system_pods and not running and not steps
 
@@ -192,7 +193,8 @@ async def running_federation(
         try:
             yield federation
         except McsError:
-            # A graceful stop needs the log, which may be what failed, so do not wait for it.
+            # Stop the scheduler and the agents without waiting. A graceful stop needs the event
+            # log, which may be the cause of this error.
             stop_timeout_s = 0.0
             raise
         finally:

@@ -1,4 +1,4 @@
-"""Manages the demo directory, which has a numbered folder with its own log for each run.
+"""Manages the demo directory, in which each run of `mcs demo` has a folder and an event log.
 
     mcs-demo/run-1/demo.json     marks the folder as created by mcs, and gives its format
                    nats/…        certificates and accounts, as `mcs nats init` creates them
@@ -48,7 +48,7 @@ _FORMAT: Final = "mcs-demo"
 VERSION: Final = 1
 """The format version of a run folder. It has been 1 since commit 5ecdc32, which had no marker."""
 _STORE: Final = "nats"
-# The entries that mcs creates, by directory within a run folder.
+# The files and folders that mcs creates in each directory of a demo run's folder.
 _EXPECTED_ENTRIES: Final = {
     "": {_MARKER_FILE, _STORE, "mcs.log", "url", "lock"},
     _STORE: {*("ca.crt", "ca.key", "url", "lock", "server", "data"), *(f"{r}s" for r in NatsRole)},
@@ -65,7 +65,7 @@ class _RunMarker(msgspec.Struct):
 
 
 def create_run_folder(folder: Path, *, fresh: bool) -> Path:
-    """Create the folder for the next run. If `fresh` is true, delete all earlier runs first.
+    """Create the folder for a new demo run. If `fresh` is true, delete earlier runs first.
 
     Raises:
         BadSettings: The directory cannot be used. With `fresh`, also if a demo is still running in
@@ -88,7 +88,7 @@ def create_run_folder(folder: Path, *, fresh: bool) -> Path:
 
 
 def check_run(run: Path) -> None:
-    """Check that mcs created a run folder and all its contents, in a supported format.
+    """Check that a demo run's folder has only files that mcs created, in a supported format.
 
     Raises:
         BadSettings: The folder has other contents or a newer format. The message says which.
@@ -133,7 +133,7 @@ def translate_file_errors(folder: Path) -> Iterator[None]:
 
 
 def read_server_log_tail(run: Path) -> str:
-    """Return the last lines that the nats-server of a run has logged."""
+    """Return the last lines that nats-server logged during a demo run."""
     log = get_run_credentials(run).server / SERVER_LOG
     with contextlib.suppress(OSError):
         return "\n".join(log.read_text(errors="replace").splitlines()[-_TAIL_LINES:])
@@ -141,12 +141,12 @@ def read_server_log_tail(run: Path) -> str:
 
 
 def get_run_credentials(run: Path) -> CredentialsFolder:
-    """Return the folder with the NATS credentials of a run."""
+    """Return the folder with the NATS credentials of a demo run."""
     return CredentialsFolder(run / _STORE)
 
 
 def list_runs(folder: Path) -> list[Path]:
-    """Return all run folders in a demo directory, oldest first."""
+    """Return the folders of all demo runs in a demo directory, oldest first."""
     folders = [
         path for path in folder.glob(f"{_RUN_PREFIX}*") if _parse_run_number(path) and path.is_dir()
     ]
@@ -154,7 +154,7 @@ def list_runs(folder: Path) -> list[Path]:
 
 
 def _is_unmarked(run: Path) -> bool:
-    """Return whether a run folder was created by an old version that wrote no marker file.
+    """Return whether a demo run's folder is from an old mcs version that wrote no marker file.
 
     Such a folder has the credentials of the demo's members, or only the event log if it is from
     `make demo-kubernetes`, or only `mcs.log` if nats-server was not found.
@@ -169,7 +169,7 @@ def _is_unmarked(run: Path) -> bool:
 
 
 def find_newest_run(folder: Path) -> Path:
-    """Return `folder` if it is a run folder, and otherwise the newest run in it.
+    """Return the folder of the newest demo run in `folder`, or `folder` if it holds a run itself.
 
     Raises:
         BadSettings: There is no run, or the run is not valid.
@@ -186,7 +186,7 @@ def find_newest_run(folder: Path) -> Path:
 
 @contextlib.asynccontextmanager
 async def serve_run(run: Path) -> AsyncGenerator[str, None]:
-    """Start a nats-server on a run's files, or reuse the running one, and yield its URL.
+    """Start a nats-server on a demo run's data, or reuse the running one, and yield its URL.
 
     Raises:
         BadSettings: nats-server is not installed, or the directory cannot be used.
@@ -211,7 +211,7 @@ async def serve_run(run: Path) -> AsyncGenerator[str, None]:
 
 
 async def _wait_for_server_url(run: Path) -> str:
-    """Wait for the process that holds the lock to write its server's URL, and return the URL."""
+    """Wait for the process that locked a demo run to write its nats-server URL, and return it."""
     with contextlib.suppress(TimeoutError):
         async with asyncio.timeout(_URL_TIMEOUT_S):
             while True:
@@ -223,7 +223,7 @@ async def _wait_for_server_url(run: Path) -> str:
 
 @contextlib.contextmanager
 def _try_lock(run: Path) -> Iterator[bool]:
-    """Try to lock a run without blocking, and yield whether the lock was acquired."""
+    """Try to lock a demo run's folder without blocking, and yield whether that succeeded."""
     descriptor = os.open(run / "lock", os.O_CREAT | os.O_RDWR, 0o644)
     try:
         try:

@@ -50,7 +50,7 @@ class StepRun(msgspec.Struct, kw_only=True):
 
 
 class DemoObserver:
-    """An observer that tracks the demo's steps and its most recent events.
+    """A tracker of the demo's workflow steps and of the most recent events in the log.
 
     Attributes:
         steps: The steps, by scenario id and pod name.
@@ -87,7 +87,7 @@ class DemoObserver:
     def _on_write(
         self, cluster: DemoCluster, change: Change, resource: str, manifest: Json, _before: object
     ) -> None:
-        """Update a step after one of its pods was written to an API server."""
+        """Update a workflow step's progress after its pod was written to an API server."""
         if resource != PODS.path() or change is Change.DELETED:
             return
         pod = decode_pod(msgspec.json.encode(manifest))
@@ -101,7 +101,7 @@ class DemoObserver:
             if (known := self.steps.get((run, name))) is not None:
                 _update_step(known, cluster.name, pod, now_s)
         elif RUN in labels:
-            # This is the pod that the user created in the source cluster.
+            # A pod with this label is the original pod that the user created in the source cluster.
             key = labels[RUN], meta.name
             step = self.steps.setdefault(key, StepRun(run=key[0], name=key[1], created_s=now_s))
             step.phase = pod.status.phase or "Pending"

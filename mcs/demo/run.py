@@ -90,7 +90,8 @@ async def _play_scenarios(
                     for scenario in build_scenarios(federation.keys)
                 ]
     except Unavailable as error:
-        # Errors of the server, such as a full disk, are in its own log.
+        # Include the end of nats-server's log file, because only that file shows causes such as a
+        # full disk.
         raise Unavailable(
             f"{error}; the end of nats-server's log:\n{read_server_log_tail(run)}"
         ) from error

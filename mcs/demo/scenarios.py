@@ -40,7 +40,7 @@ class DemoScenario(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class StepCapacity(msgspec.Struct, frozen=True, kw_only=True):
-    """A cluster's free CPU in millicores, and the number of steps that fit into it at once."""
+    """A cluster's free CPU in millicores, and the number of demo pods that fit there at once."""
 
     free_milli: int
     slots: int
@@ -84,7 +84,7 @@ def build_scenarios(keys: Keys) -> tuple[DemoScenario, ...]:
 
 
 def compute_step_capacity(inventory: Inventory, cluster: str) -> StepCapacity:
-    """Compute a cluster's current free capacity for the demo's steps."""
+    """Compute a cluster's free CPU, and the number of demo pods that fit in the cluster."""
     nodes = inventory.nodes.get(cluster, {})
     free = sum(
         node.allocatable.get(CPU, 0) - inventory.get_used(cluster, name).get(CPU, 0)

@@ -126,7 +126,10 @@ def format_capacity_heading(
 
 
 def _build_panel(cluster: DemoCluster) -> ClusterPanel:
-    """Describe a cluster's nodes from its API server, because some scenarios run without mcs."""
+    """Build the display of a cluster's nodes and pods from its API server.
+
+    The event log cannot provide this data, because some scenarios run without mcs.
+    """
     names = list(cluster.nodes)
     used = np.zeros(len(names), np.int64)
     steps = []

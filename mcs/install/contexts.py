@@ -18,7 +18,7 @@ CONNECTIONS: Final = 4
 
 
 class ContextConnection(msgspec.Struct, frozen=True, kw_only=True):
-    """A kubeconfig context with either a client and the cluster's uid, or a connection error."""
+    """A kubeconfig context with its API client and cluster uid, or with its connection error."""
 
     name: str
     cluster: KubernetesCluster | None = None
@@ -29,7 +29,7 @@ class ContextConnection(msgspec.Struct, frozen=True, kw_only=True):
 async def open_contexts(
     stack: contextlib.AsyncExitStack, kubeconfig: str | None, names: Sequence[str]
 ) -> list[ContextConnection]:
-    """Connect to each context, and keep only the first of several that point to one cluster."""
+    """Connect to kubeconfig contexts, and keep only the first context for each cluster."""
     opened = await asyncio.gather(*(_open_context(stack, kubeconfig, name) for name in names))
     seen: set[str] = set()
     kept = []

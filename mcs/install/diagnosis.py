@@ -88,7 +88,7 @@ async def run_all_checks(
 
 
 def _add_kubeconfig_option(result: CheckResult, kubeconfig: str | None) -> CheckResult:
-    """Add `--kubeconfig` to the kubectl commands that a result suggests."""
+    """Add `--kubeconfig` to the kubectl commands that a check result suggests as remedies."""
     if not kubeconfig or not result.problems:
         return result
     program = f"kubectl {format_command('--kubeconfig', kubeconfig)}"
@@ -100,11 +100,11 @@ def _add_kubeconfig_option(result: CheckResult, kubeconfig: str | None) -> Check
 
 
 def _find_nats_context(source: LogSource) -> str:
-    """Return the context through which NATS is port-forwarded, or else a placeholder."""
+    """Return the kubeconfig context that is used to port-forward to NATS, or a placeholder."""
     try:
         url = urlsplit(find_login(source)[0])
     except BadSettings:
-        # The NATS checks report this error.
+        # The NATS checks report invalid connection settings, so the error can be ignored here.
         return format_context_placeholder("NATS")
     return unquote(url.netloc) if url.scheme == "kubernetes" else format_context_placeholder("NATS")
 
@@ -158,7 +158,7 @@ async def _read_log(connection: JetStream, source: LogSource) -> _NatsData:
 async def _read_clusters(
     namespace: str, nats_data: _NatsData, contexts: Sequence[ContextConnection]
 ) -> list[ClusterFacts]:
-    """Collect the facts of all member clusters, followed by those of the remaining contexts."""
+    """Collect data about each member cluster, and then about contexts that are not members."""
     state = nats_data.log.state if nats_data.log is not None and not nats_data.log.error else None
     members = {
         member.uid: name
@@ -197,7 +197,10 @@ async def _read_clusters(
 def _add_cross_cluster_facts(
     read: Sequence[tuple[ClusterFacts, frozenset[str]]],
 ) -> list[ClusterFacts]:
-    """Add the annotation domains and Argo namespaces of the other clusters to each cluster."""
+    """Add to each cluster's facts the data that its checks need from the other clusters.
+
+    This data consists of the annotation domains and the namespaces that contain Argo Workflows.
+    """
     domains = {facts.name: facts.domain for facts, _ in read if facts.name and facts.domain}
     return [
         replace(

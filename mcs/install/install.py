@@ -31,7 +31,7 @@ _PLACEHOLDER_URL: Final = "tls://ADDRESS:4222"
 
 
 class _Layout(NamedTuple):
-    """The clusters that host the shared components of a federation.
+    """The clusters in which NATS, the scheduler and the web UI are installed.
 
     Attributes:
         server: The cluster that runs NATS, or None if NATS runs outside the given clusters.
@@ -45,7 +45,7 @@ class _Layout(NamedTuple):
 
 
 async def install(
-    options: InstallOptions, folder: CredentialsFolder, steps: InstallProgress
+    options: InstallOptions, folder: CredentialsFolder, progress: InstallProgress
 ) -> None:
     """Install mcs in the given clusters, and verify the installation with test pods.
 
@@ -62,15 +62,17 @@ async def install(
         planned = _build_objects_by_cluster(sites, layout, options, folder)
         async with asyncio.TaskGroup() as tasks:
             for site in sites:
-                tasks.create_task(_check_site(site, planned[site.name], steps))
+                tasks.create_task(_check_site(site, planned[site.name], progress))
         async with asyncio.TaskGroup() as tasks:
-            loading = [tasks.create_task(load_image(each, options.image, steps)) for each in sites]
+            loading = [
+                tasks.create_task(load_image(each, options.image, progress)) for each in sites
+            ]
         images = {site.name: task.result() for site, task in zip(sites, loading, strict=True)}
         if layout.server:
-            await install_server(layout.server, folder, names, steps)
+            await install_server(layout.server, folder, names, progress)
         else:
-            await use_server(folder, names, steps)
-        await create_streams(folder, steps)
+            await use_server(folder, names, progress)
+        await create_streams(folder, progress)
         # Build the objects again, because the URL of NATS may not have been known before.
         planned = _build_objects_by_cluster(sites, layout, options, folder)
         async with asyncio.TaskGroup() as tasks:
@@ -82,15 +84,15 @@ async def install(
                     members.append(NatsMember(NatsRole.AUDITOR, DEFAULT_MEMBER_NAME))
                 secrets = [folder.read_member_secret(member) for member in members]
                 objects = annotate_image_id(planned[site.name], images[site.name])
-                tasks.create_task(_install_site(site, options, objects, secrets, steps))
-        await wait_for_members(sites, folder, steps)
-        await run_test_pods(sites, options.image, steps)
+                tasks.create_task(_install_site(site, options, objects, secrets, progress))
+        await wait_for_members(sites, folder, progress)
+        await run_test_pods(sites, options.image, progress)
         for site in layout.ui_sites:
             scope = ("--context", site.context, "--namespace", NAMESPACE)
             forward = shlex.join(
                 ["kubectl", *scope, "port-forward", f"deployment/{UI_APP}", "8440"]
             )
-            steps.done(
+            progress.done(
                 f"To open the web UI of {site.name} at http://127.0.0.1:8440, run: {forward}"
             )
 
@@ -122,8 +124,8 @@ async def _choose_layout(
     """
     server = scheduler = await find_server(sites)
     if server is None and folder.exists():
-        # The folder has a context only if `mcs install` created the server. In that case, the
-        # server's cluster already runs a scheduler.
+        # The credentials folder records a kubeconfig context only if `mcs install` created the NATS
+        # server. In that case, the server's cluster already runs a scheduler.
         scheduler = None if folder.context else sites[0]
     elif server is None:
         server = scheduler = sites[0]
@@ -154,8 +156,8 @@ def _build_objects_by_cluster(
     }
 
 
-async def _check_site(site: Site, objects: Sequence[Json], steps: InstallProgress) -> None:
-    """Run the preflight and ownership checks for applying `objects` to a cluster.
+async def _check_site(site: Site, objects: Sequence[Json], progress: InstallProgress) -> None:
+    """Check that `objects` can be applied to a cluster and belong to no other controller.
 
     Raises:
         NotReady: A check failed.
@@ -167,8 +169,8 @@ async def _check_site(site: Site, objects: Sequence[Json], steps: InstallProgres
         raise NotReady(text)
     await check_owners(site, objects)
     if text:
-        steps.warn(text)
-    steps.done(f"{site.name} passed the preflight checks")
+        progress.warn(text)
+    progress.done(f"{site.name} passed the preflight checks")
 
 
 async def _install_site(
@@ -176,10 +178,10 @@ async def _install_site(
     options: InstallOptions,
     objects: Sequence[Json],
     secrets: Sequence[Json],
-    steps: InstallProgress,
+    progress: InstallProgress,
 ) -> None:
     await create_namespaces(site, options.open)
     namespaces = [each for each in objects if each["kind"] == "Namespace"]
     await site.apply([*namespaces, *secrets, *objects])
-    await wait_for_workloads(site, objects, steps)
-    steps.done(f"mcs runs in {site.name}")
+    await wait_for_workloads(site, objects, progress)
+    progress.done(f"mcs runs in {site.name}")

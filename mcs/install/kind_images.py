@@ -1,4 +1,4 @@
-"""Loads a locally built image into the nodes of a kind cluster, which cannot pull it."""
+"""Loads a locally built image into the nodes of a kind cluster, because no registry has it."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from mcs.install.waiting import InstallProgress
 _KIND_CONTEXT_PREFIX: Final = "kind-"
 
 
-async def load_image(site: Site, image: str, steps: InstallProgress) -> str:
+async def load_image(site: Site, image: str, progress: InstallProgress) -> str:
     """Load a local image into a kind cluster.
 
     This does nothing unless the context is that of a kind cluster, the `kind` program is installed,
@@ -30,13 +30,13 @@ async def load_image(site: Site, image: str, steps: InstallProgress) -> str:
     program = shutil.which("kind")
     if program is None or "/" in image or not site.context.startswith(_KIND_CONTEXT_PREFIX):
         return ""
-    steps.waiting(site.name, f"loading {image} with kind")
+    progress.waiting(site.name, f"loading {image} with kind")
     id = await _read_image_id(image)
     name = site.context.removeprefix(_KIND_CONTEXT_PREFIX)
     code, text = await _run(program, "load", "docker-image", image, "--name", name)
-    steps.waiting(site.name, "")
+    progress.waiting(site.name, "")
     if code == 0:
-        steps.done(f"Loaded {image} into {site.name}")
+        progress.done(f"Loaded {image} into {site.name}")
         return id
     if id:
         raise NotReady(f"kind cannot load {image} into {site.name}: {text or f'exit code {code}'}")

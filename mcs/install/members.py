@@ -20,7 +20,7 @@ _TIMEOUT_S = 120.0
 
 
 async def wait_for_members(
-    sites: Sequence[Site], folder: CredentialsFolder, steps: InstallProgress
+    sites: Sequence[Site], folder: CredentialsFolder, progress: InstallProgress
 ) -> None:
     """Wait until all clusters have joined the federation and are ready.
 
@@ -39,8 +39,8 @@ async def wait_for_members(
                     return f"{site.name} {problem}: {await _read_last_agent_log_line(site)}"
             return ""
 
-        await poll_until_ready(steps, "federation", poll, _TIMEOUT_S)
-    steps.done(f"{', '.join(site.name for site in sites)} are in the federation")
+        await poll_until_ready(progress, "federation", poll, _TIMEOUT_S)
+    progress.done(f"{', '.join(site.name for site in sites)} are in the federation")
 
 
 def _describe_membership_problem(state: State, name: str) -> str:

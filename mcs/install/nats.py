@@ -33,10 +33,12 @@ from mcs.kubernetes.objects.service_address import (
     is_load_balancer_coming,
 )
 
-# A load balancer controller gets this long to react to a new Service before a node port is used.
+# The seconds to wait for a load balancer controller to react to the new NATS Service, before
+# falling back to a node port.
 _LOAD_BALANCER_WAIT_S: Final = 5.0
 _CONNECT_S: Final = 3.0
-# These kinds are applied first, because the server's certificate must contain its address.
+# The Namespace and Service of NATS are applied before its other objects, because the server's
+# certificate must contain the Service's address.
 _ADDRESS_KINDS: Final = ("Namespace", "Service")
 
 
@@ -63,7 +65,7 @@ async def _read_service(site: Site) -> Service | None:
 
 
 async def install_server(
-    site: Site, folder: CredentialsFolder, clusters: Sequence[str], steps: InstallProgress
+    site: Site, folder: CredentialsFolder, clusters: Sequence[str], progress: InstallProgress
 ) -> None:
     """Create or repair the NATS server in `site`, and create credentials for `clusters`.
 
@@ -79,38 +81,38 @@ async def install_server(
         )
     objects = build_nats_objects(exposed=True)
     await site.apply(each for each in objects if each["kind"] in _ADDRESS_KINDS)
-    host, port = await _wait_for_address(site, folder, steps)
+    host, port = await _wait_for_address(site, folder, progress)
     folder.update(_now(), add=list_initial_members(clusters), server_hosts=[host], port=port)
-    await _start_server(site, folder, steps)
+    await _start_server(site, folder, progress)
     # If this machine cannot reach the server directly, commands use port forwarding instead.
     is_reachable = await _is_reachable(folder.url)
     pod = build_port_forward_url(site.context, SERVER_NAMESPACE, SERVER_POD, PORT)
     folder.save_server_location(site.context, "" if is_reachable else pod)
-    await _wait_for_reload(folder, steps)
-    steps.done(f"NATS runs in {site.name}, at {folder.url}")
+    await _wait_for_reload(folder, progress)
+    progress.done(f"NATS runs in {site.name}, at {folder.url}")
 
 
-async def update_server(folder: CredentialsFolder, steps: InstallProgress) -> None:
-    """Apply the folder's current list of members to the server that `mcs install` created.
+async def update_server(folder: CredentialsFolder, progress: InstallProgress) -> None:
+    """Update the NATS server that `mcs install` created with the members in `folder`.
 
     Raises:
         NotReady, BadSettings, ClusterError: See `install_server`.
     """
     async with open_sites([folder.context]) as (site,):
-        await _start_server(site, folder, steps)
-    await _wait_for_reload(folder, steps)
+        await _start_server(site, folder, progress)
+    await _wait_for_reload(folder, progress)
 
 
-async def _start_server(site: Site, folder: CredentialsFolder, steps: InstallProgress) -> None:
+async def _start_server(site: Site, folder: CredentialsFolder, progress: InstallProgress) -> None:
     secret = folder.read_server_secret()
     digest = hashlib.sha256(msgspec.json.encode(secret, order="sorted")).hexdigest()
     objects = build_nats_objects(exposed=True, checksum=digest)
     await site.apply([secret, *objects])
-    await wait_for_workloads(site, objects, steps)
+    await wait_for_workloads(site, objects, progress)
 
 
-async def _wait_for_reload(folder: CredentialsFolder, steps: InstallProgress) -> None:
-    """Wait until the server accepts exactly the members in the folder.
+async def _wait_for_reload(folder: CredentialsFolder, progress: InstallProgress) -> None:
+    """Wait until the NATS server accepts exactly the members in the credentials folder.
 
     Raises:
         NotReady: The server has not loaded the new configuration within a minute.
@@ -123,13 +125,13 @@ async def _wait_for_reload(folder: CredentialsFolder, steps: InstallProgress) ->
             return str(error)
         return ""
 
-    await poll_until_ready(steps, "NATS", poll, limit_s=60.0)
+    await poll_until_ready(progress, "NATS", poll, limit_s=60.0)
 
 
 async def use_server(
-    folder: CredentialsFolder, clusters: Sequence[str], steps: InstallProgress
+    folder: CredentialsFolder, clusters: Sequence[str], progress: InstallProgress
 ) -> None:
-    """Create credentials for `clusters` on the existing server that `folder` belongs to.
+    """Create credentials for `clusters` on the existing NATS server that `folder` configures.
 
     Raises:
         BadSettings: The server has a loopback address, which pods cannot reach.
@@ -143,16 +145,16 @@ async def use_server(
         )
     folder.update(_now(), add=list_initial_members(clusters))
     if folder.context:
-        await update_server(folder, steps)
+        await update_server(folder, progress)
     else:
         try:
             await reload_nats(folder)
         except McsError as error:
             raise NotReady(f"{error}\n{format_update_instructions(folder)}") from error
-    steps.done(f"NATS is reachable at {folder.url}")
+    progress.done(f"NATS is reachable at {folder.url}")
 
 
-async def create_streams(folder: CredentialsFolder, steps: InstallProgress) -> None:
+async def create_streams(folder: CredentialsFolder, progress: InstallProgress) -> None:
     """Create the log's streams if they are missing, and warn if their settings differ.
 
     Raises:
@@ -163,22 +165,23 @@ async def create_streams(folder: CredentialsFolder, steps: InstallProgress) -> N
     async def poll() -> str:
         async with open_nats(build_log_source(folder, NatsRole.ADMIN), name="mcs install") as log:
             await apply_streams(log)
-            # The number of replicas is not compared, because it is the operator's choice.
+            # Compare the streams' settings except for the number of replicas, which the operator
+            # may choose freely.
             different = any((await compare_streams(log)).values())
         if different:
-            steps.warn("The streams in NATS differ from what mcs needs: see `mcs streams apply`")
+            progress.warn("The streams in NATS differ from what mcs needs: see `mcs streams apply`")
         return ""
 
-    await poll_until_ready(steps, "NATS", poll, limit_s=60.0)
+    await poll_until_ready(progress, "NATS", poll, limit_s=60.0)
 
 
 def build_log_source(folder: CredentialsFolder, role: NatsRole) -> LogSource:
-    """Return the settings for connecting to the log as the folder's default member of a role."""
+    """Return the settings for connecting to the log with the default credentials of a NATS role."""
     return LogSource(nats_dir=str(folder.path), member=NatsMember(role, DEFAULT_MEMBER_NAME))
 
 
 async def _wait_for_address(
-    site: Site, folder: CredentialsFolder, steps: InstallProgress
+    site: Site, folder: CredentialsFolder, progress: InstallProgress
 ) -> ServiceAddress:
     """Wait for the external address of NATS, and prefer a load balancer to a node port."""
     current = urlsplit(folder.url).hostname or "" if folder.exists() else ""
@@ -195,9 +198,9 @@ async def _wait_for_address(
             address = find_node_port_address(service, (await site.api.list(NODES)).items, current)
         return "" if address else "no node has an address"
 
-    await poll_until_ready(steps, site.name, poll)
+    await poll_until_ready(progress, site.name, poll)
     if address is None:
-        raise NotReady(f"{site.name}: the Service of NATS has no address")
+        raise NotReady(f"{site.name}: the Service of NATS has no external address")
     return address
 
 
@@ -208,7 +211,7 @@ async def _is_reachable(url: str) -> bool:
         async with asyncio.timeout(_CONNECT_S):
             _, writer = await asyncio.open_connection(parts.hostname, parts.port)
     except OSError:
-        # This includes TimeoutError.
+        # A timeout also ends up here, because TimeoutError is a subclass of OSError.
         return False
     writer.close()
     return True

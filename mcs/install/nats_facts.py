@@ -66,7 +66,7 @@ async def read_server(log: JetStream, source: LogSource) -> tuple[NatsFacts, flo
 
 
 def read_certificate_expiries(source: LogSource) -> dict[str, float]:
-    """Return the number of days until each local client certificate expires, by owner.
+    """Return the days until each NATS client certificate on this machine expires, by owner.
 
     This covers all members if the folder from `mcs nats init` exists, and otherwise only this user.
 

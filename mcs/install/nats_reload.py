@@ -15,7 +15,7 @@ from mcs.errors import BadSettings, McsError, Uncertain
 
 
 async def reload_nats(folder: CredentialsFolder) -> None:
-    """Reload all NATS servers, and verify that each has exactly the members in `folder`.
+    """Reload all NATS servers, and verify that each accepts exactly the members in `folder`.
 
     Raises:
         BadSettings: A server has a different configuration, or rejects the new one.
@@ -27,18 +27,21 @@ async def reload_nats(folder: CredentialsFolder) -> None:
         try:
             await _reload(folder, url)
         except (BadSettings, Uncertain) as error:
-            # The server may have been restarted with the new configuration, so check its tag
-            # before reporting the error.
+            # The reload may fail although the server was restarted with the new configuration.
+            # Report the error only if the server's configuration tag, which is checked below, is
+            # outdated.
             reload_error = error
         servers = await _fetch_servers(folder, url)
         outdated = [server.name for server in servers if folder.tag not in server.tags]
         if outdated or not servers:
             names = f"nats-server {', '.join(outdated)}" if len(servers) > 1 else folder.url
-            raise reload_error or BadSettings(f"{names} has a different list of members")
+            raise reload_error or BadSettings(
+                f"{names} has a different list of members than the credentials folder"
+            )
 
 
 def format_update_instructions(folder: CredentialsFolder) -> str:
-    """Return instructions for manually updating a server that `reload_nats` cannot update."""
+    """Return instructions for updating a NATS server by hand when `reload_nats` has failed."""
     apply = f"kubectl apply -f {folder.server}/secret.json --server-side"
     try:
         folder.read_server_secret()
@@ -62,7 +65,7 @@ async def _reload(folder: CredentialsFolder, url: str) -> None:
 
 
 async def _fetch_servers(folder: CredentialsFolder, url: str) -> tuple[ServerStats, ...]:
-    """Return the statistics of all servers, or nothing if operators may not query them."""
+    """Return the statistics of all NATS servers, or () if the operator role may not query them."""
     async with _connect_as(folder, url, NatsRole.OPERATOR) as operator:
         return await fetch_server_stats(operator.connection)
 
@@ -71,14 +74,19 @@ async def _fetch_servers(folder: CredentialsFolder, url: str) -> tuple[ServerSta
 async def _connect_as(
     folder: CredentialsFolder, url: str, role: NatsRole
 ) -> AsyncGenerator[JetStream, None]:
-    """Connect to NATS as any member of the folder that has this role."""
+    """Connect to NATS with any credentials in `folder` that have the given role."""
     member = next((each for each in folder.list_members() if each.role is role), None)
     if member is None:
-        raise BadSettings(f"{folder.path} has no {role}: run `mcs nats add default --role {role}`")
+        raise BadSettings(
+            f"{folder.path} has no credentials for the role {role}: run "
+            f"`mcs nats add default --role {role}`"
+        )
     try:
         log = await connect(url, credentials=folder.get_login(member).credentials, name="mcs nats")
     except CredentialsRejected as error:
-        raise BadSettings(f"{folder.url} has a different list of members") from error
+        raise BadSettings(
+            f"{folder.url} has a different list of members than the credentials folder"
+        ) from error
     try:
         yield log
     finally:

@@ -1,4 +1,4 @@
-"""Ownership checks that keep `mcs install` and `mcs uninstall` away from others' objects."""
+"""Checks that stop `mcs install` and `mcs uninstall` from changing objects not owned by mcs."""
 
 from __future__ import annotations
 
@@ -69,13 +69,14 @@ async def check_owners(site: Site, objects: Sequence[Json]) -> None:
     foreign = list(filter(None, await asyncio.gather(*map(describe_conflict, objects))))
     if foreign:
         raise NotReady(
-            f"{site.name} has {', '.join(foreign)}, which mcs does not take over: rename or delete "
-            "the conflicting objects, or have their owner install mcs from YAML (`mcs manifests`)"
+            f"{site.name} has {', '.join(foreign)}, and mcs does not overwrite objects that "
+            "another controller owns: rename or delete the conflicting objects, or have their "
+            "owner install mcs from YAML (`mcs manifests`)"
         )
 
 
 async def check_namespaces(site: Site, names: Iterable[str]) -> None:
-    """Check that the given mcs namespaces can be deleted without destroying anything else.
+    """Check that deleting the namespaces of mcs would not delete anyone else's workloads.
 
     Raises:
         BadSettings: A namespace contains a workload or a volume claim that mcs did not create.
@@ -89,8 +90,8 @@ async def check_namespaces(site: Site, names: Iterable[str]) -> None:
     ]
     if foreign:
         raise BadSettings(
-            f"{site.name} has {', '.join(foreign)}, which would be deleted with the namespace: "
-            "move these objects to another namespace first"
+            f"{site.name} has {', '.join(foreign)}, which would be deleted with the namespace "
+            "of mcs: move these objects to another namespace first"
         )
 
 
@@ -116,7 +117,7 @@ async def is_unused_created_namespace(site: Site, namespace: Metadata) -> bool:
 
 
 async def _discover_kinds(site: Site) -> list[Kind[Unread]]:
-    """Discover all namespaced kinds that can be listed, except for transient kinds."""
+    """Return the namespaced resource types that support `list`, except Events and Leases."""
     kinds = []
     for path in ("/api", "/apis"):
         discovery = msgspec.json.decode(await site.api.fetch(path, accept=_DISCOVERY))

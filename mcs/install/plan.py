@@ -42,7 +42,7 @@ def build_site_objects(
     known: Iterable[str],
     ui: bool = False,
 ) -> list[Json]:
-    """Build all objects for one cluster, except for NATS and the credentials.
+    """Build the Kubernetes objects that install mcs in one cluster, without NATS and credentials.
 
     Args:
         site: The cluster, which always gets an agent.
@@ -72,7 +72,9 @@ def build_site_objects(
 
 
 def annotate_image_id(objects: Iterable[Json], id: str) -> list[Json]:
-    """Annotate the pod templates of Deployments with an image id, unless it is empty.
+    """Add the image id to each Deployment's pod template, so that a new image causes a rollout.
+
+    An empty id leaves the objects unchanged.
 
     The annotation triggers a rollout when the image was rebuilt under the same name.
     """

@@ -19,7 +19,7 @@ async def delete_and_wait(
     site: Site,
     kind: Kind[Any],
     objects: Iterable[Object],
-    steps: InstallProgress,
+    progress: InstallProgress,
     *,
     grace_s: int | None = None,
     limit_s: float = DEFAULT_TIMEOUT_S,
@@ -59,4 +59,4 @@ async def delete_and_wait(
         )
 
     await asyncio.gather(*(remove(*key) for key in keys))
-    await poll_until_ready(steps, site.name, poll, limit_s)
+    await poll_until_ready(progress, site.name, poll, limit_s)

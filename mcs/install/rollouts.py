@@ -36,7 +36,9 @@ _BUILD_IMAGE_REMEDY: Final = (
 )
 
 
-async def wait_for_workloads(site: Site, objects: Iterable[Json], steps: InstallProgress) -> None:
+async def wait_for_workloads(
+    site: Site, objects: Iterable[Json], progress: InstallProgress
+) -> None:
     """Wait until the Deployments and StatefulSets among `objects` are ready.
 
     Raises:
@@ -44,10 +46,10 @@ async def wait_for_workloads(site: Site, objects: Iterable[Json], steps: Install
     """
     for manifest in objects:
         if manifest["kind"] in _WORKLOADS:
-            await _wait_for_workload(site, manifest, steps)
+            await _wait_for_workload(site, manifest, progress)
 
 
-async def _wait_for_workload(site: Site, manifest: Json, steps: InstallProgress) -> None:
+async def _wait_for_workload(site: Site, manifest: Json, progress: InstallProgress) -> None:
     kind = _WORKLOADS[str(manifest["kind"])]
     metadata = cast(dict[str, str], manifest["metadata"])
     name, namespace = metadata["name"], metadata["namespace"]
@@ -63,7 +65,7 @@ async def _wait_for_workload(site: Site, manifest: Json, steps: InstallProgress)
                 return f"{name}: {pending}: {problem}"
         return f"{name}: {pending}"
 
-    await poll_until_ready(steps, site.name, poll)
+    await poll_until_ready(progress, site.name, poll)
 
 
 async def diagnose_pod(site: Site, pod: Pod) -> str:

@@ -1,4 +1,4 @@
-"""Connects to the clusters ("sites") that `mcs install` and `mcs uninstall` operate on."""
+"""Connects to the clusters that `mcs install` and `mcs uninstall` operate on, called sites here."""
 
 from __future__ import annotations
 
@@ -129,7 +129,7 @@ def derive_cluster_name(context: str) -> str:
 
 
 def resolve_cluster_name(given: str, installed: str, context: str) -> str:
-    """Return the installed cluster name, or else the given name, or else a derived name.
+    """Choose a cluster's name: the installed name, else `given`, else one derived from `context`.
 
     Raises:
         BadSettings: The given name differs from the installed name.

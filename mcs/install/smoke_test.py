@@ -25,8 +25,8 @@ _TIMEOUT_S: Final = 120.0
 _CLEANUP_TIMEOUT_S: Final = 60.0
 
 
-async def run_test_pods(sites: Sequence[Site], image: str, steps: InstallProgress) -> None:
-    """Run a test pod from each source in the next target in `sites`, then clean up.
+async def run_test_pods(sites: Sequence[Site], image: str, progress: InstallProgress) -> None:
+    """Run a test pod from each cluster in the cluster that follows it in `sites`, then clean up.
 
     Raises:
         NotReady: A pod did not run in its target. The message gives the reason.
@@ -42,15 +42,15 @@ async def run_test_pods(sites: Sequence[Site], image: str, steps: InstallProgres
         await asyncio.gather(*(site.apply([opened]) for site in sites))
         async with asyncio.TaskGroup() as tasks:
             for source, target in pairs:
-                tasks.create_task(_run_pod(source, target, image, steps))
+                tasks.create_task(_run_pod(source, target, image, progress))
     finally:
         # A cleanup timeout must not hide the error of a test pod. `mcs uninstall` removes or
         # reports anything that is left.
         with suppress(NotReady):
-            await _clean_up(sites, steps)
+            await _clean_up(sites, progress)
 
 
-async def _clean_up(sites: Sequence[Site], steps: InstallProgress) -> None:
+async def _clean_up(sites: Sequence[Site], progress: InstallProgress) -> None:
     """Delete the test pods, and then their namespaces.
 
     The order matters, because an agent may not release a pod once its namespace is gone.
@@ -58,13 +58,13 @@ async def _clean_up(sites: Sequence[Site], steps: InstallProgress) -> None:
     for kind, name in ((PODS, _POD), (NAMESPACES, NAMESPACE)):
         objects = [kind.type(metadata=Metadata(name=name, namespace=NAMESPACE))]
         deletions = (
-            delete_and_wait(site, kind, objects, steps, limit_s=_CLEANUP_TIMEOUT_S)
+            delete_and_wait(site, kind, objects, progress, limit_s=_CLEANUP_TIMEOUT_S)
             for site in sites
         )
         await asyncio.gather(*deletions)
 
 
-async def _run_pod(source: Site, target: Site, image: str, steps: InstallProgress) -> None:
+async def _run_pod(source: Site, target: Site, image: str, progress: InstallProgress) -> None:
     """Create a pod in `source`, and wait until it has succeeded in `target`."""
 
     async def try_create() -> str:
@@ -78,7 +78,7 @@ async def _run_pod(source: Site, target: Site, image: str, steps: InstallProgres
             return error.message
         if is_proxy(pod):
             return ""
-        await delete_and_wait(source, PODS, [pod], steps)
+        await delete_and_wait(source, PODS, [pod], progress)
         return "the API server does not call the webhook of mcs"
 
     async def poll_completion() -> str:
@@ -90,14 +90,15 @@ async def _run_pod(source: Site, target: Site, image: str, steps: InstallProgres
             return ""
         if phase in {"Succeeded", "Failed"}:
             raise NotReady(
-                f"the test pod from {source.name} has phase {phase} on {node or 'no node'}"
+                f"the test pod from {source.name} should have succeeded in {target.name}, but it "
+                f"has phase {phase} on {node or 'no node'}"
             )
         reason = await diagnose_pod(target, pod)
         return f"the test pod for {target.name} is {phase}{f': {reason}' if reason else ''}"
 
-    await poll_until_ready(steps, source.name, try_create, _TIMEOUT_S)
-    await poll_until_ready(steps, source.name, poll_completion, _TIMEOUT_S)
-    steps.done(f"A test pod from {source.name} ran in {target.name}")
+    await poll_until_ready(progress, source.name, try_create, _TIMEOUT_S)
+    await poll_until_ready(progress, source.name, poll_completion, _TIMEOUT_S)
+    progress.done(f"A test pod from {source.name} ran in {target.name}")
 
 
 def _build_test_pod(source: Site, target: str, image: str) -> Json:

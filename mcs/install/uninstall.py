@@ -55,14 +55,18 @@ _MAX_LISTED: Final = 10
 
 
 async def uninstall(
-    clusters: Sequence[str], folder: CredentialsFolder, steps: InstallProgress, *, delete_pods: bool
+    clusters: Sequence[str],
+    folder: CredentialsFolder,
+    progress: InstallProgress,
+    *,
+    delete_pods: bool,
 ) -> list[str]:
     """Remove mcs from clusters.
 
     Args:
         clusters: The clusters, each given as `CONTEXT` or `NAME=CONTEXT`.
         folder: The NATS credentials. They are deleted if NATS is removed.
-        steps: The progress display.
+        progress: The progress display.
         delete_pods: Whether to delete elected pods and delegates. If false, none may exist.
 
     Returns:
@@ -94,11 +98,11 @@ async def uninstall(
             _check_no_managed_pods(pods)
         async with asyncio.TaskGroup() as tasks:
             for site in sites:
-                tasks.create_task(_remove(site, steps))
+                tasks.create_task(_remove(site, progress))
         if server is not None:
-            await _delete_namespaces(server, [SERVER_NAMESPACE], steps)
+            await _delete_namespaces(server, [SERVER_NAMESPACE], progress)
             folder.delete()
-            steps.done(f"Removed NATS from {server.name}, and the credentials in {folder.path}")
+            progress.done(f"Removed NATS from {server.name}, and the credentials in {folder.path}")
             return []
         return sorted(names)
 
@@ -132,48 +136,52 @@ def _check_no_managed_pods(pods: Mapping[str, Mapping[PodRole, Sequence[Pod]]]) 
         )
 
 
-async def _remove(site: Site, steps: InstallProgress) -> None:
-    """Remove all of mcs except NATS from a cluster."""
+async def _remove(site: Site, progress: InstallProgress) -> None:
+    """Remove all components of mcs from a cluster, except for the NATS server."""
     options = InstallOptions(clusters=(), image="")
     objects = build_site_objects(site, options, url="", scheduler=True, known=())
     admission = [each for each in objects if each["apiVersion"] == ADMISSION_API]
-    await _delete_manifests(site, admission, steps)
-    await _delete_namespaces(site, [NAMESPACE], steps)
+    await _delete_manifests(site, admission, progress)
+    await _delete_namespaces(site, [NAMESPACE], progress)
     pods = await _list_pods_by_role(site)
-    await delete_and_wait(site, PODS, pods[PodRole.DELEGATE], steps)
+    await delete_and_wait(site, PODS, pods[PodRole.DELEGATE], progress)
     for kind, label in _list_agent_created_kinds(Keys(site.domain)):
         items = (await site.api.list(kind, labels=label)).items
         # The API server may still enforce the policy from `build_nodes_policy`, which only allows
         # deleting a NotReady virtual node with a grace period of zero.
-        await delete_and_wait(site, kind, items, steps, grace_s=0)
+        await delete_and_wait(site, kind, items, progress, grace_s=0)
     for kind, name in (
         (ROLE_BINDINGS, COPIES_ROLE),
         (ROLE_BINDINGS, RESULTS_ROLE),
         (ROLES, RESULTS_ROLE),
     ):
         items = (await site.api.list(kind, fields=f"metadata.name={name}")).items
-        await delete_and_wait(site, kind, items, steps)
+        await delete_and_wait(site, kind, items, progress)
     await remove_pod_finalizers(site)
     # Force the deletion, because no kubelet is left to confirm it for pods on virtual nodes.
     virtual_node_pods = [*pods[PodRole.PROXY], *pods[PodRole.FOREIGN]]
-    await delete_and_wait(site, PODS, virtual_node_pods, steps, grace_s=0)
-    await _delete_namespaces(site, [TEST_NAMESPACE], steps)
-    await _delete_manifests(site, objects, steps)
+    await delete_and_wait(site, PODS, virtual_node_pods, progress, grace_s=0)
+    await _delete_namespaces(site, [TEST_NAMESPACE], progress)
+    await _delete_manifests(site, objects, progress)
     enabled = (await site.api.list(NAMESPACES, labels=NAMESPACE_LABEL)).items
     unused = [
         each.metadata.name
         for each in enabled
         if await is_unused_created_namespace(site, each.metadata)
     ]
-    await _delete_namespaces(site, unused, steps)
-    # Server-side apply without labels removes exactly the labels that `mcs install` set.
+    await _delete_namespaces(site, unused, progress)
+    # Applying a Namespace without labels (server-side apply) removes only the labels that `mcs
+    # install` set on it.
     names = {each.metadata.name for each in enabled}
     await site.apply(map(build_namespace, sorted(names.difference(unused))))
-    steps.done(f"Removed mcs from {site.name}")
+    progress.done(f"Removed mcs from {site.name}")
 
 
 def _list_agent_created_kinds(keys: Keys) -> list[tuple[Kind[Any], str]]:
-    """Return the kinds that agents create outside their namespace, with label selectors."""
+    """Return the resource types that agents create outside their namespace, with selectors.
+
+    Each label selector matches the objects of that type that an agent created.
+    """
     copied = (CONFIG_MAPS, SECRETS, SERVICES, NETWORK_POLICIES)
     return [
         *((kind, keys.source) for kind in copied),
@@ -207,17 +215,21 @@ async def remove_pod_finalizers(site: Site) -> None:
     )
 
 
-async def _delete_manifests(site: Site, manifests: Iterable[Json], steps: InstallProgress) -> None:
-    """Delete the given objects, except namespaces and the contents of the mcs namespace.
+async def _delete_manifests(
+    site: Site, manifests: Iterable[Json], progress: InstallProgress
+) -> None:
+    """Delete the objects in `manifests`, except for Namespaces and objects in the mcs namespace.
 
     The contents were already deleted together with that namespace.
     """
     for manifest in manifests:
         metadata = msgspec.convert(manifest["metadata"], Metadata, strict=False)
         if manifest["kind"] != "Namespace" and metadata.namespace != NAMESPACE:
-            await delete_and_wait(site, derive_kind(manifest), [Object(metadata=metadata)], steps)
+            await delete_and_wait(
+                site, derive_kind(manifest), [Object(metadata=metadata)], progress
+            )
 
 
-async def _delete_namespaces(site: Site, names: Iterable[str], steps: InstallProgress) -> None:
+async def _delete_namespaces(site: Site, names: Iterable[str], progress: InstallProgress) -> None:
     namespaces = [Namespace(metadata=Metadata(name=name)) for name in names]
-    await delete_and_wait(site, NAMESPACES, namespaces, steps)
+    await delete_and_wait(site, NAMESPACES, namespaces, progress)

@@ -18,7 +18,7 @@ class InstallProgress(Protocol):
     """A display for the progress of an installation."""
 
     def waiting(self, subject: str, text: str) -> None:
-        """Show what `subject` is waiting for. An empty `text` clears the message."""
+        """Show that `subject` is waiting for `text`, or remove the message if `text` is empty."""
 
     def done(self, text: str) -> None:
         """Report a completed step."""
@@ -28,17 +28,17 @@ class InstallProgress(Protocol):
 
 
 async def poll_until_ready(
-    steps: InstallProgress,
+    progress: InstallProgress,
     subject: str,
     poll: Callable[[], Awaitable[str]],
     limit_s: float = DEFAULT_TIMEOUT_S,
 ) -> None:
-    """Call `poll` every second until it returns an empty string.
+    """Call `poll` every second until it returns an empty string instead of a reason to wait.
 
     Transient errors from `poll` are retried, and all other errors are raised.
 
     Args:
-        steps: The progress display.
+        progress: The progress display.
         subject: The cluster or component to wait for.
         poll: A function that describes what is still pending, or returns "" when nothing is.
         limit_s: The timeout in seconds.
@@ -57,7 +57,7 @@ async def poll_until_ready(
                 return
             if time.monotonic() > deadline:
                 raise NotReady(f"{subject}: still not ready after {limit_s:.0f} s: {pending}")
-            steps.waiting(subject, pending)
+            progress.waiting(subject, pending)
             await asyncio.sleep(POLL_S)
     finally:
-        steps.waiting(subject, "")
+        progress.waiting(subject, "")

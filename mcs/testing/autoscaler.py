@@ -44,7 +44,7 @@ class Machines(msgspec.Struct):
     bought: dict[str, str] = {}
 
     def stated(self) -> NodePoolObserved:
-        """Return the pool as an operator declares it in `AgentSettings.pools`."""
+        """Return the description of this node pool that belongs in `AgentSettings.pools`."""
         return NodePoolObserved(
             name=self.pool, nodes=0, limit=self.limit, allocatable=parse_all(self.allocatable)
         )
@@ -76,7 +76,7 @@ class Autoscaler:
         self._add = add
         self._ordered = ordered
         self._booting: set[str] = set()
-        # The message of the last Event about each pod, by uid.
+        # The message of the last Kubernetes Event that was created for each pod, by pod uid.
         self._last_messages: dict[str, str] = {}
 
     async def run(self) -> None:

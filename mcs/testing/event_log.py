@@ -1,4 +1,4 @@
-"""An in-memory event log and request transport that behave like the NATS adapter.
+"""In-memory versions of the event log and of request-reply messaging, which behave like NATS.
 
 `MemoryBroker` plays the JetStream servers, and its `connect()` method returns a connection. Tests
 inject faults through these objects. They can break and restore a connection, choose the outcome of
@@ -48,13 +48,13 @@ class Fate(Enum):
 
 
 class Observer(Protocol):
-    """A listener that a broker calls synchronously for each change, and that must not raise."""
+    """A listener that `MemoryBroker` calls synchronously on each change. It must not raise."""
 
     def stored(self, stream: Stream, message: Stored) -> None:
         """Handle a message that was just stored."""
 
     def trimmed(self, stream: Stream, first: int) -> None:
-        """Handle a regular trim of the messages before sequence `first`."""
+        """Handle the deliberate removal of the messages before sequence `first`."""
 
     def lost(self, stream: Stream, last: int) -> None:
         """Handle the loss of the messages after sequence `last`.
@@ -87,7 +87,7 @@ class MemoryBroker:
         return connection
 
     def store(self, messages: Messages, expected_last: int | None = None) -> int:
-        """Append messages directly to their stream, and return the last sequence.
+        """Append messages without going through a connection, and return the last sequence.
 
         Raises:
             AppendRejected: The stream does not end at `expected_last`.
@@ -97,13 +97,13 @@ class MemoryBroker:
         name = check_append(messages, self.max_payload)
         stream = self.streams.get(name)
         if stream is None:
-            raise Unavailable(f"no stream takes {messages[0][0]}")
+            raise Unavailable(f"no JetStream stream exists for the subject {messages[0][0]}")
         if expected_last is not None and expected_last != stream.last:
             raise AppendRejected(expected_last, stream.last)
         if len(messages) + sum(len(each.messages) for each in self.streams.values()) > (
             self.max_messages
         ):
-            raise LogFull(f"{name}: insufficient resources")
+            raise LogFull(f"cannot append to stream {name}: insufficient resources")
         time_ns = int(self.clock.now() * 1_000_000_000)
         for subject, data in messages:
             stream.add(subject, data, time_ns)
@@ -128,7 +128,7 @@ class MemoryBroker:
         self.serve()
 
     def rewrite_tail(self, name: Stream, last: int, messages: Messages) -> None:
-        """Replace the messages after sequence `last` before any reader can notice the loss."""
+        """Replace the messages after sequence `last` in one step, so that readers see no loss."""
         stream, time_ns = self.streams[name], int(self.clock.now() * 1_000_000_000)
         stream.lose_tail(last)
         for subject, data in messages:
@@ -209,19 +209,19 @@ class MemoryLog:
             self.broker.connections.remove(self)
 
     async def append(self, messages: Messages, *, expected_last: int | None = None) -> int:
-        """Append messages atomically, with the outcome that `fate` chooses."""
+        """Append messages atomically, or simulate the failure that the `fate` callback returns."""
         check_append(messages, self.broker.max_payload)
         self._check_connected()
         fate = self.fate(messages)
         if fate is Fate.UNSENT:
-            raise Unavailable("not connected")
+            raise Unavailable("not connected to the in-memory NATS broker")
         await asyncio.sleep(0)
         if fate is Fate.LOST or not self.connected:
-            raise Uncertain("no answer")
+            raise Uncertain("the append got no answer, so it may or may not be stored")
         last = self.broker.store(messages, expected_last)
         await asyncio.sleep(0)
         if fate is Fate.ANSWER_LOST or not self.connected:
-            raise Uncertain("no answer")
+            raise Uncertain("the append got no answer, so it may or may not be stored")
         return last
 
     async def read(self, stream: Stream, *, after: int = 0, subject: str = "") -> MemoryReader:
@@ -265,7 +265,7 @@ class MemoryLog:
     async def ask(self, subject: str, data: bytes = b"", *, timeout_s: float = 2.0) -> bytes:
         """Send a request to all matching subscribers, and return the first response."""
         if len(data) > self.broker.max_payload:
-            raise TooLarge(f"{len(data)} bytes exceed the limit")
+            raise TooLarge(f"a request of {len(data)} bytes exceeds the maximum message size")
         self._check_connected()
         await asyncio.sleep(0)
         response: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
@@ -313,7 +313,7 @@ class MemoryLog:
 
     def _check_connected(self) -> None:
         if not self.connected:
-            raise Unavailable("not connected")
+            raise Unavailable("not connected to the in-memory NATS broker")
 
 
 async def _send_response(
@@ -323,7 +323,7 @@ async def _send_response(
     data: bytes,
     response: asyncio.Future[bytes],
 ) -> None:
-    """Run a request handler and deliver its response, unless it is late or disconnected."""
+    """Run a request handler, and deliver its response unless a timeout or disconnect came first."""
     try:
         answer = await reply(subject, data)
     except Exception as error:  # noqa: BLE001 (every error becomes an error response)

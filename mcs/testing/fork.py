@@ -1,4 +1,4 @@
-"""A stand-in for `os.fork` that runs the work immediately in the current process."""
+"""A stand-in for `os.fork` that runs the given function immediately in the current process."""
 
 from __future__ import annotations
 
@@ -21,5 +21,5 @@ class InlineFork:
 
 async def _return_result(result: bytes | None) -> bytes:
     if result is None:
-        raise Unavailable("the work ended without a result")
+        raise Unavailable("the function in the simulated fork ended without a result")
     return result

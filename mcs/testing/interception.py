@@ -1,4 +1,4 @@
-"""A wrapper that routes all calls of a port through one method, to count, delay or fail them."""
+"""A wrapper that intercepts calls to an `mcs.ports` interface, to count, delay or fail them."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 
 class Call(NamedTuple):
-    """An intercepted call of a port's method, which is executed by awaiting `proceed()`."""
+    """An intercepted method call, which is executed by awaiting `proceed()`."""
 
     method: str
     arguments: tuple[Any, ...]
@@ -19,7 +19,7 @@ class Call(NamedTuple):
 
 
 class Intercepted(ABC):
-    """A base class for port wrappers that pass every coroutine method call to `intercept`.
+    """A base class for wrappers that pass each async method call on an object to `intercept`.
 
     All other attributes come from the wrapped port, unless a subclass defines them. Type checkers
     cannot see that a subclass implements the port's protocol, so `cast` it where it is created.

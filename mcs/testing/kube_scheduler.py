@@ -40,7 +40,7 @@ class KubeScheduler:
         self._changed = asyncio.Event()
         self._pods = self._create_informer(PODS)
         self._nodes = self._create_informer(NODES)
-        # Node names by uid, for pods whose binding the informer has not seen yet.
+        # The node of each pod that was just bound, by pod uid, until the informer sees the binding.
         self._bound: dict[str, str] = {}
 
     async def run(self) -> None:

@@ -37,9 +37,9 @@ UNKNOWN: Final = {"exitCode": 137, "reason": "ContainerStatusUnknown", "startedA
 class Trouble(Enum):
     """A simulated failure that prevents pods from starting."""
 
-    # A Secret is missing, which the container statuses report.
+    # A Secret that the pod uses is missing. The error appears in the container statuses.
     CONFIG = "config"
-    # A ConfigMap volume is missing, which only Events report.
+    # The ConfigMap of a volume is missing. The error appears only in Kubernetes Events.
     MOUNT = "mount"
     # The kubelet rejects the pod and marks it as Failed.
     REFUSED = "refused"
@@ -60,11 +60,13 @@ class Kubelet:
         self._nodes = nodes
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._stopping: set[str] = set()
-        # The terminated container state of each pod by uid, which never changes once it is set.
+        # The `terminated` container state of each pod, by pod uid. An entry never changes once it
+        # is set.
         self._exits: dict[str, dict[str, Any]] = {}
         # The uids of the pods whose termination has been reported.
         self._reported: set[str] = set()
-        # The uids of the pods whose containers have started, whether or not that was reported.
+        # The uids of the pods whose containers have started, even if the pod status does not show
+        # the start yet.
         self._started: set[str] = set()
         self._reflector = Reflector(cluster, PODS, clock, self)
 
@@ -78,7 +80,7 @@ class Kubelet:
             await asyncio.gather(*self._tasks.values(), return_exceptions=True)
 
     def replace(self, pods: Sequence[Pod]) -> None:
-        """Handle a full list of pods."""
+        """Start, stop or forget pods to match a complete list of pods from the API server."""
         listed = {pod.metadata.uid for pod in pods}
         for uid in [uid for uid in self._tasks if uid not in listed]:
             self._forget(uid)
@@ -113,7 +115,7 @@ class Kubelet:
             task.cancel()
 
     def _should_start(self, pod: Pod) -> bool:
-        """Return whether the pod is new, or was running indefinitely and now has a run time."""
+        """Return whether a pod is new, or has just been annotated with how long it should run."""
         uid, task = pod.metadata.uid, self._tasks.get(pod.metadata.uid)
         annotated = RUN_FOR in (pod.metadata.annotations or {})
         return task is None or (annotated and task.done() and uid not in self._exits)
@@ -177,7 +179,8 @@ class Kubelet:
 
     async def _finish(self, pod: Pod, code: int, started: str | None) -> None:
         uid, now = pod.metadata.uid, timestamp(self._clock.now())
-        # The pod may have finished on its own before it was deleted.
+        # Do not report a pod's termination twice. The pod may have finished on its own before it
+        # was deleted.
         if uid in self._reported:
             return
         times = {"startedAt": started or now, "finishedAt": now}

@@ -78,7 +78,8 @@ class NatsServer:
         if self._config is None:
             command += ["-js", "-sd", str(self.store)]
         else:
-            # nats-server rejects a store directory that is set by both a file and a flag.
+            # Do not pass `-sd` with a configuration file, because nats-server rejects a store
+            # directory that is set in both places.
             command += ["-c", str(self._config.resolve())]
         command += self._extra
         with self._log.open("ab") as log:
@@ -90,7 +91,8 @@ class NatsServer:
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
-                # Shield the child from Ctrl-C, because this process stops it.
+                # Keep Ctrl-C from reaching nats-server, because this process stops the server
+                # itself.
                 start_new_session=True,
                 preexec_fn=_dies_with_parent(),  # noqa: PLW1509 (no threads here)
             )
@@ -135,7 +137,8 @@ class NatsServer:
         assert self._child is not None
         if self._child.poll() is not None:
             raise Unavailable(
-                f"nats-server ended ({self._child.returncode}):\n{self._read_log_tail()}"
+                f"nats-server exited during startup with code {self._child.returncode}:\n"
+                f"{self._read_log_tail()}"
             )
         try:
             _, writer = await asyncio.open_connection("127.0.0.1", self.port)
@@ -225,7 +228,7 @@ def _dies_with_parent() -> Callable[[], None] | None:
 
     def set_death_signal() -> None:
         libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
-        # If the parent died before the prctl call, the signal will never arrive.
+        # If the parent died before the prctl call, Linux will never send SIGKILL, so exit now.
         if os.getppid() != parent:
             os._exit(1)
 

@@ -1,4 +1,7 @@
-"""Node filters for the simulated kube-scheduler, independent of the scheduling code of mcs."""
+"""Checks whether a pod fits on a node, for the simulated kube-scheduler.
+
+These checks are independent of the scheduling code of mcs.
+"""
 
 from __future__ import annotations
 

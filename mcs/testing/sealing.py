@@ -12,7 +12,10 @@ _TAG_BYTES: Final = 16
 
 
 class PlainSealing:
-    """An insecure implementation of the `Sealing` port, whose keys are unique to `owner`."""
+    """A fake, insecure implementation of the `Sealing` encryption interface, for tests.
+
+    Its keys are unique to `owner`.
+    """
 
     def __init__(self, owner: str) -> None:
         self._owner = owner
@@ -20,14 +23,14 @@ class PlainSealing:
         self._key = ""
 
     def renew(self) -> str:
-        """Replace the key, and return the new one."""
+        """Replace the fake encryption key, and return the new key."""
         self._key = f"key-{self._owner}-{next(self._numbers)}"
         return self._key
 
     def seal(self, data: bytes, key: str, context: bytes) -> bytes:
-        """Obfuscate `data` for `key`, and prepend a tag that also covers `context`."""
+        """Obfuscate `data` with `key`, and prepend a checksum of the key, `context` and `data`."""
         if not key.startswith("key-"):
-            raise BadSeal("not a public key")
+            raise BadSeal("cannot encrypt the message: the recipient's key is not a public key")
         tag = hashlib.sha256(b"\0".join((key.encode(), context, data))).digest()[:_TAG_BYTES]
         return tag + _mask(data, key)
 
@@ -35,12 +38,12 @@ class PlainSealing:
         """Recover data that was sealed for the current key with the same `context`."""
         data = _mask(sealed[_TAG_BYTES:], self._key)
         if self.seal(data, self._key, context) != sealed:
-            raise BadSeal("the message is not sealed to this process")
+            raise BadSeal("cannot decrypt the message: it is not sealed to this process")
         return data
 
 
 def _mask(data: bytes, key: str) -> bytes:
-    """XOR `data` with a keystream to hide its text, so that a second call restores it."""
+    """XOR `data` with bytes derived from `key`, which both hides and restores the data."""
     mask = hashlib.shake_256(key.encode()).digest(len(data))
     masked = int.from_bytes(data) ^ int.from_bytes(mask)
     return masked.to_bytes(len(data))

@@ -11,18 +11,21 @@ from mcs.errors import BadSnapshot, Unavailable
 
 
 class MemorySnapshots:
-    """An implementation of the `Snapshots` port on a dictionary that is ordered oldest first."""
+    """An in-memory implementation of the `Snapshots` interface, backed by a dictionary.
+
+    The dictionary is ordered from the oldest snapshot to the newest.
+    """
 
     def __init__(self, bucket: dict[str, bytes] | None = None) -> None:
         self.bucket: dict[str, bytes] = {} if bucket is None else bucket
         self.connected = True
 
     def cut(self) -> None:
-        """Break the connection."""
+        """Simulate a broken connection, so that all requests fail until `mend` is called."""
         self.connected = False
 
     def mend(self) -> None:
-        """Restore the connection."""
+        """Restore the simulated connection that `cut` broke."""
         self.connected = True
 
     async def names(self) -> list[str]:
@@ -54,5 +57,5 @@ class MemorySnapshots:
         """Simulate a round trip, which yields to other tasks and fails if the connection is cut."""
         for _ in range(2):
             if not self.connected:
-                raise Unavailable("not connected")
+                raise Unavailable("not connected to the in-memory snapshot store")
             await asyncio.sleep(0)

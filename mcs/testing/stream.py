@@ -107,7 +107,7 @@ class MemoryReader:
 
     @property
     def position(self) -> int:
-        """The sequence up to which `next` has returned every matching message."""
+        """The stream sequence up to which this reader has returned all messages on its subject."""
         return self._buffer[0].sequence - 1 if self._buffer else self._position
 
     async def next(self, *, limit: int = 1000, timeout_s: float | None = None) -> list[Stored]:
@@ -142,7 +142,7 @@ class MemoryReader:
         self._arrived.set()
 
     def serve(self) -> None:
-        """Fill the buffer from the stream."""
+        """Copy the stream's new messages into this reader's buffer."""
         if not self.connected or self._failure is not None:
             return
         stream = self._find()

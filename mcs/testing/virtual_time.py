@@ -30,7 +30,7 @@ class _Selector(selectors.BaseSelector):
         self._keys: dict[Any, selectors.SelectorKey] = {}
 
     def register(self, fileobj: Any, events: int, data: Any = None) -> selectors.SelectorKey:
-        """Register a file object, which is only ever the loop's own wake-up socket."""
+        """Register a file object. Only the event loop's wake-up socket is ever registered."""
         key = selectors.SelectorKey(fileobj, fileobj, events, data)
         self._keys[fileobj] = key
         return key

@@ -128,7 +128,7 @@ def test_ask_forecasts_the_start_time_from_earlier_runs(ask, busy):
     assert json.loads(text)[0]["forecast"] == {"likely_s": 1199, "within_s": 1199}
 
 
-def test_status_and_why_say_when_a_waiting_pod_starts(capsys, monkeypatch, busy):
+def test_mcs_status_and_mcs_why_forecast_when_a_waiting_pod_starts(capsys, monkeypatch, busy):
     monkeypatch.setenv("COLUMNS", "160")
     for command in (["status"], ["why", "default/train-21"]):
         with pytest.raises(SystemExit):

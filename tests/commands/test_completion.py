@@ -63,7 +63,7 @@ def test_completion_silently_offers_nothing_if_nats_is_unreachable():
     assert bash("why", "", MCS_NATS=f"nats://127.0.0.1:{free_port()}") == [""]
 
 
-def test_a_server_that_never_answers_does_not_hang_the_prompt():
+def test_an_unresponsive_nats_server_does_not_hang_shell_completion():
     with socket.create_server(("127.0.0.1", 0)) as server:
         assert bash("why", "", MCS_NATS=f"nats://127.0.0.1:{server.getsockname()[1]}") == [""]
 

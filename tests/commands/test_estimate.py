@@ -114,14 +114,14 @@ def test_autoscaled_clusters_are_compared_with_fixed_size_clusters(estimate):
     assert "\nNode time, until the last pod ends" in out
 
 
-def test_without_trials_no_nodes_are_removed(estimate):
+def test_estimate_with_zero_trials_does_not_try_removing_nodes(estimate):
     _, out, _ = estimate("steady", *SMALL, "--trials", 0)
 
     assert "Utilization" in out
     assert "\nNodes" not in out
 
 
-def test_a_trace_is_read_and_unschedulable_pods_have_a_reason(estimate, tmp_path):
+def test_a_workload_trace_is_read_and_its_unschedulable_pods_are_explained(estimate, tmp_path):
     nodes, pods = tmp_path / "nodes.csv", tmp_path / "pods.csv"
     nodes.write_text(NODES)
     pods.write_text(PODS)

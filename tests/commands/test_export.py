@@ -127,7 +127,7 @@ def test_commands_give_the_same_output_for_an_export_as_for_nats(run, url, folde
     assert run(*command, "--log", folder) == run(*command, "--nats", url)
 
 
-def test_the_folder_can_be_set_by_an_environment_variable(run, folder, monkeypatch):
+def test_the_export_folder_can_be_set_by_an_environment_variable(run, folder, monkeypatch):
     expected = run("log", "--log", folder)
     monkeypatch.setenv("MCS_LOG", str(folder))
 
@@ -146,7 +146,7 @@ def test_options_take_precedence_over_environment_variables(
     assert run("log")[0] == 0
 
 
-def test_the_status_of_an_export_is_as_of_its_newest_message(run, folder):
+def test_status_uses_the_time_of_an_exports_newest_message_as_the_present(run, folder):
     streams = json.loads((folder / "manifest.json").read_text())["streams"]
     newest_ns = max(each["segments"][-1]["last_time_ns"] for each in streams.values())
     code, text, _ = run("status", "--log", folder)
@@ -160,7 +160,7 @@ def test_the_status_of_an_export_is_as_of_its_newest_message(run, folder):
     assert run("status", "--log", folder)[1] == text
 
 
-def test_since_counts_back_from_the_end_of_an_export(run, folder):
+def test_a_relative_since_option_counts_back_from_the_end_of_an_export(run, folder):
     assert run("log", "--all", "--since", "1d", "--log", folder) == run(
         "log", "--all", "--log", folder
     )
@@ -181,7 +181,7 @@ def test_an_export_cannot_be_followed(run, folder):
     assert "--follow" in error and "no new events" in error
 
 
-def test_an_export_of_an_export_is_the_same(run, folder, tmp_path):
+def test_exporting_an_exported_log_again_preserves_all_events(run, folder, tmp_path):
     assert run("export", tmp_path / "copy", "--log", folder)[0] == 0
     assert run("log", "--all", "--log", tmp_path / "copy") == run("log", "--all", "--log", folder)
 
@@ -243,7 +243,7 @@ def test_the_error_about_a_damaged_export_names_the_file(run, folder, command):
     assert str(segment) in error and "damaged" in error
 
 
-def test_failed_exports_have_exit_codes(run, url, folder, tmp_path):
+def test_each_cause_of_a_failed_export_has_its_own_exit_code(run, url, folder, tmp_path):
     (tmp_path / "thesis.txt").write_text("")
 
     assert run("export", tmp_path, "--nats", url)[0] == 2

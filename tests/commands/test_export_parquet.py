@@ -58,7 +58,9 @@ def test_the_documented_query_returns_the_waiting_times_of_pods(
 
 
 @pytest.mark.live
-async def test_nats_gives_the_same_tables_as_its_export(world, tmp_path):
+async def test_parquet_tables_are_identical_whether_built_from_nats_or_from_an_export(
+    world, tmp_path
+):
     async with embedded_server(tmp_path / "nats") as server:
         log = await connect(server.url)
         await apply_streams(log)

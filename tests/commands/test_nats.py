@@ -59,7 +59,7 @@ async def logged_in(url, credentials):
     await log.close()
 
 
-def test_a_new_federation_has_credentials_for_everything_that_connects(run, folder):
+def test_nats_init_creates_credentials_for_every_component_of_a_federation(run, folder):
     code, text, _ = run("nats", "init", "c1")
 
     assert code == 0
@@ -73,7 +73,7 @@ def test_commands_without_a_credentials_folder_suggest_nats_init(run):
         assert (code, "run `mcs nats init` first" in error) == (2, True)
 
 
-def test_an_agent_without_credentials_names_the_command_that_makes_them(run):
+def test_an_agent_without_credentials_suggests_the_command_that_creates_credentials(run):
     run("nats", "init", "c1")
 
     code, _, error = run("agent", "--cluster", "c3")
@@ -174,13 +174,13 @@ def test_the_error_for_insufficient_credentials_suggests_the_right_ones(
 
 
 @pytest.mark.live
-def test_auditors_read_the_log(run, folder, server):
+def test_auditor_credentials_can_read_the_log(run, folder, server):
     run("streams", "apply")
 
     assert run("status", "--nats-dir", str(folder.path / "auditors/default"))[0] == 0
 
 
-def test_nats_commands_reject_the_folder_of_a_single_member(run, folder):
+def test_nats_commands_reject_a_folder_with_only_one_members_credentials(run, folder):
     run("nats", "init", "c1")
     for command in (["list"], ["add", "c3"], ["init"], ["renew"]):
         code, _, error = run("nats", *command, "--nats-dir", str(folder.path / "clusters" / "c1"))

@@ -57,7 +57,7 @@ def test_the_live_view_shows_clusters_pods_and_events(tmp_path, terminal, capsys
     assert capsys.readouterr().out.startswith("Played ")
 
 
-def test_a_shortened_pause_is_noted(tmp_path, terminal, capsys):
+def test_replay_prints_a_note_when_it_shortens_a_period_without_events(tmp_path, terminal, capsys):
     play(tmp_path, "--speed", "1e3", "--plain", "--since", "obs:8")
 
     text = terminal.getvalue()

@@ -58,19 +58,19 @@ def test_status_since_prints_the_changes_as_json(status):
     assert [each["cluster"] for each in found["clusters"]] == ["c1", "c2"]
 
 
-def test_a_start_before_the_log_begins_covers_the_whole_log(status):
+def test_a_since_time_before_the_start_of_the_log_covers_the_whole_log(status):
     _, text, error = status("--since", "2d")
     assert "pods placed: 3, ended: 1" in text
     assert "the log begins at 2023-11-14 22:13:20 UTC" in error
 
 
-def test_an_empty_log_gives_a_period_of_zero_length(status, tmp_path):
+def test_status_since_on_an_empty_log_reports_a_period_of_zero_length(status, tmp_path):
     _, text, _ = status("--since", "1d", "--log", exported(World(), tmp_path / "log"))
     assert text.startswith("From 2023-11-14 22:13:20 to 2023-11-14 22:13:20 UTC:")
 
 
 @pytest.mark.parametrize("since", ["2999-01-01", "dec:999", "obs:999", "cycle:999"])
-def test_a_start_after_the_end_of_the_log_is_rejected(status, since):
+def test_a_since_time_after_the_end_of_the_log_is_rejected(status, since):
     code, text, error = status("--since", since)
     assert (code, text) == (5, "")
     assert "the log ends at" in error or "it has 1 to" in error or "the latest is" in error

@@ -75,7 +75,9 @@ def test_without_the_otel_exporter_the_error_says_what_to_install(folder, monkey
     assert "'opentelemetry-exporter-otlp-proto-http>=" in capsys.readouterr().err
 
 
-async def test_with_follow_a_rejected_batch_does_not_delay_later_batches(monkeypatch, caplog):
+async def test_trace_follow_keeps_sending_spans_after_the_collector_rejects_a_batch(
+    monkeypatch, caplog
+):
     spans = spans_of(whole_life())
     with collecting() as collector:
         monkeypatch.setenv(VARIABLE, collector.url)
@@ -94,7 +96,9 @@ async def test_with_follow_a_rejected_batch_does_not_delay_later_batches(monkeyp
 
 
 @pytest.mark.live
-async def test_with_follow_spans_wait_for_the_collector(tmp_path, monkeypatch, caplog):
+async def test_trace_follow_retries_spans_until_the_collector_is_reachable(
+    tmp_path, monkeypatch, caplog
+):
     world, lease = born(), reserve_port()
     world.cycle()
     monkeypatch.setenv(VARIABLE, f"http://127.0.0.1:{lease.port}")

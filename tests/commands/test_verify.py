@@ -89,7 +89,7 @@ def test_a_log_that_is_shorter_than_its_checkpoint_exits_with_7(run, good, tmp_p
     assert "its end is missing" in text
 
 
-def test_a_changed_observation_is_shown_with_the_events_before_it(run, tmp_path):
+def test_verify_shows_a_tampered_observation_with_the_preceding_events(run, tmp_path):
     log = StoredLog.of(world())
     messages = log.streams[Stream.OBSERVATIONS]
     changed = messages[-1].data.replace(b'"grace_s":30', b'"grace_s":31')
@@ -107,7 +107,7 @@ def test_a_changed_observation_is_shown_with_the_events_before_it(run, tmp_path)
     assert f"obs {len(messages)}" in led
 
 
-def test_a_changed_decision_is_shown_beside_the_recomputed_one(run, tmp_path):
+def test_verify_shows_a_tampered_decision_beside_the_recomputed_decision(run, tmp_path):
     log = StoredLog.of(world())
     messages = log.streams[Stream.DECISIONS]
     stored = messages[-1]
@@ -125,7 +125,7 @@ def test_a_changed_decision_is_shown_beside_the_recomputed_one(run, tmp_path):
     assert any("default/pod-u1" in line for line in found["led"])
 
 
-def test_trimmed_observations_exit_with_8(run, tmp_path):
+def test_verify_exits_with_8_if_observations_were_trimmed(run, tmp_path):
     log = StoredLog.of(world())
     log.trim(Stream.OBSERVATIONS, 5)
     folder, _ = exported(log, tmp_path / "trimmed")
@@ -172,7 +172,7 @@ def test_an_export_is_compared_with_the_checkpoint_in_its_manifest(run, good, tm
     assert "its end is missing" in text
 
 
-def test_a_manifest_with_a_wrong_checkpoint_is_damaged(run, good):
+def test_an_export_manifest_with_a_malformed_checkpoint_is_reported_as_damaged(run, good):
     with_manifest(good[0], lambda manifest: manifest.update(checkpoint="12:x"))
 
     code, _, errors = run("--log", good[0])

@@ -49,7 +49,7 @@ def test_the_simulation_reproduces_a_log_from_real_control_planes(what_if):
     assert again["figures"] == recorded["figures"]
 
 
-def test_the_simulation_reproduces_a_period_that_ends_at_until(what_if, log):
+def test_the_simulation_reproduces_the_period_between_the_since_and_until_options(what_if, log):
     _, text, _ = what_if("--log", log, "--since", "1m", "--until", "30s", "--json")
     answer = json.loads(text)
     recorded, again = (each["figures"] for each in answer["outcomes"])
@@ -59,7 +59,7 @@ def test_the_simulation_reproduces_a_period_that_ends_at_until(what_if, log):
     assert (spans[1] - spans[0]).total_seconds() == pytest.approx(30)
 
 
-def test_each_policy_has_its_column_with_all_other_changes(what_if, log):
+def test_each_simulated_policy_is_combined_with_the_requested_cluster_changes(what_if, log):
     more = ["--policy", "binpack", "--policy", "spread", "--without", "c1", "--add", "c2=3"]
     (code, text, _), again = (what_if("--log", log, "--json", *more) for _ in range(2))
     assert (code, text) == again[:2]
@@ -87,7 +87,7 @@ def test_markup_in_a_resource_name_is_printed_literally(what_if, tmp_path):
     assert "[red]gpu used" in what_if("--log", exported(world, tmp_path / "log"))[1]
 
 
-def test_a_trace_needs_no_log(what_if, tmp_path):
+def test_what_if_simulates_a_workload_trace_without_an_event_log(what_if, tmp_path):
     nodes, pods = tmp_path / "nodes.csv", tmp_path / "pods.csv"
     nodes.write_text("sn,cpu_milli,memory_mib,gpu,model\nn1,4000,4096,0,\n")
     columns = "name,cpu_milli,memory_mib,num_gpu,gpu_milli,gpu_spec,qos,pod_phase,"

@@ -12,7 +12,9 @@ from tests.planning.histories import RunningPodsWorld
 from tests.stored_log import exported
 
 
-def test_compare_names_the_pods_that_took_the_free_capacity(tmp_path, capsys, monkeypatch):
+def test_the_compare_option_names_the_pods_that_took_the_free_capacity(
+    tmp_path, capsys, monkeypatch
+):
     world = RunningPodsWorld()
     world.join("c1", node("n1", cpu=4000), node("n2", cpu=4000), node("n3", cpu=4000))
     world.wait(60)

@@ -29,7 +29,7 @@ async def furnished(name="cluster1"):
 
 
 @pytest.mark.parametrize(("name", "free"), [("cluster1", 980), ("cluster2", 1080)])
-async def test_free_capacity_is_that_of_the_published_example(name, free):
+async def test_the_demo_clusters_have_the_free_capacity_of_the_admiralty_example(name, free):
     cluster = await furnished(name)
     pods = (await cluster.api.list(PODS, namespace="kube-system")).items
     nodes = (await cluster.api.list(NODES)).items
@@ -39,7 +39,7 @@ async def test_free_capacity_is_that_of_the_published_example(name, free):
     assert len(nodes) == len(SYSTEM_PODS[name]) == 3
 
 
-async def test_an_elected_pod_is_held_until_it_is_placed():
+async def test_an_elected_pod_gets_a_scheduling_gate_and_a_finalizer():
     cluster = await furnished()
 
     pod = await cluster.api.create(PODS, user_pod(**{KEYS.elect: ""}), namespace="default")
@@ -48,7 +48,7 @@ async def test_an_elected_pod_is_held_until_it_is_placed():
     assert KEYS.finalizer in pod.metadata.finalizers
 
 
-async def test_the_webhook_ignores_other_pods_and_namespaces():
+async def test_the_webhook_ignores_unelected_pods_and_namespaces_that_are_not_enabled():
     cluster = await furnished()
 
     plain = await cluster.api.create(PODS, user_pod(), namespace="default")

@@ -6,7 +6,7 @@ from mcs.demo.folder import create_run_folder, find_newest_run, list_runs, serve
 from mcs.errors import BadSettings
 
 
-def test_runs_are_numbered(tmp_path):
+def test_demo_run_folders_are_numbered(tmp_path):
     first, second = (
         create_run_folder(tmp_path, fresh=False),
         create_run_folder(tmp_path, fresh=False),
@@ -16,7 +16,7 @@ def test_runs_are_numbered(tmp_path):
     assert list_runs(tmp_path) == [first, second]
 
 
-def test_a_fresh_run_removes_only_other_runs(tmp_path):
+def test_the_fresh_option_deletes_earlier_demo_runs_but_keeps_other_files(tmp_path):
     create_run_folder(tmp_path, fresh=False)
     create_run_folder(tmp_path, fresh=False)
     (tmp_path / "notes.txt").write_text("mine")
@@ -38,7 +38,7 @@ OTHERS = {
 
 
 @pytest.mark.parametrize("case", OTHERS)
-def test_a_fresh_run_deletes_nothing_that_mcs_did_not_make(case, tmp_path):
+def test_the_fresh_option_deletes_nothing_that_mcs_did_not_create(case, tmp_path):
     own = create_run_folder(tmp_path, fresh=False)
     for name in OTHERS[case]:
         (tmp_path / "run-2" / name).parent.mkdir(parents=True, exist_ok=True)
@@ -55,7 +55,7 @@ def test_a_fresh_run_deletes_nothing_that_mcs_did_not_make(case, tmp_path):
 
 
 @pytest.mark.parametrize("place", ["", "nats"])
-def test_a_fresh_run_deletes_no_file_that_was_put_into_a_run(place, tmp_path):
+def test_the_fresh_option_keeps_files_that_a_user_put_into_a_demo_run_folder(place, tmp_path):
     run = create_run_folder(tmp_path, fresh=False)
     (run / place).mkdir(exist_ok=True)
     (run / place / "notes.txt").write_text("mine")
@@ -65,7 +65,7 @@ def test_a_fresh_run_deletes_no_file_that_was_put_into_a_run(place, tmp_path):
     assert (run / place / "notes.txt").read_text() == "mine"
 
 
-def test_run_folders_from_versions_without_a_marker_are_recognized(tmp_path):
+def test_demo_run_folders_from_old_versions_without_a_marker_file_are_recognized(tmp_path):
     """Commit 5ecdc32 created run folders without a marker file."""
     for name in (
         "run-1/nats/clusters/cluster2/tls.crt",
@@ -83,7 +83,7 @@ def test_run_folders_from_versions_without_a_marker_are_recognized(tmp_path):
     assert len(list_runs(tmp_path)) == 1
 
 
-def test_a_run_from_a_newer_version_is_rejected_with_the_required_version(tmp_path):
+def test_a_demo_run_from_a_newer_mcs_is_rejected_with_the_required_version(tmp_path):
     run = create_run_folder(tmp_path, fresh=False)
     (run / "nats").mkdir()
     (run / "demo.json").write_text('{"format":"mcs-demo","version":2,"mcs":"9.9","shape":[1]}')
@@ -97,7 +97,7 @@ def test_a_run_from_a_newer_version_is_rejected_with_the_required_version(tmp_pa
     assert run.exists()
 
 
-def test_the_tenth_run_is_newer_than_the_ninth(tmp_path):
+def test_demo_runs_are_sorted_numerically_so_that_run_10_follows_run_9(tmp_path):
     for _ in range(10):
         (create_run_folder(tmp_path, fresh=False) / "nats").mkdir()
 
@@ -128,7 +128,7 @@ async def test_the_error_for_a_read_only_folder_includes_its_path(tmp_path):
 
 
 @pytest.mark.live
-async def test_a_second_reader_reuses_the_running_server(tmp_path):
+async def test_a_second_reader_of_a_demo_log_reuses_the_running_nats_server(tmp_path):
     run = create_run_folder(tmp_path, fresh=False)
 
     async with serve_run(run) as first, serve_run(run) as second:

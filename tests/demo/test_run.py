@@ -45,7 +45,7 @@ def test_every_step_succeeds(played):
     assert all(work.phase == "Succeeded" for each in scenarios for work in each.step_runs)
 
 
-def test_cluster_capacities_match_the_published_example(played):
+def test_cluster_capacities_match_the_admiralty_example(played):
     found = [
         {name: (c.free_milli, c.slots) for name, c in each.capacities.items()} for each in played[0]
     ]
@@ -53,7 +53,7 @@ def test_cluster_capacities_match_the_published_example(played):
     assert found == [{**both, "cluster2": (0, 0)}, both, both]  # cluster2 joins after scenario 1.
 
 
-def test_no_scenario_is_faster_than_possible(played):
+def test_no_scenario_finishes_faster_than_its_computed_shortest_duration(played):
     assert [each.fastest_s for each in played[0]] == [4 * STEP_S, 2 * STEP_S, 10.0]
     # Kubelets round to whole seconds, so a step may seem up to one second shorter.
     assert all(each.took_s > each.fastest_s - 1 for each in played[0])
@@ -179,7 +179,9 @@ async def playing(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("what", ["kill", "pause"])
-async def test_a_dead_server_ends_the_demo_with_the_end_of_its_log(tmp_path, monkeypatch, what):
+async def test_the_demo_fails_and_shows_the_server_log_if_nats_server_dies(
+    tmp_path, monkeypatch, what
+):
     monkeypatch.setattr(demo_federation, "STALLED_S", 3.0)
     async with asyncio.timeout(BOUND_S), playing(tmp_path, monkeypatch) as (task, _, server):
         if what == "kill":

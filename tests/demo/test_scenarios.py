@@ -36,7 +36,7 @@ def test_dependent_steps_run_sequentially():
     assert compute_shortest_duration_s(dag, room(cluster1=3, cluster2=4)) == 10.0
 
 
-def test_without_capacity_the_time_is_infinite():
+def test_the_shortest_duration_is_infinite_without_free_capacity():
     assert compute_shortest_duration_s(build_scenarios(Keys())[0], room(cluster1=0)) == math.inf
 
 

@@ -79,7 +79,7 @@ async def test_plain_output_prints_each_event_immediately(console):
     assert scene.watcher.on_event is None
 
 
-def test_the_heading_names_only_clusters_that_take_part():
+def test_the_heading_names_only_the_clusters_that_the_scenario_uses():
     assert format_capacity_heading(build_scenarios(KEYS)[0], 40.0, ROOM) == (
         "cluster1 has 980m free (fits 3 steps); at best 40 s"
     )

@@ -57,7 +57,7 @@ def test_a_steps_bar_in_the_chart_begins_where_its_wait_ends():
     assert second.split() == ["b", "·" * 22 + "━" * 22, "cluster2", "cluster2-n1"]
 
 
-def test_durations_are_compared_with_the_shortest_possible():
+def test_the_summary_compares_each_duration_with_the_shortest_possible_duration():
     text = text_of(render_demo_summary([played()], speed=10))
 
     (line,) = [line for line in text.splitlines() if "20.5 s" in line]
@@ -71,7 +71,7 @@ def test_numbers_are_not_truncated_on_a_narrow_terminal():
     assert "20.5 s" in text
 
 
-def test_the_pod_that_waited_longest_is_suggested():
+def test_the_suggested_commands_use_the_pod_that_waited_longest():
     text = text_of(render_next_steps([played()], Path("mcs-demo")))
 
     assert "mcs why --demo-dir mcs-demo default/r-b" in text

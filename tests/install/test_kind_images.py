@@ -40,7 +40,7 @@ async def test_a_local_image_is_loaded_into_a_kind_cluster(loaded):
     assert steps.lines == ["Loaded mcs:1 into one"]
 
 
-async def test_a_new_image_of_the_same_name_replaces_the_pods(loaded, tmp_path):
+async def test_a_rebuilt_image_with_the_same_tag_causes_a_rollout(loaded, tmp_path):
     """The image id triggers a rollout. Without it, the pods would keep running the old code."""
     docker = tmp_path / "docker"
     docker.write_text("#!/bin/sh\necho sha256:$(cat id)\n".replace("id", f"{tmp_path}/id"))
@@ -74,7 +74,7 @@ async def test_an_image_that_kind_cannot_load_ends_the_installation(loaded, tmp_
         await load_image(Site("one", "kind-c1", None), "missing:1", Steps())
 
 
-async def test_an_image_that_docker_does_not_have_is_not_an_error(loaded):
+async def test_an_image_that_is_missing_from_the_local_docker_is_not_an_error(loaded):
     steps = Steps()
     await load_image(Site("one", "kind-c1", None), "missing:1", steps)
 

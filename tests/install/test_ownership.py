@@ -48,7 +48,7 @@ async def namespace(site, name):
     return (await site.api.get(NAMESPACES, name)).metadata
 
 
-async def test_an_object_of_another_owner_stops_the_installation(site):
+async def test_an_existing_object_that_another_controller_owns_stops_the_installation(site):
     mine = manifest("ConfigMap", "settings", "default")
     theirs = manifest("Service", "mcs-agent", "default", ownerReferences=[OWNER])
     for each in (mine, theirs):
@@ -82,7 +82,7 @@ async def test_a_namespace_is_removable_if_mcs_created_it_and_it_is_empty(site):
     assert not await is_unused_created_namespace(site, await namespace(site, "ml"))
 
 
-async def test_workloads_of_others_are_not_deleted_with_the_namespace_of_mcs(site):
+async def test_uninstall_does_not_delete_unrelated_workloads_in_the_mcs_namespace(site):
     await create_namespaces(site, ["mcs-system"])
     for name in ("mcs-agent", "grafana"):
         made = manifest("Deployment", name, "mcs-system")

@@ -59,7 +59,9 @@ async def test_stream_identities_are_deterministic(broker):
         (Fate.ANSWER_LOST, Uncertain, 1),
     ],
 )
-async def test_an_append_has_the_injected_outcome(broker, fate, error, stored):
+async def test_an_append_succeeds_or_fails_as_fault_injection_specifies(
+    broker, fate, error, stored
+):
     log = broker.connect()
     log.fate = lambda _: fate
     with pytest.raises(error):
@@ -102,7 +104,7 @@ async def test_a_disconnect_does_not_affect_other_connections(broker):
     assert await other.append(FRAME) == 1
 
 
-async def test_losing_the_last_messages_fails_only_readers_that_are_past_them(broker):
+async def test_losing_the_last_messages_fails_only_readers_that_already_read_them(broker):
     log = broker.connect()
     behind = await log.read(DEC)
     first = await behind.next(timeout_s=0)
@@ -135,7 +137,7 @@ async def test_a_request_fails_if_the_responder_disconnects(broker):
         await asker.ask("mcs.ctl.c1.c2.x", timeout_s=100)
 
 
-async def test_the_same_calls_give_the_same_log():
+async def test_the_in_memory_log_is_deterministic_with_concurrent_writers():
     async def play():
         broker = MemoryBroker(HandClock())
         logs = [broker.connect() for _ in range(3)]

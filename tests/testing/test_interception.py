@@ -33,7 +33,7 @@ async def test_calls_can_be_forwarded_changed_or_rejected():
         await port.get("secret")
 
 
-async def test_other_attributes_are_passed_through_from_the_port():
+async def test_attributes_that_are_not_coroutine_methods_are_not_intercepted():
     port = Refusing(Port())
 
     assert port.name == "p"

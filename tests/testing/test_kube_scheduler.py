@@ -29,7 +29,7 @@ async def test_pods_spread_by_free_cpu():
     assert nodes == ["node-0", "node-1", "node-2"] * 2
 
 
-async def test_no_node_is_overfilled_by_a_burst():
+async def test_a_burst_of_pods_does_not_overcommit_any_node():
     world = SmallCluster(cpu="500m")
     async with world.running():
         for number in range(9):

@@ -117,7 +117,7 @@ async def test_a_restarted_kubelet_continues_running_pods():
     assert 98 <= world.clock.monotonic() - begun <= 102
 
 
-async def test_an_outage_only_delays_status_updates():
+async def test_an_api_server_outage_delays_status_updates_but_does_not_lose_them():
     world = SmallCluster()
 
     async def fail(request):

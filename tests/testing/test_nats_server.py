@@ -19,7 +19,7 @@ from tools.process.free_ports import reserve_port
 pytestmark = pytest.mark.live
 
 
-async def test_a_temporary_store_is_removed_at_the_end():
+async def test_a_temporary_store_directory_is_removed_when_the_server_stops():
     async with embedded_server() as server:
         log = await connect(server.url)
         await log.close()
@@ -45,7 +45,7 @@ async def test_messages_survive_a_restart(tmp_path, how):
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux shows the states of threads")
-async def test_a_paused_server_does_not_run(tmp_path):
+async def test_pause_returns_only_after_all_server_threads_have_stopped(tmp_path):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
         await apply_streams(log)
@@ -86,7 +86,7 @@ asyncio.run(main())
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux kills children with their parent")
-async def test_the_server_ends_with_its_killed_parent(tmp_path):
+async def test_nats_server_exits_when_its_parent_process_is_killed(tmp_path):
     parent = await asyncio.create_subprocess_exec(
         sys.executable, "-c", CHILD, str(tmp_path), stdout=asyncio.subprocess.PIPE
     )

@@ -18,7 +18,7 @@ async def test_a_broken_connection_fails_until_it_is_restored():
     assert await subject.names() == ["a"]
 
 
-async def test_connections_share_a_bucket():
+async def test_snapshot_stores_on_the_same_dictionary_share_their_snapshots():
     bucket = {}
     await MemorySnapshots(bucket).save("a", b"1")
 

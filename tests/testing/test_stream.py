@@ -22,7 +22,7 @@ from mcs.testing.stream import MemoryStream
         ("*.b", "a.c", False),
     ],
 )
-def test_patterns_match_as_in_nats(pattern, subject, expected):
+def test_subject_wildcards_match_as_in_nats(pattern, subject, expected):
     assert matches(pattern, subject) is expected
 
 
@@ -34,7 +34,7 @@ def stream_of(count):
 
 
 @pytest.mark.parametrize(("first", "left"), [(0, [1, 2, 3]), (2, [2, 3]), (4, []), (9, [])])
-def test_a_trim_keeps_the_sequences(first, left):
+def test_trimming_does_not_renumber_the_remaining_messages(first, left):
     stream = stream_of(3)
     stream.trim(first)
     assert [message.sequence for message in stream.messages] == left

@@ -64,7 +64,7 @@ async def test_steps_after_a_failure_are_omitted():
     assert {pod.metadata.name for pod in await world.pods()} == {"w-a", "w-d"}
 
 
-async def test_a_step_whose_pod_is_removed_is_gone():
+async def test_a_step_whose_pod_is_deleted_ends_with_the_phase_gone():
     world = SmallCluster(nodes=0)
     async with world.running():
         running = asyncio.create_task(run(world, [Step(name="a")]))

@@ -1,4 +1,4 @@
-"""Updates to the folder of NATS credentials, with a printed report of the changes."""
+"""Updates the folder of NATS credentials for a command, and prints what changed."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from mcs.kubernetes.kinds import CERTIFICATE
 
 
 def remove_members(nats_dir: str, role: str, names: Sequence[str]) -> None:
-    """Remove members of one role, and report the names that are not members."""
+    """Remove the NATS credentials of the named members, and report any unknown names."""
     folder, unwanted = open_existing_folder(nats_dir), to_members(role, names)
     members = folder.list_members()
     for member in unwanted:
@@ -30,7 +30,7 @@ def remove_members(nats_dir: str, role: str, names: Sequence[str]) -> None:
 
 
 def update_folder(folder: CredentialsFolder, *, is_running: bool = True, **changes: Any) -> None:
-    """Update the folder, print the changes, and reload the server if it is running."""
+    """Update the credentials folder, print the changes, and reload NATS if it is running."""
     change = folder.update(utc_now(), **changes)
     for member in change.issued:
         click.echo(f"{member.role} {member.name}: credentials in {folder.get_member_path(member)}")
@@ -43,7 +43,7 @@ def update_folder(folder: CredentialsFolder, *, is_running: bool = True, **chang
 
 
 def _reload(folder: CredentialsFolder, change: FolderUpdate) -> None:
-    """Make the running server reload its configuration, or print how to do that manually."""
+    """Make nats-server reload its configuration, or print the steps for a manual reload."""
     from mcs.install.nats_reload import format_update_instructions, reload_nats
 
     if not (change.configuration or change.server_certificate or change.issued):
@@ -66,7 +66,7 @@ def _reload(folder: CredentialsFolder, change: FolderUpdate) -> None:
 
 
 def _update_server(folder: CredentialsFolder) -> None:
-    """Restart the server that `mcs install` created, if its configuration changed."""
+    """Restart the NATS server that `mcs install` created, if its configuration changed."""
     from mcs.commands.cli_support.progress import StepDisplay
     from mcs.install.nats import update_server
 
@@ -75,12 +75,12 @@ def _update_server(folder: CredentialsFolder) -> None:
 
 
 def to_members(role: str, names: Sequence[str]) -> list[NatsMember]:
-    """Return a member with the given role for member name."""
+    """Return one `NatsMember` with the given role for each name."""
     return [NatsMember(NatsRole(role), name) for name in names]
 
 
 def resolve_folder(nats_dir: str) -> CredentialsFolder:
-    """Return the folder of `--nats-dir`, which may not exist yet.
+    """Return the credentials folder that `--nats-dir` names, even if it does not exist yet.
 
     Raises:
         BadSettings: The folder contains the credentials of a single member only.
@@ -96,7 +96,7 @@ def resolve_folder(nats_dir: str) -> CredentialsFolder:
 
 
 def open_existing_folder(nats_dir: str) -> CredentialsFolder:
-    """Return the folder of `--nats-dir`, which `mcs nats init` must have created."""
+    """Return the credentials folder that `--nats-dir` names, and fail if it is not initialized."""
     folder = resolve_folder(nats_dir)
     if not folder.exists():
         raise BadSettings(f"{folder.path} has no certificate authority: run `mcs nats init` first")

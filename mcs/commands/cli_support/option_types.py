@@ -1,4 +1,4 @@
-"""Types for options whose values become part of Kubernetes objects.
+"""The click parameter types for options whose values become part of Kubernetes objects.
 
 These types reject values that an API server would reject, because `kubectl apply` would otherwise
 fail halfway through the manifests. The schema of the Helm chart uses the same patterns.

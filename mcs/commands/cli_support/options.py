@@ -74,7 +74,7 @@ def _validate_number(
     """Reject values such as `nan` and `1e300`, which pass click's range check."""
     # The comparison is negated so that it also catches NaN, for which every comparison is false.
     if value is not None and not abs(value) <= MAX_NUMBER:
-        raise click.BadParameter(f"{value} is not a number up to {MAX_NUMBER:,}.")
+        raise click.BadParameter(f"{value} must be a finite number of at most {MAX_NUMBER:,}.")
     return value
 
 
@@ -159,7 +159,7 @@ def is_on_command_line(name: str) -> bool:
 
 
 def pop_log_source(options: dict[str, Any], role: str = "operator", name: str = "default") -> Any:
-    """Remove the options that locate the log from `options`, and return them as a `LogSource`.
+    """Remove options such as `--nats` and `--log` from `options`, and return a `LogSource`.
 
     Args:
         options: The parsed options of the command, which are modified in place.
@@ -179,14 +179,15 @@ def pop_log_source(options: dict[str, Any], role: str = "operator", name: str = 
     if len(given) > 1:
         flags = " and ".join(locations[name] for name in given)
         raise click.UsageError(f"{flags} cannot be combined: use only one of them")
-    # A location on the command line overrides other locations from environment variables.
+    # If --nats, --demo-dir or --log is on the command line, ignore the environment variables that
+    # point to a different log.
     if given:
         options |= {name: "" for name in ("demo_dir", "folder") if name not in given}
     return LogSource(
         url=options.pop("nats"),
         nats_dir=options.pop("nats_dir"),
         member=NatsMember(NatsRole(role), name),
-        # Most commands of an operator only read, so an auditor's credentials are sufficient.
+        # Most operator commands only read the log, so they also work with auditor credentials.
         needs=NatsRole.AUDITOR if role == "operator" else NatsRole(role),
         folder=options.pop("folder", ""),
         demo_dir=options.pop("demo_dir", ""),
@@ -195,7 +196,7 @@ def pop_log_source(options: dict[str, Any], role: str = "operator", name: str = 
 
 
 def format_epilog(*examples: tuple[str, str], notes: str = "") -> str:
-    """Format the end of a command's help.
+    """Format the examples and notes that follow the options in a command's `--help`.
 
     Args:
         *examples: Pairs of a command line and its explanation, which may be empty.

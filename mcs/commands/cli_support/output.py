@@ -38,6 +38,6 @@ class SafeConsole(Console):
 
 
 def create_wide_console() -> SafeConsole:
-    """Create a console that is wide enough for tables, unless a terminal limits its width."""
+    """Create a console as wide as the terminal, or wide enough for tables without a terminal."""
     is_limited = sys.stdout.isatty() or "COLUMNS" in os.environ
     return SafeConsole(highlight=False, width=None if is_limited else _WIDE_COLUMNS)

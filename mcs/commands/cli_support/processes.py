@@ -1,4 +1,4 @@
-"""The options and settings of the commands that run until they are stopped.
+"""Options and settings of the long-running commands, such as `mcs agent` and `mcs scheduler`.
 
 An option sets the field of a settings struct that has the name of its parameter.
 """

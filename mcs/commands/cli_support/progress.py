@@ -27,7 +27,7 @@ _LINE_INTERVAL_S: Final = 5.0
 
 
 class ProgressDisplay:
-    """A display for the progress of consecutive steps.
+    """A progress bar for a long operation whose steps run one after another.
 
     It shows a bar on a terminal, and otherwise prints a line every few seconds.
 
@@ -100,7 +100,7 @@ class QueryProgressDisplay:
         self.close()
 
     def __call__(self, progress: QueryProgress) -> None:
-        """Show the progress of a step."""
+        """Update the progress bar with the latest progress of a query."""
         if self._display is None or progress.step != self._step:
             self.close()
             self._step = progress.step
@@ -115,7 +115,7 @@ class QueryProgressDisplay:
 
 
 class StepDisplay:
-    """A display that prints each completed step and the conditions that are being waited for.
+    """A display that prints each completed installation step and what is still pending.
 
     A terminal shows the conditions at once. Otherwise, a condition is printed only after five
     seconds without other output.
@@ -137,7 +137,7 @@ class StepDisplay:
         self._status.stop()
 
     def waiting(self, subject: str, text: str) -> None:
-        """Show what `subject` is waiting for. An empty `text` clears the entry."""
+        """Show that `subject` is waiting for `text`, or remove the message if `text` is empty."""
         self._waiting[subject] = text
         if self._console.is_terminal:
             lines = [f"{name}: {each}" for name, each in self._waiting.items() if each]
@@ -170,6 +170,6 @@ class _RateColumn(ProgressColumn):
         self._unit = unit
 
     def render(self, task: Task) -> Text:
-        """Render the recent number of items per second."""
+        """Render the progress bar's current speed in items per second."""
         speed = task.finished_speed or task.speed
         return Text(f"{speed:,.0f} {self._unit}/s" if speed else "", style="magenta")

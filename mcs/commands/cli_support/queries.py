@@ -54,7 +54,7 @@ def check_event_filter(*, pod: str, since: str) -> None:
 
 
 def _find_command_name() -> str:
-    """Return the name of the running command, or of its group if it is a subcommand."""
+    """Return the name of the running top-level command, such as `nats` for `mcs nats add`."""
     context = click.get_current_context()
     while context.parent is not None and context.parent.parent is not None:
         context = context.parent

@@ -32,14 +32,15 @@ def load_workload(
     pods: int | None = None,
     seed: int = 0,
 ) -> SimulatedWorkload:
-    """Generate a synthetic workload from a model, or read a workload from trace files."""
+    """Generate a synthetic workload by name, or read a recorded workload from trace files."""
     from mcs.planning.estimate.alibaba_trace import read_trace
     from mcs.planning.estimate.synthetic import MODELS, WorkloadSize, generate_workload
 
     models = [name for name in names if name in MODELS]
     if models and len(names) > 1:
         raise click.UsageError(
-            f"{models[0]} is a model and cannot be combined with other workloads"
+            f"{models[0]} is a model and cannot be combined with other workloads: pass either one "
+            "synthetic workload model or trace files"
         )
     if models:
         if pods is not None and pods > _MAX_PODS:
@@ -53,9 +54,12 @@ def load_workload(
         return generate_workload(models[0], size, seed)
     paths = [Path(name) for name in names]
     for path in paths:
-        # Unlike `Path.is_file`, this does not raise an error if the name is too long.
+        # Unlike `Path.is_file`, `os.path.isfile` does not raise an error if the name is too long.
         if not os.path.isfile(path):  # noqa: PTH113
             raise click.UsageError(f"{path}: no such file or model (models: {', '.join(MODELS)})")
     if nodes is not None:
-        raise click.UsageError("--nodes applies only to models: a trace defines its own nodes")
+        raise click.UsageError(
+            "--nodes applies only to models of synthetic workloads: a trace file defines its own "
+            "nodes"
+        )
     return read_trace(paths, clusters=clusters, seed=seed, limit=pods)

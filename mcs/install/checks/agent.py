@@ -12,7 +12,8 @@ from mcs.install.checks.check import Check, Problem, format_command, format_kube
 from mcs.install.checks.cluster_facts import SERVICE_ACCOUNT, ClusterFacts
 from mcs.names import DEFAULT_DOMAIN
 
-# The agent's Lease expires after 15 s. The rest is a margin for a standby to take over.
+# A Lease counts as stale after this many seconds without renewal. It expires after 15 s, and the
+# other 5 s give a standby agent time to take over.
 STALE_LEASE_S: Final = 20.0
 WEBHOOK_OUTAGE_EFFECT: Final = "new elected pods run locally or are rejected"
 """The consequence of an unavailable webhook, for use in problem descriptions."""
@@ -31,7 +32,7 @@ def format_reinstall_command(facts: ClusterFacts, *, name: str = "", domain: str
 
 
 def format_namespaced_kubectl(facts: ClusterFacts, *words: str) -> str:
-    """Return a kubectl command for the namespace in which mcs is installed."""
+    """Return the start of a kubectl command that selects the cluster and the mcs namespace."""
     return format_kubectl(facts.kubectl_context, "--namespace", facts.namespace, *words)
 
 
@@ -43,7 +44,10 @@ def format_logs_command(facts: ClusterFacts) -> str:
 
 
 def _make_object_check(*kinds: str) -> Callable[[ClusterFacts], Iterator[Problem]]:
-    """Create a check for missing or modified objects whose kind ends with one of `kinds`."""
+    """Create a check that reports missing or modified Kubernetes objects of mcs.
+
+    The check covers each object whose `kind` ends with one of the strings in `kinds`.
+    """
 
     def find(facts: ClusterFacts) -> Iterator[Problem]:
         for difference in facts.differences:
@@ -189,7 +193,8 @@ CONTEXT_CHECK: Final = Check("context", "the API server can be checked", _check_
 INSTALLED_CHECK: Final = Check(
     "installed", "mcs is installed", _check_installed, (REACHABILITY_CHECK.name,)
 )
-# These tuples are prerequisites for `Check.after`. Each one extends the one before it.
+# Each of these tuples names the checks that must pass before another check runs, for use in
+# `Check.after`. Each tuple includes the previous tuple.
 NEEDS_INSTALLATION: Final = (REACHABILITY_CHECK.name, INSTALLED_CHECK.name)
 NEEDS_LEADER: Final = (*NEEDS_INSTALLATION, "agent-rights", "deployments", "lease")
 NEEDS_MEMBERSHIP: Final = (*NEEDS_LEADER, "joined")

@@ -18,7 +18,7 @@ CERTIFICATE_BACKDATING_S: Final = 3600.0
 
 
 class ApiServerFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """The data that was collected from an API server.
+    """The data that `mcs check` and `mcs install` collect from an API server.
 
     Attributes:
         context: The kubeconfig context of the cluster.

@@ -9,7 +9,7 @@ from typing import Generic, NamedTuple, TypeVar
 
 import msgspec
 
-# The type of the facts that a check examines.
+# The type of the collected data that a check examines, such as `ClusterFacts`.
 F_contra = TypeVar("F_contra", contravariant=True)
 
 
@@ -81,7 +81,7 @@ class CheckResult(msgspec.Struct, frozen=True, kw_only=True):
 def run_checks(
     checks: Sequence[Check[F_contra]], facts: F_contra, subject: str
 ) -> tuple[CheckResult, ...]:
-    """Run checks in order, and skip each check whose prerequisites did not pass."""
+    """Run checks in order, and skip any check that depends on a check that did not pass."""
     not_passed: set[str] = set()
     results = []
     for check in checks:
@@ -111,7 +111,7 @@ def format_kubectl(context: str, *words: str) -> str:
 
 
 def format_context_placeholder(cluster: str) -> str:
-    """Return a placeholder for the context of a cluster that is not in the kubeconfig.
+    """Return placeholder text to use in suggested commands when a cluster's context is unknown.
 
     A suggested command without `--context` would act on the current cluster, which is the wrong
     one.

@@ -20,7 +20,7 @@ SERVICE_ACCOUNT: Final = "ServiceAccount"
 
 
 class ObjectDifference(msgspec.Struct, frozen=True):
-    """An object that is missing or differs from the output of `mcs manifests agent`."""
+    """A Kubernetes object that is missing or differs from the output of `mcs manifests agent`."""
 
     kind: str
     name: str
@@ -86,7 +86,7 @@ class VirtualNodeFacts(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
-    """The data that was collected about one cluster.
+    """The data that `mcs check` collected about one cluster.
 
     Attributes:
         name: The cluster's name in the federation. It is empty if the cluster is not a member.
@@ -132,7 +132,10 @@ class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
 
     @property
     def member(self) -> ClusterMember | None:
-        """The cluster's membership record, or None if it is not a member or the log is unread."""
+        """The cluster's state as a federation member, or None if it is not a member.
+
+        The value is also None if the event log could not be read.
+        """
         member = self.state.membership.members.get(self.name) if self.state else None
         return member if member is not None and not member.removed else None
 
@@ -143,7 +146,7 @@ class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
 
     @property
     def is_source(self) -> bool:
-        """Whether the cluster has the source role, which is assumed if it has not joined."""
+        """Whether the cluster is a source. A cluster that has not joined counts as a source."""
         return self.member is None or SOURCE in self.member.roles
 
     @property
@@ -166,7 +169,7 @@ class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
         )
 
     def find_enabled_targets(self, namespace: str) -> dict[str, str]:
-        """Find the other targets that have enabled `namespace` for mcs.
+        """Find the targets, other than this cluster, in which `namespace` is enabled for mcs.
 
         Returns:
             The sources that each such target allows, in the format that `is_open_to` parses.
@@ -179,7 +182,10 @@ class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
         return {name: value for name, value in allowed.items() if value is not None}
 
     def get_allowed_sources(self, target: str, namespace: str) -> str | None:
-        """Return the sources that a target's namespace allows, or None if it is not enabled."""
+        """Return the source clusters whose pods a namespace in `target` accepts.
+
+        The result is None if the namespace is not enabled for mcs in that target.
+        """
         if self.state is None:
             return None
         return self.state.objects.get(target, NAMESPACES.name, namespace, namespace)

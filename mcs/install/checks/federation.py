@@ -22,7 +22,7 @@ from mcs.query.status.stuck_pods import find_stuck_items
 
 
 class LogFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """The data that was collected from the log.
+    """The data that `mcs check` collected from the event log.
 
     Attributes:
         state: The current state of the federation.

@@ -24,7 +24,7 @@ class StreamStorage(msgspec.Struct, frozen=True):
 
 
 class NatsFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """The data that was collected from nats-server.
+    """The data that `mcs check` collected from nats-server.
 
     Attributes:
         error: The reason why the connection failed, or an empty string.

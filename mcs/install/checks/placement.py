@@ -1,4 +1,4 @@
-"""Checks of the prerequisites for remote pods: namespaces, virtual nodes and Argo results."""
+"""Checks that pods can run remotely, which cover namespaces, virtual nodes and Argo Workflows."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def _format_label_command(facts: ClusterFacts, cluster: str, namespace: str, lab
 
 
 def _check_namespace_labels(facts: ClusterFacts) -> Iterator[Problem]:
-    """Report namespaces that are enabled for mcs only in the source, or only in a target."""
+    """Report namespaces that are enabled for mcs in a source but not in a target, or vice versa."""
     others = [name for name in facts.list_targets() if name != facts.name]
     if not facts.is_source or not others:
         return
@@ -57,7 +57,7 @@ def _check_namespace_labels(facts: ClusterFacts) -> Iterator[Problem]:
 
 
 def _check_allowed_sources(facts: ClusterFacts) -> Iterator[Problem]:
-    """Report enabled namespaces in which no target allows pods from this cluster."""
+    """Report namespaces that mcs is enabled for, but whose pods no target accepts."""
     if not facts.is_source:
         return
     for namespace in facts.list_enabled_namespaces():
@@ -110,7 +110,10 @@ def _check_kubelet_endpoints(facts: ClusterFacts) -> Iterator[Problem]:
 
 
 def _check_argo_results(facts: ClusterFacts) -> Iterator[Problem]:
-    """Report namespaces in which Argo steps from other clusters cannot report their results."""
+    """Report namespaces that lack the CRDs or RBAC that remote Argo Workflows steps need.
+
+    Without these objects, a step from another cluster cannot report its results.
+    """
     for namespace in sorted(facts.workflows):
         if facts.state is None or facts.get_allowed_sources(facts.name, namespace) is None:
             # The namespace is not enabled in this cluster, so no step is placed in it.

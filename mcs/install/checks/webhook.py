@@ -16,7 +16,8 @@ from mcs.install.checks.agent import (
 from mcs.install.checks.check import Check, Problem
 from mcs.install.checks.cluster_facts import ClusterFacts
 
-# The certificate is normally renewed before this point, so reaching it means that renewal failed.
+# The webhook certificate is normally renewed more than this many days before it expires, so less
+# remaining time means that renewal failed.
 _EXPIRY_WARNING_DAYS: Final = 7.0
 # These phrases in an API server's error suggest that a firewall drops its calls to the webhook.
 _TIMEOUT_PHRASES: Final = ("deadline exceeded", "timeout")

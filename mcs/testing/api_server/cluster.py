@@ -71,7 +71,7 @@ class MemoryCluster:
         for namespace in _INITIAL_NAMESPACES:
             self._registry.add(NAMESPACES, {"metadata": {"name": namespace}})
 
-    # -- faults -------------------------------------------------------------------------------
+    # The following methods let tests inspect the server and inject faults.
 
     @property
     def watches(self) -> int:
@@ -105,7 +105,7 @@ class MemoryCluster:
         return self._store.everything()
 
     def bookmark(self) -> None:
-        """Send a bookmark on every watch."""
+        """Send a BOOKMARK event with the current resourceVersion to every open watch."""
         for watcher in self._store.watchers:
             watcher.bookmark(self._store.revision)
 
@@ -123,7 +123,7 @@ class MemoryCluster:
         """Return the stored manifests of a kind, which the caller must not modify."""
         return [entry.manifest for _, entry in self._store.all(kind.path())]
 
-    # -- ports.Cluster -------------------------------------------------------------------------
+    # The following methods implement the `ports.Cluster` interface.
 
     async def version(self) -> str:
         """Return the simulated `gitVersion`."""
@@ -241,9 +241,12 @@ class MemoryCluster:
 
     async def exchange(self, request: HttpRequest) -> Exchange:
         """Raise `Unreachable`, because there are no containers to serve logs or run commands."""
-        raise Unreachable("no containers run here", where=f"{request.target} at memory:{self.name}")
+        raise Unreachable(
+            "the in-memory cluster runs no containers, so it cannot serve logs or exec",
+            where=f"{request.target} at memory:{self.name}",
+        )
 
-    # -- requests ------------------------------------------------------------------------------
+    # The following helpers are shared by the methods that handle API requests.
 
     @asynccontextmanager
     async def _serve(self, request: Request) -> AsyncIterator[None]:

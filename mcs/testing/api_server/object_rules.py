@@ -130,8 +130,8 @@ def prepare_update(kind: Kind[Any], old: Json, new: Json, subresource: str) -> J
             "try again",
         )
     if metadata.get("uid", old_metadata["uid"]) != old_metadata["uid"]:
-        # A real API server responds with 422 (immutable field), which the adapter translates to
-        # Conflict.
+        # A real API server rejects a changed uid with 422 (immutable field). The Kubernetes client
+        # of mcs translates that response to `Conflict`, so raise the same error.
         raise Conflict(
             str(invalid(kind, name, "metadata.uid: Invalid value: field is immutable")),
             code=422,
@@ -165,7 +165,7 @@ def prepare_update(kind: Kind[Any], old: Json, new: Json, subresource: str) -> J
 
 
 def _isolate_status(old: Json, new: Json, subresource: str) -> None:
-    """Keep the old status in a normal update, and the old spec in a status update."""
+    """Ignore status changes in a normal update, and spec changes in a status update."""
     kept = ("spec",) if subresource == "status" else ("status",)
     for part in kept:
         new.pop(part, None)
@@ -179,11 +179,10 @@ def _isolate_status(old: Json, new: Json, subresource: str) -> None:
 
 
 def _check_content(kind: Kind[Any], old: Json, new: Json) -> None:
-    """Raise `Invalid` if an update changes immutable content.
+    """Raise `Invalid` if an update changes an immutable field of an object.
 
     A Secret's type and a ResourceClaimTemplate's spec are always immutable. An object that is
-    marked
-    `immutable` must keep that flag and all of its data.
+    marked `immutable` must keep that flag and all of its data.
     """
     fields = ("immutable", "data", "binaryData") if old.get("immutable") else ()
     spec = ("spec",) if kind.name == "ResourceClaimTemplate" else ()

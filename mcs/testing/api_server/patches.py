@@ -49,10 +49,12 @@ def patched(document: Json, patch: Any, type: Patch) -> Json:
     change = _copy(patch)
     if type is Patch.JSON:
         if not isinstance(change, list):
-            raise Invalid("a JSON patch is a list of operations", code=400, reason="BadRequest")
+            raise Invalid(
+                "a JSON patch must be a list of operations", code=400, reason="BadRequest"
+            )
         return apply_json(copy, change)
     if not isinstance(change, dict):
-        raise Invalid("a merge patch is an object", code=400, reason="BadRequest")
+        raise Invalid("a merge patch must be a JSON object", code=400, reason="BadRequest")
     if type is Patch.MERGE:
         merged: Json = _merge(copy, change)
         return merged
@@ -152,7 +154,8 @@ def _merge_strategic(document: Any, patch: Json, path: str) -> Json:
             name = key.removeprefix(_DELETE_PRIMITIVES)
             result[name] = [item for item in result.get(name) or [] if item not in value]
         elif key.startswith(_SET_ORDER) or key == "$patch":
-            # Nothing in mcs depends on the order of list elements.
+            # Ignore patch directives such as `$setElementOrder`, because nothing in mcs depends on
+            # the order of list elements.
             continue
         elif value is None:
             result.pop(key, None)

@@ -54,7 +54,7 @@ def with_defaults(pod: Json) -> Json:
 
 
 def with_tolerations(pod: Json) -> Json:
-    """Return a pod with the tolerations that DefaultTolerationSeconds adds on every write."""
+    """Return a pod with the tolerations that the DefaultTolerationSeconds admission plugin adds."""
     tolerations = list(pod["spec"].get("tolerations") or ())
     for key in _NODE_FAILURE_TAINTS:
         if not any(

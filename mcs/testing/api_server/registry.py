@@ -32,7 +32,7 @@ Validator = Callable[[Request], None]
 
 
 class Registry:
-    """The layer that validates write requests and applies them to a `Store`."""
+    """The part of the in-memory API server that validates writes and applies them to a `Store`."""
 
     def __init__(self, store: Store, clock: Clock, random: Random) -> None:
         self.validators: list[Validator] = []
@@ -50,7 +50,7 @@ class Registry:
         return entry
 
     def validate(self, request: Request) -> None:
-        """Run all validators on a request, any of which may raise an error."""
+        """Run the validating admission hooks on a request. Any hook may raise an error."""
         for validator in self.validators:
             validator(request)
 

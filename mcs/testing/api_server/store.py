@@ -47,7 +47,10 @@ class _Record(msgspec.Struct, frozen=True):
 
 
 def _encode_previous(record: _Record) -> bytes:
-    """Encode the previous state of an object that stopped matching, at the record's revision."""
+    """Encode an object as it was before a change that made it stop matching a watch's selectors.
+
+    The encoded object has the resourceVersion of that change.
+    """
     assert record.before is not None
     return _with_revision(record.before.manifest, record.revision)[1]
 
@@ -88,7 +91,7 @@ class Watcher:
         return self._unread.popleft()
 
     def offer(self, record: _Record) -> None:
-        """Queue an event for a change record if the object matches or matched this watch."""
+        """Queue a watch event if the object matches the selectors before or after the change."""
         if record.resource != self._resource:
             return
         matched = record.before is not None and self._matches(record.before.manifest)
@@ -103,7 +106,7 @@ class Watcher:
             )
 
     def bookmark(self, revision: int) -> None:
-        """Send a bookmark."""
+        """Send a BOOKMARK event with the given resourceVersion to the watch's client."""
         mark = _Bookmark(metadata=Metadata(resource_version=str(revision)))
         self._put(Event(Change.BOOKMARK, msgspec.json.encode(mark)))
 
@@ -189,7 +192,7 @@ class Store:
         return watcher
 
     def compact(self) -> None:
-        """Drop the history, so that clients at an older revision must list again."""
+        """Drop the change history, so that watches from an older revision must list again."""
         self._history.clear()
         self._compacted = self.revision
 

@@ -52,7 +52,7 @@ def test_hidden_login_options_set_the_credentials(by_variable):
 
 
 @pytest.mark.live
-def test_a_user_with_a_password_is_admitted(tmp_path):
+def test_a_command_can_log_in_to_nats_with_a_user_name_and_password(tmp_path):
     conf = tmp_path / "nats.conf"
     conf.write_text(
         'authorization { user: ann, password: secret }\njetstream { store_dir: "./data" }\n'

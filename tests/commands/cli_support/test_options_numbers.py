@@ -33,7 +33,7 @@ def test_every_numeric_option_rejects_nan_infinity_and_huge_values(typed):
             option.process_value(click.Context(command), typed)
 
 
-def test_the_maximum_option_value_fits_in_the_log():
+def test_the_maximum_option_value_fits_in_a_64_bit_count_of_milliseconds():
     assert MAX_NUMBER * 1000 < 2**63
     assert Policy(lost_after_s=MAX_NUMBER).lost_after_s == MAX_NUMBER
 

@@ -21,7 +21,7 @@ def clock(monkeypatch):
     return now
 
 
-def test_short_work_prints_nothing(clock, capsys):
+def test_a_short_operation_prints_no_progress(clock, capsys):
     with ProgressDisplay("messages") as display:
         for done in range(10):
             clock[0] += 0.1
@@ -30,7 +30,7 @@ def test_short_work_prints_nothing(clock, capsys):
     assert capsys.readouterr() == ("", "")
 
 
-def test_long_work_prints_its_rate_every_five_seconds(clock, capsys):
+def test_a_long_operation_prints_its_rate_every_five_seconds(clock, capsys):
     with ProgressDisplay("messages") as display:
         for done in range(0, 30_000, 1000):
             display.show("OBSERVATIONS", done, 30_000)
@@ -44,7 +44,7 @@ def test_long_work_prints_its_rate_every_five_seconds(clock, capsys):
     ]
 
 
-def test_each_step_has_its_own_rate(clock, capsys):
+def test_the_progress_rate_is_measured_separately_for_each_step(clock, capsys):
     with ProgressDisplay("messages") as display:
         display.show("OBSERVATIONS", 0, 10)
         clock[0] += 4
@@ -60,7 +60,7 @@ def test_each_step_has_its_own_rate(clock, capsys):
     ]
 
 
-def test_a_terminal_shows_a_bar(monkeypatch):
+def test_a_terminal_shows_a_progress_bar(monkeypatch):
     screen = Terminal()
     monkeypatch.setattr(progress.sys, "stderr", screen)
     with ProgressDisplay("messages") as display:

@@ -56,7 +56,7 @@ def test_a_healthy_cluster_passes():
     assert problems(joined()) == {}
 
 
-def test_a_cluster_without_mcs_has_one_problem():
+def test_a_cluster_without_mcs_fails_only_the_installation_check():
     found = problems(World(), name="", configured_name="", webhook=None, lease_age_s=None)
 
     assert list(found) == ["installed"]
@@ -86,7 +86,7 @@ def test_a_cluster_whose_name_is_taken_is_advised_to_use_another_name():
     assert "--cluster ANOTHER-NAME" in found["joined"].remedy
 
 
-def test_another_cluster_that_uses_the_name_is_reported():
+def test_a_second_cluster_that_joins_under_the_same_name_is_reported():
     world = joined()
     world.state.membership.members["c1"].conflicting_uid = "u-9"
 
@@ -108,11 +108,11 @@ def test_a_lost_cluster_is_reported():
     assert remedy.endswith("its pods would run twice: mcs cluster remove c1")
 
 
-def test_an_agent_that_writes_older_events_is_reported():
+def test_an_agent_with_an_older_event_schema_is_reported():
     assert list(problems(joined(), schema=0)) == ["agent-version"]
 
 
-def test_unknown_capacity_is_reported():
+def test_a_cluster_whose_capacity_is_unknown_to_the_scheduler_is_reported():
     world = joined()
     world.observe("c1", subjects.CAPACITY, node(), number=99)
 

@@ -18,7 +18,7 @@ def test_a_check_without_a_problem_is_ok():
     assert result.level is CheckSeverity.OK
 
 
-def test_the_worst_problem_decides_the_level():
+def test_a_check_result_has_the_severity_of_its_worst_problem():
     both, mild = run_checks(
         [Check("a", "", found(UNTIDY, BROKEN)), Check("b", "", found(UNTIDY))], None, ""
     )

@@ -45,7 +45,7 @@ def test_a_rejected_pod_is_reported_with_the_api_servers_message():
     assert found["refused-pods"].text == "c2 rejected pod default/pod-u1 from c1: no quota"
 
 
-def test_a_pod_in_a_lost_cluster_is_shown_with_the_command_that_resolves_it():
+def test_a_pod_stuck_in_a_lost_cluster_is_reported_with_a_remedy():
     world = placed()
     world.delegates("c2", "c1", delegate("u1.1", node="n1", phase=Phase.RUNNING))
     for _ in range(60):

@@ -18,7 +18,7 @@ def test_a_server_without_authentication_is_a_warning():
     assert found.problems[0].remedy == "mcs nats init"
 
 
-def test_an_error_of_mcs_is_split_into_problem_and_remedy():
+def test_an_error_message_is_split_into_problem_and_remedy():
     (found,) = problems(unsuitable="nats-server at x is 2.9; mcs needs 2.12: upgrade it").values()
 
     assert found.check == "nats-version"

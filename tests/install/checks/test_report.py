@@ -17,7 +17,7 @@ def shown(*results):
     return [to_plain_text(line) for line in format_check_report(results)]
 
 
-def test_results_are_grouped_by_subject():
+def test_check_results_are_grouped_by_the_checked_component():
     assert shown(FINE, SOON) == [
         "NATS",
         "  ✓ it answers",
@@ -39,7 +39,7 @@ def test_a_long_list_of_problems_is_truncated_with_a_count():
     assert lines[-3:] == ["      and 2 more", "", "1 of 1 checks failed"]
 
 
-def test_the_last_line_summarizes_a_run_without_failures():
+def test_the_report_ends_with_a_summary_line_if_no_check_failed():
     assert shown(FINE)[-1] == "All 1 checks passed"
 
 

@@ -35,12 +35,12 @@ async def story(target):
     return [await target.list(kind) for kind in (NAMESPACES, LEASES)]
 
 
-async def test_the_same_calls_give_the_same_cluster():
+async def test_the_in_memory_api_server_is_deterministic():
     assert await story(cluster()) == await story(cluster())
     assert await story(cluster()) != await story(cluster("c2"))  # uids differ between clusters
 
 
-async def test_mutators_see_the_pod_as_admitted_and_change_it():
+async def test_mutating_hooks_receive_the_pod_with_defaults_and_can_patch_it():
     target, seen = cluster(), []
 
     async def mutate(manifest, namespace):
@@ -67,7 +67,7 @@ async def test_mutators_see_the_pod_as_admitted_and_change_it():
     assert len(seen) == 1
 
 
-async def test_a_mutator_can_reject_a_pod():
+async def test_a_mutating_hook_can_reject_a_pod():
     target = cluster()
 
     async def refuse(manifest, namespace):
@@ -80,7 +80,7 @@ async def test_a_mutator_can_reject_a_pod():
         await target.get(PODS, "a", namespace="default")
 
 
-async def test_validators_see_every_write():
+async def test_validating_hooks_receive_every_write():
     target, seen = cluster(), []
 
     def judge(request):
@@ -149,7 +149,7 @@ async def test_stopping_the_server_during_a_request_fails_the_request():
     assert (await target.get(PODS, "a", namespace="default")).metadata.uid
 
 
-async def test_watches_can_resume_only_within_the_history():
+async def test_a_watch_can_resume_only_from_a_revision_in_the_retained_history():
     target = cluster(history=3)
     since = (await target.list(LEASES)).resource_version
     for number in range(3):
@@ -162,7 +162,7 @@ async def test_watches_can_resume_only_within_the_history():
             pass
 
 
-async def test_an_ended_watch_delivers_pending_events_and_a_broken_one_loses_them():
+async def test_a_closed_watch_delivers_pending_events_but_a_broken_connection_loses_them():
     target = cluster()
     since = (await target.list(LEASES)).resource_version
     async with target.watch(LEASES, since=since) as ended:

@@ -1,1 +1,1 @@
-"""Collects the facts for `mcs.install.checks` from API servers and from the log."""
+"""Collects the data that `mcs check` examines, from API servers and from the event log."""

@@ -84,7 +84,7 @@ def _get_webhooks(registered: Json | None) -> list[Json]:
 
 
 def _get_expected_rules(wanted: Sequence[Json]) -> Json:
-    """Return the expected webhooks without `clientConfig`, which users may customize."""
+    """Return the expected webhook definitions, except for the customizable `clientConfig`."""
     (configuration,) = (each for each in wanted if each["kind"] == WEBHOOKS.name)
     hooks = [
         {key: value for key, value in each.items() if key != "clientConfig"}
@@ -150,7 +150,8 @@ async def find_election_problem(cluster: Cluster, namespace: str, keys: Keys) ->
     try:
         pod = await _dry_run_pod(cluster, namespace, {keys.elect: "", keys.clustername: NO_CLUSTER})
     except ClusterError as error:
-        # The error quotes the name of the failing webhook. Those of mcs end with the domain.
+        # The API server's error quotes the name of the failing webhook. The names of the mcs
+        # webhooks end with the annotation domain.
         return error.message if f'.{keys.domain}"' in error.message else ""
     if is_proxy(pod):
         return ""
@@ -160,7 +161,7 @@ async def find_election_problem(cluster: Cluster, namespace: str, keys: Keys) ->
 async def _dry_run_pod(
     cluster: Cluster, namespace: str, annotations: Mapping[str, str] | None = None
 ) -> Pod:
-    """Create a test pod as a dry run, and try each size until one is admitted.
+    """Create a test pod as a dry run, trying several resource requests until one is admitted.
 
     Raises:
         ClusterError: The request failed. If all sizes are rejected, this is the error for the last

@@ -33,7 +33,7 @@ DaysLeft = Callable[[bytes], float]
 async def read_cluster(
     cluster: Cluster, clock: Clock, days_left: DaysLeft, known: ClusterFacts
 ) -> ClusterFacts:
-    """Return a copy of `known` that is completed with data from the cluster's API server.
+    """Read a cluster's API server, and return a copy of `known` with the collected data added.
 
     This does not modify the cluster. An error from the API server is not raised, but stored in the
     `error` field of the result.
@@ -73,7 +73,8 @@ async def list_workflow_namespaces(cluster: Cluster) -> frozenset[str]:
     try:
         workflows = await cluster.list(WORKFLOWS)
     except ClusterError:
-        # Either Argo is not installed, or another check reports the problem with this cluster.
+        # Listing Workflows fails if Argo is not installed, or if the cluster has a problem that
+        # another check reports.
         return frozenset()
     return frozenset(workflow.metadata.namespace for workflow in workflows.items)
 
@@ -129,6 +130,7 @@ async def _read_placement(cluster: Cluster, known: ClusterFacts) -> dict[str, An
         read_virtual_nodes(cluster, Keys(known.domain or DEFAULT_DOMAIN)),
         installation.find_differences(cluster, build_result_objects([])),
     )
-    # Only missing objects count, because Argo Workflows installs its own version of the CRDs.
+    # Report missing Argo objects but not modified ones, because Argo Workflows installs its own
+    # version of the CRDs.
     lacking = tuple(f"{each.kind} {each.name}" for each in missing if each.missing)
     return {"virtual_nodes": nodes, "missing_argo_objects": lacking}

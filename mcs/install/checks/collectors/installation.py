@@ -26,7 +26,7 @@ _COMPARED_KINDS: Final = ("ServiceAccount", "Role", "Binding", "AdmissionPolicy"
 async def find_differences(
     cluster: Cluster, wanted: Sequence[Json]
 ) -> tuple[ObjectDifference, ...]:
-    """Return the objects in `wanted` that are missing from the cluster or were modified."""
+    """Compare the manifests in `wanted` with the cluster, and return missing or changed objects."""
     compared = [each for each in wanted if str(each["kind"]).endswith(_COMPARED_KINDS)]
     results = await asyncio.gather(*(_compare_object(cluster, each) for each in compared))
     return tuple(each for each in results if each is not None)

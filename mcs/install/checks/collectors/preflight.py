@@ -1,4 +1,4 @@
-"""Collects the facts for the preflight checks, and runs these checks."""
+"""Collects data from a cluster before installation, and runs the preflight checks on it."""
 
 from __future__ import annotations
 
@@ -24,7 +24,10 @@ class _AccessStatus(Camel, frozen=True, kw_only=True):
 
 
 class SelfSubjectAccessReview(Object, frozen=True, kw_only=True):
-    """A query for whether the caller has a permission. Every user may create one."""
+    """A Kubernetes request that checks whether the caller has an RBAC permission.
+
+    Every user may create this kind of object.
+    """
 
     status: _AccessStatus = _AccessStatus()
 

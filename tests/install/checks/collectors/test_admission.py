@@ -89,7 +89,9 @@ async def test_a_namespace_is_reported_only_if_it_would_reject_real_pods(judge, 
         (anything, False, "the webhook did not turn the pod into a proxy"),
     ],
 )
-async def test_only_failures_of_the_mcs_webhook_count_as_election_problems(judge, webhook, problem):
+async def test_only_failures_of_the_mcs_webhook_are_reported_for_an_elected_test_pod(
+    judge, webhook, problem
+):
     found = await find_election_problem(Namespace(judge, webhook=webhook), "n", Keys())
 
     assert re.fullmatch(re.escape(problem), found)
