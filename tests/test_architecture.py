@@ -179,7 +179,7 @@ def test_there_are_no_import_cycles(trees):
     assert find_cycle(imported) is None
 
 
-def test_a_cycle_between_two_folders_is_detected():
+def test_an_import_cycle_between_two_packages_is_detected():
     imported = {"p.a.one": {"p.b.one"}, "p.b.one": set(), "p.b.two": {"p.a.two"}, "p.a.two": set()}
 
     assert set(find_cycle(imported)) == {"p.a", "p.b"}
@@ -204,7 +204,7 @@ def test_the_core_uses_no_io_clock_or_randomness(trees):
     assert wrong == []
 
 
-def test_each_third_party_library_is_imported_only_by_its_packages(trees):
+def test_each_third_party_library_is_imported_only_by_the_packages_allowed_to_use_it(trees):
     wrong = [
         f"{name_of(path)} imports {module}"
         for path, tree in trees.items()
@@ -312,7 +312,7 @@ def test_docstrings_do_not_count_towards_the_size_limits():
     assert measure_sizes(source) == (3, [("f", 2)])
 
 
-def test_only_queries_fold_the_log_themselves(trees):
+def test_only_log_query_and_rehearsal_modules_import_the_functions_that_fold_the_log(trees):
     wrong = [
         f"{name_of(path)} imports {name}"
         for path, tree in trees.items()
@@ -365,7 +365,7 @@ def test_nothing_subclasses_state_or_replaces_its_private_methods():
         "monkeypatch.setattr(State, '_admit', admit)",
     ],
 )
-def test_an_extension_of_state_is_detected(source):
+def test_code_that_subclasses_state_or_replaces_its_private_methods_is_detected(source):
     assert find_state_extensions(source, {"_admit"}) == [1]
 
 
@@ -468,5 +468,5 @@ def test_tests_and_tools_wait_only_with_the_shared_helper():
         "for _ in range(9):\n  if ready(): return\n  await clock.sleep(1)",
     ],
 )
-def test_a_private_waiter_is_detected(source):
+def test_a_polling_helper_that_duplicates_the_shared_one_is_detected(source):
     assert find_waiters(source) == [1]

@@ -67,7 +67,7 @@ def served(tmp_path_factory):
     loop.close()
 
 
-def test_help_imports_nothing_heavy():
+def test_mcs_help_imports_no_slow_loading_library():
     code = (
         "import sys, mcs.cli\n"
         "try: mcs.cli.main(['--help'])\n"
@@ -231,7 +231,7 @@ def test_missing_streams_are_reported_with_the_command_that_creates_them(run, tm
 
 
 @pytest.mark.live
-def test_streams_apply_reports_created_correct_and_differing_streams(run, tmp_path):
+def test_mcs_streams_apply_reports_each_stream_as_created_correct_or_misconfigured(run, tmp_path):
     import asyncio
 
     async def ask():
@@ -300,7 +300,7 @@ def test_the_log_as_json_is_one_object_a_line(run, served):
 
 
 @pytest.mark.live
-def test_why_prints_the_requested_and_the_free_capacity(run, served):
+def test_mcs_why_prints_the_requested_and_the_free_capacity(run, served):
     code, text, _ = run("why", "--nats", served, "default/pod-u2")
 
     assert code == 0
@@ -308,7 +308,7 @@ def test_why_prints_the_requested_and_the_free_capacity(run, served):
 
 
 @pytest.mark.live
-def test_replay_shows_the_state_as_it_was(run, served):
+def test_mcs_replay_shows_the_state_at_a_past_position_of_the_log(run, served):
     _, before, _ = run("replay", "--nats", served, "--at", "obs:11", "--json")
     _, after, _ = run("replay", "--nats", served, "--at", "dec:3", "--json")
     _, now, _ = run("replay", "--nats", served, "--json")
@@ -354,7 +354,7 @@ def test_a_position_beyond_the_end_of_the_log_exits_with_5(run, served):
 
 
 @pytest.mark.live
-def test_why_explains_a_past_moment_with_its_events(run, served):
+def test_mcs_why_explains_a_past_verdict_and_lists_the_events_behind_it(run, served):
     code, text, _ = run("why", "--nats", served, "default/pod-u2", "--at", "obs:11", "--json")
 
     (found,) = json.loads(text)
@@ -369,7 +369,7 @@ def test_why_explains_a_past_moment_with_its_events(run, served):
 
 
 @pytest.mark.live
-def test_history_prints_a_pods_steps_and_stages(run, served):
+def test_mcs_history_prints_a_pods_timeline_and_the_duration_of_each_stage(run, served):
     code, text, _ = run("history", "--nats", served, "default/pod-u1")
     _, data, _ = run("history", "--nats", served, "default/pod-u1", "--at", "dec:3", "--json")
 

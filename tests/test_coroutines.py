@@ -23,7 +23,7 @@ async def test_the_system_clock_shows_virtual_time():
 
 @pytest.mark.virtual_time
 @pytest.mark.real_time
-async def test_the_mark_real_time_takes_precedence():
+async def test_a_test_marked_real_time_does_not_run_on_virtual_time():
     assert not isinstance(asyncio.get_running_loop(), VirtualLoop)
 
 

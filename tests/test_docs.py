@@ -139,14 +139,14 @@ def test_the_event_catalogue_lists_every_field_of_a_frame(title, frame):
     assert documented(sections("events.md")[title]) == fields(frame)
 
 
-def test_the_catalogue_has_every_reason_of_a_decision():
+def test_the_event_catalogue_lists_every_reason_that_a_decision_can_have():
     text = (DOCS / "events.md").read_text()
 
     assert [each for enum in (Exclusion, Cause) for each in enum if f"`{each}`" not in text] == []
 
 
 @pytest.mark.parametrize("event", get_args(Decision), ids=lambda event: event.__name__)
-def test_a_decisions_subject_is_the_one_in_the_catalogue(event):
+def test_the_event_catalogue_gives_the_correct_nats_subject_for_each_decision(event):
     named = {"source": "<source>", "target": "<target>"}
     required = {
         field.name: {}
@@ -167,7 +167,7 @@ def test_a_decisions_subject_is_the_one_in_the_catalogue(event):
     assert text.strip().startswith(f"On `{get_decision_subject(sample)}`")
 
 
-def test_the_catalogue_names_no_tag_that_does_not_exist():
+def test_the_documentation_names_only_event_types_that_exist():
     tags = {event.__struct_config__.tag for event in EVENTS}
     families = {tag.split(".")[0] for tag in tags}
     wrong = [
@@ -286,7 +286,7 @@ def test_every_invariant_is_listed_with_tests_that_exist():
     assert all(found.values())
 
 
-def test_every_test_named_after_an_invariant_is_listed_below_it():
+def test_every_test_named_after_an_invariant_is_listed_in_the_docs_of_that_invariant():
     found = invariants()
     wrong = [
         test
@@ -319,7 +319,7 @@ def test_every_promise_of_the_readme_has_tests_in_the_end_to_end_tier():
     assert tests - {line.partition("[")[0] for line in done.stdout.splitlines()} == set()
 
 
-def test_the_map_of_layers_names_every_package_and_is_on_the_architecture_page():
+def test_the_documented_list_of_layers_names_every_package():
     layers = inspect.getdoc(mcs).partition("    names")[2]
     layers = textwrap.dedent("    names" + layers)
     left = {name for line in layers.splitlines() for name in re.findall(r"\w+", line[:28])}
@@ -329,7 +329,7 @@ def test_the_map_of_layers_names_every_package_and_is_on_the_architecture_page()
     assert layers.strip() in (DOCS / "architecture.md").read_text()
 
 
-def test_every_decision_has_the_templates_form_and_a_row_in_the_index():
+def test_every_design_decision_follows_the_template_and_is_listed_in_the_index():
     rows = table((DOCS / "decisions" / "README.md").read_text())
     pages = sorted(path for path in (DOCS / "decisions").glob("[0-9]*.md"))
     shape = HEADING.findall(pages[0].read_text())[1:]
@@ -440,7 +440,7 @@ def test_every_setting_is_documented_with_its_default(struct):
     assert wrong == []
 
 
-def test_every_key_that_mcs_uses_is_documented():
+def test_every_annotation_and_label_key_that_mcs_uses_is_documented():
     keys = Keys()
     known = {
         getattr(keys, name) for name, value in vars(Keys).items() if isinstance(value, property)
@@ -474,7 +474,7 @@ def test_the_documented_debug_command_matches_the_agents_manifests():
     assert f"/pods/{{}}:{METRICS_PORT}/proxy/debug/placements\n" in section
 
 
-def test_every_check_is_documented():
+def test_every_check_that_mcs_check_runs_is_documented():
     rows = table(sections("operating.md", level=2)["Check an installation"])
 
     assert [[code(name), title] for name, title in rows] == [[c.name, c.title] for c in ALL_CHECKS]

@@ -63,7 +63,7 @@ async def test_queries_report_through_callbacks_and_print_nothing(capfd):
 
 
 @pytest.mark.parametrize("folder", [WHOLE, EXPORTS / "5ecdc32/trimmed"], ids=["whole", "trimmed"])
-async def test_fold_calls_a_listener_for_each_decision_of_the_period(folder):
+async def test_fold_calls_a_listener_for_each_decision_in_the_requested_range(folder):
     class Sequences(Listener):
         def __init__(self):
             self.decisions = []

@@ -19,7 +19,7 @@ def test_dns_labels_of_at_most_59_characters_are_valid_cluster_names(name):
 
 
 @pytest.mark.parametrize("name", ["", "_clock", "C1", "a.b", "-a", "a-", "a" * 60, "a\n", "é"])
-def test_other_text_is_not_a_valid_cluster_name(name):
+def test_invalid_cluster_names_are_rejected(name):
     with pytest.raises(BadName, match="is not a valid cluster name"):
         parse_cluster_name(name)
 
@@ -29,7 +29,7 @@ def test_a_placement_id_splits_into_its_uid_and_attempt():
 
 
 @pytest.mark.parametrize("text", ["", "u", "u.", ".1", "u.x", "u.-1", "u.²"])
-def test_other_text_is_not_a_placement_id(text):
+def test_malformed_placement_ids_are_rejected(text):
     with pytest.raises(BadName):
         split_placement(text)
 
@@ -38,7 +38,7 @@ def test_a_delegates_name_contains_its_source():
     assert format_delegate_name("c1", PodKey("default", "step-1")) == "c1-default-step-1"
 
 
-def test_long_and_distinct_names_end_in_a_hash_and_stay_within_the_limit():
+def test_long_or_salted_delegate_names_are_unique_and_at_most_253_characters():
     long = [format_delegate_name("c1", PodKey("default", "x" * 250 + end)) for end in ("a", "b")]
     salted = [
         format_delegate_name("c1", PodKey("default", "web-0"), salt=uid) for uid in ("u1", "u2")

@@ -5,12 +5,12 @@ from mcs.planning.estimate.synthetic import LOAD, MODELS
 from tests.quality import EXAMPLE, PAGE, render_page
 
 
-def test_the_examples_show_real_output():
+def test_the_examples_on_the_quality_page_show_real_output():
     assert EXAMPLE.search(PAGE.read_text())
     assert render_page() == PAGE.read_text()
 
 
-def test_every_model_is_on_the_page_with_its_description():
+def test_every_workload_model_is_described_on_the_quality_page():
     text = PAGE.read_text()
 
     assert [
@@ -19,7 +19,7 @@ def test_every_model_is_on_the_page_with_its_description():
     assert f"is {LOAD:.0%}".replace("%", " %") in text
 
 
-def test_the_columns_of_a_trace_are_on_the_page():
+def test_the_quality_page_lists_the_columns_of_a_workload_trace():
     text = PAGE.read_text()
 
     assert ",".join(NODE_COLUMNS) in text

@@ -39,13 +39,13 @@ def test_quantities_are_parsed_to_exact_integers(resource, text, amount):
 
 
 @pytest.mark.parametrize("text", ["", "x", "1x", "1 Gi", "Gi", "1KI", "1e", "--1", "1e99999", "."])
-def test_other_text_is_not_a_quantity(text):
+def test_malformed_quantities_are_rejected(text):
     with pytest.raises(BadQuantity):
         parse("memory", text)
 
 
 @given(st.integers(0, 10**15), st.sampled_from(("cpu", "memory", "nvidia.com/gpu")))
-def test_a_rendered_amount_parses_to_itself(amount, resource):
+def test_formatting_and_parsing_a_resource_amount_gives_the_same_amount(amount, resource):
     assert parse(resource, render(resource, amount)) == amount
 
 

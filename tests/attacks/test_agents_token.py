@@ -50,7 +50,7 @@ async def test_the_token_creates_only_delegates_and_only_in_opted_in_namespaces(
     assert (await thief.create(dry, labelled("x", namespace)))["metadata"]["name"] == "x"
 
 
-async def test_the_token_cannot_create_pods_in_the_mcs_namespace_even_if_it_is_labelled(
+async def test_an_agents_token_cannot_create_pods_in_the_mcs_namespace_even_if_it_is_opted_in(
     federation, thief
 ):
     home = "/api/v1/namespaces/mcs-system"
@@ -73,7 +73,9 @@ async def test_the_token_cannot_create_pods_in_the_mcs_namespace_even_if_it_is_l
         )
 
 
-async def test_the_token_cannot_modify_foreign_pods(federation, thief, closed, namespace):
+async def test_an_agents_token_cannot_modify_pods_that_mcs_does_not_manage(
+    federation, thief, closed, namespace
+):
     plane = federation.planes["c1"]
     await plane.apply([plain("victim", namespace)])
     await plane.api.wait_pod("victim", "Running", namespace=namespace)
@@ -88,7 +90,9 @@ async def test_the_token_cannot_modify_foreign_pods(federation, thief, closed, n
     await refused(thief.create(f"{path(closed, 'victim')}/eviction", eviction))
 
 
-async def test_the_token_cannot_bind_foreign_pods(federation, thief, closed, namespace):
+async def test_an_agents_token_cannot_bind_pods_that_mcs_does_not_manage(
+    federation, thief, closed, namespace
+):
     plane, name = federation.planes["c1"], f"waiting-{next(_numbers)}"
     await plane.apply([plain(name, closed, nodeSelector={"no": "node"})])
     place = f"{path(closed, name)}/binding"
@@ -98,7 +102,7 @@ async def test_the_token_cannot_bind_foreign_pods(federation, thief, closed, nam
     assert "nodeName" not in (await plane.api.get(path(closed, name)))["spec"]
 
 
-async def test_the_token_cannot_modify_real_nodes(federation, thief):
+async def test_an_agents_token_cannot_modify_real_nodes(federation, thief):
     node, virtual = "/api/v1/nodes/node-0", "/api/v1/nodes/mcs-c2"
     await refused(thief.merge(node, {"spec": {"unschedulable": True}}))
     await refused(thief.merge(node, {"metadata": {"labels": VIRTUAL}}))
@@ -117,7 +121,7 @@ async def test_the_token_cannot_modify_real_nodes(federation, thief):
     await refused(thief.merge(f"{virtual}/status", {"status": {"allocatable": {"pods": "9"}}}))
 
 
-async def test_the_token_cannot_read_foreign_secrets(thief, closed):
+async def test_an_agents_token_cannot_read_secrets_outside_opted_in_namespaces(thief, closed):
     for where in (closed, "kube-system", "mcs-system"):
         await refused(thief.get(f"/api/v1/namespaces/{where}/secrets"))
     await refused(thief.get("/api/v1/secrets"))
@@ -142,7 +146,7 @@ async def test_the_token_cannot_change_admission_or_rbac(thief, closed, namespac
     )
 
 
-async def test_the_token_binds_its_role_only_to_itself_and_only_in_opted_in_namespaces(
+async def test_an_agents_token_binds_the_copies_role_only_to_the_agent_in_opted_in_namespaces(
     thief, closed, namespace
 ):
     def bound(user, role="mcs-copies"):
@@ -161,7 +165,9 @@ async def test_the_token_binds_its_role_only_to_itself_and_only_in_opted_in_name
     assert await thief.create(f"{here}?dryRun=All", bound(me))
 
 
-async def test_the_token_creates_only_not_elected_events_in_other_namespaces(thief, closed):
+async def test_outside_opted_in_namespaces_an_agents_token_creates_only_notelected_events(
+    thief, closed
+):
     def event(reason):
         about = {"kind": "Pod", "namespace": closed, "name": "victim"}
         return {"metadata": {"generateName": "x"}, "involvedObject": about, "reason": reason}
@@ -171,7 +177,7 @@ async def test_the_token_creates_only_not_elected_events_in_other_namespaces(thi
     assert await thief.create(place, event("NotElected"))
 
 
-async def test_the_token_cannot_redirect_a_service_through_foreign_endpoint_slices(
+async def test_an_agents_token_cannot_modify_the_endpoint_slices_of_other_controllers(
     federation, thief, closed, namespace
 ):
     def piece(name, manager):

@@ -73,7 +73,7 @@ async def test_schedulers_and_agents_continue_after_a_foreign_decision_i8(data):
     ]
 
 
-async def test_a_scheduler_takes_over_a_log_that_ends_in_a_foreign_decision():
+async def test_a_scheduler_takes_over_a_log_that_ends_in_a_forged_decision():
     broker = MemoryBroker(SystemClock())
     agents = Agents(broker)
     agents.join("c1", node(), proxies=[proxy("u1")])
@@ -111,7 +111,7 @@ def forged(log, subject, *events, follows=None):
     return LogPosition(sequence=log.broker.store([(subject, data)]), digest=digest(subject, data))
 
 
-async def test_a_foreign_placement_creates_nothing():
+async def test_a_target_ignores_a_forged_placement():
     log = Log()
     log.decide(placed(), target="c2", source="c1")
     forged(log, "mcs.dec.c2.c1", placed(2))
@@ -124,7 +124,7 @@ async def test_a_foreign_placement_creates_nothing():
 
 
 @pytest.mark.parametrize("earlier", [True, False])
-async def test_a_forked_chain_keeps_the_placement_that_later_decisions_build_on(earlier):
+async def test_if_the_digest_chain_forks_the_placement_that_later_decisions_follow_is_kept(earlier):
     log = Log()
     if earlier:
         forged(log, "mcs.dec.c2.c1", placed(2), follows=LogPosition())

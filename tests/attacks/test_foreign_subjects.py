@@ -24,9 +24,7 @@ async def ends(log):
 
 
 @pytest.mark.parametrize("subject", FORGED)
-async def test_a_response_to_a_chosen_reply_subject_stays_in_the_requesters_account(
-    tmp_path, subject
-):
+async def test_a_member_cannot_write_to_the_log_by_choosing_a_nats_reply_subject(tmp_path, subject):
     """JetStream responds on any reply subject, and a stream would store that response."""
     async with running_server(tmp_path) as federation:
         scheduler = await federation.connect(SCHEDULER)
@@ -50,7 +48,7 @@ async def test_a_response_to_a_chosen_reply_subject_stays_in_the_requesters_acco
         assert await ends(scheduler) == [before[0] + 1, before[1]]
 
 
-async def test_a_consumer_cannot_deliver_to_a_subject_that_a_member_chose(tmp_path):
+async def test_a_member_cannot_write_to_the_log_by_choosing_a_consumers_delivery_subject(tmp_path):
     """A consumer may name a delivery subject in the log's account.
 
     The server delivers only if a client subscribes to exactly that subject. Schedulers subscribe
@@ -108,7 +106,9 @@ async def test_a_consumer_cannot_deliver_to_a_subject_that_a_member_chose(tmp_pa
         {"filter_subject": "mcs.obs.*.cluster", "filter_subjects": ["mcs.obs.cluster2.proxy"]},
     ],
 )
-async def test_a_consumer_reads_only_the_filter_in_its_request_subject(tmp_path, forged):
+async def test_a_nats_consumer_cannot_use_another_filter_than_its_create_request_names(
+    tmp_path, forged
+):
     async with running_server(tmp_path) as federation:
         attacker = await federation.attack(CLUSTERS[0])
         request = {"stream_name": "OBSERVATIONS", "config": {"name": "mcs-x", **forged}}
@@ -139,7 +139,7 @@ async def test_a_cluster_cannot_use_the_consumer_of_an_auditor(tmp_path):
         assert await attacker.ask("$JS.API.CONSUMER.DELETE.OBSERVATIONS.debug") is None
 
 
-async def test_a_message_trace_is_not_stored_in_any_stream(tmp_path):
+async def test_a_nats_message_trace_is_not_stored_in_any_stream(tmp_path):
     """The trace header names a subject to which the server reports the message's route."""
     async with running_server(tmp_path) as federation:
         scheduler = await federation.connect(SCHEDULER)

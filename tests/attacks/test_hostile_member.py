@@ -82,7 +82,7 @@ def test_reports_about_an_undecided_placement_are_ignored_i8(lie):
     world.replay()
 
 
-def test_delegates_without_a_placement_use_their_own_clusters_capacity():
+def test_delegates_without_a_placement_use_capacity_in_the_cluster_that_reports_them():
     """A released proxy is removed from the state, but its delegate may keep running."""
     world = federation()
     world.delegates("c2", "c1", delegate("old.1", node="n1", requests={"cpu": 900}))
@@ -170,7 +170,7 @@ def test_a_cluster_cannot_impersonate_another_by_joining_again_i9():
     assert isinstance(world.cycle()[0], PodPlaced)
 
 
-def test_events_about_a_foreign_placement_have_no_effect():
+def test_kubernetes_events_reported_for_another_clusters_placement_are_ignored():
     world = federation()
     world.cycle()
     before = world.state.ledger.digest()

@@ -53,7 +53,7 @@ async def test_a_member_without_read_permission_logs_a_warning(tmp_path, caplog)
     assert "has no responders" in warnings[0].getMessage()
 
 
-async def test_headers_that_look_like_a_status_deceive_no_reader(tmp_path):
+async def test_message_headers_that_imitate_a_nats_status_do_not_hide_the_message(tmp_path):
     """Each cluster reads the last report about its delegates, whichever member wrote it."""
     async with running_server(tmp_path) as federation:
         attacker = await federation.attack(CLUSTERS[1])

@@ -133,15 +133,15 @@ def test_calls_of_python_and_c_functions_are_counted_exactly():
     assert calls(twice) == calls(twice)
 
 
-def test_an_event_is_folded_in_few_calls():
+def test_folding_an_event_takes_fewer_than_30_function_calls():
     assert per_event(nodes=50) < 30
 
 
-def test_folding_costs_no_more_calls_in_a_cluster_with_ten_times_the_nodes():
+def test_function_calls_per_folded_event_do_not_grow_with_the_number_of_nodes():
     assert per_event(nodes=500) < SAME * per_event(nodes=50)
 
 
-def test_a_pod_of_a_full_resync_is_folded_in_few_calls():
+def test_folding_a_pod_of_a_full_resync_takes_fewer_than_30_function_calls():
     _, feed, fold = federation(1, 50)
     pods = [build_pod_observed(number, make_node_name(number % 50)) for number in range(1000)]
     feed.resync("c0001", subjects.CAPACITY, [*(build_node_observed(n) for n in range(50)), *pods])
@@ -149,7 +149,7 @@ def test_a_pod_of_a_full_resync_is_folded_in_few_calls():
     assert calls(fold) / 1050 < 30
 
 
-def test_a_pod_in_a_columnar_event_is_folded_in_fewer_calls_than_a_single_pod():
+def test_folding_pods_in_columns_takes_fewer_function_calls_than_one_event_per_pod():
     pods = [build_pod_observed(number, make_node_name(number % 50)) for number in range(1000)]
     counts = []
     for events in ([*to_columnar_events(iter(pods))], pods, [*to_columnar_events(iter(pods))]):
@@ -162,26 +162,26 @@ def test_a_pod_in_a_columnar_event_is_folded_in_fewer_calls_than_a_single_pod():
     assert in_columns < one_by_one
 
 
-def test_a_pod_is_placed_in_few_calls():
+def test_placing_a_pod_takes_fewer_than_400_function_calls():
     assert per_placement(clusters=10, nodes=5) < 400
 
 
-def test_a_placement_costs_no_more_calls_with_ten_times_the_nodes():
+def test_function_calls_per_placement_barely_grow_with_the_number_of_nodes():
     assert per_placement(clusters=10, nodes=500) < NEARLY * per_placement(clusters=10, nodes=50)
 
 
-def test_a_placement_costs_no_more_calls_with_ten_times_the_clusters():
+def test_function_calls_per_placement_barely_grow_with_the_number_of_clusters():
     assert per_placement(clusters=100, nodes=50) < NEARLY * per_placement(clusters=10, nodes=50)
 
 
 @pytest.mark.parametrize("score", ["most-replicas", "cheapest"])
-def test_cluster_rules_add_few_calls_to_a_placement(score):
+def test_cluster_rules_add_fewer_than_10_function_calls_to_a_placement(score):
     with_rules = per_placement(clusters=10, nodes=50, kind="rules", score=score)
 
     assert with_rules < per_placement(clusters=10, nodes=50) + 10
 
 
-def test_an_idle_cycle_costs_no_more_calls_with_ten_times_the_waiting_pods():
+def test_function_calls_per_idle_cycle_do_not_grow_with_the_number_of_waiting_pods():
     assert per_idle_cycle(1000) < SAME * per_idle_cycle(100)
 
 
@@ -202,5 +202,5 @@ def per_preference(nodes, pods=20):
     return calls(core.settle) / pods
 
 
-def test_a_host_preference_costs_about_one_call_per_node():
+def test_a_host_preference_costs_about_one_function_call_per_node():
     assert per_preference(nodes=500) - per_preference(nodes=50) < 1.1 * 10 * (500 - 50)

@@ -79,12 +79,12 @@ def test_a_performance_target_is_met_missed_or_not_measured():
 
 
 @pytest.mark.usefixtures("folder")
-def test_a_short_run_has_no_verdict():
+def test_a_short_benchmark_run_is_not_judged_against_the_performance_targets():
     save(short=True)
 
     assert set(verdicts().values()) == {"not judged: a short run", "not measured"}
 
 
 @pytest.mark.usefixtures("folder")
-def test_a_benchmark_that_did_not_run_is_not_measured():
+def test_a_benchmark_that_did_not_run_is_shown_as_not_measured():
     assert "Not measured yet." in block("machine: fold")

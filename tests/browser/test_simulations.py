@@ -97,7 +97,7 @@ async def test_a_page_of_another_origin_cannot_call_the_api(address):
         assert (await refused.value).status == 403
 
 
-async def test_the_page_shows_that_the_server_is_busy(address):
+async def test_the_web_ui_shows_a_notice_while_its_server_is_busy(address):
     busy_text = "mcs ui is busy with 4 requests"
 
     async def refuse(route):

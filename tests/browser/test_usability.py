@@ -141,7 +141,7 @@ async def test_the_reduced_motion_preference_disables_transitions(address):
             assert (await page.evaluate(moving) > 0) is some
 
 
-async def test_pod_details_show_a_verdicts_events_and_a_copyable_logs_command(address):
+async def test_pod_details_show_the_events_behind_a_verdict_and_a_copyable_kubectl_command(address):
     link = f"{address}/#at=2023-11-14T22:13:50Z&pod=c1/default/pod-u1"
     async with shown(link, permissions=["clipboard-read", "clipboard-write"]) as page:
         story = page.get_by_role("complementary", name="Pod")

@@ -11,12 +11,12 @@ PARTS = (
 )
 
 
-def test_the_same_seed_gives_the_same_plan():
+def test_the_same_seed_gives_the_same_chaos_plan():
     assert str(draw("7", PARTS, 60.0)) == str(draw("7", PARTS, 60.0))
     assert str(draw("7", PARTS, 60.0)) != str(draw("8", PARTS, 60.0))
 
 
-def test_a_long_plan_hits_every_kind_of_process_and_link():
+def test_a_long_chaos_plan_has_faults_for_every_kind_of_process_and_for_network_links():
     faults = draw("1", PARTS, 600.0).faults
 
     hit = {(kind_of(fault.part), fault.how) for fault in faults}
@@ -38,7 +38,7 @@ def test_every_link_is_partitioned_in_turn_for_seconds_or_minutes():
         assert earlier.at_s + earlier.for_s <= fault.at_s
 
 
-def test_no_process_is_hit_while_it_is_down():
+def test_a_chaos_plan_injects_no_fault_into_a_process_that_is_already_down():
     faults = draw("1", PARTS, 600.0).faults
 
     for index, fault in enumerate(faults):
@@ -50,7 +50,7 @@ def test_no_process_is_hit_while_it_is_down():
                 assert earlier.at_s + earlier.for_s < fault.at_s
 
 
-def test_a_long_plan_has_pods_of_every_kind():
+def test_a_long_chaos_plan_has_pods_of_every_kind():
     planned_pods = draw("1", PARTS, 120.0).planned_pods
 
     kinds = {"short", "failing", "long", "deleted early", "slow to stop", "impossible"}

@@ -43,7 +43,7 @@ def frame(cluster, *, number=0, uid="p", epoch=7, on=""):
     return f"mcs.obs.{on or cluster}.capacity", codec.encode(made)
 
 
-def test_a_lost_or_changed_acknowledged_message_is_found():
+def test_an_acknowledged_message_that_was_lost_or_changed_is_detected():
     listener = heard(s1=("mcs.obs.c1.capacity", b"one"))
 
     assert checked(listener, message(1, "mcs.obs.c1.capacity", b"one")) == 1
@@ -53,7 +53,7 @@ def test_a_lost_or_changed_acknowledged_message_is_found():
         checked(listener, message(1, "mcs.obs.c1.capacity", b"other"))
 
 
-def test_a_check_without_any_acknowledgement_fails():
+def test_the_message_loss_check_fails_if_no_acknowledgement_was_recorded():
     with pytest.raises(AssertionError, match="I6: no acknowledgement was heard"):
         checked(heard(), {})
 
@@ -66,7 +66,7 @@ def test_only_identical_frames_may_be_stored_twice():
         check_writers(once | message(2, *frame("c1", uid="q")), set())
 
 
-def test_a_frame_on_another_clusters_subject_is_found():
+def test_a_frame_on_another_clusters_subject_is_detected():
     foreign = frame("c1", on="c2")
 
     with pytest.raises(AssertionError, match=r"I9: mcs.obs.c2.capacity 1 is a stranger's"):
@@ -74,7 +74,7 @@ def test_a_frame_on_another_clusters_subject_is_found():
     assert check_writers(message(1, *foreign), {digest_of(*foreign)}) == 0
 
 
-def test_a_pod_that_waits_for_an_outdated_reason_is_found():
+def test_a_pod_that_waits_for_an_outdated_reason_is_detected():
     world = World()
     world.join("c1", node(cpu=100))
     world.proxies("c1", proxy("u1", cpu=200))
@@ -86,7 +86,7 @@ def test_a_pod_that_waits_for_an_outdated_reason_is_found():
         check_waiting(world.state, {"u1"})
 
 
-async def test_an_acknowledgement_may_be_received_before_its_message():
+async def test_the_ack_recorder_accepts_an_acknowledgement_that_arrives_before_its_message():
     listener = AckRecorder("nats://nowhere")
     message = SimpleNamespace(subject="mcs.obs.c1.capacity", data=b"", reply="_INBOX.1", headers={})
     answer = SimpleNamespace(subject="_INBOX.1", data=b'{"stream": "OBSERVATIONS", "seq": 1}')

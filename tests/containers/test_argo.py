@@ -117,7 +117,7 @@ def check_outputs(ended):
     assert "'41'" in yaml.safe_dump(ended["status"]["nodes"])
 
 
-async def test_a_step_keeps_its_outputs_until_an_agent_is_back(federation):
+async def test_the_outputs_of_an_argo_step_survive_an_outage_of_the_agent(federation):
     script = "sleep 10; echo 41 > /tmp/number"
     workflow = example("without-agent", container=shell(script))
     agent, plane = federation.federation.agents["away"], federation.federation.planes["away"]

@@ -174,7 +174,7 @@ def test_a_kubectl_command_has_the_same_result_for_a_remote_pod(clusters, tmp_pa
     assert elected == plain
 
 
-def test_the_logs_of_all_containers_are_the_same(clusters):
+def test_kubectl_logs_for_all_containers_prints_the_same_for_remote_and_plain_pods(clusters):
     """kubectl reads the containers' logs in an arbitrary order."""
     command = ["logs", "talk", "--all-containers", "--prefix"]
     plain, elected = [kubectl.run(command) for kubectl in clusters]
@@ -182,7 +182,7 @@ def test_the_logs_of_all_containers_are_the_same(clusters):
     assert sorted(elected[1].splitlines()) == sorted(plain[1].splitlines())
 
 
-def test_a_terminal_has_the_size_of_the_window(clusters):
+def test_kubectl_exec_passes_the_terminal_size_to_a_remote_pod(clusters):
     found = []
     for kubectl in clusters:
         ours, theirs = os.openpty()
@@ -203,7 +203,7 @@ def test_a_terminal_has_the_size_of_the_window(clusters):
     assert found == [[b"33", b"77"]] * 2
 
 
-def test_ports_are_forwarded(clusters):
+def test_kubectl_port_forward_reaches_a_remote_pod(clusters):
     for kubectl in clusters:
         lease = reserve_port()
         command = [*kubectl.command, "port-forward", "talk", f"{lease.port}:80"]
@@ -230,7 +230,7 @@ def test_a_missing_role_gives_an_error_that_explains_how_to_grant_it(federation,
     assert clusters[1].run(["exec", "talk", "-c", "main", "--", "true"])[0] == 0
 
 
-def test_each_connection_is_in_the_log(federation, clusters):
+def test_kubectl_exec_into_a_remote_pod_is_recorded_in_the_event_log(federation, clusters):
     clusters[1].run(["exec", "talk", "-c", "main", "--", "true"])
 
     events = asyncio.run(federation.events("--pod", f"{NAMESPACE}/talk"))

@@ -15,7 +15,7 @@ PARSERS["python"] = ast.parse
 
 
 @pytest.mark.parametrize("tool", PAGES)
-def test_a_recipe_is_in_the_table_and_shows_where_the_annotation_goes(tool):
+def test_each_recipe_is_listed_in_the_index_and_shows_the_elect_annotation(tool):
     page = f"recipes/{tool}"
     examples = [text for language in PARSERS for text in blocks(page, language)]
     examples += [word for words in commands(page) for word in words]

@@ -70,7 +70,7 @@ def test_warnings_about_a_pod_are_shown_where_it_was_created(federation, runs, t
 
 
 @IN_BOTH_TIERS
-def test_kubectl_get_prints_the_same_columns(federation, runs, tier):
+def test_kubectl_get_prints_the_same_columns_for_a_proxy_and_a_plain_pod(federation, runs, tier):
     """A crash-looping pod alternates between two states, so each row is awaited separately."""
     differing = placed(runs)
 
@@ -103,7 +103,7 @@ async def test_kubectl_wait_has_the_same_result_for_a_remote_pod(federation, run
 
 
 @pytest.mark.needs("coredns")
-async def test_processes_that_find_each_other_by_a_service_compute_their_sum(federation):
+async def test_remote_pods_of_a_job_reach_each_other_through_a_service(federation):
     """The Service is created in the Job's source cluster, after the Job's pods."""
     source, target = federation.planes["source"], federation.planes["target"]
     dns = cluster_dns(target)

@@ -141,7 +141,7 @@ async def test_lists_are_filtered_by_selectors(api):
         assert await names(fields=f"metadata.namespace={api.namespace},metadata.name=a") == ["a"]
 
 
-async def test_a_list_applies_the_transform_of_its_kind(api):
+async def test_listing_applies_the_kinds_transform_function_to_each_object(api):
     async with api:
         for name in "ab":
             await api.cluster.create(LEASES, lease(name), namespace=api.namespace)
@@ -234,7 +234,7 @@ async def test_a_malformed_patch_is_rejected(api, patch, type):
             await api.cluster.patch(LEASES, "a", patch, namespace=api.namespace, type=type)
 
 
-async def test_a_strategic_patch_merges_sets(api):
+async def test_a_strategic_merge_patch_adds_and_removes_individual_finalizers(api):
     async with api:
         await api.cluster.create(LEASES, lease(finalizers=["a/a", "b/b"]), namespace=api.namespace)
 

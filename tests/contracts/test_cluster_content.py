@@ -106,7 +106,7 @@ async def test_an_update_fails_if_the_object_was_recreated(api):
             await update(api, "Secret", made, data={"a": ONE})
 
 
-async def test_an_update_fails_if_the_copy_has_changed_since_it_was_read(api):
+async def test_an_update_fails_if_the_secret_has_changed_since_it_was_read(api):
     async with api:
         made = await create(api, "Secret", data={"a": ONE})
         await update(api, "Secret", made, data={"a": TWO})

@@ -74,7 +74,7 @@ async def test_a_new_pod_gets_defaults(api):
         }
 
 
-async def test_the_users_own_toleration_is_kept(api):
+async def test_a_default_toleration_does_not_replace_the_users_toleration_of_the_same_taint(api):
     async with api:
         key = "node.kubernetes.io/unreachable"
         mine = {"key": key, "operator": "Exists", "effect": "NoExecute"}
@@ -310,7 +310,9 @@ async def test_too_large_annotations_are_rejected(api):
     [("Never", 0, True), ("Never", 1, True), ("OnFailure", 0, True), ("OnFailure", 1, False),
      ("Always", 0, False)],
 )  # fmt: skip
-async def test_a_terminated_container_may_wait_again_only_for_a_restart(api, policy, code, refused):
+async def test_a_terminated_container_may_return_to_waiting_only_if_the_restart_policy_allows(
+    api, policy, code, refused
+):
     async with api:
         await create(api, pod(restartPolicy=policy))
         await patch_status(api, {"containerStatuses": [container(ended(code))]})
@@ -416,7 +418,7 @@ async def test_a_bound_pod_without_its_finalizer_stays_terminating(api):
         assert await gone(api)
 
 
-async def test_grace_zero_still_waits_for_the_finalizer(api):
+async def test_a_pod_deleted_with_a_zero_grace_period_still_waits_for_its_finalizer(api):
     async with api:
         await create(api, pod(metadata={"finalizers": ["mcs.test/x"]}))
         await bind(api, "a")

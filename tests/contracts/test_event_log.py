@@ -67,7 +67,7 @@ async def test_appended_messages_are_read_in_order(stored_world):
         assert before - 10**9 < times[0] < time.time_ns() + 10**9
 
 
-async def test_each_stream_has_its_own_sequence(stored_world):
+async def test_each_stream_numbers_its_messages_independently(stored_world):
     async with stored_world as world:
         log = await world.connect()
         await observe(log, b"1", b"2")
@@ -162,7 +162,7 @@ async def _largest(log, most):
     return await read_all(await log.read(DEC), 3)
 
 
-async def test_observations_are_appended_one_at_a_time(world):
+async def test_a_batch_of_several_observation_messages_is_rejected(world):
     async with world:
         log = await world.connect()
         with pytest.raises(TooLarge):
@@ -181,7 +181,7 @@ async def test_observations_are_appended_one_at_a_time(world):
         [("mcs.obs.c1.cluster", b""), ("mcs.dec.a.b", b"")],
     ],
 )
-async def test_subjects_outside_one_stream_are_rejected(world, messages):
+async def test_an_append_is_rejected_unless_all_its_subjects_belong_to_one_stream(world, messages):
     async with world:
         log = await world.connect()
         with pytest.raises(BadSubject):
@@ -237,7 +237,9 @@ async def test_a_filtered_reader_gets_its_subject_only(world, subject, sequences
 
 
 @FILTERED
-async def test_a_filtered_reader_reads_older_messages(stored_world, subject, sequences):
+async def test_a_filtered_reader_gets_messages_that_were_stored_before_it_started(
+    stored_world, subject, sequences
+):
     async with stored_world as world:
         log = await world.connect()
         await log.append(decisions(10))
@@ -247,7 +249,7 @@ async def test_a_filtered_reader_reads_older_messages(stored_world, subject, seq
         assert await reader.next(timeout_s=0.05) == []
 
 
-async def test_readers_of_older_messages_are_independent(stored_world):
+async def test_readers_of_already_stored_messages_do_not_affect_each_other(stored_world):
     async with stored_world as world:
         log = await world.connect()
         await log.append(decisions(10))
@@ -330,7 +332,7 @@ async def test_info_returns_the_first_and_last_sequence(stored_world):
         assert await log.info(OBS) == StreamInfo(first=4, last=4, identity=identity)
 
 
-async def test_one_message_can_be_looked_up(stored_world):
+async def test_a_message_can_be_looked_up_by_sequence_or_as_the_last_on_a_subject(stored_world):
     async with stored_world as world:
         log = await world.connect()
         await observe(log, b"1", b"2")
@@ -349,7 +351,7 @@ async def test_one_message_can_be_looked_up(stored_world):
         assert await log.get(OBS, 1) is None
 
 
-async def test_a_disconnect_is_counted_before_the_next_request(world):
+async def test_the_disconnect_counter_is_updated_before_the_next_append_succeeds(world):
     async with world:
         log = await world.connect()
         await observe(log, b"before")
@@ -378,7 +380,7 @@ async def test_a_reader_beyond_the_end_of_the_stream_raises_log_lost(stored_worl
             await (await log.read(OBS, after=2)).next(timeout_s=SOON_S)
 
 
-async def test_trimming_read_or_unrelated_messages_does_not_affect_a_reader(world):
+async def test_trimming_messages_that_a_reader_has_read_or_filters_out_does_not_affect_it(world):
     async with world:
         log = await world.connect()
         reader = await log.read(OBS)

@@ -16,7 +16,7 @@ both = pytest.mark.parametrize("branch", [ProcessFork(), InlineFork()], ids=["fo
 
 
 @both
-async def test_a_fork_sees_the_memory_as_it_was_when_the_fork_started(branch):
+async def test_a_forked_process_sees_the_parents_memory_as_of_the_fork(branch):
     things = [1]
     result = branch.start(lambda: str(things).encode())
     things.append(2)
@@ -25,7 +25,7 @@ async def test_a_fork_sees_the_memory_as_it_was_when_the_fork_started(branch):
 
 
 @both
-async def test_large_results_are_complete(branch):
+async def test_a_large_result_of_a_forked_process_arrives_complete(branch):
     assert await branch.start(lambda: b"x" * (5 << 20)) == b"x" * (5 << 20)
 
 
@@ -61,7 +61,7 @@ def pipes():
 
 
 @pytest.mark.parametrize("steps", [0, 1])
-async def test_a_fork_whose_result_is_dropped_is_killed(steps):
+async def test_a_forked_process_is_killed_when_waiting_for_its_result_is_cancelled(steps):
     before = pipes()
     result = ProcessFork().start(lambda: b"x" * (5 << 20))
     for _ in range(steps):
@@ -73,7 +73,7 @@ async def test_a_fork_whose_result_is_dropped_is_killed(steps):
     assert pipes() == before
 
 
-async def test_a_fork_holds_only_one_end_of_its_result_pipe():
+async def test_a_forked_process_holds_only_the_write_end_of_its_result_pipe():
     """Without a read end in the child, its write fails when the parent dies, and it exits."""
     before = pipes()
 

@@ -40,7 +40,7 @@ def test_a_message_for_an_earlier_key_cannot_be_decrypted(sealing):
         owner.open(sealed, b"")
 
 
-def test_modified_data_and_a_wrong_context_are_rejected(sealing):
+def test_decryption_fails_for_modified_ciphertext_or_wrong_associated_data(sealing):
     owner = sealing("a")
     sealed = owner.seal(b"data", owner.renew(), b"one")
 

@@ -218,7 +218,9 @@ async def test_an_ordinary_pod_cannot_be_marked_as_a_local_pod(source, namespace
     ],
     ids=["creator", "placement", "delegate"],
 )
-async def test_a_binding_cannot_copy_the_marks_of_mcs_to_a_pod(source, resource, metadata):
+async def test_a_binding_cannot_add_metadata_to_a_pod_that_only_mcs_may_write(
+    source, resource, metadata
+):
     name = (await source.create_in_phase("local")).rpartition("/")[2]
     place = f"/api/v1/namespaces/{OPEN}/{resource.format(name)}"
     binding = {"metadata": {"name": name}, "target": {"kind": "Node", "name": "node-0"}}
@@ -279,7 +281,9 @@ async def test_a_pod_with_a_cluster_rule_is_refused_while_the_webhook_is_down(so
 
 
 @pytest.mark.parametrize("rule", OTHER_RULES | AVOIDS_OTHERS)
-async def test_other_pods_fall_back_while_the_webhook_is_down(source, rule):
+async def test_pods_that_may_run_locally_use_the_default_scheduler_while_the_webhook_is_down(
+    source, rule
+):
     with source.webhook_down():
         made = await source.dry_run(elected(**(OTHER_RULES | AVOIDS_OTHERS)[rule]))
 
@@ -306,7 +310,7 @@ async def test_cluster_rules_do_not_affect_pods_that_mcs_never_places(source):
             assert not gates(await source.dry_run(manifest))
 
 
-async def test_users_remove_only_their_own_gate(source):
+async def test_removing_a_users_scheduling_gate_keeps_the_scheduling_gate_of_mcs(source):
     applied = elected(schedulingGates=OWN_GATE)
     await source.apply(applied)
     patched = await source.create(elected(schedulingGates=OWN_GATE))
@@ -362,7 +366,9 @@ async def test_the_finalizer_of_a_waiting_pod_stays_until_the_pod_is_deleted(sou
 
 
 @pytest.mark.parametrize("down", [False, True], ids=["webhook-up", "webhook-down"])
-async def test_an_administrator_forces_the_gate_open_and_gets_a_warning(source, down):
+async def test_an_administrator_can_force_the_removal_of_the_mcs_gate_and_gets_a_warning(
+    source, down
+):
     place = await source.create_in_phase("gated")
     patch = {**FORCE, "metadata": {**FORCE["metadata"], "finalizers": None}}
     command = ("patch", "pod", place.rpartition("/")[2], "-n", OPEN, "--type=merge")
@@ -377,7 +383,9 @@ async def test_an_administrator_forces_the_gate_open_and_gets_a_warning(source, 
     assert (gates(opened), opened["metadata"].get("finalizers")) == ([], None)
 
 
-async def test_a_force_annotation_from_an_earlier_request_does_not_open_the_gate(source):
+async def test_a_force_annotation_from_an_earlier_request_does_not_allow_removing_the_mcs_gate(
+    source,
+):
     place = await source.create(elected(annotations=FORCE["metadata"]["annotations"]))
 
     assert gates(await source.plane.api.merge(place, NO_GATES)) == [GATE]

@@ -73,7 +73,9 @@ async def test_a_gpu_pod_without_tolerations_runs_on_a_tainted_gpu_node(
         assert await wait_for_real_node(federation, namespace, name, source, target) == "gpu-0"
 
 
-async def test_a_gated_gpu_pod_can_leave_a_source_that_runs_the_plugins(federation, namespace):
+async def test_a_gpu_pod_runs_remotely_although_its_source_runs_toleration_admission_plugins(
+    federation, namespace
+):
     await federation.planes["c1"].kubectl("cordon", "gpu-0")
     try:
         await federation.planes["c1"].apply([pod("p", namespace=namespace, container=LIMITS_ONLY)])

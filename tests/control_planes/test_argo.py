@@ -61,7 +61,7 @@ async def test_a_dag_over_two_clusters_keeps_its_order_and_pinned_step(example):
     assert all(steps[name].times[1] <= began_c for name in "AB")
 
 
-def test_the_workflows_differ_by_annotations_only():
+def test_the_single_and_multi_cluster_workflows_differ_only_by_the_elect_annotation():
     def bare(name):
         workflow = yaml.safe_load((FOLDER / f"{name}.yaml").read_text())
         assert workflow["metadata"].pop("generateName") == f"{name}-"

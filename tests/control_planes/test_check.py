@@ -171,11 +171,11 @@ async def remove(federation, namespace):
         await plane.kubectl("delete", "namespace", namespace, "--wait=false", "--ignore-not-found")
 
 
-async def test_a_healthy_federation_passes(federation):
+async def test_mcs_check_passes_for_a_healthy_federation(federation):
     await well(federation)
 
 
-async def test_a_missing_admission_policy_is_installed_again(federation):
+async def test_mcs_check_suggests_a_command_that_restores_a_missing_admission_policy(federation):
     plane = federation.planes["c1"]
     await plane.api.delete(f"{REGISTRATION}/validatingadmissionpolicies/mcs-proxies")
 
@@ -185,7 +185,7 @@ async def test_a_missing_admission_policy_is_installed_again(federation):
     await well(federation)
 
 
-async def test_changed_rbac_permissions_are_restored(federation):
+async def test_mcs_check_suggests_a_command_that_restores_changed_rbac_permissions(federation):
     plane = federation.planes["c1"]
     role = "/apis/rbac.authorization.k8s.io/v1/clusterroles/mcs-copies"
     await plane.api.merge(role, {"rules": []})
@@ -217,12 +217,12 @@ async def test_a_deployment_without_ready_pods_is_reported_with_the_cause(federa
         await plane.kubectl("delete", "deployment", "-n", "mcs-system", "mcs-agent")
 
 
-async def test_a_missing_registration_of_the_webhook_is_found(federation):
+async def test_mcs_check_reports_a_missing_webhook_configuration(federation):
     async with changed(federation.planes["c1"], WEBHOOK, {"webhooks": None}):
         assert "mcs manifests agent" in await reported(federation, "c1", "webhook")
 
 
-async def test_a_registration_that_does_not_trust_the_webhook_is_found(federation):
+async def test_mcs_check_reports_a_webhook_configuration_with_the_wrong_ca_bundle(federation):
     now = dt.datetime.now(dt.UTC)
     other = create_ca("another", now, dt.timedelta(days=1)).to_certificate_pem()
     before = await federation.planes["c1"].api.get(WEBHOOK)
@@ -233,7 +233,7 @@ async def test_a_registration_that_does_not_trust_the_webhook_is_found(federatio
         assert remedy.endswith("rollout restart deployment/mcs-cert-controller")
 
 
-async def test_an_expired_certificate_of_the_webhook_is_found(federation):
+async def test_mcs_check_reports_an_expired_webhook_certificate(federation):
     past = dt.datetime.now(dt.UTC) - dt.timedelta(days=9)
     authority = create_ca("old", past, dt.timedelta(days=30))
     pair = issue_certificate(
@@ -256,14 +256,14 @@ async def registered_at(plane, client):
     }
 
 
-async def test_a_webhook_behind_a_service_without_pods_is_found(federation):
+async def test_mcs_check_reports_a_webhook_service_without_ready_pods(federation):
     plane = federation.planes["c2"]
     service = {"namespace": "mcs-system", "name": "mcs-agent"}
     async with changed(plane, WEBHOOK, await registered_at(plane, {"service": service})):
         await reported(federation, "c2", "webhook-service", "mcs-agent has no ready pod")
 
 
-async def test_a_webhook_that_does_not_answer_is_found(federation, closed_port):
+async def test_mcs_check_reports_an_unresponsive_webhook(federation, closed_port):
     plane = federation.planes["c1"]
     nowhere = {"url": f"https://127.0.0.1:{closed_port}/mutate"}
     async with changed(plane, WEBHOOK, await registered_at(plane, nowhere)):
@@ -305,7 +305,9 @@ async def frozen_nodes(plane):
         await plane.kubectl("delete", "validatingadmissionpolicy", "frozen")
 
 
-async def test_a_virtual_node_that_the_api_server_does_not_reach_is_found(federation, closed_port):
+async def test_mcs_check_reports_a_virtual_node_that_the_api_server_cannot_reach(
+    federation, closed_port
+):
     plane = federation.planes["c1"]
     path = "/api/v1/nodes/mcs-c2/status"
     port = {"status": {"daemonEndpoints": {"kubeletEndpoint": {"Port": closed_port}}}}
@@ -320,7 +322,7 @@ async def test_a_virtual_node_that_the_api_server_does_not_reach_is_found(federa
     await well(federation)
 
 
-async def test_a_missing_virtual_node_is_found(federation):
+async def test_mcs_check_reports_a_missing_virtual_node(federation):
     plane = federation.planes["c1"]
     async with frozen_nodes(plane):
 
@@ -333,7 +335,9 @@ async def test_a_missing_virtual_node_is_found(federation):
     await well(federation)
 
 
-async def test_a_namespace_that_only_the_source_labelled_is_labelled_by_the_remedy(federation):
+async def test_mcs_check_suggests_labelling_a_namespace_that_is_labelled_only_in_the_source(
+    federation,
+):
     await label(federation.planes["c1"], "alone", ENABLED)
     await label(federation.planes["c2"], "alone", {})
     try:
@@ -346,7 +350,7 @@ async def test_a_namespace_that_only_the_source_labelled_is_labelled_by_the_reme
         await remove(federation, "alone")
 
 
-async def test_a_namespace_that_only_the_target_labelled_is_found(federation):
+async def test_mcs_check_reports_a_namespace_that_is_labelled_only_in_the_target(federation):
     await label(federation.planes["c1"], "forgotten", {})
     named = {"from.multicluster-scheduler/c1": "enabled"}
     await label(federation.planes["c2"], "forgotten", ENABLED | named)
@@ -364,7 +368,7 @@ async def test_a_namespace_that_only_the_target_labelled_is_found(federation):
         await remove(federation, "forgotten")
 
 
-async def test_the_remedy_opens_a_namespace_to_a_source(federation):
+async def test_mcs_check_suggests_a_command_that_opens_a_namespace_to_a_source(federation):
     await label(federation.planes["c1"], "closed", OPEN_NAMESPACE)
     await label(federation.planes["c2"], "closed", ENABLED)
     try:
@@ -376,7 +380,7 @@ async def test_the_remedy_opens_a_namespace_to_a_source(federation):
         await remove(federation, "closed")
 
 
-async def test_a_quota_that_refuses_each_pod_is_found(federation):
+async def test_mcs_check_reports_a_quota_that_rejects_every_pod(federation):
     for plane in federation.planes.values():
         await label(plane, "full", OPEN_NAMESPACE)
     quota = {
@@ -434,7 +438,7 @@ async def test_an_exhausted_quota_and_a_minimum_request_fail_no_check(federation
         await remove(federation, "busy")
 
 
-async def test_a_policy_that_refuses_a_delegate_is_found(federation):
+async def test_mcs_check_reports_a_delegate_that_pod_security_rejects(federation):
     await label(federation.planes["c1"], "strict", OPEN_NAMESPACE)
     level = {"pod-security.kubernetes.io/enforce": "restricted"}
     await label(federation.planes["c2"], "strict", OPEN_NAMESPACE | level)
@@ -447,7 +451,9 @@ async def test_a_policy_that_refuses_a_delegate_is_found(federation):
         await remove(federation, "strict")
 
 
-async def test_the_remedy_creates_the_missing_argo_objects_in_a_target(federation):
+async def test_mcs_check_suggests_a_command_that_creates_missing_argo_objects_in_a_target(
+    federation,
+):
     source = federation.planes["c1"]
     group = {"group": "argoproj.io", "scope": "Namespaced"}
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
@@ -477,13 +483,13 @@ async def test_the_remedy_creates_the_missing_argo_objects_in_a_target(federatio
         await source.kubectl("delete", "crd", "workflows.argoproj.io")
 
 
-async def test_a_cluster_without_a_context_is_named(federation):
+async def test_mcs_check_reports_a_cluster_without_a_kubeconfig_context(federation):
     only = federation.planes["c1"].kubeconfig
 
     await reported(federation, "c2", "context", "context points to c2", kubeconfig=str(only))
 
 
-async def test_an_api_server_that_does_not_answer_is_found(federation, closed_port):
+async def test_mcs_check_reports_an_unresponsive_api_server(federation, closed_port):
     dead = yaml.safe_load(kubeconfig(federation).read_text())
     dead["clusters"][1]["cluster"]["server"] = f"https://127.0.0.1:{closed_port}"
     file = federation.folder / "dead"
@@ -495,7 +501,7 @@ async def test_an_api_server_that_does_not_answer_is_found(federation, closed_po
     assert remedy.startswith(f"kubectl --kubeconfig {file} --context kind-c2 get")
 
 
-async def test_agents_with_different_annotation_domains_are_found(federation):
+async def test_mcs_check_reports_agents_with_different_annotation_domains(federation):
     plane = federation.planes["c2"]
     hooks = (await plane.api.get(WEBHOOK))["webhooks"]
     for each in hooks:
@@ -505,7 +511,7 @@ async def test_agents_with_different_annotation_domains_are_found(federation):
         assert "annotation domain example.org" in found["c2", "domain"][0].text
 
 
-async def test_a_cluster_without_a_scheduler_is_found(federation):
+async def test_mcs_check_reports_that_no_scheduler_is_active(federation):
     federation.scheduler.kill()
     try:
         await reported(federation, "federation", "scheduler", "no scheduler is active")
@@ -514,7 +520,7 @@ async def test_a_cluster_without_a_scheduler_is_found(federation):
     await well(federation)
 
 
-async def test_stopped_unresponsive_and_removed_agents_are_found(federation):
+async def test_mcs_check_reports_stopped_unresponsive_and_removed_agents(federation):
     agent, plane = federation.agents["c2"], federation.planes["c2"]
     agent.stop()
     remedy = await reported(federation, "c2", "heartbeat", "its agent was stopped")

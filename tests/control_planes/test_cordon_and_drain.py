@@ -13,7 +13,9 @@ pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 ATTEMPT = f"{DOMAIN}/attempt"
 
 
-async def test_a_cordoned_virtual_node_gets_no_new_pods_of_this_source(federation, namespace):
+async def test_cordoning_a_virtual_node_stops_new_placements_only_from_its_own_source(
+    federation, namespace
+):
     source, other = federation.planes["c1"], federation.planes["c2"]
     await source.apply([pod("before", namespace=namespace, cluster="c2")])
     await source.api.wait_pod("before", "Running", namespace=namespace)

@@ -101,7 +101,9 @@ async def test_a_budget_allows_as_many_disruptions_for_delegates_as_for_plain_po
         await remove(federation, plainly)
 
 
-async def test_a_budget_follows_the_elected_deployment(federation, namespace):
+async def test_a_disruption_budget_in_the_target_tracks_the_replicas_of_a_source_deployment(
+    federation, namespace
+):
     source, target = federation.planes["c1"], federation.planes["c2"]
     await target.apply([budget(namespace, maxUnavailable=1), deployment(namespace, "own", OWN)])
 
@@ -132,7 +134,9 @@ async def test_a_node_is_drained_although_a_budget_selects_delegates(federation,
         await target.kubectl("uncordon", node)
 
 
-async def test_a_budget_counts_the_delegate_of_a_bare_pod_as_a_bare_pod(federation, namespace):
+async def test_a_disruption_budget_counts_an_ownerless_pods_delegate_as_healthy_not_expected(
+    federation, namespace
+):
     """A bare pod counts towards `currentHealthy`, but not towards `expectedPods`."""
     source, target = federation.planes["c1"], federation.planes["c2"]
     await target.apply([budget(namespace, maxUnavailable=1), deployment(namespace, "own", OWN)])

@@ -149,7 +149,7 @@ async def test_a_pod_group_without_a_size_is_ignored_with_a_warning(federation, 
 
 
 @with_scheduling_groups
-async def test_the_webhook_reads_a_pods_own_scheduling_group_before_it_is_dropped(
+async def test_a_pods_scheduling_group_forms_a_gang_even_if_the_api_server_drops_the_field(
     federation, namespace
 ):
     """The feature is off by default in Kubernetes 1.36: the API server drops the field."""

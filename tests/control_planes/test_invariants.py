@@ -44,7 +44,7 @@ def audit(world, disturb=lambda state: None):
     return checker
 
 
-def test_a_correct_log_passes():
+def test_a_correct_log_passes_the_invariant_checks():
     made = world()
     made.proxies("c1", proxy("u1"), proxy("u2"))
     made.cycle()
@@ -67,7 +67,7 @@ def test_a_correct_log_passes():
         ([placement("u1.1", cpu=1001)], "I5: .* reserves .* for u1.1: .* cpu"),
     ],
 )
-def test_a_cycle_that_breaks_an_invariant_is_found(decided, broken):
+def test_a_cycle_that_breaks_an_invariant_is_detected(decided, broken):
     made = world()
     made.proxies("c1", proxy("u1"), proxy("u2"))
     made._append(decided)
@@ -76,7 +76,7 @@ def test_a_cycle_that_breaks_an_invariant_is_found(decided, broken):
         audit(made)
 
 
-def test_a_second_placement_in_a_later_cycle_is_found():
+def test_a_second_placement_in_a_later_cycle_is_detected():
     made = world()
     made.proxies("c1", proxy("u1"))
     made.cycle()
@@ -86,7 +86,7 @@ def test_a_second_placement_in_a_later_cycle_is_found():
         audit(made)
 
 
-def test_a_decision_that_differs_from_the_recomputed_one_is_found():
+def test_a_decision_that_differs_from_the_recomputed_one_is_detected():
     made = world()
     made.proxies("c1", proxy("u1"))
     withdrawn = PlacementWithdrawn(
@@ -102,7 +102,7 @@ def test_a_decision_that_differs_from_the_recomputed_one_is_found():
         audit(made)
 
 
-def test_a_changed_observation_is_found():
+def test_a_changed_observation_is_detected():
     made = world()
     made.proxies("c1", proxy("u1"))
     made.cycle()
@@ -113,7 +113,7 @@ def test_a_changed_observation_is_found():
         audit(made)
 
 
-def test_a_state_with_another_digest_than_recorded_is_found():
+def test_a_state_whose_digest_differs_from_the_recorded_digest_is_detected():
     made = world()
     made.proxies("c1", proxy("u1"))
     made.cycle()
@@ -157,7 +157,7 @@ def pair(proxy=(), delegate=()):
 
 
 @pytest.mark.parametrize("records", [pair(), [at_home()], [at_home(attempt="")]])
-def test_correct_pods_pass(records):
+def test_correct_proxies_and_delegates_pass_the_invariant_checks(records):
     check_pods(seen(*records), log(), namespace="space")
     assert unfinished(seen(*records), "space") == []
 
@@ -177,12 +177,12 @@ def test_correct_pods_pass(records):
         ([at_home(deleting=True)], "I7: .* nobody asked"),
     ],
 )
-def test_a_pod_that_breaks_an_invariant_is_found(records, broken):
+def test_a_pod_that_breaks_an_invariant_is_detected(records, broken):
     with pytest.raises(AssertionError, match=broken):
         check_pods(seen(*records), log(), namespace="space")
 
 
-def test_a_decided_or_requested_deletion_is_not_a_violation():
+def test_deleting_a_pod_after_a_withdrawal_or_at_a_users_request_is_not_a_violation():
     records = seen(*pair(proxy={"deleting": True}, delegate={"deleting": True, "gone": True}))
 
     check_pods(records, log(**{"u1.1": ["PlacementWithdrawn"]}), namespace="space", deleted={"u1"})

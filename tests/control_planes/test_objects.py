@@ -130,7 +130,7 @@ async def observed(cluster, name):
 
 
 @pytest.mark.parametrize("reachable", [False, True])
-async def test_status_patches_reach_a_fixed_point_in_every_phase(plane, reachable):
+async def test_a_proxys_status_needs_no_second_patch_in_any_phase(plane, reachable):
     name = f"fed-{reachable}".lower()
     spec = {"restartPolicy": "Never", "initContainers": [{"name": "i", "image": "none"}]}
     async with connected(plane) as cluster:
@@ -196,7 +196,7 @@ async def test_a_patch_for_a_replaced_pod_is_rejected(plane):
             await write(cluster, "replaced", other)
 
 
-async def test_patches_of_a_virtual_node_and_its_lease_reach_a_fixed_point(plane):
+async def test_a_virtual_node_needs_no_second_patch_and_its_lease_can_be_renewed(plane):
     async with connected(plane) as cluster:
         await cluster.create(NODES, build_node_manifest("c2", KEYS))
 

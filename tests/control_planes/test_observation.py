@@ -111,7 +111,7 @@ async def test_a_node_pool_is_read_from_any_of_four_labels(federation):
     assert (pools["pool-ours"], pools["pool-aks"], pools["pool-gke"]) == (2, 0, 1)
 
 
-async def test_local_pods_use_capacity_until_they_end(federation, namespace):
+async def test_ordinary_pods_use_node_capacity_until_they_end(federation, namespace):
     plane = federation.planes["c2"]
     async with extra_nodes(plane, "shared") as (node,), replayed_log(federation) as log:
         await log.read_to("the node", lambda state: node in nodes(state, "c2"))

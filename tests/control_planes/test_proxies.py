@@ -131,7 +131,7 @@ async def test_the_same_manifest_can_be_applied_again(plane, webhook, name, spec
             assert users[field] == value
 
 
-async def test_a_proxy_gets_no_claims_of_its_own(plane, webhook):
+async def test_no_resource_claim_or_ephemeral_pvc_is_created_for_a_proxy(plane, webhook):
     if "resource.k8s.io/v1" not in await plane.kubectl("api-versions"):
         pytest.skip("resource claims need Kubernetes 1.34")
     template = {"metadata": {"name": "one-gpu"}, "spec": {"spec": DEVICES}}
@@ -168,7 +168,9 @@ REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
         {"tolerations": [{**SOON, "effect": "NoSchedule"}]},
     ],
 )
-async def test_an_invalid_pod_is_refused_as_a_plain_one_is(plane, webhook, typo):
+async def test_an_invalid_elected_pod_gets_the_same_error_as_an_invalid_plain_pod(
+    plane, webhook, typo
+):
     with pytest.raises(ApiError) as plain:
         await dry(plane, pod("typo", **typo))
     with pytest.raises(ApiError) as elected:
@@ -178,7 +180,7 @@ async def test_an_invalid_pod_is_refused_as_a_plain_one_is(plane, webhook, typo)
     assert str(elected.value) == str(plain.value)
 
 
-async def test_a_proxy_can_be_replaced_by_its_edited_copy(plane, webhook):
+async def test_a_proxy_can_be_replaced_with_an_edited_version_of_its_manifest(plane, webhook):
     await plane.api.create(pods("elected"), pod("replaced", annotations=ELECTED, **ACTING))
     await bind(plane, "replaced")
     path = f"{pods('elected')}/replaced"
@@ -206,7 +208,9 @@ async def test_a_proxy_can_be_replaced_by_its_edited_copy(plane, webhook):
     assert after == {**after, **before}
 
 
-async def test_a_copy_for_debugging_is_elected_or_refused_with_the_remedy(plane, webhook):
+async def test_a_kubectl_debug_copy_of_a_proxy_is_elected_or_rejected_with_instructions(
+    plane, webhook
+):
     await plane.api.create(pods("elected"), pod("simple", annotations=ELECTED, **CONSTRAINED))
     await plane.api.create(pods("elected"), pod("complex", annotations=ELECTED, **ACTING))
     await bind(plane, "simple")
@@ -226,7 +230,9 @@ async def test_a_copy_for_debugging_is_elected_or_refused_with_the_remedy(plane,
     assert (await users_spec(plane, "complex-copy"))["schedulerName"] == "volcano"
 
 
-async def test_a_copy_that_is_bound_by_hand_is_an_ordinary_pod(plane, webhook):
+async def test_a_pod_created_from_a_proxys_manifest_with_a_node_name_is_an_ordinary_pod(
+    plane, webhook
+):
     await plane.api.create(pods("elected"), pod("original", annotations=ELECTED, **ACTING))
     copy = await plane.api.get(f"{pods('elected')}/original")
     copy["metadata"] = {"name": "here", "annotations": copy["metadata"]["annotations"]}

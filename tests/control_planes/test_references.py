@@ -82,7 +82,7 @@ async def test_a_stateful_set_uses_its_own_claim_although_another_cluster_has_on
     ]
 
 
-async def test_a_pod_pinned_away_from_its_claim_waits_until_the_claim_is_declared_shared(
+async def test_a_pod_pinned_to_another_cluster_waits_until_its_pvc_is_labelled_as_shared(
     federation, namespace
 ):
     for plane in federation.planes.values():

@@ -100,6 +100,6 @@ async def test_a_source_only_cluster_runs_no_delegates(federation):
         assert shown["spec"]["nodeName"] in {"mcs-right", "mcs-work"}
 
 
-def test_the_permissions_of_one_role_are_sufficient(federation):
+def test_no_agent_gets_a_forbidden_error_with_the_rbac_permissions_of_its_role(federation):
     for agent in federation.agents.values():
         assert "forbidden" not in agent.log.read_text().lower()

@@ -109,7 +109,9 @@ async def test_changes_that_cannot_reach_the_delegate_are_refused(
         await pair.kubectl(*command)
 
 
-async def test_a_pod_with_a_node_cannot_be_elected_to_another_cluster(federation, namespace):
+async def test_the_elect_and_clustername_annotations_of_a_bound_pod_cannot_be_changed(
+    federation, namespace
+):
     pair = await Changed(federation, namespace).start()
 
     for annotation in f"{CLUSTERNAME}=c1", f"{CLUSTERNAME}-", f"{ELECT}-":

@@ -65,7 +65,7 @@ async def is_open(federation, cluster):
     return any(opened.items() <= event.items() for event in events)
 
 
-async def test_a_pod_that_cannot_start_shows_why_and_moves(federation):
+async def test_a_pod_that_cannot_start_shows_why_and_moves_to_another_cluster(federation):
     source = federation.planes["c1"]
     await opt_in(federation, "moves", "c1", "c2")
     await federation.wait("the scheduler knows that c2 is open", lambda: is_open(federation, "c2"))

@@ -90,7 +90,9 @@ async def test_a_copied_service_that_the_target_takes_over_is_left_alone(federat
     assert await list_by_name(target, namespace) == {name: before[name] for name in owned}
 
 
-async def test_a_copied_configmap_that_the_target_applies_is_left_alone(federation, namespace):
+async def test_mcs_does_not_overwrite_a_copied_configmap_that_a_user_of_the_target_took_over(
+    federation, namespace
+):
     source, target = federation.planes["c1"], federation.planes["c2"]
 
     def configmap(name, value):

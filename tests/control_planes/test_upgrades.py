@@ -127,7 +127,7 @@ async def load(federation):
         creating.cancel()
 
 
-async def test_each_process_works_with_those_of_the_previous_version(previous):
+async def test_agents_and_schedulers_work_with_peers_of_the_previous_version(previous):
     """New agents work with an old scheduler, and old ones with a new scheduler."""
     async with run(previous, "c1", "c2") as federation:
         recorder = PodRecorder(federation.planes)

@@ -127,7 +127,7 @@ async def test_a_misspelled_or_misplaced_annotation_gives_a_kubectl_warning(
     [typed(annotations={"note": "elect"}), workload("Deployment"), typed(annotations=ELECTED)],
     ids=["pod", "deployment", "elected"],
 )
-async def test_the_hint_webhook_is_not_called_for_correct_or_unrelated_objects(
+async def test_the_warning_webhook_is_not_called_for_correct_or_unrelated_objects(
     plane, webhook, written
 ):
     webhook.asked.clear()
@@ -156,7 +156,7 @@ async def test_a_pod_too_large_to_elect_is_rejected_with_its_name_in_the_error(p
     assert caught.value.status == 413
 
 
-async def test_the_largest_accepted_pod_fits_into_its_proxy(plane, webhook):
+async def test_a_pod_just_below_the_size_limit_becomes_a_proxy(plane, webhook):
     main = {"name": "main", "image": "none", "env": [{"name": "A", "value": "x" * 940_000}]}
 
     made = await dry(plane, pod("big", annotations=ELECTED, containers=[main]))
@@ -255,7 +255,7 @@ async def test_only_elected_pods_are_rejected_while_the_webhook_is_down(plane, w
     assert is_proxy(await dry(plane, pod("x", annotations=ELECTED)))
 
 
-async def test_a_deleted_or_changed_registration_is_repaired(plane, webhook):
+async def test_a_deleted_or_changed_webhook_configuration_is_repaired(plane, webhook):
     path = f"/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations/{WEBHOOK}"
     await plane.api.delete(path)
 

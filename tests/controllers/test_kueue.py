@@ -44,7 +44,9 @@ async def finished(federation, namespace, name):
 
 
 @pytest.mark.parametrize("cluster", ["c1", "c2"])
-async def test_a_job_is_admitted_placed_and_finished(federation, namespace, cluster):
+async def test_kueue_admits_an_elected_job_and_marks_its_workload_as_finished(
+    federation, namespace, cluster
+):
     plane = federation.planes["c1"]
     await plane.apply([job("a", namespace, cluster=cluster, run_for="1s")])
 

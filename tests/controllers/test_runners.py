@@ -80,7 +80,7 @@ def _is_built(pod):
     return any(each["name"] == "build" and each["ready"] for each in statuses)
 
 
-async def test_a_runner_of_github_gets_its_token_and_ends(containers, tmp_path):
+async def test_a_remote_github_actions_runner_gets_its_token_and_exits(containers, tmp_path):
     source = containers.planes["source"]
     values = tmp_path / "values.yaml"
     values.write_text(*blocks("recipes/github-runners", "yaml"))

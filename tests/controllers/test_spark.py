@@ -105,7 +105,7 @@ async def test_the_driver_and_the_executors_run_in_another_cluster(containers, t
     assert driver["status"]["phase"] == "Succeeded"
 
 
-async def test_executors_run_in_another_cluster(containers, tmp_path):
+async def test_spark_executors_run_in_another_cluster_in_client_mode(containers, tmp_path):
     host = containers.planes["source"].machine.host
 
     printed = await submit(containers, "client", tmp_path, spark_driver_host=host)

@@ -23,7 +23,7 @@ def test_the_simulator_catches_each_planted_defect(name):
     assert catch.invariant in defect.caught_by
 
 
-def test_seeds_that_catch_defects_succeed_without_them():
+def test_seeds_that_catch_planted_defects_are_also_run_without_the_defects():
     """`tests/seeds` runs all seeds up to its own number, without defects."""
     assert max(catch.seed for catch in FOUND.values()) < SEEDS
 
@@ -38,13 +38,13 @@ def test_a_defect_is_undone_after_its_test():
 
 
 @pytest.mark.parametrize("name", DEFECTS)
-def test_the_edited_lines_still_exist(name):
+def test_the_source_lines_that_planted_defects_edit_still_exist(name):
     """Each edit applies exactly once."""
     with DEFECTS[name].switched_on():
         pass
 
 
-def test_every_invariant_has_a_defect():
+def test_every_invariant_has_a_planted_defect():
     assert len(DEFECTS) >= 20
     named = {invariant for defect in DEFECTS.values() for invariant in defect.caught_by}
     architecture = PAGE.with_name("architecture.md").read_text()
@@ -59,6 +59,6 @@ def test_the_documented_table_of_defects_is_current():
     assert section() in PAGE.read_text()
 
 
-def test_every_defect_is_caught_by_one_of_its_invariants():
+def test_every_planted_defect_is_caught_by_an_invariant_that_is_expected_to_catch_it():
     assert [name for name in DEFECTS if name not in FOUND] == []
     assert [n for n, c in FOUND.items() if c.invariant not in DEFECTS[n].caught_by] == []

@@ -39,13 +39,13 @@ def list_builds():
     return builds + [(platform, python) for platform in platforms.split(",")]
 
 
-def test_every_build_runs_on_a_supported_platform():
+def test_the_builds_cover_exactly_the_supported_platforms():
     assert {name for name, _ in list_builds()} == PLATFORMS.keys()
 
 
 @pytest.mark.index
 @pytest.mark.parametrize(("name", "python"), list_builds())
-def test_the_locks_resolve_with_wheels_only(name, python, tmp_path):
+def test_the_lock_files_can_be_installed_from_wheels_alone(name, python, tmp_path):
     locks = sorted((ROOT / "deploy/image").glob("*requirements.txt"))
     command = [
         *(sys.executable, "-m", "uv", "pip", "install", "--dry-run", f"--target={tmp_path}"),

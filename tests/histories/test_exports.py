@@ -82,7 +82,7 @@ def test_every_event_of_an_old_export_decodes_unchanged(export):
     )
 
 
-def test_every_version_of_the_manifest_has_an_export():
+def test_an_export_is_stored_for_every_version_of_the_export_manifest():
     found = {json.loads((each / "manifest.json").read_text())["version"] for each in EXPORTS}
 
     assert found == set(range(1, VERSION + 1)), "record one: its folder is named after the commit"
@@ -97,7 +97,7 @@ def test_every_version_of_the_manifest_has_an_export():
         ("run of `mcs demo`", folder.VERSION),
     ],
 )
-def test_the_first_commit_of_each_format_is_documented(stored, newest):
+def test_the_commit_that_introduced_each_format_version_is_documented(stored, newest):
     page = Path(__file__).parents[2] / "docs" / "events.md"
     (row,) = re.findall(rf"^\| {stored}.*", page.read_text(), re.MULTILINE)
 

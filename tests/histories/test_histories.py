@@ -50,18 +50,18 @@ def decoded(path):
         yield stream, stored, frame, unknown
 
 
-def test_every_schema_has_a_history():
+def test_a_recorded_log_exists_for_every_schema_version():
     missing = set(range(1, SCHEMA + 1)) - {numbers(path)[0] for path in HISTORIES}
     assert not missing, f"record the history of schema {SCHEMA}: {HOW} --history"
 
 
-def test_the_current_rules_have_a_history():
+def test_a_recorded_log_exists_for_the_current_version_of_the_scheduling_rules():
     found = {numbers(path) for path in HISTORIES}
     assert (SCHEMA, RULES) in found, f"record it: {HOW} --history"
 
 
 @every
-def test_a_history_is_complete_and_each_frame_keeps_its_recorded_digest(path):
+def test_a_recorded_log_has_no_gaps_and_each_frame_keeps_its_digest(path):
     last = dict.fromkeys(Stream, 0)
     for stream, stored, known in read(path):
         assert stored.sequence == last[stream] + 1
@@ -83,7 +83,7 @@ def test_frames_of_the_current_schema_are_reencoded_byte_for_byte(path):
 
 
 @every
-def test_folding_a_history_gives_the_recorded_states(path):
+def test_folding_a_recorded_log_gives_the_recorded_states(path):
     recorded = states_of(path)
     assert recorded.exists(), (
         f"nothing is recorded of what rules {RULES} fold from {path.name}: {HOW}, and commit "
@@ -122,7 +122,7 @@ def test_every_cycle_of_the_current_rules_is_recomputed_byte_for_byte_i4(path):
 
 
 @every
-async def test_every_history_verifies_and_is_recomputed_if_it_has_the_current_rules(path):
+async def test_every_recorded_log_verifies_and_is_recomputed_if_its_rules_version_is_current(path):
     history = log(path)
     streams = ([each for name, each in history if name is stream] for stream in Stream)
 
@@ -151,7 +151,7 @@ def test_snapshots_of_every_earlier_version_can_be_read(path):
         assert head.rules != RULES or after.digest() == whole.digest()
 
 
-def test_the_newest_history_holds_every_event():
+def test_the_newest_recorded_log_contains_every_event_type():
     path = HISTORIES[-1]
     kinds = {type(event) for _, _, frame, _ in decoded(path) for event in frame.events}
 
@@ -162,5 +162,5 @@ def test_the_newest_history_holds_every_event():
     assert any("another cluster" in kind for kind in state.skipped)
 
 
-def test_recording_is_deterministic():
+def test_recording_the_sample_log_twice_gives_the_same_lines():
     assert list(lines(story().log)) == list(lines(story().log))

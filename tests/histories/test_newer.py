@@ -121,7 +121,7 @@ def test_fields_of_a_newer_version_are_ignored(history):
     assert newer.skipped == before.skipped
 
 
-def test_a_tag_of_a_newer_version_is_skipped_and_the_rest_of_its_frame_folded(history):
+def test_an_unknown_event_type_is_skipped_and_the_rest_of_its_frame_is_folded(history):
     newer, before = fold(Newer(history, observation=MELTED).log), fold(history)
 
     assert facts(newer) == facts(before)
@@ -172,7 +172,9 @@ async def test_a_standby_that_reads_an_unknown_decision_never_takes_over_and_log
         (PlacementLedger.for_source, "c1"),
     ],
 )
-async def test_executors_and_feedback_continue_after_unknown_events(history, make, cluster):
+async def test_agents_keep_tracking_placements_after_events_of_unknown_types(
+    history, make, cluster
+):
     ledgers = []
     newer = Newer(history, decision=DOUBTED, observation=MELTED)
     for broker in Newer([]).broker(), newer.broker():

@@ -46,7 +46,7 @@ def told(event):
 
 
 @every
-def test_agents_report_the_same_about_a_pod_of_an_earlier_version(path):
+def test_pods_from_an_earlier_mcs_version_produce_the_same_observations_as_in_that_version(path):
     found, (proxy, delegate) = objects(path), json.loads(path.read_text())["events"]
 
     assert told(observe_proxy(pod(found["proxy"]), KEYS)) == proxy
@@ -74,7 +74,7 @@ def test_copies_and_delegate_sets_of_an_earlier_version_are_recognized(path):
 
 
 @every
-async def test_an_agent_knows_how_far_its_predecessor_had_read(path):
+async def test_an_agent_reads_the_log_positions_from_a_lease_of_an_earlier_version(path):
     cluster, lease = MemoryCluster("cluster1", SystemClock()), objects(path)["lease"]
     del lease["metadata"]["uid"], lease["metadata"]["resourceVersion"]
     lease["spec"]["holderIdentity"] = ""

@@ -31,7 +31,7 @@ def test_each_scenario_gives_the_output_in_its_file(path, request):
     assert not differences, differences
 
 
-def test_the_output_is_the_same_in_every_process():
+def test_scenario_output_does_not_depend_on_the_python_hash_seed():
     files = [path for path in FILES if path.stem in LIVELY]
     command = [sys.executable, "-m", "tests.scenarios.interpreter", *map(str, files)]
     processes = [
@@ -46,7 +46,7 @@ def test_the_output_is_the_same_in_every_process():
     assert one == other
 
 
-def test_a_parsed_file_renders_unchanged():
+def test_parsing_and_rendering_a_scenario_file_gives_the_same_text():
     text = "# why\n\ncreate c1 default/a\nwait 3s\n----\n  0s  obs  c1\n\n# then\nwait 1s\n----\n"
 
     assert render(parse(text)) == text

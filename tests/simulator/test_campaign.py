@@ -15,7 +15,7 @@ from tests.support.clocks import HandClock
 from tools.polling import eventually
 
 
-def test_seed_block_sums_the_results_of_its_runs():
+def test_a_block_of_seeds_sums_the_results_of_its_simulation_runs():
     block = run_block(1, 3)
     assert (block.begin, block.end) == (1, 3)
     assert block.failures == []
@@ -25,7 +25,7 @@ def test_seed_block_sums_the_results_of_its_runs():
 
 
 @pytest.mark.soak
-def test_a_campaign_resumes_from_its_journal(tmp_path):
+def test_an_interrupted_simulation_campaign_resumes_from_its_journal_file(tmp_path):
     journal = tmp_path / "sim" / "journal.jsonl"
     first_run = list(run_seeds(1, 3, jobs=1, journal=journal))
     assert [(block.begin, block.end) for block in first_run] == [(1, 4)]

@@ -198,7 +198,7 @@ def test_forged_frames_are_made_from_real_ones():
     run_virtually(main())
 
 
-def test_dropped_traffic_exposes_a_reader_that_ignores_gaps():
+def test_dropping_network_traffic_catches_a_planted_reader_that_ignores_gaps():
     plan = generate_plan(15)
     silences = tuple(item for item in plan.faults if isinstance(item, Silence))
     plan = plan.replace(faults=silences, adapter=True)

@@ -46,7 +46,7 @@ def test_pod_creation_fails_before_or_after_the_pod_is_stored(stored, created):
     run_virtually(main())
 
 
-def test_only_successful_writes_are_observed():
+def test_only_successful_api_writes_are_reported_to_the_observer():
     async def main():
         fixture = ProcessFixture()
         with pytest.raises(NotFound):

@@ -155,7 +155,7 @@ def test_snapshots_are_stored_in_the_bucket_and_sometimes_corrupted():
     run_virtually(main())
 
 
-def test_only_the_wall_clock_is_skewed():
+def test_clock_skew_affects_the_wall_clock_but_not_the_monotonic_clock():
     async def main():
         fixture = ProcessFixture()
         clock = SkewedClock(fixture.instance, fixture.clock, skew_s=-4.0)

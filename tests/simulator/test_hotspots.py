@@ -12,7 +12,7 @@ def gathered(seed, items):
     return Hotspots(Random(seed), FAULT_PHASE_S).gather(items)
 
 
-def test_hotspots_keep_all_events_in_the_fault_phase():
+def test_moving_faults_to_hotspots_keeps_them_within_the_fault_phase():
     items = [Pause(at_s=28.4, process=f"p{number}", for_s=10.0) for number in range(50)]
     for seed in range(50):
         found = gathered(seed, items)
@@ -21,7 +21,7 @@ def test_hotspots_keep_all_events_in_the_fault_phase():
         assert all(0 < item.for_s <= 10.0 for item in found)
 
 
-def test_most_events_are_near_a_hotspot():
+def test_most_faults_are_moved_close_to_a_few_points_in_time():
     items = [Kill(at_s=1.0, process="p", calls=3, down_s=5.0) for _ in range(200)]
     moved = [item for item in gathered(7, items) if item.at_s != 1.0]
     seconds = {int(item.at_s) for item in moved}

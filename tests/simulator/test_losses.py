@@ -30,7 +30,7 @@ def lost(world, stream, count):
     return MessageLoss(world, stream, world.broker.streams[stream].last - count)
 
 
-def test_running_process_is_evidence_of_a_message_loss():
+def test_a_message_loss_is_detectable_while_a_process_that_saw_the_message_runs():
     def probe(world):
         loss = lost(world, DEC, 1)
         before = loss.evidence
@@ -42,7 +42,7 @@ def test_running_process_is_evidence_of_a_message_loss():
     assert set(before) - set(later) == {"scheduler-1#1"}
 
 
-def test_stored_messages_and_leases_are_evidence_of_a_message_loss():
+def test_a_message_loss_is_detectable_from_stored_messages_and_leases():
     def probe(world):
         losses = [lost(world, DEC, 8), lost(world, OBS, 20)]
         for process in world.processes.values():
@@ -57,7 +57,7 @@ def test_stored_messages_and_leases_are_evidence_of_a_message_loss():
     assert {"the Lease of c1", "the Lease of c2"} <= {*observations}
 
 
-def test_loss_of_unread_messages_leaves_no_evidence():
+def test_the_loss_of_messages_that_no_process_has_read_is_undetectable():
     def probe(world):
         last = world.broker.streams[DEC].last
         world.broker.store([("mcs.dec._._", b"read by nobody yet")])

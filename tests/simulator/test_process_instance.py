@@ -13,7 +13,7 @@ def create_instance():
     return ProcessInstance("p#1", Network(), Random(1))
 
 
-def test_a_request_has_latency():
+def test_a_simulated_request_and_its_response_are_both_delayed():
     async def main():
         instance = create_instance()
 
@@ -88,7 +88,7 @@ def test_killing_a_paused_process_cancels_its_tasks():
     run_virtually(main())
 
 
-def test_errors_and_cancellations_reach_the_sender():
+def test_errors_and_cancellations_of_a_request_reach_the_process_that_sent_it():
     async def main():
         instance = create_instance()
 

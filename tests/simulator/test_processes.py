@@ -53,7 +53,7 @@ def test_a_killed_process_is_restarted():
     run_virtually(main())
 
 
-def test_a_process_can_be_killed_at_a_later_request():
+def test_a_process_can_be_killed_after_a_given_number_of_further_requests():
     async def send_requests(fixture, instance):
         async def work():
             fixture.note.append((0, "done"))

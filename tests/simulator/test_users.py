@@ -57,7 +57,7 @@ async def pods(world, cluster):
     return {pod.metadata.name: pod for pod in found}
 
 
-def test_burst_is_created_after_an_api_outage_and_its_pods_run():
+def test_a_burst_of_pods_is_created_and_runs_after_an_api_server_outage():
     async def scenario(world, users):
         world.clusters["c1"].api.stop()
         asyncio.get_running_loop().call_later(3, world.clusters["c1"].api.start)
@@ -236,7 +236,7 @@ def test_a_pod_is_released_by_a_command():
 
 
 @pytest.mark.parametrize("cut", [False, True], ids=["dead", "cut off"])
-def test_a_cluster_is_removed_and_returns(cut):
+def test_a_cluster_is_removed_and_rejoins_the_federation(cut):
     async def scenario(world, users):
         state = world.schedulers["scheduler-1"].state
         removal = RemoveCluster(at_s=0, cluster="c2", cut=cut, silent_s=1, for_s=10)

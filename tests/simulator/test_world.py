@@ -8,7 +8,7 @@ from simulator.world import World
 from tests.simulator.test_runner import FAULT_FREE_PLAN
 
 
-def test_all_processes_start():
+def test_all_processes_of_the_simulated_federation_start():
     async def main():
         late = ClusterPlan(name="c3", nodes=(500,), agents=2, begins_s=10)
         world = World(FAULT_FREE_PLAN.replace(clusters=(*FAULT_FREE_PLAN.clusters, late)))
@@ -29,7 +29,7 @@ def test_all_processes_start():
     run_virtually(main())
 
 
-def test_recovery_connects_and_resumes_processes():
+def test_healing_the_simulated_federation_reconnects_and_resumes_its_processes():
     async def main():
         world = World(FAULT_FREE_PLAN)
         running = asyncio.create_task(world.run())

@@ -22,7 +22,7 @@ def test_an_unknown_module_is_still_an_import_error():
         importlib.import_module("tools.unknown")
 
 
-def test_an_alias_can_be_run_as_a_program():
+def test_a_module_alias_can_be_run_as_a_program():
     command = [sys.executable, "-m", "tools.parts", "no-such-part"]
 
     done = subprocess.run(command, capture_output=True, text=True, check=False)

@@ -27,17 +27,17 @@ class Script:
         return self()
 
 
-async def test_the_first_true_value_is_returned():
+async def test_polling_returns_the_first_truthy_value():
     assert await eventually(Script(None, [], "first", "second")) == "first"
 
 
-async def test_a_coroutine_is_awaited_and_not_taken_for_a_true_value():
+async def test_polling_awaits_a_coroutine_instead_of_treating_it_as_truthy():
     script = Script(0, 7)
 
     assert await eventually(script.call_async) == 7
 
 
-async def test_accept_replaces_the_truth_value():
+async def test_the_accept_predicate_decides_which_value_ends_the_polling():
     assert await eventually(Script([1], []), accept=lambda found: not found) == []
 
 
@@ -50,7 +50,7 @@ async def test_a_timeout_names_the_condition_and_its_last_value():
     assert 5 <= script.called_at_s[-1] <= 5.25
 
 
-async def test_details_are_collected_at_the_timeout():
+async def test_the_details_for_the_error_message_are_collected_when_polling_times_out():
     script = Script(None)
 
     with pytest.raises(WaitTimeout) as raised:
@@ -75,7 +75,7 @@ async def test_the_last_ignored_exception_is_the_cause_of_a_timeout():
     assert raised.value.__cause__ is last
 
 
-async def test_a_timeout_inside_the_condition_is_not_mistaken_for_the_helpers_own():
+async def test_a_timeout_error_from_the_condition_is_not_mistaken_for_the_polling_timeout():
     with pytest.raises(TimeoutError, match=r"^inner$"):
         await eventually(Script(TimeoutError("inner"), "done"))
 
@@ -85,11 +85,11 @@ async def test_a_condition_that_hangs_is_cancelled():
         await eventually(asyncio.Event().wait)
 
 
-async def test_an_attempt_may_finish_after_the_timeout():
+async def test_a_poll_that_has_started_may_finish_after_the_timeout():
     assert await eventually(lambda: asyncio.sleep(3, "late"), timeout_s=1) == "late"
 
 
-async def test_pauses_grow_up_to_a_limit():
+async def test_the_polling_interval_grows_up_to_a_limit():
     script = Script(None)
 
     with pytest.raises(WaitTimeout):
@@ -99,7 +99,7 @@ async def test_pauses_grow_up_to_a_limit():
     assert (times_s[1] - times_s[0], times_s[-1] - times_s[-2]) == pytest.approx((0.005, 0.25))
 
 
-async def test_a_fixed_interval_replaces_the_growing_pause():
+async def test_a_fixed_polling_interval_does_not_grow():
     script = Script(None, None, "done")
 
     await eventually(script, interval_s=2)
@@ -107,7 +107,7 @@ async def test_a_fixed_interval_replaces_the_growing_pause():
     assert script.called_at_s == [0, 2, 4]
 
 
-async def test_retry_returns_a_false_result():
+async def test_retry_returns_a_falsy_result_without_retrying():
     script = Script(KeyError(), 0, 1)
 
     assert await retry(script.call_async, ignoring=(KeyError,)) == 0

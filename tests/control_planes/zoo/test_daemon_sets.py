@@ -46,7 +46,7 @@ async def test_a_daemon_set_is_rolled_out_and_updated(zoo, pod, strategy):
     assert await updated(zoo, pod, updateStrategy=strategy) == ["v2"] * 3
 
 
-async def test_a_network_plugin_is_updated(zoo):
+async def test_the_daemon_set_of_a_network_plugin_can_be_updated(zoo):
     assert await updated(zoo, NETWORK) == ["v2"] * 3
 
 

@@ -81,7 +81,9 @@ OBSERVERS = (
 
 
 @pytest.mark.parametrize("observer", OBSERVERS, ids=lambda each: each.__name__)
-async def test_a_program_that_reads_all_nodes_comes_to_the_same_result(zoo, observer):
+async def test_a_program_that_reads_all_nodes_gets_the_same_result_with_and_without_mcs(
+    zoo, observer
+):
     async def behaviour(plane, _namespace):
         return observer(await plane.api.items("/api/v1/nodes"))
 

@@ -73,7 +73,7 @@ async def test_a_stateful_set_starts_in_order_and_is_updated(zoo):
     assert images == ["v2"] * 3
 
 
-async def test_a_job_completes(zoo):
+async def test_a_job_completes_with_and_without_mcs(zoo):
     async def behaviour(plane, namespace):
         job = workload(
             "Job",
@@ -125,7 +125,7 @@ async def test_a_drained_nodes_pods_move_within_their_disruption_budget(zoo):
     assert nodes == {"node-b-0", "node-c-0"}
 
 
-async def test_an_autoscaler_raises_its_deployment_to_the_minimum(zoo):
+async def test_an_hpa_scales_its_deployment_to_min_replicas_with_and_without_mcs(zoo):
     async def behaviour(plane, namespace):
         reference = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "w"}
         scaler = {

@@ -182,7 +182,7 @@ def test_marking_a_cluster_lost_after_the_timeout_is_allowed():
         ("withdrawn", False),
     ],
 )
-def test_i1_retry_requires_that_the_last_delegate_never_ran(how, caused):
+def test_i1_a_pod_may_be_placed_again_only_if_its_last_delegate_never_ran(how, caused):
     world = PlacedWorld()
     if how == "rejected":
         rejection = DelegateRejected(placement="u1.1", namespace="default", name="d", reason="r")

@@ -72,7 +72,7 @@ def test_run_without_faults_has_no_violations(created_checkers):
     assert phases.count("Succeeded") >= 4
 
 
-def test_running_scheduler_is_compared_with_the_replay(created_checkers):
+def test_the_state_of_a_running_scheduler_is_compared_with_the_replayed_state(created_checkers):
     async def main():
         world = World(PLAN)
         async with asyncio.TaskGroup() as tasks:

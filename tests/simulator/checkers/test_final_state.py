@@ -59,7 +59,7 @@ async def ended(code=0, phase="Succeeded"):
     return world, uid
 
 
-async def test_a_proxy_that_ended_like_its_delegate_passes():
+async def test_a_proxy_with_the_same_result_as_its_delegate_is_not_a_violation():
     world, _ = await ended(code=3, phase="Failed")
     await world.status("p", "Failed", **codes(3))
 
@@ -82,7 +82,7 @@ async def test_i2_a_proxy_with_a_different_phase_than_its_delegate_is_detected()
     assert "is Failed, but" in text and "was reported as Succeeded" in text
 
 
-async def test_a_released_proxy_need_not_show_a_later_result():
+async def test_a_released_proxy_need_not_show_the_result_of_a_delegate_that_ends_later():
     world, uid = await placed()
     world.decide(
         ProxyReleased(uid=uid, placement=f"{uid}.1", reason=Cause.CLUSTER_REMOVED, **PLACE)
@@ -135,7 +135,7 @@ async def test_i2_a_delegate_that_outlives_its_proxy_is_detected():
     assert "delegate c1/default/d" in text and "outlives its proxy" in text
 
 
-async def test_a_proxy_that_waits_for_a_true_reason_passes():
+async def test_a_proxy_with_a_correct_waiting_reason_is_not_a_violation():
     world, _ = await federation(spec={"containers": [container("1100m")]})
     await world.set_waiting_reason(DOES_NOT_FIT)
 
@@ -227,7 +227,7 @@ async def test_i2_a_proxy_may_show_only_a_rejection_that_happened(true):
     assert [("never happened" in text) for text in world.ends()] == ([] if true else [True])
 
 
-async def test_i5_nodes_in_the_log_differ_from_the_cluster():
+async def test_i5_a_node_that_is_missing_from_the_log_is_detected():
     world, _ = await federation(cpu="2")
     manifest = {"metadata": {"name": "n2"}, "status": {"allocatable": {"cpu": "1"}}}
     await world.clusters["c1"].create(NODES, manifest)
@@ -237,7 +237,7 @@ async def test_i5_nodes_in_the_log_differ_from_the_cluster():
     assert all("has node c1/n2 with None; the cluster, with {'cpu': 1000}" in t for t in found)
 
 
-async def test_a_forged_resync_may_stay_open():
+async def test_an_unfinished_forged_resync_is_not_a_violation():
     world, _ = await federation(cpu="2")
     world.observe("c1", subjects.CAPACITY, ResyncStarted(reason="forged"))
     manifest = {"metadata": {"name": "n2"}, "status": {"allocatable": {"cpu": "1"}}}
@@ -255,7 +255,7 @@ async def test_i5_a_reservation_that_was_never_freed_is_detected():
     assert "its pods use {}" in log
 
 
-async def test_i2_an_incomplete_resync_and_a_gap_are_detected():
+async def test_i2_an_incomplete_resync_and_a_gap_in_a_channel_are_detected():
     world, _ = await federation()
     assert not any("resync" in text for text in world.ends())
     world.observe("c1", subjects.PROXY, ResyncStarted())

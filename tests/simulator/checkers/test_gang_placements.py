@@ -78,7 +78,7 @@ def test_i5_placing_a_gang_over_two_cycles_is_a_violation():
 
 
 @pytest.mark.parametrize("spread", [False, True])
-def test_i5_gang_may_span_clusters_only_if_it_is_spread(spread):
+def test_i5_gang_may_span_clusters_only_if_it_allows_spreading(spread):
     world = GangWorld(member("u1", spread=spread), member("u2", spread=spread))
     world.place(u1="c1", u2="c2")
 
@@ -131,7 +131,7 @@ def test_i5_retrying_one_member_of_a_fully_rejected_gang_is_a_violation():
 
 
 @pytest.mark.parametrize("found", [0, 1])
-def test_members_from_a_removed_cluster_count_only_if_reported_again(found):
+def test_gang_members_of_a_removed_cluster_count_only_if_reported_after_it_rejoins(found):
     world = GangWorld(member("u1"), member("u2"))
     world.place(u1="c2", u2="c2")
     world.decide(ClusterRemoved(cluster="c1"))
@@ -142,7 +142,7 @@ def test_members_from_a_removed_cluster_count_only_if_reported_again(found):
     assert len(world.gang_violations()) == found
 
 
-def test_largest_declared_gang_size_applies():
+def test_the_largest_size_that_any_member_declares_is_the_size_of_the_gang():
     world = GangWorld(member("u1"), member("u2", size=3))
     world.place(u1="c1", u2="c1")
 

@@ -82,7 +82,7 @@ async def test_i2_spread_gang_that_fits_across_clusters_must_not_wait(where):
     assert len(world.ends()) == (4 if where == SPREAD else 0)
 
 
-async def test_i2_reason_of_a_late_member_must_name_the_cluster_of_its_gang():
+async def test_i2_waiting_reason_of_a_late_gang_member_must_name_the_cluster_of_its_gang():
     world = await group("q", cpu="500m", clusters=("c1", "c2"))
     (uid,) = await join(world, "p", cpu="500m")
     reasons = {"c1": "group runs elsewhere (c2)", "c2": "not enough cpu on any one node"}

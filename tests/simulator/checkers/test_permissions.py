@@ -27,7 +27,9 @@ SECRET = "hunter2-hunter2"
         ("mcs.dec.*.c1", "mcs.dec.c2.c1.x", False),
     ],
 )
-def test_wildcard_pattern_includes_only_narrower_subjects(pattern, subject, inside):
+def test_a_subject_pattern_includes_only_the_subjects_and_patterns_that_it_fully_covers(
+    pattern, subject, inside
+):
     assert includes_subject(pattern, subject) is inside
 
 
@@ -90,7 +92,7 @@ def test_i9_writing_to_the_subject_of_another_cluster_is_a_violation():
     assert text.startswith("I9: ") and "agent-c2-1 wrote on mcs.obs.c1" in text
 
 
-async def test_i10_secret_in_a_message_log_record_object_or_error_is_a_violation():
+async def test_i10_leaking_a_secret_into_messages_logs_objects_or_output_is_a_violation():
     world = CheckedWorld("c1", secrets={SECRET: SECRETS.path()})
     cluster = world.clusters["c1"]
     await cluster.create(

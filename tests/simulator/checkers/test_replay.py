@@ -67,7 +67,7 @@ def test_i1_a_placement_decided_twice_is_detected():
     assert not any("while" in text for text in world.found())
 
 
-def test_i3_a_cycle_decided_in_another_state_is_detected():
+def test_i3_a_cycle_decided_from_a_state_that_differs_from_the_replay_is_detected():
     world = CheckedWorld()
     placed(world)
     world.state.backlog.proxies["u1"].attempts += 1
@@ -77,7 +77,7 @@ def test_i3_a_cycle_decided_in_another_state_is_detected():
     assert any(text.startswith("I3: ") and "state" in text for text in world.found())
 
 
-def test_i4_a_broken_chain_ends_the_replay():
+def test_i4_a_broken_digest_chain_is_detected_and_stops_the_replay():
     world = CheckedWorld()
     placed(world)
     cycle = frame_cycle(world.state, 1, (SchedulerHeartbeat(),))
@@ -115,7 +115,7 @@ def test_i4_a_missing_frame_of_a_cycle_is_detected():
     assert any("I4: " in text and "frame 1 instead of 0" in text for text in world.found())
 
 
-def test_i4_a_claim_that_skips_terms_is_detected():
+def test_i4_a_scheduler_that_skips_terms_when_it_takes_over_is_detected():
     world = CheckedWorld()
     cycle = frame_cycle(world.state, 7, (SchedulerClaimed(term=7, id="x"),))
     world.broker.store(cycle.messages)
@@ -145,7 +145,7 @@ def test_i5_a_reservation_on_a_full_node_is_detected():
     assert any("I5: " in text and "1100 of 1000 cpu" in text for text in world.found())
 
 
-def test_a_release_frees_reservations_but_not_running_delegates():
+def test_a_release_frees_reservations_but_not_the_capacity_of_running_delegates():
     world = CheckedWorld()
     world.join("c1", node(), proxies=(proxy("u1"), proxy("u2")))
     world.cycle()
@@ -189,7 +189,7 @@ def test_i6_a_frame_that_is_folded_twice_is_detected(monkeypatch):
     assert any("I6: " in text and "does not count" in text for text in world.found())
 
 
-def test_i6_an_acknowledged_message_is_missing():
+def test_i6_an_acknowledged_message_that_is_not_stored_is_detected():
     world = CheckedWorld()
     placed(world)
     last = world.broker.streams[Stream.OBSERVATIONS].last
@@ -202,7 +202,7 @@ def test_i6_an_acknowledged_message_is_missing():
     assert second.startswith("I6: ") and "another message" in second
 
 
-def test_i6_a_stored_message_has_changed():
+def test_i6_a_change_to_a_stored_message_is_detected():
     world = CheckedWorld()
     placed(world)
     stored = world.broker.streams[Stream.OBSERVATIONS].messages
@@ -211,7 +211,7 @@ def test_i6_a_stored_message_has_changed():
     assert any("I6: " in text and "has changed" in text for text in world.found(end=True))
 
 
-def test_an_injected_loss_is_not_a_violation():
+def test_an_injected_message_loss_is_not_a_violation():
     world = CheckedWorld()
     placed(world)
     assert world.found() == []

@@ -57,7 +57,7 @@ def test_i3_state_change_without_an_event_is_a_violation(alter, fragment):
     assert any(fragment in text for text in found)
 
 
-def test_scheduler_state_ahead_of_the_replay_is_compared():
+def test_scheduler_state_that_is_ahead_of_the_replay_is_checked_against_the_log():
     world = populated_world()
     world.tick(times=2)
     world.checkers.compare_with_replay("scheduler-1", world.state)
@@ -69,7 +69,7 @@ def test_scheduler_state_ahead_of_the_replay_is_compared():
     assert world.checkers.journal.replayed.observed.sequence < world.state.observed.sequence
 
 
-def test_scheduler_state_behind_the_replay_is_not_compared():
+def test_scheduler_state_that_is_behind_the_replay_is_not_checked():
     world = populated_world()
     world.checkers.compare_with_replay("scheduler-2", State())
 
@@ -105,7 +105,7 @@ def test_i3_digest_that_omits_a_state_attribute_is_detected(monkeypatch):
     ]
 
 
-def test_i3_entry_changed_without_updating_its_digest_is_detected():
+def test_i3_placement_changed_without_updating_the_cached_digest_is_detected():
     state = populated_world().state
     state.digest()
     state.ledger.placements["u1.1"].evicted = True
@@ -149,7 +149,7 @@ def test_i3_wrong_or_corrupt_snapshot_is_a_violation():
     )
 
 
-def test_i3_serialization_that_loses_a_table_is_a_violation(monkeypatch):
+def test_i3_state_dump_that_loses_the_waiting_pods_is_a_violation(monkeypatch):
     monkeypatch.setattr(Backlog, "restore", lambda *_: None)
     world = CheckedWorld()
     world.join("c1", node(), proxies=(proxy(),))

@@ -180,7 +180,7 @@ async def test_user_may_delete_a_delegate():
     assert world.write_violations() == []
 
 
-async def test_i7_withdrawal_of_an_unstarted_delegate_does_not_cover_a_started_one():
+async def test_i7_deleting_a_started_delegate_after_an_unstarted_only_withdrawal_is_a_violation():
     world, uid = await running()
     await world.status("d", "Running")
     world.decide(withdrawn(uid, unstarted_only=True))

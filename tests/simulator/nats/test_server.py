@@ -235,7 +235,7 @@ def test_reconnected_reader_validates_the_stream_before_delivering_new_messages(
     run_virtually(run())
 
 
-def test_disconnected_reader_withholds_messages_that_may_follow_a_trim(
+def test_disconnected_reader_delivers_no_messages_past_a_gap_left_by_trimming(
     monkeypatch,
 ):
     limit_reader_window(monkeypatch, 3)
@@ -265,7 +265,7 @@ def test_disconnected_reader_withholds_messages_that_may_follow_a_trim(
     run_virtually(run())
 
 
-def test_message_arriving_during_a_gap_check_does_not_hide_a_trim(monkeypatch):
+def test_reader_detects_trimming_even_if_a_message_arrives_while_it_checks_for_gaps(monkeypatch):
     limit_reader_window(monkeypatch, 4)
 
     async def run():

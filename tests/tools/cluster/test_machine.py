@@ -55,7 +55,7 @@ async def test_any_image_starts_in_a_real_container():
         assert "it works" in await plane.kubectl("exec", "web", "--", "cat", "/index.html")
 
 
-def test_a_partitioned_machine_stays_reachable_over_the_control_link():
+def test_a_partitioned_machine_stays_reachable_from_the_test_process():
     machine = Machine("cut")
     asyncio.run(machine.start())
     try:

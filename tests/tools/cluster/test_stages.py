@@ -42,7 +42,7 @@ async def test_a_plain_pod_runs_and_is_ready(plane):
     assert "kwok.mcs/finish-at" not in pod["metadata"].get("annotations", {})
 
 
-async def test_a_pod_succeeds_after_its_run_for_duration(plane):
+async def test_a_pod_succeeds_after_the_duration_in_its_run_for_annotation(plane):
     await run(plane, "timed", {"kwok.mcs/run-for": "4s"}, restartPolicy="Never")
     started = await plane.api.wait(f"{PODS}/timed", lambda pod: "startTime" in pod["status"])
     finish_at = started["metadata"]["annotations"][FINISH_AT]
@@ -96,13 +96,13 @@ async def test_all_containers_get_a_status_and_only_the_default_container_fails(
     assert all("terminated" in item["state"] for item in failed["status"]["initContainerStatuses"])
 
 
-async def test_start_after_delays_the_start_of_a_pod(plane):
+async def test_the_start_after_annotation_delays_the_start_of_a_pod(plane):
     await run(plane, "late", {"kwok.mcs/start-after": "2s"})
     pod = await plane.api.wait_pod("late", "Running")
     assert seconds_between(pod["metadata"]["creationTimestamp"], pod["status"]["startTime"]) >= 2
 
 
-async def test_setting_finish_at_terminates_a_running_pod(plane):
+async def test_setting_the_finish_at_annotation_terminates_a_running_pod(plane):
     await run(plane, "ended", restartPolicy="Never")
     await plane.api.wait_pod("ended", "Running")
     end = {"kwok.mcs/finish-at": "2020-01-01T00:00:00Z", "kwok.mcs/exit-code": "7"}
@@ -125,7 +125,7 @@ async def test_a_deleted_pod_terminates_before_it_is_removed(plane):
 
 
 @pytest.mark.parametrize(("stop_after_s", "grace_s"), [(2, 3600), (3600, 2)])
-async def test_stop_after_delays_termination_by_at_most_the_grace_period(
+async def test_the_stop_after_annotation_delays_termination_by_at_most_the_grace_period(
     plane, stop_after_s, grace_s
 ):
     """If the longer of the two times applied, the pod would not end during this test."""
@@ -144,7 +144,7 @@ async def test_stop_after_delays_termination_by_at_most_the_grace_period(
     await plane.api.wait_gone(f"{PODS}/{name}")
 
 
-async def test_a_job_completes_only_if_its_pods_have_a_run_for_duration(plane):
+async def test_a_job_completes_only_if_its_pods_have_the_run_for_annotation(plane):
     def job(name, annotations):
         template = {
             "metadata": {"annotations": annotations},

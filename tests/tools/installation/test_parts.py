@@ -54,7 +54,9 @@ def test_a_go_program_is_built_once_and_then_taken_from_the_cache(cache, builds)
     assert len(builds) == 1
 
 
-def test_a_third_party_controller_is_built_only_if_it_is_named(cache, builds, monkeypatch):
+def test_a_third_party_controller_is_built_only_if_it_is_requested_by_name(
+    cache, builds, monkeypatch
+):
     monkeypatch.setattr(parts, "PARTS", {name: parts.PARTS[name] for name in ("etcd", "kueue")})
     monkeypatch.setattr(sys, "argv", ["parts"])
     parts.main()
@@ -85,7 +87,9 @@ def test_a_preinstalled_program_of_the_pinned_minor_version_is_not_built(
     assert len(builds) == 5
 
 
-def test_mcs_kubernetes_selects_another_kubernetes_version(cache, builds, tmp_path, monkeypatch):
+def test_the_mcs_kubernetes_variable_selects_another_kubernetes_version(
+    cache, builds, tmp_path, monkeypatch
+):
     for program in parts.PARTS["kubernetes"].packages:
         write_fake_program(tmp_path / "assets", program, "v1.33.4")
     monkeypatch.setenv("KUBEBUILDER_ASSETS", str(tmp_path / "assets"))
