@@ -150,7 +150,7 @@ async def test_an_agent_that_accepted_a_forged_placement_stops_and_recovers_on_r
     log.decide(placed(3), target="c2", source="c1")
     with pytest.raises(ExceptionGroup) as caught:
         await run
-    assert caught.group_contains(LogLost, match="decision 3 follows 2")
+    assert caught.group_contains(LogLost, match="decision 3 names decision 2 ")
 
     again = PlacementLedger.for_target(log.broker.connect(), "c2")
     async with running(again):

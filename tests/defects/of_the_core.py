@@ -28,7 +28,7 @@ OF_THE_CORE = (
         (
             Edit(
                 decision_folds._fold_placements,
-                "state.inventory.charge(event.placement, *place, event.requests, booking=True)",
+                "state.inventory.allocate(event.placement, *place, event.requests, booking=True)",
                 "pass",
             ),
         ),
@@ -50,7 +50,7 @@ OF_THE_CORE = (
         (
             Edit(
                 observation_folds._fold_delegate,
-                "_record_run(state, placement)\n                state.inventory.discharge",
+                "_record_run(state, placement)\n                state.inventory.free_allocation",
                 "_record_run(state, placement)\n                (lambda _: None)",
             ),
         ),
@@ -148,7 +148,7 @@ OF_THE_CORE = (
         (
             Edit(
                 observation_folds._fold_resync_completed,
-                "state.inventory.sweep(source, resync)",
+                "state.inventory.remove_unlisted(source, resync)",
                 "pass",
             ),
         ),
@@ -166,7 +166,7 @@ OF_THE_CORE = (
     Defect(
         "a released delegate that never ran keeps its capacity",
         ("I2", "I5"),
-        (Edit(Inventory.cancel_reservation, "self.discharge(key)", "pass"),),
+        (Edit(Inventory.cancel_reservation, "self.free_allocation(key)", "pass"),),
     ),
     Defect(
         "a frame is accepted on another cluster's subject",
@@ -199,8 +199,8 @@ OF_THE_CORE = (
         (
             Edit(
                 Backlog.refresh,
-                "self._digest.touch(uid)",
-                "uid in self.queue._queued or self._digest.touch(uid)",
+                "self._digest.mark_changed(uid)",
+                "uid in self.queue._queued or self._digest.mark_changed(uid)",
             ),
         ),
     ),
@@ -248,8 +248,8 @@ OF_THE_CORE = (
         (
             Edit(
                 placement.PlacementCycle._place_next,
-                "UnplacedClass(pods, followed, None))\n            return True",
-                "UnplacedClass(pods, followed, None))\n            return False",
+                "UnplacedPods(pods, followed, None))\n            return True",
+                "UnplacedPods(pods, followed, None))\n            return False",
             ),
         ),
     ),
@@ -304,7 +304,7 @@ OF_THE_CORE = (
             Edit(
                 decision_folds.fold_decision,
                 "ClusterRecovered():\n",
-                "ClusterRecovered():\n            state.ledger.orphan(event.cluster)\n",
+                "ClusterRecovered():\n            state.ledger.mark_target_removed(event.cluster)\n",
             ),
         ),
     ),

@@ -124,8 +124,8 @@ def test_the_c_and_numpy_counters_agree_on_extreme_resource_amounts(seed):
         ):
             copied = table._replace(rooms=table.rooms.copy())
             counter = kind(copied, *library)
-            keys = counter.keys(nodes)
-            counter.follow(0, len(table.changes))
+            keys = counter.compute_node_sort_keys(nodes)
+            counter.apply_node_changes(0, len(table.changes))
             followed = copied.rooms.tolist()
             copied.rooms[:] = [
                 kernel.extract_replicas(keys[slice(*each)]).sum() for each in table.ranges

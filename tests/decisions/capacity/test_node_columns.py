@@ -22,7 +22,7 @@ def columns(*nodes):
 
 def sums(subject, number=0):
     """Return the allocatable and free totals of a cluster."""
-    subject.add_up()
+    subject.update_cluster_totals()
     both = (subject.totals[:, number].tolist(), subject.left[:, number].tolist())
     return [dict(zip(subject.resources, each, strict=True)) for each in both]
 

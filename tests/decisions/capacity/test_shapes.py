@@ -55,17 +55,17 @@ class Counted:
             for number, cluster in enumerate(CLUSTERS):
                 plain = self.plain(*asked, cluster)
                 assert shape.rooms[number] == sum(plain.values())
-                assert shape.verdict(number) == fresh.verdict(number)
+                assert shape.get_verdict(number) == fresh.get_verdict(number)
                 if shape.rooms[number]:
                     best = min(plain, key=lambda name: (-plain[name], name))
-                    assert shape.best(number) == fresh.best(number) == best
+                    assert shape.find_best_node(number) == fresh.find_best_node(number) == best
 
     def book_some(self, random):
         for shape in random.sample(self.kept, 4):
             number = random.randrange(len(CLUSTERS))
             shape.update((number,))
             if shape.rooms[number]:
-                self.columns.reserve(CLUSTERS[number], shape.best(number), shape.requests)
+                self.columns.reserve(CLUSTERS[number], shape.find_best_node(number), shape.requests)
 
 
 @pytest.mark.parametrize("listed", [node_columns._MIN_CHANGES, 11])
@@ -104,12 +104,12 @@ def test_a_tie_between_nodes_goes_to_the_first_name():
     names = [*[f"n{number}" for number in range(10, 50)], "a", "n00", "Z"]
     for count in range(1, len(names)):
         there = names[:count]
-        assert single({"cpu": 100}, *map(node, there)).best(0) == min(there)
+        assert single({"cpu": 100}, *map(node, there)).find_best_node(0) == min(there)
 
 
 def test_a_verdict_gives_the_reason_that_applies_to_the_most_nodes():
     def verdict(*args):
-        return single(*args).verdict(0)
+        return single(*args).get_verdict(0)
 
     few, many = node("n1", cpu=10), node("n2", pods=0)
 
@@ -128,7 +128,7 @@ def test_if_several_resources_are_insufficient_the_scarcest_is_reported():
     (shape,) = Counted(inventory, [({"cpu": 9, "gpu": 9}, CONSTRAINTS[0])], ["c1"]).kept
     shape.update((0,))
 
-    assert shape.verdict(0) == Insufficient(resource="gpu")
+    assert shape.get_verdict(0) == Insufficient(resource="gpu")
 
 
 def test_the_number_of_pods_without_requests_that_fit_on_a_node_is_bounded():
@@ -148,4 +148,4 @@ def test_overcommitment_beyond_the_free_capacity_leaves_no_replicas():
     shape.update((0,))
 
     assert (shape.rooms.tolist(), shape.replicas.tolist()) == ([3], [0])
-    assert shape.verdict(0) == Insufficient(resource="cpu")
+    assert shape.get_verdict(0) == Insufficient(resource="cpu")
