@@ -17,7 +17,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from bench.report import Report, parse_arguments
-from mcs.adapters.archive.reader import open_folder
+from mcs.adapters.archive.reader import open_exported_log
 from mcs.adapters.archive.segment import GZIP_LEVEL
 from mcs.adapters.archive.writer import SEGMENT_BYTES, open_archive
 from mcs.adapters.process.clock import SystemClock
@@ -25,7 +25,7 @@ from mcs.events import codec, subjects
 from mcs.events.frames import ObservationFrame
 from mcs.events.observations import ProxyObserved
 from mcs.ports import Stream
-from mcs.query.audit.export import export
+from mcs.query.audit.export import copy_log_to_archive
 from mcs.testing.event_log import MemoryBroker
 
 _EVENTS_PER_FRAME = 64
@@ -72,7 +72,7 @@ def write_export(broker: MemoryBroker, folder: Path) -> None:
 
     async def write() -> None:
         with open_archive(folder, SystemClock()) as archive:
-            await export(broker.connect(), archive)
+            await copy_log_to_archive(broker.connect(), archive)
 
     asyncio.run(write())
 
@@ -81,7 +81,7 @@ def read_export(folder: Path) -> None:
     """Read all observations of an exported log."""
 
     async def read_all() -> None:
-        log = open_folder(folder)
+        log = open_exported_log(folder)
         last = (await log.info(Stream.OBSERVATIONS)).last
         reader, position = await log.read(Stream.OBSERVATIONS), 0
         while position < last:

@@ -23,7 +23,7 @@ import msgspec
 from bench.observation_writer import ObservationWriter
 from bench.report import print_progress
 from bench.shapes import GIB
-from mcs.adapters.archive.reader import open_folder
+from mcs.adapters.archive.reader import open_exported_log
 from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.process.clock import SystemClock
 from mcs.decisions.cycle import schedule
@@ -54,7 +54,7 @@ from mcs.events.observations import (
 )
 from mcs.ports import Stored, Stream
 from mcs.projections.state import RULES, State
-from mcs.query.audit.export import export
+from mcs.query.audit.export import copy_log_to_archive
 from mcs.testing.event_log import MemoryBroker
 
 # This number is part of the cache key. Increase it whenever the generator's output changes.
@@ -266,13 +266,13 @@ def _generate(events: int) -> Recording:
 
 def _write_cache(recording: Recording, folder: Path) -> None:
     with open_archive(folder, SystemClock()) as archive:
-        asyncio.run(export(recording.to_broker().connect(), archive))
+        asyncio.run(copy_log_to_archive(recording.to_broker().connect(), archive))
     # This marker file is written last, so an interrupted export is never used as a cache.
     (folder / "whole").write_text(f"{recording.events}\n")
 
 
 async def _read_cache(folder: Path) -> Recording:
-    log, recording = open_folder(folder), Recording()
+    log, recording = open_exported_log(folder), Recording()
     for stream in Stream:
         reader, last = await log.read(stream), (await log.info(stream)).last
         messages = recording.messages[stream]

@@ -26,7 +26,7 @@ from mcs.planning.what_if.recorder import WhatIfRecorder
 from mcs.planning.what_if.recording_simulation import WhatIfChange, simulate_recording
 from mcs.ports import Stream
 from mcs.projections.state import State
-from mcs.query.audit.verify import verify
+from mcs.query.audit.verify import verify_streams
 
 _observations = msgspec.json.Decoder(ObservationFrame)
 _decisions = msgspec.json.Decoder(DecisionFrame)
@@ -63,7 +63,7 @@ def measure_verify(recording: Recording) -> tuple[float, int, int]:
         log = recording.to_broker().connect()
         gc.collect()
         began = time.process_time()
-        result = await verify(log, now_s=0)
+        result = await verify_streams(log, now_s=0)
         seconds = time.process_time() - began
         assert result.is_fully_verified, result.differences
         return seconds, result.counts.derived_decisions, result.counts.derived

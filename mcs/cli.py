@@ -103,7 +103,7 @@ class _UnknownName(click.ClickException):
     exit_code = 5
 
 
-class LazyGroup(click.Group):
+class LazyCommandGroup(click.Group):
     """A command group that imports each command only when it is used."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:  # noqa: ARG002 (click's signature)
@@ -157,7 +157,7 @@ class LazyGroup(click.Group):
                 formatter.write_dl(rows)
 
 
-@click.command(cls=LazyGroup, context_settings=CONTEXT, epilog=_EPILOG)
+@click.command(cls=LazyCommandGroup, context_settings=CONTEXT, epilog=_EPILOG)
 @click.version_option(mcs.__version__, prog_name="mcs")
 def mcs_group() -> None:
     """Multi-cluster scheduler for Kubernetes.

@@ -11,7 +11,7 @@ from mcs.errors import BadSettings
 from mcs.projections.state import Listener
 from mcs.query.errors import NotInLog
 from mcs.query.history import History
-from mcs.query.progress import NoticeCallback, ProgressCallback, ignore_report
+from mcs.query.progress import NoticeCallback, ProgressCallback, ignore_progress_or_notice
 from mcs.query.what_if import Alternatives
 
 __all__ = ["Alternatives", "History", "Listener", "NotInLog", "open_history"]
@@ -22,8 +22,8 @@ def open_history(
     *,
     nats: str = "",
     nats_dir: str | os.PathLike[str] = "",
-    on_progress: ProgressCallback = ignore_report,
-    on_notice: NoticeCallback = ignore_report,
+    on_progress: ProgressCallback = ignore_progress_or_notice,
+    on_notice: NoticeCallback = ignore_progress_or_notice,
 ) -> AbstractAsyncContextManager[History]:
     """Open an event log for reading. Use the result with `async with`.
 

@@ -270,7 +270,7 @@ def format_placement_id(uid: str, attempt: int) -> PlacementId:
     return PlacementId(f"{uid}.{attempt}")
 
 
-def split_placement(placement: str) -> tuple[ProxyUid, int]:
+def split_placement_id(placement: str) -> tuple[ProxyUid, int]:
     """Split a placement id into the proxy's uid and the attempt number.
 
     Raises:
@@ -300,7 +300,7 @@ def format_prospective_node_name(pool: str, number: int) -> str:
     return f"{PROSPECTIVE_NODE_PREFIX}{pool}/{number}"
 
 
-def get_prospective_pool(node: str) -> str:
+def get_pool_of_prospective_node(node: str) -> str:
     """Return the node pool of a prospective node, or an empty string for any other node name."""
     return node[1:].rpartition("/")[0] if node[:1] == PROSPECTIVE_NODE_PREFIX else ""
 

@@ -13,7 +13,7 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 from rich.table import Table
 
-from mcs.commands.cli_support.options import format_epilog
+from mcs.commands.cli_support.options import format_help_epilog
 from mcs.text.rich_text import to_rich_text
 from simulator.campaign import SeedBlock, run_seeds, suppress_logging
 from simulator.plan_generator import generate_plan
@@ -28,7 +28,7 @@ _MAX_EXPLAINED = 3
 
 
 @click.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("python -m simulator --seed 7", "run one seed and check every invariant"),
         ("python -m simulator --seed 7 --trace", "also print the plan and all events of the run"),
         ("python -m simulator --seeds 1000", "run 1000 seeds on all cores"),

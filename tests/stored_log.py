@@ -6,7 +6,7 @@ from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.process.clock import SystemClock
 from mcs.errors import LogLost
 from mcs.ports import Stored, Stream, StreamInfo
-from mcs.query.audit.export import export
+from mcs.query.audit.export import copy_log_to_archive
 
 
 class StoredLog:
@@ -76,5 +76,5 @@ class _Reader:
 def exported(world, folder):
     """Return the path of a new folder with the log of a `World`, as `mcs export` writes it."""
     with open_archive(folder, SystemClock()) as archive:
-        asyncio.run(export(StoredLog.of(world), archive))
+        asyncio.run(copy_log_to_archive(StoredLog.of(world), archive))
     return str(folder)

@@ -41,7 +41,7 @@ from mcs.events.observations import (
 from mcs.install.checks.catalogue import ALL_CHECKS
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS, Keys
 from mcs.projections.ledger import Ledger
-from mcs.projections.placement import Intent, PlacementStage
+from mcs.projections.placement import PlacementIntent, PlacementStage
 
 ROOT = Path(__file__).parents[1]
 DOCS = ROOT / "docs"
@@ -243,7 +243,7 @@ def real_table(read, events, reach):
     ("title", "read", "events", "reach", "states"),
     [
         ("Placements: stage", lambda p: p.stage, STAGE_EVENTS, REACH, PlacementStage),
-        ("Placements: intent", lambda p: p.intent, INTENT_EVENTS, STEPS, Intent),
+        ("Placements: intent", lambda p: p.intent, INTENT_EVENTS, STEPS, PlacementIntent),
     ],
 )
 def test_the_documented_state_transitions_match_the_ledger(title, read, events, reach, states):

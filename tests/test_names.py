@@ -9,7 +9,7 @@ from mcs.names import (
     format_delegate_name,
     format_placement_id,
     parse_cluster_name,
-    split_placement,
+    split_placement_id,
 )
 
 
@@ -25,13 +25,13 @@ def test_invalid_cluster_names_are_rejected(name):
 
 
 def test_a_placement_id_splits_into_its_uid_and_attempt():
-    assert split_placement(format_placement_id("8f-1.2", 3)) == ("8f-1.2", 3)
+    assert split_placement_id(format_placement_id("8f-1.2", 3)) == ("8f-1.2", 3)
 
 
 @pytest.mark.parametrize("text", ["", "u", "u.", ".1", "u.x", "u.-1", "u.²"])
 def test_malformed_placement_ids_are_rejected(text):
     with pytest.raises(BadName):
-        split_placement(text)
+        split_placement_id(text)
 
 
 def test_a_delegates_name_contains_its_source():
@@ -59,4 +59,4 @@ def test_the_annotation_domain_is_a_setting():
 @pytest.mark.parametrize("attempt", ["01", "1" * 10, "9" * 5000, "\uff11", " 1", "+1", ""])
 def test_a_placement_id_with_a_noncanonical_attempt_is_rejected(attempt):
     with pytest.raises(BadName):
-        split_placement(f"u.{attempt}")
+        split_placement_id(f"u.{attempt}")

@@ -20,7 +20,7 @@ from mcs.adapters.archive.writer import (
     LOCK_FILE,
     TEMPORARY_SUFFIX,
     lock_folder,
-    open_private,
+    open_owner_only_file,
     translate_write_errors,
 )
 from mcs.errors import BadFrame, BadSettings, LogLost
@@ -157,7 +157,7 @@ class _TableFile:
         self._schema = schema
 
     def __enter__(self) -> Self:
-        self._file = open(self.part, "wb", opener=open_private)
+        self._file = open(self.part, "wb", opener=open_owner_only_file)
         self._writer = pq.ParquetWriter(self._file, self._schema, compression="zstd")
         return self
 

@@ -29,8 +29,8 @@ from mcs.agent.membership import (
     check_cluster_name,
     end_epoch_on_removal,
     fetch_cluster_uid,
-    join,
-    leave,
+    join_federation,
+    leave_federation,
     watch_for_newer_agent,
 )
 from mcs.agent.observer.publisher import Publisher
@@ -174,7 +174,7 @@ class Agent:
         except* LogLost:
             # Save the known event log positions in the Lease, so that the next leader also detects
             # that the log has lost messages.
-            await self._lease.save()
+            await self._lease.save_log_positions()
             raise
         finally:
             self.context = None
@@ -245,7 +245,7 @@ class Agent:
             await asyncio.wait({serving})
             with contextlib.suppress(TimeoutError, Unavailable):
                 async with asyncio.timeout(self.settings.leave_s):
-                    await leave(publisher, "stopped")
+                    await leave_federation(publisher, "stopped")
                     # Checking the log records the position of the agent's last event, which is
                     # saved when the Lease is released.
                     await checked_log.check()
@@ -261,7 +261,7 @@ class Agent:
             kubernetes=await self._cluster.version(),
             version=mcs.__version__,
         )
-        return await join(checked_log, self._clock, self.settings.cluster, event)
+        return await join_federation(checked_log, self._clock, self.settings.cluster, event)
 
     async def _serve(self, context: AgentContext, epoch: Epoch, checked_log: CheckedLog) -> None:
         """Run the observer, the shared informers and the controllers until cancelled."""

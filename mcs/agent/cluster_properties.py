@@ -13,7 +13,7 @@ from mcs.runtime.retry import retry
 _logger = logging.getLogger(__name__)
 
 
-async def read_property_labels(cluster: Cluster, clock: Clock) -> dict[str, str]:
+async def read_cluster_property_labels(cluster: Cluster, clock: Clock) -> dict[str, str]:
     """Return the cluster labels that ClusterProperty objects define.
 
     Retries while the API server is unreachable. The result is empty if the ClusterProperty CRD is

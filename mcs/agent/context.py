@@ -19,7 +19,7 @@ from mcs.ports import Clock, Cluster, EventLog, NodeServers, Requests
 from mcs.runtime.event_recorder import EventRecorder
 from mcs.runtime.informers.namespaces import NamespaceInformer
 from mcs.runtime.informers.nodes import NodeInformer
-from mcs.runtime.informers.objects import ObjectInformer
+from mcs.runtime.informers.objects import ReferencedObjectInformer
 from mcs.runtime.informers.pods import PodInformer
 from mcs.settings import SOURCE, TARGET, AgentSettings
 
@@ -81,7 +81,7 @@ class AgentContext:
         self.cluster_status = ClusterStatus(log)
         is_target = TARGET in settings.roles
         self.placements = PlacementLedger.for_target(log, self.name) if is_target else None
-        self.objects = ObjectInformer(self.cluster, clock)
+        self.objects = ReferencedObjectInformer(self.cluster, clock)
         self.observer = Observer(
             publisher,
             clock,

@@ -11,16 +11,16 @@ from typing import Final
 from mcs.agent.context import AgentContext, Controller
 from mcs.agent.copies.messages import TOPIC
 from mcs.agent.copies.namespace_access import NamespaceAccessController
-from mcs.agent.copies.originals import ObjectResponder
+from mcs.agent.copies.originals import CopyRequestHandler
 from mcs.agent.copies.shared_services import TOPIC as SERVICES
-from mcs.agent.copies.shared_services import ServiceController, ServiceResponder
+from mcs.agent.copies.shared_services import ServiceCopyController, ServiceRequestHandler
 from mcs.agent.executor.executor import Executor
 from mcs.agent.feedback.feedback import FeedbackController
 from mcs.agent.peers.evictions import ProxyEvictor
 from mcs.agent.peers.manifests import MANIFESTS_TOPIC, ManifestResponder
 from mcs.agent.peers.pod_streams import PodStreamServer
-from mcs.agent.peers.results import ResultResponder
-from mcs.agent.peers.usage import UsageResponder
+from mcs.agent.peers.results import TaskResultResponder
+from mcs.agent.peers.usage import PodMetricsResponder
 from mcs.agent.reporters.delegate_events import DelegateEventReporter
 from mcs.agent.reporters.karpenter import KarpenterReader
 from mcs.agent.virtual_nodes.cluster_profiles import ClusterProfileController
@@ -48,9 +48,9 @@ async def run_proxy_controllers(context: AgentContext) -> None:
     ConfigMaps, Secrets and Services that the pods use.
     """
     feedback = FeedbackController(context)
-    originals = ObjectResponder(context, feedback.ledger)
+    originals = CopyRequestHandler(context, feedback.ledger)
     manifests = ManifestResponder(context, feedback.ledger)
-    services = ServiceResponder(context, feedback.ledger, feedback.services, feedback.ready)
+    services = ServiceRequestHandler(context, feedback.ledger, feedback.services, feedback.ready)
     feedback.subscribe(manifests.on_event)
     async with EndlessTaskGroup() as tasks:
         tasks.create_task(feedback.run())
@@ -83,12 +83,12 @@ async def run_virtual_node_controllers(context: AgentContext) -> None:
 
 CONTROLLERS: Final[tuple[tuple[str, Controller], ...]] = (
     (TARGET, lambda context: Executor(context).run()),
-    (TARGET, lambda context: ServiceController(context).run()),
+    (TARGET, lambda context: ServiceCopyController(context).run()),
     (TARGET, lambda context: DelegateEventReporter(context).run()),
     (TARGET, lambda context: KarpenterReader(context).run()),
-    (TARGET, lambda context: ResultResponder(context).run()),
+    (TARGET, lambda context: TaskResultResponder(context).run()),
     (TARGET, lambda context: PodStreamServer(context).run()),
-    (TARGET, lambda context: UsageResponder(context).run()),
+    (TARGET, lambda context: PodMetricsResponder(context).run()),
     (SOURCE, run_proxy_controllers),
     (SOURCE, run_virtual_node_controllers),
 )

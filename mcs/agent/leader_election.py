@@ -97,7 +97,7 @@ class LeaderElector:
                 self._renewed_s = None
                 raise LeadershipLost(f"the Lease was not renewed for {self._settings.renew_s} s")
 
-    async def save(self) -> None:
+    async def save_log_positions(self) -> None:
         """Save the known event log positions in the Lease immediately, for the next leader.
 
         Failures are only logged.

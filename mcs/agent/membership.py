@@ -79,7 +79,7 @@ async def check_cluster_name(log: EventLog, cluster: str, uid: str) -> None:
     )
 
 
-async def join(log: EventLog, clock: Clock, cluster: str, event: ClusterJoined) -> Epoch:
+async def join_federation(log: EventLog, clock: Clock, cluster: str, event: ClusterJoined) -> Epoch:
     """Append the join event that makes this agent the writer for `cluster`, and return the epoch.
 
     Retries indefinitely while the log is unavailable.
@@ -153,7 +153,7 @@ def end_epoch_on_removal(cluster_status: ClusterStatus, cluster: str, epoch: Epo
     cluster_status.subscribe(check_removal)
 
 
-async def leave(publisher: Publisher, reason: str) -> None:
+async def leave_federation(publisher: Publisher, reason: str) -> None:
     """Publish that the agent is stopping, after all observations that are already queued."""
     await publisher.publish(subjects.CLUSTER, ClusterLeft(reason=reason))
 

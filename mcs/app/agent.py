@@ -23,7 +23,7 @@ from mcs.adapters.process.metrics import (
 )
 from mcs.adapters.process.sealing import HpkeSealing
 from mcs.agent.agent import Agent
-from mcs.agent.cluster_properties import read_property_labels
+from mcs.agent.cluster_properties import read_cluster_property_labels
 from mcs.agent.controllers import CONTROLLERS, grant_namespace_access
 from mcs.agent.leader_election import LeaderElector
 from mcs.agent.wait_reasons import describe_wait_reasons
@@ -134,7 +134,7 @@ def _start_reading_labels(
     The labels are read in the background, so that a slow API server does not delay the start of the
     webhooks.
     """
-    reading = asyncio.create_task(read_property_labels(cluster, SystemClock()))
+    reading = asyncio.create_task(read_cluster_property_labels(cluster, SystemClock()))
     stack.callback(reading.cancel)
 
     async def labels() -> dict[str, str]:

@@ -6,7 +6,7 @@ from contextlib import aclosing
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from mcs.adapters.archive.format import Manifest
+from mcs.adapters.archive.format import ExportManifest
 from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.extras import format_install_advice
 from mcs.adapters.process.clock import SystemClock
@@ -19,7 +19,7 @@ from mcs.query.progress import ProgressCallback, QueryProgress
 _MESSAGES_PER_REPORT: Final = 1000
 
 
-class TableCounts(NamedTuple):
+class ParquetExportCounts(NamedTuple):
     """The numbers of exported messages and events, and of events that could not be read."""
 
     messages: int
@@ -29,7 +29,7 @@ class TableCounts(NamedTuple):
 
 async def export_log(
     source: LogSource, folder: Path, on_progress: ProgressCallback
-) -> tuple[Manifest, tuple[ExportProgress, ...]]:
+) -> tuple[ExportManifest, tuple[ExportProgress, ...]]:
     """Copy new log messages to an export folder, and return its manifest and the progress made."""
     with open_archive(folder, SystemClock()) as archive:
         async with connect_history(source, name="mcs export", on_progress=on_progress) as history:
@@ -39,7 +39,7 @@ async def export_log(
 
 async def export_tables(
     source: LogSource, folder: Path, on_progress: ProgressCallback
-) -> TableCounts:
+) -> ParquetExportCounts:
     """Write one Parquet table for each kind of event.
 
     Raises:
@@ -61,4 +61,4 @@ async def export_tables(
                     tables.add(stored)
                     if tables.messages % _MESSAGES_PER_REPORT == 0:
                         on_progress(QueryProgress("tables", tables.messages, total))
-    return TableCounts(tables.messages, tables.events, tables.skipped)
+    return ParquetExportCounts(tables.messages, tables.events, tables.skipped)

@@ -10,7 +10,7 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.adapters.process.fork import ProcessFork
 from mcs.app.log_source import Log, LogSource, open_log
 from mcs.query.history import History
-from mcs.query.progress import NoticeCallback, ProgressCallback, ignore_report
+from mcs.query.progress import NoticeCallback, ProgressCallback, ignore_progress_or_notice
 from mcs.query.reader import ExportInfo, StateReader
 
 
@@ -19,8 +19,8 @@ async def connect_history(
     source: LogSource,
     *,
     name: str,
-    on_progress: ProgressCallback = ignore_report,
-    on_notice: NoticeCallback = ignore_report,
+    on_progress: ProgressCallback = ignore_progress_or_notice,
+    on_notice: NoticeCallback = ignore_progress_or_notice,
 ) -> AsyncGenerator[History, None]:
     """Open the log in NATS or in an export folder, and yield a `History` for querying it.
 
@@ -41,8 +41,8 @@ def create_history(
     log: Log,
     *,
     folder: str = "",
-    on_progress: ProgressCallback = ignore_report,
-    on_notice: NoticeCallback = ignore_report,
+    on_progress: ProgressCallback = ignore_progress_or_notice,
+    on_notice: NoticeCallback = ignore_progress_or_notice,
 ) -> History:
     """Create a `History` for querying a log that is already open.
 

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from mcs.adapters.archive.reader import FolderLog, open_folder
-from mcs.adapters.nats.credentials import Credentials, read_member
+from mcs.adapters.archive.reader import FolderLog, open_exported_log
+from mcs.adapters.nats.credentials import NatsCredentials, read_certificate_member
 from mcs.adapters.nats.credentials_folder import CredentialsFolder, get_default_folder
 from mcs.adapters.nats.event_log import JetStream, connect
 from mcs.adapters.nats.tls import read_certificate_expiry
@@ -54,7 +54,7 @@ class LogSource(msgspec.Struct, frozen=True, kw_only=True):
     needs: NatsRole = NatsRole.AUDITOR
     folder: str = ""
     demo_dir: str = ""
-    credentials: Credentials = Credentials()
+    credentials: NatsCredentials = NatsCredentials()
 
 
 @contextlib.asynccontextmanager
@@ -72,7 +72,7 @@ async def open_log(source: LogSource, *, name: str) -> AsyncGenerator[Log, None]
         async with open_nats(source, name=name) as live:
             yield live
         return
-    log = open_folder(Path(source.folder))
+    log = open_exported_log(Path(source.folder))
     try:
         yield log
     finally:
@@ -91,13 +91,17 @@ async def open_nats(source: LogSource, *, name: str) -> AsyncGenerator[JetStream
     async with contextlib.AsyncExitStack() as stack:
         if source.demo_dir:
             # This import is deferred because the demo depends on an optional extra.
-            from mcs.demo.folder import find_newest_run, get_run_credentials, serve_run
+            from mcs.demo.folder import (
+                find_newest_demo_run,
+                get_demo_credentials_folder,
+                serve_demo_log,
+            )
 
-            run = find_newest_run(Path(source.demo_dir))
-            url = await stack.enter_async_context(serve_run(run))
-            credentials = get_run_credentials(run).get_login(source.member).credentials
+            run = find_newest_demo_run(Path(source.demo_dir))
+            url = await stack.enter_async_context(serve_demo_log(run))
+            credentials = get_demo_credentials_folder(run).get_login(source.member).credentials
         else:
-            url, credentials = find_login(source)
+            url, credentials = find_nats_login(source)
         url = await stack.enter_async_context(forward_port_if_needed(url))
         log = await connect(url, credentials=credentials, name=name)
         try:
@@ -123,7 +127,7 @@ async def forward_port_if_needed(url: str) -> AsyncGenerator[str, None]:
         yield local_url
 
 
-def find_login(source: LogSource) -> tuple[str, Credentials]:
+def find_nats_login(source: LogSource) -> tuple[str, NatsCredentials]:
     """Return the URL of NATS and the credentials to connect with.
 
     Raises:
@@ -134,11 +138,13 @@ def find_login(source: LogSource) -> tuple[str, Credentials]:
     if not source.nats_dir and (source.url or not folder.exists()):
         return source.url or DEFAULT_URL, source.credentials
     login = CredentialsFolder(folder).get_login(source.member)
-    credentials = login.credentials if source.credentials == Credentials() else source.credentials
+    credentials = (
+        login.credentials if source.credentials == NatsCredentials() else source.credentials
+    )
     return source.url or login.url or DEFAULT_URL, credentials
 
 
-def describe_reader(source: LogSource) -> str:
+def describe_nats_user(source: LogSource) -> str:
     """Return the NATS user as whom the log is read, such as "auditor default", or else "".
 
     Raises:
@@ -146,8 +152,8 @@ def describe_reader(source: LogSource) -> str:
     """
     if source.folder:
         return ""
-    login = source.credentials if source.demo_dir else find_login(source)[1]
-    member = source.member if source.demo_dir else read_member(login.tls_cert)
+    login = source.credentials if source.demo_dir else find_nats_login(source)[1]
+    member = source.member if source.demo_dir else read_certificate_member(login.tls_cert)
     if member is not None:
         return f"{member.role} {member.name}"
     return login.user or login.creds_file or login.nkey_file or login.tls_cert
@@ -162,7 +168,7 @@ def register_certificate_metric(source: LogSource, registry: CollectorRegistry) 
     # This import is deferred because only long-running processes have metrics.
     from mcs.adapters.process.metrics import register_certificate_expiry_metric
 
-    certificate = find_login(source)[1].tls_cert
+    certificate = find_nats_login(source)[1].tls_cert
     if certificate:
         register_certificate_expiry_metric(
             lambda: read_certificate_expiry(certificate).timestamp(), registry

@@ -19,7 +19,7 @@ from mcs.adapters.process.metrics import (
 from mcs.app.log_source import LogSource, register_certificate_metric, wait_for_log
 from mcs.app.process import ProcessSettings, generate_id, serve_metrics
 from mcs.decisions.capacity import kernel
-from mcs.planning.forecast import forecast_if_quick
+from mcs.planning.forecast import forecast_if_federation_is_small
 from mcs.projections.state import State
 from mcs.scheduler.rehearsal import rehearse
 from mcs.scheduler.scheduler import Scheduler
@@ -75,7 +75,7 @@ async def run_scheduler(
             fork=ProcessFork(),
             storage=log,
             on_active=freeze_gc,
-            forecasts=forecast_if_quick,
+            forecasts=forecast_if_federation_is_small,
         )
         freeze_gc()
         await scheduler.run()

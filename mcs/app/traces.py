@@ -38,7 +38,7 @@ async def send_traces(
     with closing(_create_sender()) as sender:
         async with aclosing(history.spans(pod=pod, since=since, follow=follow)) as batches:
             async for spans in batches:
-                await send_batch(sender, spans, keep_trying=follow)
+                await send_span_batch(sender, spans, keep_trying=follow)
                 sent += len(spans)
     return sent
 
@@ -53,7 +53,7 @@ def _create_sender() -> SpanSender:
     return SpanSender()
 
 
-async def send_batch(sender: SpanSender, spans: list[PodSpan], *, keep_trying: bool) -> None:
+async def send_span_batch(sender: SpanSender, spans: list[PodSpan], *, keep_trying: bool) -> None:
     """Send a batch of trace spans to the OpenTelemetry collector.
 
     With `keep_trying`, retry until the spans are accepted or permanently rejected.

@@ -12,14 +12,14 @@ import msgspec
 from mcs.adapters.http.webhook_certificates import CertificateAuthority
 from mcs.adapters.http.webhook_server import WebhookServer
 from mcs.adapters.process.clock import SystemClock
-from mcs.agent.peers.evictions import EvictionReviewer
+from mcs.agent.peers.evictions import EvictionAdmissionHandler
 from mcs.agent.webhook.certificates import CertificateSecret
-from mcs.agent.webhook.log_budget import LogBudget
+from mcs.agent.webhook.log_budget import EventLogRateLimiter
 from mcs.agent.webhook.registration import WebhookRegistration
 from mcs.agent.webhook.webhook import WebhookController
-from mcs.agent.webhook.workloads import WorkloadReviewer
+from mcs.agent.webhook.workloads import WorkloadAdmissionHandler
 from mcs.errors import BadSettings
-from mcs.kubernetes.admission.hints import review_hints
+from mcs.kubernetes.admission.hints import review_annotation_mistakes
 from mcs.kubernetes.admission.pod_review import review_pod
 from mcs.kubernetes.admission.registration import (
     EVICTION_PATH,
@@ -64,7 +64,7 @@ class WebhookSettings(msgspec.Struct, frozen=True, kw_only=True):
 class AdmissionWebhooks(NamedTuple):
     """The components of a cluster's admission webhooks that the agent needs after startup."""
 
-    evictions: EvictionReviewer
+    evictions: EvictionAdmissionHandler
     webhook: WebhookController
     registration: WebhookRegistration
 
@@ -93,7 +93,7 @@ async def start_webhook(
     Raises:
         BadSettings: The webhook URL is invalid.
     """
-    keys, budget = Keys(settings.domain), LogBudget(SystemClock(), webhook.log_budget)
+    keys, budget = Keys(settings.domain), EventLogRateLimiter(SystemClock(), webhook.log_budget)
     local_target = _get_local_target(settings)
 
     async def admit(body: bytes) -> tuple[int, bytes]:
@@ -111,10 +111,10 @@ async def start_webhook(
         return review_task_result(body)
 
     async def serve_hints(body: bytes) -> tuple[int, bytes]:
-        return review_hints(body, keys)
+        return review_annotation_mistakes(body, keys)
 
-    evictions = EvictionReviewer(settings.cluster, cluster, keys)
-    workloads = WorkloadReviewer(settings.cluster, cluster, settings.joined_networks, keys)
+    evictions = EvictionAdmissionHandler(settings.cluster, cluster, keys)
+    workloads = WorkloadAdmissionHandler(settings.cluster, cluster, settings.joined_networks, keys)
     handlers = {
         PODS_PATH: admit,
         EVICTION_PATH: evictions.review,

@@ -8,7 +8,7 @@ import click
 
 from mcs.commands.cli_support.option_types import LABEL
 from mcs.commands.cli_support.options import (
-    format_epilog,
+    format_help_epilog,
     nats_options,
     option,
     pop_log_source,
@@ -25,7 +25,7 @@ from mcs.commands.cli_support.processes import (
 
 
 @click.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs agent --cluster c1", "run in a pod of c1, with its service account"),
         ("mcs agent --cluster c1 --context kind-c1", "run outside the cluster, with a kubeconfig"),
         ("mcs agent --cluster gpu --target", "only run pods from other clusters"),

@@ -10,7 +10,7 @@ import click
 
 from mcs.commands.cli_support.name_completion import source_option
 from mcs.commands.cli_support.options import (
-    format_epilog,
+    format_help_epilog,
     json_option,
     option,
     pop_log_source,
@@ -25,7 +25,7 @@ MAX_BYTES: Final = 3 * 1024 * 1024
 
 
 @click.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs ask -f job.yaml", ""),
         ("kubectl create job … --dry-run=client -o yaml | mcs ask -f -", ""),
         (
@@ -68,10 +68,10 @@ def ask(
     from mcs.kubernetes.pod_templates import find_pod_templates
     from mcs.names import Keys
     from mcs.planning.ask.report import convert_dry_run_to_json, render_dry_run
-    from mcs.query.ask import parse_documents
+    from mcs.query.ask import parse_yaml_documents
 
     source = pop_log_source(options)
-    documents = [each for file in files for each in parse_documents(_read_file(file), file)]
+    documents = [each for file in files for each in parse_yaml_documents(_read_file(file), file)]
     # Reject manifests that contain no pod or pod template before connecting to the log.
     find_pod_templates(documents, namespace)
     result = run_query(

@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 from mcs.commands.cli_support.options import (
-    format_epilog,
+    format_help_epilog,
     option,
     process_options,
 )
@@ -22,7 +22,7 @@ from mcs.commands.cli_support.processes import (
 
 
 @click.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs cert-controller", "run in a pod, as deployed by `mcs manifests agent`"),
         notes=STOPPING_NOTE,
     )

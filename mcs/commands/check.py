@@ -8,7 +8,7 @@ from typing import Any, Final
 import click
 
 from mcs.commands.cli_support.options import (
-    format_epilog,
+    format_help_epilog,
     json_option,
     nats_options,
     option,
@@ -19,7 +19,7 @@ EXIT_CHECK_FAILED: Final = 9
 
 
 @click.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs check", "check NATS, the log and all clusters in your kubeconfig"),
         ("mcs check --context kind-c1", "check NATS, the log and only this cluster"),
         ("mcs check --json | jq '.[] | select(.level != \"ok\")'", ""),

@@ -14,7 +14,7 @@ import click
 from mcs.commands.cli_support import name_completion
 from mcs.commands.cli_support.options import (
     by_option,
-    format_epilog,
+    format_help_epilog,
     nats_options,
     pop_log_source,
 )
@@ -25,7 +25,7 @@ def cluster() -> None:
     """Cordon, uncordon or remove a cluster."""
 
 
-@cluster.command(epilog=format_epilog(("mcs cluster cordon c2", "")))
+@cluster.command(epilog=format_help_epilog(("mcs cluster cordon c2", "")))
 @nats_options
 @by_option
 @click.argument("name", metavar="NAME", shell_complete=name_completion.clusters)
@@ -34,7 +34,7 @@ def cordon(*, name: str, by: str, **options: Any) -> None:
     _send("cordon", name, by, options)
 
 
-@cluster.command(epilog=format_epilog(("mcs cluster uncordon c2", "")))
+@cluster.command(epilog=format_help_epilog(("mcs cluster uncordon c2", "")))
 @nats_options
 @by_option
 @click.argument("name", metavar="NAME", shell_complete=name_completion.clusters)
@@ -45,7 +45,7 @@ def uncordon(*, name: str, by: str, **options: Any) -> None:
 
 @cluster.command(
     short_help="Remove a dead cluster and release its pods.",
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs cluster remove c2 --confirm-dead", ""),
         notes="If the cluster comes back, its agent deletes the pods that were replaced and "
         "rejoins the federation.",

@@ -7,14 +7,14 @@ from typing import Final
 import click
 from click.shell_completion import get_completion_class
 
-from mcs.commands.cli_support.options import format_epilog
+from mcs.commands.cli_support.options import format_help_epilog
 
 COMPLETION_VARIABLE: Final = "_MCS_COMPLETE"
 """The environment variable through which click's script requests completions from mcs."""
 
 
 @click.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         (". <(mcs completion bash)", "add this to ~/.bashrc"),
         (". <(mcs completion zsh)", "add this to ~/.zshrc, after compinit"),
         ("mcs completion fish > ~/.config/fish/completions/mcs.fish", ""),

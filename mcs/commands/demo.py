@@ -6,11 +6,11 @@ from pathlib import Path
 
 import click
 
-from mcs.commands.cli_support.options import format_epilog, option
+from mcs.commands.cli_support.options import format_help_epilog, option
 
 
 @click.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs demo", "takes a minute and a half"),
         ("mcs demo --speed 10", ""),
         ("mcs log --demo-dir ./mcs-demo", "read the demo's log afterwards"),

@@ -9,14 +9,14 @@ import click
 
 from mcs.commands.cli_support.options import (
     by_option,
-    format_epilog,
+    format_help_epilog,
     nats_options,
     pop_log_source,
 )
 
 
 @click.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs export /backup/mcs", "first export any history that you must keep"),
         ("mcs erase --confirm", ""),
         notes="The current state of existing pods is written to the log again. If a pod's status "

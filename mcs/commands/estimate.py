@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import click
 
-from mcs.commands.cli_support.options import format_epilog, is_on_command_line, option
+from mcs.commands.cli_support.options import format_help_epilog, is_on_command_line, option
 from mcs.commands.cli_support.workloads import load_option, load_workload
 
 
 @click.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs estimate bursts", "waits and node savings for batch jobs"),
         ("mcs estimate steady --load 1.3", "the same clusters under more load"),
         ("mcs estimate diurnal --clusters 3 --nodes 20", "choose the size of the clusters"),
@@ -114,7 +114,7 @@ def estimate(
     from mcs.events.decisions import Policy
     from mcs.kubernetes.nodes.node_pools import parse_pool
     from mcs.planning.estimate.autoscaler import AutoscalerSettings
-    from mcs.planning.estimate.comparison import compare_setups
+    from mcs.planning.estimate.comparison import compare_simulations
     from mcs.planning.estimate.report import print_estimate_report
     from mcs.planning.estimate.workload_simulation import create_simulation_policy
 
@@ -129,7 +129,7 @@ def estimate(
     )
     simulated = load_workload(workload, clusters=clusters, nodes=nodes, pods=pods, seed=seed)
     simulated = simulated.speed_up(load)
-    compared = compare_setups(
+    compared = compare_simulations(
         simulated, policies, autoscaler, separate=separate, trials=trials, seed=seed
     )
     if as_json:

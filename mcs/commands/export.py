@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from mcs.commands.cli_support.options import (
-    format_epilog,
+    format_help_epilog,
     option,
     pop_log_source,
     reading_options,
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 @click.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs export /backup/mcs", "copy the log, or add its new events"),
         ("mcs status --log /backup/mcs", "read the export without NATS"),
         ("zcat /backup/mcs/decisions-*.gz | jq .frame.events", "read the export without mcs"),

@@ -10,7 +10,7 @@ from mcs.commands.cli_support import name_completion
 from mcs.commands.cli_support.name_completion import source_option
 from mcs.commands.cli_support.options import (
     at_option,
-    format_epilog,
+    format_help_epilog,
     json_option,
     pop_log_source,
     reading_options,
@@ -18,7 +18,7 @@ from mcs.commands.cli_support.options import (
 
 
 @click.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs history default/step-3", ""),
         ("mcs history default/step-3 --json | jq '.[].stages_s'", "seconds by stage"),
     )
@@ -34,13 +34,13 @@ def history(*, pod: str, cluster: str, at: str, as_json: bool, **options: Any) -
     If several pods have used the same name, each pod is shown separately.
     """
     from mcs.commands.cli_support.output import create_wide_console, echo_json
-    from mcs.commands.cli_support.queries import check_points_in_time, run_query
-    from mcs.query.events import parse_pod
+    from mcs.commands.cli_support.queries import run_query, validate_point_in_time_options
+    from mcs.query.events import parse_namespaced_pod_name
     from mcs.query.pods.history_table import format_pod_histories, history_to_json
 
     source = pop_log_source(options)
-    parse_pod(pod)
-    check_points_in_time(at)
+    parse_namespaced_pod_name(pod)
+    validate_point_in_time_options(at)
     pods = run_query(source, lambda log: log.pod_history(pod, cluster=cluster, at=at))
     if as_json:
         echo_json([history_to_json(each) for each in pods])

@@ -13,13 +13,13 @@ from mcs.commands.cli_support.install_options import (
     nats_dir_option,
     replicas_option,
 )
-from mcs.commands.cli_support.nats_members import resolve_folder
+from mcs.commands.cli_support.nats_members import resolve_credentials_folder
 from mcs.commands.cli_support.option_types import NAMESPACE
-from mcs.commands.cli_support.options import format_epilog, option
+from mcs.commands.cli_support.options import format_help_epilog, option
 
 
 @click.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs install kind-c1 kind-c2", ""),
         (
             "mcs install kind-c1 kind-c2 --open-namespace default",
@@ -69,18 +69,18 @@ def install(
     credentials for another server. As a final test, each cluster runs a small pod in the next
     cluster.
     """
-    from mcs.commands.cli_support.progress import StepDisplay
+    from mcs.commands.cli_support.progress import InstallProgressDisplay
     from mcs.install import install as installation
     from mcs.install.plan import InstallOptions
 
     options = InstallOptions(
         clusters=clusters, image=image, replicas=replicas, open=namespaces, ui=ui
     )
-    folder = resolve_folder(nats_dir)
+    folder = resolve_credentials_folder(nats_dir)
     if dry_run:
-        click.echo(asyncio.run(installation.dry_run(options, folder)), nl=False)
+        click.echo(asyncio.run(installation.render_install_manifests(options, folder)), nl=False)
         return
-    with StepDisplay() as steps:
+    with InstallProgressDisplay() as steps:
         asyncio.run(installation.install(options, folder, steps))
     click.echo(f"Keep a copy of {folder.path}: it has the credentials of this federation.")
     command = ["mcs", "ui", *(["--nats-dir", nats_dir] if nats_dir else [])]

@@ -13,7 +13,7 @@ import click
 from mcs.commands.cli_support import name_completion
 from mcs.commands.cli_support.options import (
     SINCE_HELP,
-    format_epilog,
+    format_help_epilog,
     option,
     pop_log_source,
     reading_options,
@@ -26,7 +26,7 @@ _DAY_NS: Final = 86_400_000_000_000
 
 
 @click.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs log --follow", ""),
         ("mcs log --pod default/step-3", "the events of one pod"),
         ("mcs log --cluster c2 --since 10m", "the last ten minutes of one cluster"),
@@ -56,10 +56,10 @@ def log(*, follow: bool, cluster: str, pod: str, since: str, **options: Any) -> 
     The columns are the time (UTC), the stream (obs for observations, dec for decisions), the
     sequence number, the cluster (source → target for decisions) and the event.
     """
-    from mcs.commands.cli_support.queries import check_event_filter, run_query
+    from mcs.commands.cli_support.queries import run_query, validate_event_filter_options
 
     source = pop_log_source(options)
-    check_event_filter(pod=pod, since=since)
+    validate_event_filter_options(pod=pod, since=since)
     shown, hidden = run_query(
         source,
         lambda history: print_events(

@@ -11,7 +11,7 @@ from mcs.commands.cli_support.install_options import image_option, replicas_opti
 from mcs.commands.cli_support.option_types import DOMAIN, NAMESPACE, NETWORK, SECRET
 from mcs.commands.cli_support.options import (
     combine_options,
-    format_epilog,
+    format_help_epilog,
     option,
     pop_log_source,
     reading_options,
@@ -63,7 +63,7 @@ def manifests() -> None:
 
 
 @manifests.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs manifests agent --cluster c1 | kubectl apply -f -", ""),
         ("mcs manifests agent --cluster gpu --target", "only run pods from other clusters"),
         notes="To set other options of `mcs agent`, add MCS_… environment variables to the "
@@ -118,7 +118,7 @@ def agent(**options: Any) -> None:
 
 
 @manifests.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs manifests argo --namespace ml | kubectl apply -f -", "for a target without Argo"),
         ("mcs manifests argo --namespace ml --installed", "for a target with Argo"),
         notes="The workflow's service account, artifact repository and images must also be "
@@ -141,13 +141,13 @@ def agent(**options: Any) -> None:
 )
 def argo(namespaces: tuple[str, ...], installed: bool) -> None:
     """Print what a target needs to run Argo Workflows steps from other clusters."""
-    from mcs.deployment.manifests import render_result_manifests
+    from mcs.deployment.manifests import render_task_result_manifests
 
-    click.echo(render_result_manifests(namespaces, definitions=not installed), nl=False)
+    click.echo(render_task_result_manifests(namespaces, definitions=not installed), nl=False)
 
 
 @manifests.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs manifests kueue --queue research | kubectl apply -f -", ""),
         (
             "mcs manifests kueue --queue research --namespace ml --share 50",
@@ -196,7 +196,7 @@ def kueue(
 
 
 @manifests.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs manifests nats | kubectl apply -f -", ""),
         ("kubectl apply --server-side -f ~/.config/mcs/nats/server/secret.json", ""),
         notes="For production, see deploy/nats.",
@@ -211,7 +211,7 @@ def nats() -> None:
 
 
 @manifests.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs manifests scheduler | kubectl apply -f -", ""),
         notes="The scheduler connects only to NATS and needs no access to the Kubernetes API.",
     )
@@ -225,7 +225,7 @@ def scheduler(**options: Any) -> None:
 
 
 @manifests.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs manifests ui | kubectl apply -f -", ""),
         ("kubectl -n mcs-system port-forward deployment/mcs-ui 8440", "open it on localhost:8440"),
         notes="The web UI connects only to NATS, with read-only permissions.",

@@ -8,14 +8,14 @@ import click
 
 from mcs.commands.cli_support.install_options import nats_dir_option
 from mcs.commands.cli_support.nats_members import (
-    open_existing_folder,
-    remove_members,
-    resolve_folder,
-    to_members,
-    update_folder,
+    build_nats_members,
+    open_existing_credentials_folder,
+    remove_nats_members,
+    resolve_credentials_folder,
+    update_credentials_folder,
     utc_now,
 )
-from mcs.commands.cli_support.options import combine_options, format_epilog, option
+from mcs.commands.cli_support.options import combine_options, format_help_epilog, option
 from mcs.deployment.nats_server import list_initial_members
 
 _member_options = combine_options(
@@ -36,7 +36,7 @@ def nats() -> None:
 
 
 @nats.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs nats init c1 c2", "for a server on this machine"),
         ("mcs nats init c1 c2 --host nats.example.com", ""),
         notes="It is safe to run this command again. It keeps existing credentials and adds "
@@ -58,15 +58,17 @@ def init(*, nats_dir: str, hosts: tuple[str, ...], clusters: tuple[str, ...]) ->
 
     Credentials are created for each CLUSTER, and for one scheduler, operator, auditor and admin.
     """
-    folder = resolve_folder(nats_dir)
+    folder = resolve_credentials_folder(nats_dir)
     exists = folder.exists()
-    update_folder(folder, is_running=exists, add=list_initial_members(clusters), server_hosts=hosts)
+    update_credentials_folder(
+        folder, is_running=exists, add=list_initial_members(clusters), server_hosts=hosts
+    )
     if not exists:
         click.echo(f"Start nats-server in {folder.server}: nats-server --config nats.conf")
 
 
 @nats.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs nats add c3", ""),
         ("mcs nats add ann --role operator", "for a person"),
     )
@@ -74,11 +76,13 @@ def init(*, nats_dir: str, hosts: tuple[str, ...], clusters: tuple[str, ...]) ->
 @_member_options
 def add(*, nats_dir: str, role: str, names: tuple[str, ...]) -> None:
     """Create credentials for new members, and reload the running server."""
-    update_folder(open_existing_folder(nats_dir), add=to_members(role, names))
+    update_credentials_folder(
+        open_existing_credentials_folder(nats_dir), add=build_nats_members(role, names)
+    )
 
 
 @nats.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs nats remove c3", ""),
         notes="The server closes the members' connections, and this command reports when the "
         "server has loaded the change. The old credentials stay invalid even if you add the "
@@ -88,23 +92,25 @@ def add(*, nats_dir: str, role: str, names: tuple[str, ...]) -> None:
 @_member_options
 def remove(*, nats_dir: str, role: str, names: tuple[str, ...]) -> None:
     """Delete the credentials of members, and make the running server reject them."""
-    remove_members(nats_dir, role, names)
+    remove_nats_members(nats_dir, role, names)
 
 
 @nats.command(
-    epilog=format_epilog(("mcs nats renew", "run at least every four months (see `mcs nats list`)"))
+    epilog=format_help_epilog(
+        ("mcs nats renew", "run at least every four months (see `mcs nats list`)")
+    )
 )
 @nats_dir_option
 def renew(*, nats_dir: str) -> None:
     """Renew the certificates that are past two thirds of their lifetime."""
-    update_folder(open_existing_folder(nats_dir))
+    update_credentials_folder(open_existing_credentials_folder(nats_dir))
 
 
 @nats.command(name="list")
 @nats_dir_option
 def list_members(*, nats_dir: str) -> None:
     """List all members, with the dates on which their certificates expire."""
-    folder = open_existing_folder(nats_dir)
+    folder = open_existing_credentials_folder(nats_dir)
     for member, certificate in folder.list_members().items():
         end = certificate.not_valid_after_utc
         colour = None if end - utc_now() > dt.timedelta(days=30) else "red"

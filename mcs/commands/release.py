@@ -10,14 +10,14 @@ import click
 from mcs.commands.cli_support import name_completion
 from mcs.commands.cli_support.options import (
     by_option,
-    format_epilog,
+    format_help_epilog,
     nats_options,
     pop_log_source,
 )
 
 
 @click.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs release c1/default/step-3", ""),
         notes="`mcs status` lists the pods that need to be released.",
     )

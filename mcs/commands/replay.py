@@ -11,7 +11,7 @@ import click
 
 from mcs.commands.cli_support.options import (
     at_option,
-    format_epilog,
+    format_help_epilog,
     is_on_command_line,
     json_option,
     option,
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 @click.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs replay --at 10m", "the state ten minutes ago"),
         ("mcs replay --at dec:45", "just after decision 45"),
         ("mcs replay --at 2026-09-01T12:00:00Z --json", ""),
@@ -51,7 +51,7 @@ def replay(*, at: str, as_json: bool, follow: bool, **options: Any) -> None:
     With --follow, the command plays back the log. It shows a live view on a terminal, and otherwise
     prints lines. Pauses of more than two seconds are shortened.
     """
-    from mcs.commands.cli_support.queries import check_points_in_time
+    from mcs.commands.cli_support.queries import validate_point_in_time_options
     from mcs.commands.cli_support.status_output import print_status
 
     source = pop_log_source(options)
@@ -60,9 +60,9 @@ def replay(*, at: str, as_json: bool, follow: bool, **options: Any) -> None:
     for name in ("since", "speed", "plain"):
         if is_on_command_line(name) and not follow:
             raise click.UsageError(f"--{name} needs --follow: add it, or leave out --{name}")
-    check_points_in_time(at)
+    validate_point_in_time_options(at)
     if follow:
-        check_points_in_time(options["since"])
+        validate_point_in_time_options(options["since"])
         _play(source, at=at, **options)
     else:
         print_status(source, as_json=as_json, at=at)
@@ -73,7 +73,7 @@ def _play(source: LogSource, *, since: str, at: str, speed: float, plain: bool) 
     from mcs.commands.cli_support.output import SafeConsole
     from mcs.commands.cli_support.progress import QueryProgressDisplay
     from mcs.commands.cli_support.queries import run_query
-    from mcs.query.status.replay_view import ReplayView, format_step
+    from mcs.query.status.replay_view import ReplayView, format_playback_step
     from mcs.text.amounts import format_duration
     from mcs.text.rich_text import to_rich_text
 
@@ -92,7 +92,7 @@ def _play(source: LogSource, *, since: str, at: str, speed: float, plain: bool) 
                 if view is not None:
                     view.add_step(step)
                     continue
-                for line in format_step(step):
+                for line in format_playback_step(step):
                     console.print(to_rich_text(line), soft_wrap=True)
                     sys.stdout.flush()
         return player, events, time.monotonic() - began_s

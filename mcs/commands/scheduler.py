@@ -8,7 +8,7 @@ import click
 import msgspec
 
 from mcs.commands.cli_support.options import (
-    format_epilog,
+    format_help_epilog,
     is_on_command_line,
     nats_options,
     option,
@@ -23,7 +23,7 @@ from mcs.commands.cli_support.processes import (
 
 
 @click.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs scheduler", ""),
         ("mcs scheduler --lost-after 120", "for clusters with unreliable networks"),
         ("mcs scheduler --score prefer:onprem", "use other clusters when onprem is full"),

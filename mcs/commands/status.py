@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 from mcs.commands.cli_support.options import (
-    format_epilog,
+    format_help_epilog,
     json_option,
     option,
     pop_log_source,
@@ -16,7 +16,7 @@ from mcs.commands.cli_support.options import (
 
 
 @click.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs status", ""),
         ("mcs status --since 1d", "what has changed since yesterday"),
         ("mcs status --forecasts", "check how accurate the forecast start times were"),
@@ -43,21 +43,21 @@ def status(*, since: str, forecasts: bool, as_json: bool, **options: Any) -> Non
     The command computes the state from the log and does not contact any cluster.
     """
     from mcs.commands.cli_support.output import SafeConsole, echo_json
-    from mcs.commands.cli_support.queries import check_points_in_time, run_query
+    from mcs.commands.cli_support.queries import run_query, validate_point_in_time_options
     from mcs.commands.cli_support.status_output import print_status
-    from mcs.query.forecasts import accuracy_to_json, format_accuracy
+    from mcs.query.forecasts import forecast_accuracy_to_json, format_forecast_accuracy
     from mcs.query.status.changes_since import format_changes
 
     source = pop_log_source(options)
     if since and forecasts:
         raise click.UsageError("--forecasts always covers the whole log: leave out --since")
-    check_points_in_time(since)
+    validate_point_in_time_options(since)
     if forecasts:
         accuracy = run_query(source, lambda history: history.review_forecasts())
         if as_json:
-            echo_json(accuracy_to_json(accuracy))
+            echo_json(forecast_accuracy_to_json(accuracy))
         else:
-            SafeConsole().print(format_accuracy(accuracy))
+            SafeConsole().print(format_forecast_accuracy(accuracy))
     elif since:
         changes = run_query(source, lambda history: history.changes(since))
         if as_json:

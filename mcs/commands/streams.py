@@ -7,9 +7,14 @@ from typing import Any
 
 import click
 
-from mcs.adapters.nats.streams import AppliedStream, AppliedStreams, apply_streams
+from mcs.adapters.nats.streams import JetStreamSetupReport, StreamSetupResult, apply_streams
 from mcs.app.log_source import open_nats
-from mcs.commands.cli_support.options import format_epilog, nats_options, option, pop_log_source
+from mcs.commands.cli_support.options import (
+    format_help_epilog,
+    nats_options,
+    option,
+    pop_log_source,
+)
 
 EXIT_STREAM_DIFFERS = 6
 
@@ -21,7 +26,7 @@ def streams() -> None:
 
 @streams.command(
     short_help="Create missing streams, and print differences.",
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs streams apply", ""),
         ("mcs streams apply --replicas 3", "for a cluster of three NATS servers"),
         ("mcs streams apply --change", "also correct settings of existing streams"),
@@ -47,17 +52,19 @@ def apply(*, replicas: int, change: bool, **options: Any) -> None:
     click.echo(f"nats-server {applied.server_version}")
     for stream in (*applied.streams, applied.snapshots):
         _print_stream(stream, change=change)
-    if not applied.correct:
+    if not applied.has_required_config:
         raise click.exceptions.Exit(EXIT_STREAM_DIFFERS)
 
 
-async def _apply(source: Any, replicas: int, *, change: bool) -> AppliedStreams:
+async def _apply(source: Any, replicas: int, *, change: bool) -> JetStreamSetupReport:
     async with open_nats(source, name="mcs streams") as log:
         return await apply_streams(log, replicas=replicas, change=change)
 
 
-def _print_stream(stream: AppliedStream, *, change: bool) -> None:
-    outcome = "created" if stream.created else "correct" if stream.correct else "differs"
+def _print_stream(stream: StreamSetupResult, *, change: bool) -> None:
+    outcome = (
+        "created" if stream.created else "correct" if stream.has_required_config else "differs"
+    )
     colour = "red" if outcome == "differs" else "green"
     click.echo(f"{stream.stream:<13} {click.style(outcome, fg=colour)}  identity {stream.identity}")
     for difference in stream.differences:

@@ -8,7 +8,7 @@ import click
 
 from mcs.commands.cli_support.options import (
     SINCE_HELP,
-    format_epilog,
+    format_help_epilog,
     option,
     pop_log_source,
     reading_options,
@@ -16,7 +16,7 @@ from mcs.commands.cli_support.options import (
 
 
 @click.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs trace", "all pods in the log"),
         ("mcs trace --pod default/step-3", "one pod"),
         ("mcs trace --since 1h --follow", "keep sending spans (safe to restart)"),
@@ -35,9 +35,9 @@ def trace(*, pod: str, since: str, follow: bool, **options: Any) -> None:
     the stage ends. A span that is sent again keeps its ID.
     """
     from mcs.app.traces import send_traces
-    from mcs.commands.cli_support.queries import check_event_filter, run_query
+    from mcs.commands.cli_support.queries import run_query, validate_event_filter_options
 
-    check_event_filter(pod=pod, since=since)
+    validate_event_filter_options(pod=pod, since=since)
     sent = run_query(
         pop_log_source(options),
         lambda history: send_traces(history, pod=pod, since=since, follow=follow),

@@ -12,7 +12,7 @@ from prometheus_client import CollectorRegistry
 from mcs.app.log_source import LogSource, register_certificate_metric, wait_for_log
 from mcs.app.process import ProcessSettings, run_process, serve_metrics
 from mcs.commands.cli_support.options import (
-    format_epilog,
+    format_help_epilog,
     option,
     pop_log_source,
     process_options,
@@ -22,7 +22,7 @@ from mcs.ui import backend
 
 
 @click.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs ui", "then open http://127.0.0.1:8440"),
         ("mcs ui --demo-dir ./mcs-demo", "after `mcs demo`"),
         ("mcs ui --log /backup/mcs", "an exported log"),
@@ -58,7 +58,7 @@ async def _serve(source: LogSource, listen: str, process: ProcessSettings) -> No
             async with contextlib.AsyncExitStack() as connection:
                 await wait_for_log(connection, source, "mcs ui")
             unready_reason = ""
-        await backend.serve(source, listen, on_started=_print_address, on_error=_print_error)
+        await backend.run_web_ui(source, listen, on_started=_print_address, on_error=_print_error)
 
 
 def _print_address(url: str) -> None:

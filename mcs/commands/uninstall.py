@@ -12,14 +12,14 @@ from mcs.commands.cli_support.install_options import (
     contexts_argument,
     nats_dir_option,
 )
-from mcs.commands.cli_support.nats_members import remove_members, resolve_folder
+from mcs.commands.cli_support.nats_members import remove_nats_members, resolve_credentials_folder
 from mcs.commands.cli_support.options import (
-    format_epilog,
+    format_help_epilog,
 )
 
 
 @click.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs uninstall kind-c1 kind-c2", ""),
         notes="To remove a cluster that no longer exists, use `mcs cluster remove`.",
     )
@@ -38,12 +38,12 @@ def uninstall(*, clusters: tuple[str, ...], nats_dir: str, delete_pods: bool) ->
     Uninstalling the cluster that runs NATS also deletes the log and all credentials. If you
     uninstall other clusters, the remaining clusters continue to work as a federation.
     """
-    from mcs.commands.cli_support.progress import StepDisplay
+    from mcs.commands.cli_support.progress import InstallProgressDisplay
     from mcs.errors import ClusterError, LogError, NotReady
     from mcs.install import uninstall as removal
 
-    folder = resolve_folder(nats_dir)
-    with StepDisplay() as steps:
+    folder = resolve_credentials_folder(nats_dir)
+    with InstallProgressDisplay() as steps:
         uninstalled = asyncio.run(
             removal.uninstall(clusters, folder, steps, delete_pods=delete_pods)
         )
@@ -57,7 +57,7 @@ def uninstall(*, clusters: tuple[str, ...], nats_dir: str, delete_pods: bool) ->
                 "Run this command again when NATS is available. If NATS is permanently lost, "
                 f"uninstall the other clusters too, and delete {folder.path}"
             ) from error
-        remove_members(str(folder.path), "cluster", uninstalled)
+        remove_nats_members(str(folder.path), "cluster", uninstalled)
 
 
 async def _remove_from_federation(clusters: Sequence[str], nats_dir: str) -> None:

@@ -8,7 +8,7 @@ import click
 
 from mcs.commands.cli_support.options import (
     SINCE_HELP,
-    format_epilog,
+    format_help_epilog,
     json_option,
     option,
     pop_log_source,
@@ -19,7 +19,7 @@ GROUP_FIELDS = ("source", "namespace", "user", "target")
 
 
 @click.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs usage --since 1d", "usage by source and target cluster"),
         ("mcs usage --by namespace,user", ""),
         ("mcs usage --log /backup/mcs --since 30d --json", "from an exported log"),
@@ -41,7 +41,7 @@ def usage(*, since: str, by: str, as_json: bool, **options: Any) -> None:
     used the same log, pass the printed checkpoint to `mcs verify --expect`.
     """
     from mcs.commands.cli_support.output import SafeConsole, echo_json
-    from mcs.commands.cli_support.queries import check_points_in_time, run_query
+    from mcs.commands.cli_support.queries import run_query, validate_point_in_time_options
     from mcs.query.status.status_table import format_checkpoint_line
     from mcs.query.usage import format_usage, usage_to_json
 
@@ -52,7 +52,7 @@ def usage(*, since: str, by: str, as_json: bool, **options: Any) -> None:
             f"{', '.join(GROUP_FIELDS)}"
         )
     source = pop_log_source(options)
-    check_points_in_time(since)
+    validate_point_in_time_options(since)
     report = run_query(source, lambda history: history.usage(since, by=fields))
     if as_json:
         echo_json(usage_to_json(report))

@@ -8,7 +8,7 @@ from typing import Any, Final
 import click
 
 from mcs.commands.cli_support.options import (
-    format_epilog,
+    format_help_epilog,
     json_option,
     option,
     pop_log_source,
@@ -20,7 +20,7 @@ EXIT_INCOMPLETE: Final = 4
 
 
 @click.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs verify", ""),
         ("mcs verify --log /backup/mcs", "an exported log"),
         ("mcs verify --expect 412:3f0c…:10233:9be1…", "compare with a saved checkpoint"),

@@ -9,7 +9,7 @@ import click
 from mcs.commands.cli_support import name_completion
 from mcs.commands.cli_support.options import (
     SINCE_HELP,
-    format_epilog,
+    format_help_epilog,
     is_on_command_line,
     json_option,
     option,
@@ -21,7 +21,7 @@ from mcs.commands.cli_support.workloads import load_option, load_workload
 
 @click.command(
     "what-if",
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs what-if --since 2d", "compare the simulation with reality"),
         ("mcs what-if --since 2d --policy binpack --policy spread", ""),
         ("mcs what-if --without gpu-east --add gpu-west=20", "change the clusters' nodes"),
@@ -84,7 +84,7 @@ def what_if(
     """
     from mcs.commands.cli_support.output import SafeConsole, echo_json
     from mcs.commands.cli_support.progress import QueryProgressDisplay
-    from mcs.commands.cli_support.queries import check_points_in_time, run_query
+    from mcs.commands.cli_support.queries import run_query, validate_point_in_time_options
     from mcs.planning.what_if.report import render_what_if_report
     from mcs.query.what_if import Alternatives, simulate_workload
 
@@ -101,7 +101,7 @@ def what_if(
             trace = load_workload(workload, clusters=clusters)
             answer = simulate_workload(trace, alternatives, progress)
         else:
-            check_points_in_time(since, until)
+            validate_point_in_time_options(since, until)
             period = run_query(source, lambda history: history.record(since, until))
             answer = period.what_if(alternatives, progress)
     if as_json:

@@ -10,7 +10,7 @@ from mcs.commands.cli_support import name_completion
 from mcs.commands.cli_support.name_completion import source_option
 from mcs.commands.cli_support.options import (
     at_option,
-    format_epilog,
+    format_help_epilog,
     json_option,
     option,
     pop_log_source,
@@ -19,7 +19,7 @@ from mcs.commands.cli_support.options import (
 
 
 @click.command(
-    epilog=format_epilog(
+    epilog=format_help_epilog(
         ("mcs why default/step-3", ""),
         ("mcs why default/step-3 --at 10m", "ten minutes ago"),
         ("mcs why default/step-3 --at dec:45", "just after decision 45"),
@@ -44,14 +44,14 @@ def why(*, pod: str, cluster: str, at: str, compare: str, as_json: bool, **optio
     and for the present or the time of --at.
     """
     from mcs.commands.cli_support.output import create_wide_console, echo_json
-    from mcs.commands.cli_support.queries import check_points_in_time, run_query
-    from mcs.query.events import parse_pod
+    from mcs.commands.cli_support.queries import run_query, validate_point_in_time_options
+    from mcs.query.events import parse_namespaced_pod_name
     from mcs.query.why.comparison import format_comparison
     from mcs.query.why.why_table import format_explanation
 
     source = pop_log_source(options)
-    parse_pod(pod)
-    check_points_in_time(at, compare)
+    parse_namespaced_pod_name(pod)
+    validate_point_in_time_options(at, compare)
     pods = run_query(
         source, lambda history: history.explain(pod, cluster=cluster, at=at, compare=compare)
     )

@@ -27,7 +27,7 @@ class ActiveQueue:
             order, number = heapq.heappop(self._heads)
             yield number, self._classes[number], order
 
-    def advance(self, class_index: int) -> None:
+    def enqueue_next_pod(self, class_index: int) -> None:
         """Add the next waiting pod of the equivalence class with this index to the queue."""
         order = next(self._iterators[class_index], None)
         if order is not None:

@@ -38,7 +38,7 @@ from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.status import delegate_status
 from mcs.kubernetes.status.delegate_start import has_started
 from mcs.names import is_virtual_node_name
-from mcs.projections.placement import Intent, Placement, PlacementStage
+from mcs.projections.placement import Placement, PlacementIntent, PlacementStage
 
 
 class CreationState(Enum):
@@ -143,17 +143,23 @@ def _reconcile_present(placement: Placement, pod: Pod) -> DelegateStep:
     if pod.metadata.uid == placement.uid:
         return _reconcile_local_pod(placement, pod)
     match placement.intent:
-        case Intent.WANTED if not placement.decided:
+        case PlacementIntent.WANTED if not placement.decided:
             return WaitForChange("the delegate is kept, although its placement is not in the log")
-        case Intent.WANTED if placement.stage.over:
+        case PlacementIntent.WANTED if placement.stage.is_final:
             return WaitForChange(
                 "the delegate exists after its logged end, and will be deleted on release"
             )
-        case Intent.WANTED:
+        case PlacementIntent.WANTED:
             return NoStep()
-        case Intent.WITHDRAWN_IF_UNSTARTED if placement.wanted or not placement.stage.over:
+        case PlacementIntent.WITHDRAWN_IF_UNSTARTED if (
+            placement.wanted or not placement.stage.is_final
+        ):
             return _delete_unstarted(placement, pod)
-        case Intent.WITHDRAWN_IF_UNSTARTED | Intent.WITHDRAWN | Intent.RELEASED:
+        case (
+            PlacementIntent.WITHDRAWN_IF_UNSTARTED
+            | PlacementIntent.WITHDRAWN
+            | PlacementIntent.RELEASED
+        ):
             return _delete(placement, pod)
 
 
@@ -162,7 +168,7 @@ def _reconcile_local_pod(placement: Placement, pod: Pod) -> DelegateStep:
 
     The pod moves only if it is reassigned to another cluster before it has a node in this one.
     """
-    leaves = placement.intent is Intent.WITHDRAWN_IF_UNSTARTED and is_virtual_node_name(
+    leaves = placement.intent is PlacementIntent.WITHDRAWN_IF_UNSTARTED and is_virtual_node_name(
         placement.node
     )
     if leaves and not pod.spec.node_name and not pod.metadata.deletion_timestamp:
@@ -208,7 +214,7 @@ def _delete(placement: Placement, pod: Pod) -> DelegateStep:
 
 
 def _reconcile_absent(placement: Placement, view: DelegateView, removed: int) -> DelegateStep:
-    if placement.stage.over:
+    if placement.stage.is_final:
         return NoStep()
     if view.creation is CreationState.OPEN:
         return WaitForChange("the outcome of the create request is not known yet")

@@ -19,7 +19,7 @@ def update_delegates(state: State, budget: CycleBudget) -> bool:
 def _build_update(state: State, proxy: Proxy) -> DelegateUpdated | None:
     """Return the update for a proxy's delegate, or None if that delegate is about to end."""
     live = state.ledger.get_live(proxy.uid)
-    if live is None or not live.wanted or proxy.leaving:
+    if live is None or not live.wanted or proxy.may_need_cleanup:
         return None
     return DelegateUpdated(
         placement=live.id,

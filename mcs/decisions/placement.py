@@ -31,7 +31,7 @@ from mcs.decisions.gang_scheduling import (
 )
 from mcs.decisions.pod_decisions import build_pod_deferred, build_pod_placed
 from mcs.decisions.preemption import PreemptionPlanner
-from mcs.decisions.relocation import relocate
+from mcs.decisions.relocation import relocate_stuck_pods
 from mcs.decisions.scale_up import may_scale_up
 from mcs.events.decisions import BeyondBudget, PodPlaced
 from mcs.names import PodKey, format_delegate_name
@@ -66,10 +66,12 @@ def place_pods(state: State, budget: CycleBudget) -> bool:
     # Relocation gets a new preemption planner, which has its own limit of nodes to examine. If it
     # shared the limit with placement, its result would depend on whether a cache let placement
     # return early.
-    return relocate(state, cycle.selection, PreemptionPlanner(state, cycle.selection), budget)
+    return relocate_stuck_pods(
+        state, cycle.selection, PreemptionPlanner(state, cycle.selection), budget
+    )
 
 
-class UnplacedClass(NamedTuple):
+class UnplacedPods(NamedTuple):
     """An equivalence class whose next pod could not be placed.
 
     Attributes:
@@ -94,7 +96,7 @@ class PlacementCycle:
         self.preemption = PreemptionPlanner(state, self.selection)
         self._names: set[tuple[str, str, str]] = set()
         self._placed_uids: set[str] = set()
-        self._unplaced: list[UnplacedClass] = []
+        self._unplaced: list[UnplacedPods] = []
         self._groups: dict[GroupKey, GangOutcome] = {}
 
     def run(self) -> bool:
@@ -186,7 +188,7 @@ class PlacementCycle:
         """Try to place the next pod of an equivalence class. Return False if the cycle is full."""
         followed = pods
         if pods.key.group and not pods.key.problem:
-            outcome = self._evaluate_group(self._state.backlog.proxies[uid].gang)
+            outcome = self._evaluate_group(self._state.backlog.proxies[uid].group_key)
             if outcome is None:
                 return False
             # The required members of the pod group were just placed together. Any additional
@@ -195,14 +197,14 @@ class PlacementCycle:
                 return True
             followed = pin_to_group_cluster(pods, outcome.group_cluster)
             if outcome.waiting_for is not None or not outcome.fits:
-                self._unplaced.append(UnplacedClass(pods, followed, outcome.waiting_for))
+                self._unplaced.append(UnplacedPods(pods, followed, outcome.waiting_for))
                 return True
         choice = self.selection.choose(followed) or self.preemption.choose(followed)
         growth = self.selection.scale_up_selector if choice is None else None
         if growth is not None and may_scale_up(self._state, self._state.backlog.proxies[uid]):
             choice = growth.choose(followed)
         if choice is None:
-            self._unplaced.append(UnplacedClass(pods, followed, None))
+            self._unplaced.append(UnplacedPods(pods, followed, None))
             return True
         proxy = self._state.backlog.proxies[uid]
         event = self._build_decision(proxy, choice)
@@ -212,14 +214,14 @@ class PlacementCycle:
         if proxy.group is not None:
             self._pin_group(proxy, choice.target)
         self._placed_uids.add(uid)
-        queue.advance(number)
+        queue.enqueue_next_pod(number)
         return True
 
     def _pin_group(self, proxy: Proxy, target: str) -> None:
         """Pin a pod group to this member's target, unless the group is pinned or may spread."""
-        members = self._state.backlog.queue.groups[proxy.gang]
-        if not self._groups[proxy.gang].group_cluster and not members.spread:
-            self._groups[proxy.gang] = GangOutcome(group_cluster=target)
+        members = self._state.backlog.queue.groups[proxy.group_key]
+        if not self._groups[proxy.group_key].group_cluster and not members.spread:
+            self._groups[proxy.group_key] = GangOutcome(group_cluster=target)
 
     def _evaluate_group(self, gang: GroupKey) -> GangOutcome | None:
         """Place a pod group once per cycle and return the result, or None if the cycle is full."""
@@ -247,17 +249,17 @@ class PlacementCycle:
         self._names.add((choice.target, proxy.namespace, name))
         return build_pod_placed(proxy, choice, name, self.preemption.pop_victims(choice))
 
-    def _defer(self, unplaced: UnplacedClass) -> bool:
+    def _defer(self, unplaced: UnplacedPods) -> bool:
         """Defer each unplaced pod whose reasons changed. Return False if the cycle is full."""
         reasons, proxies = unplaced.reasons, self._state.backlog.proxies
         if reasons is None:
-            verdicts = self.selection.reasons(unplaced.judged_as)
+            verdicts = self.selection.get_verdicts(unplaced.judged_as)
             if unplaced.pods.key.group:
                 verdicts = mark_group_too_large(verdicts)
             reasons = WaitingReasons(verdicts)
         changed = (
             proxies[uid]
-            for uid in unplaced.pods.list_outdated(reasons)
+            for uid in unplaced.pods.list_pods_with_stale_reasons(reasons)
             if uid not in self._placed_uids
         )
         return all(self._budget.take(build_pod_deferred(proxy, reasons)) for proxy in changed)

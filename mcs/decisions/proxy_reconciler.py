@@ -35,17 +35,17 @@ from mcs.decisions.reason_text import format_deferral, format_reason
 from mcs.events.decisions import PodDeferred, ProxyReleased
 from mcs.events.observations import DelegateObserved, End, Phase
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.pods.constraints import list_foreign_gates
+from mcs.kubernetes.pods.constraints import list_non_mcs_scheduling_gates
 from mcs.kubernetes.status import scheduled_condition
-from mcs.names import Keys, format_virtual_node_name, get_prospective_pool
-from mcs.projections.placement import Intent, Placement, PlacementStage
+from mcs.names import Keys, format_virtual_node_name, get_pool_of_prospective_node
+from mcs.projections.placement import Placement, PlacementIntent, PlacementStage
 
 BOUND_ELSEWHERE = "BoundElsewhere"
 DELEGATE_VANISHED = "DelegateVanished"
 RESULTS_LOST = "ResultsLost"
 
 
-class ResultsState(msgspec.Struct, frozen=True):
+class WorkflowResultsState(msgspec.Struct, frozen=True):
     """The progress of copying a delegate's workflow results from the target to the source.
 
     Attributes:
@@ -78,7 +78,7 @@ class ProxyView(msgspec.Struct, frozen=True, kw_only=True):
     released: ProxyReleased | None = None
     evicted: bool = False
     lost: AbstractSet[str] = frozenset()
-    results: ResultsState = ResultsState()
+    results: WorkflowResultsState = WorkflowResultsState()
     expected: str = ""
     ignored: bool = False
 
@@ -118,7 +118,7 @@ class FinishProxy(msgspec.Struct, frozen=True):
     message: str
 
 
-class CollectResults(msgspec.Struct, frozen=True):
+class CollectWorkflowResults(msgspec.Struct, frozen=True):
     """The step that fetches the delegate's workflow results before the proxy may end."""
 
 
@@ -144,7 +144,7 @@ ProxyStep = (
     | ShowDelegateStatus
     | ExplainWaiting
     | FinishProxy
-    | CollectResults
+    | CollectWorkflowResults
     | DeleteProxy
     | ReleaseProxy
 )
@@ -163,7 +163,7 @@ def reconcile_proxy(view: ProxyView, keys: Keys) -> tuple[ProxyStep, ...]:
         return (DeleteProxy(),)
     if _has_ended(proxy):
         return _show(view, latest)
-    if list_foreign_gates(proxy.spec):
+    if list_non_mcs_scheduling_gates(proxy.spec):
         return ()
     if latest is None or not latest.decided:
         return _explain(view)
@@ -181,7 +181,7 @@ def _follow(view: ProxyView, latest: Placement) -> tuple[ProxyStep, ...]:
     succeeded = latest.phase is Phase.SUCCEEDED or latest.end is End.SUCCEEDED
     failed = latest.phase is Phase.FAILED or latest.end is End.FAILED
     if view.results.due and (succeeded or failed):
-        return (*_bind(view, latest), CollectResults())
+        return (*_bind(view, latest), CollectWorkflowResults())
     if view.results.lost and succeeded:
         return (_fail_results_lost(latest, view.results.lost),)
     if finish := _finish(latest):
@@ -192,7 +192,7 @@ def _follow(view: ProxyView, latest: Placement) -> tuple[ProxyStep, ...]:
         )
         return (*_bind(view, latest), why)
     shown = _show(view, latest)
-    if shown or not latest.stage.over:
+    if shown or not latest.stage.is_final:
         return (*_bind(view, latest), *shown)
     return _explain(view)
 
@@ -259,7 +259,7 @@ def _finish(latest: Placement) -> FinishProxy | None:
 
 
 def _bind(view: ProxyView, latest: Placement) -> tuple[ProxyStep, ...]:
-    if view.proxy.spec.node_name or latest.intent >= Intent.WITHDRAWN:
+    if view.proxy.spec.node_name or latest.intent >= PlacementIntent.WITHDRAWN:
         return ()
     unseen = latest.target in view.lost and latest.live
     return (BindProxy(format_virtual_node_name(latest.target)),) if latest.started or unseen else ()
@@ -292,7 +292,11 @@ def _show_unstarted(latest: Placement, seen: DelegateObserved) -> tuple[ProxySte
         return ()
     where = f"{latest.target} as pod {latest.namespace}/{latest.delegate}"
     waits = f"cannot start in cluster {where}: {seen.problem}" if seen.problem else ""
-    if get_prospective_pool(latest.node) and seen.problem and not (seen.node or seen.refused):
+    if (
+        get_pool_of_prospective_node(latest.node)
+        and seen.problem
+        and not (seen.node or seen.refused)
+    ):
         waits = f"{seen.problem} in cluster {where}"
     return (ShowDelegateStatus(seen, urgent=False, waits=waits or f"starts in cluster {where}"),)
 

@@ -28,7 +28,7 @@ from mcs.events.frames import SCHEMA, DecisionFrame
 from mcs.projections.state import RULES, State
 
 
-class Reproducibility(StrEnum):
+class CycleReproducibility(StrEnum):
     """The extent to which a recorded cycle can be recomputed.
 
     Attributes:
@@ -43,16 +43,16 @@ class Reproducibility(StrEnum):
     FOREIGN_RULES = "foreign rules"
 
 
-def get_reproducibility(state: State, first_frame: DecisionFrame) -> Reproducibility:
+def get_cycle_reproducibility(state: State, first_frame: DecisionFrame) -> CycleReproducibility:
     """Return how much of a cycle can be recomputed, given its first frame and the prior state."""
     rules, schema = get_cycle_versions(state, first_frame)
     if state.is_schema_outdated(schema):
-        return Reproducibility.FOREIGN_RULES
+        return CycleReproducibility.FOREIGN_RULES
     if rules != RULES or schema > SCHEMA or not known(_get_policy(state, first_frame).score):
-        return Reproducibility.FOREIGN_RULES
+        return CycleReproducibility.FOREIGN_RULES
     if any(isinstance(event, SchedulerClaimed) for event in first_frame.events):
-        return Reproducibility.CLAIMED
-    return Reproducibility.DECIDED
+        return CycleReproducibility.CLAIMED
+    return CycleReproducibility.DECIDED
 
 
 def get_cycle_versions(state: State, first_frame: DecisionFrame) -> tuple[int, int]:
@@ -76,14 +76,14 @@ def _get_policy(state: State, first_frame: DecisionFrame) -> Policy:
 def recompute_cycle(state: State, first_frame: DecisionFrame) -> FramedCycle:
     """Return the frames that the scheduler must have appended for a cycle in this state."""
     events: tuple[Decision, ...] = first_frame.events
-    claimed = get_reproducibility(state, first_frame) is Reproducibility.CLAIMED
+    claimed = get_cycle_reproducibility(state, first_frame) is CycleReproducibility.CLAIMED
     if not claimed:
         events = schedule(state) or (SchedulerHeartbeat(),)
     _, schema = get_cycle_versions(state, first_frame)
     return frame_cycle(state, state.term + claimed, events, schema=schema)
 
 
-def find_claim_problem(state: State, first_frame: DecisionFrame) -> str:
+def find_leadership_claim_error(state: State, first_frame: DecisionFrame) -> str:
     """Return why a scheduler's claim of leadership is invalid, or "" if the claim is valid."""
     claim, *rest = first_frame.events
     if not isinstance(claim, SchedulerClaimed):

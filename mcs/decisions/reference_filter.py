@@ -17,7 +17,7 @@ from mcs.events.decisions import Excluded, Exclusion
 from mcs.events.object_values import AllowedSources, ReportedPriorityClass
 from mcs.kubernetes.kinds import ROLES
 from mcs.kubernetes.objects.dependencies import CLAIM, CLASS_KINDS, PRIORITY_CLASS, SERVICE_ACCOUNT
-from mcs.kubernetes.objects.referenced_objects import format_label_command
+from mcs.kubernetes.objects.referenced_objects import format_grant_access_command
 from mcs.projections.equivalence import EquivalenceKey
 from mcs.projections.objects import NAMESPACE, ReferencedObjects
 
@@ -45,7 +45,7 @@ def find_unmet_reference(
     return None
 
 
-def check_default_class(
+def check_default_priority_class(
     pods: EquivalenceKey, name: str, default: ReportedPriorityClass
 ) -> Excluded | None:
     """Return an exclusion if the pods would get a default PriorityClass that they may not use.
@@ -119,7 +119,7 @@ def _is_portable(needed: Dependency) -> bool:
 
 
 def _exclude_as_closed(kind: str, name: str, pods: EquivalenceKey) -> Excluded:
-    command = format_label_command(kind, name, pods.namespace, pods.source)
+    command = format_grant_access_command(kind, name, pods.namespace, pods.source)
     return Excluded(reason=Exclusion.SOURCE_NOT_ACCEPTED, detail=command)
 
 

@@ -13,7 +13,10 @@ from mcs.errors import BadManifest, ClusterError, Forbidden, Invalid, NotFound, 
 from mcs.events.object_values import AllowedSources
 from mcs.events.observations import DelegateRejected
 from mcs.kubernetes.kinds import NAMESPACES, Namespace, Object
-from mcs.kubernetes.objects.referenced_objects import format_label_command, list_allowed_sources
+from mcs.kubernetes.objects.referenced_objects import (
+    format_grant_access_command,
+    list_allowed_sources,
+)
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL
 from mcs.projections.placement import Placement
 
@@ -60,16 +63,16 @@ def check_object_access(
     allowed = AllowedSources(frozenset(list_allowed_sources(labels)))
     if placement.source == placement.target or allowed.is_open_to(placement.source):
         return None
-    return reject_source(placement, kind, name)
+    return reject_disallowed_source(placement, kind, name)
 
 
-def reject_source(placement: Placement, kind: str, name: str) -> DelegateRejected:
+def reject_disallowed_source(placement: Placement, kind: str, name: str) -> DelegateRejected:
     """Return the rejection of a delegate whose source may not use an object of the target."""
     return _build_rejection(
         placement,
         SOURCE_NOT_ACCEPTED,
         f"{kind} {name} is not open to pods of cluster {placement.source}: "
-        f"{format_label_command(kind, name, placement.namespace, placement.source)}",
+        f"{format_grant_access_command(kind, name, placement.namespace, placement.source)}",
     )
 
 
@@ -93,7 +96,7 @@ def reject_for_error(placement: Placement, error: ClusterError) -> DelegateRejec
             return None
 
 
-def format_delay(error: ClusterError) -> str:
+def format_creation_error(error: ClusterError) -> str:
     """Describe why a delegate cannot be created yet, with the API server's message if any."""
     if isinstance(error, Unreachable) and not error.code:
         return f"its API server does not answer: {error.message}"
@@ -117,7 +120,7 @@ def reject_bad_manifest(placement: Placement, error: BadManifest) -> DelegateRej
     return _build_rejection(placement, INVALID, str(error))
 
 
-def reject_not_sent(placement: Placement, message: str) -> DelegateRejected:
+def reject_missing_manifest(placement: Placement, message: str) -> DelegateRejected:
     """Return the rejection for a delegate whose source did not send the pod's manifest."""
     return _build_rejection(placement, NOT_SENT, message)
 

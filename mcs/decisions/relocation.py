@@ -31,7 +31,7 @@ from mcs.decisions.withdrawals import build_withdrawal
 from mcs.events.decisions import Cause
 from mcs.names import format_virtual_node_name, is_virtual_node_name
 from mcs.projections.equivalence import EquivalenceClass
-from mcs.projections.placement import Intent, Placement
+from mcs.projections.placement import Placement, PlacementIntent
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 
@@ -40,7 +40,7 @@ MAX_PODS: Final = 256
 _MAX_DOUBLINGS: Final = 20
 
 
-def relocate(
+def relocate_stuck_pods(
     state: State, selection: ClusterSelector, preemption: PreemptionPlanner, budget: CycleBudget
 ) -> bool:
     """Withdraw stuck delegates that fit in another cluster. Return False if the cycle is full."""
@@ -82,7 +82,7 @@ def relocate(
                 node=format_virtual_node_name(destination) if each.in_place else "",
             )
             for each in moving
-            if each.intent is Intent.WANTED
+            if each.intent is PlacementIntent.WANTED
             or (each.in_place and not is_virtual_node_name(each.node))
         ]
         if events and not budget.take_all(events):
@@ -99,16 +99,16 @@ def _find_candidates(state: State) -> Iterator[Placement]:
     for id in sorted(state.ledger.attention):
         placement = state.ledger.placements[id]
         # This cheap check comes first, because thousands of pods may be waiting for new nodes.
-        if placement.intent is Intent.WANTED and not _is_late(state, placement):
+        if placement.intent is PlacementIntent.WANTED and not _is_late(state, placement):
             continue
         proxy = state.backlog.proxies.get(placement.uid)
         if not placement.stuck or proxy is None or _is_leaving(state, proxy, placement):
             continue
         if _is_bound_locally(placement):
             continue
-        if placement.intent is Intent.WITHDRAWN_IF_UNSTARTED:
+        if placement.intent is PlacementIntent.WITHDRAWN_IF_UNSTARTED:
             yield placement
-        elif placement.intent is Intent.WANTED:
+        elif placement.intent is PlacementIntent.WANTED:
             late.append(placement)
     begin = state.cycle * MAX_PODS % len(late) if len(late) > MAX_PODS else 0
     yield from (late[begin:] + late[:begin])[:MAX_PODS]
@@ -131,7 +131,7 @@ def _is_leaving(state: State, proxy: Proxy, placement: Placement) -> bool:
     target = state.membership.members.get(placement.target)
     if target is None or target.lost:
         return True
-    return proxy.leaving or placement.deleting or placement.refused
+    return proxy.may_need_cleanup or placement.deleting or placement.refused
 
 
 def _list_moving_together(state: State, placement: Placement) -> list[Placement]:
@@ -140,8 +140,8 @@ def _list_moving_together(state: State, placement: Placement) -> list[Placement]
     The list is empty if a member of the pod's group cannot move.
     """
     proxy = state.backlog.proxies[placement.uid]
-    if proxy.group is None or state.backlog.queue.groups[proxy.gang].spread:
+    if proxy.group is None or state.backlog.queue.groups[proxy.group_key].spread:
         return [placement]
-    members = sorted(state.backlog.queue.groups[proxy.gang].declared)
+    members = sorted(state.backlog.queue.groups[proxy.group_key].declared)
     placements = [live for uid in members if (live := state.ledger.get_live(uid)) is not None]
     return [] if any(each.started or _is_bound_locally(each) for each in placements) else placements

@@ -57,7 +57,7 @@ def relay_event(event: KubernetesEvent, placement: Placement) -> ProxyNotice:
     )
 
 
-def build_announcement(event: AnnouncedEvent, placement: Placement | None = None) -> ProxyNotice:
+def build_proxy_notice(event: AnnouncedEvent, placement: Placement | None = None) -> ProxyNotice:
     """Build the Kubernetes Event that shows a decision or observation on the proxy.
 
     The Event includes details of the placement, if that is known.

@@ -57,10 +57,10 @@ def find_verdict_basis(
         case Fits() | GroupTooLarge():
             node = selection.fit(proxy, cluster).node
         case Insufficient(resource=resource):
-            node = find_freest_node(state, selection, proxy, cluster, resource)
+            node = find_node_with_most_free(state, selection, proxy, cluster, resource)
     used = [
         ("charge", key)
-        for key, charge in state.inventory.charges.items()
+        for key, charge in state.inventory.allocations.items()
         if (charge.cluster, charge.node) == (cluster, node) and not charge.booking
     ]
     return VerdictBasis((("node", cluster, node), *used), _list_reservations(state, cluster))
@@ -78,7 +78,7 @@ def build_upcoming_reservation(proxy: Proxy, node: str) -> Reservation:
     )
 
 
-def find_freest_node(
+def find_node_with_most_free(
     state: State, selection: ClusterSelector, proxy: Proxy, cluster: str, resource: str
 ) -> str:
     """Return the eligible node that has the largest free amount of a resource, or "" if none.
@@ -104,7 +104,7 @@ def get_free_by_node(
 def _list_reservations(state: State, cluster: str) -> tuple[Reservation, ...]:
     """Return all reservations in a cluster, in the order of their decisions."""
     reservations = []
-    for id, charge in state.inventory.charges.items():
+    for id, charge in state.inventory.allocations.items():
         placement = state.ledger.placements.get(id)
         if charge.booking and charge.cluster == cluster and placement is not None:
             reservation = Reservation(

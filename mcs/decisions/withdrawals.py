@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from mcs.decisions.cycle_budget import CycleBudget
 from mcs.events.decisions import Cause, Decision, PlacementWithdrawn, ProxyEvicted, ProxyReleased
-from mcs.projections.placement import Intent, Placement
+from mcs.projections.placement import Placement, PlacementIntent
 from mcs.projections.proxy import Proxy, ReleaseState
 from mcs.projections.state import State
 
@@ -43,7 +43,7 @@ def _decide_proxy_end(state: State, proxy: Proxy) -> Decision | None:
             return build_release(proxy, live, Cause.OPERATOR)
         if not (proxy.deleting or proxy.gone):
             return None
-        if live.intent is Intent.WITHDRAWN and not _is_grace_shortened(proxy, live):
+        if live.intent is PlacementIntent.WITHDRAWN and not _is_grace_shortened(proxy, live):
             return None
         return build_withdrawal(
             live,
@@ -72,7 +72,7 @@ def _decide_placement_end(state: State, placement: Placement) -> Decision | None
         return None
     if placement.evictable:
         return _build_eviction(placement)
-    if placement.stuck and placement.refused and placement.intent is Intent.WANTED:
+    if placement.stuck and placement.refused and placement.intent is PlacementIntent.WANTED:
         return build_withdrawal(placement, Cause.CANNOT_START, unstarted_only=True)
     return None
 

@@ -23,7 +23,7 @@ from mcs.demo.clock import ScaledClock
 from mcs.demo.clusters import NAMESPACE, DemoCluster
 from mcs.demo.folder import ADMIN, AUDITOR, CLUSTERS, SCHEDULER
 from mcs.demo.observer import DemoObserver
-from mcs.demo.scenarios import DemoScenario, StepCapacity, compute_step_capacity
+from mcs.demo.scenarios import DemoClusterCapacity, DemoScenario, compute_demo_cluster_capacity
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.errors import McsError, Unavailable
 from mcs.names import Keys
@@ -42,7 +42,7 @@ _STALL_POLL_S: Final = 0.25
 
 
 class DemoFederation:
-    """The running federation of the demo. Create it with `running_federation`.
+    """The running federation of the demo. Create it with `run_demo_federation`.
 
     Attributes:
         clock: The accelerated clock of the clusters and workloads.
@@ -63,15 +63,15 @@ class DemoFederation:
         self.tasks: list[asyncio.Task[None]] = []
         self.agent_tasks: list[asyncio.Task[None]] = []
 
-    def get_capacities(self) -> dict[str, StepCapacity]:
+    def get_free_capacities(self) -> dict[str, DemoClusterCapacity]:
         """Return the current free capacity of each cluster, according to the scheduler."""
         inventory = self.scheduler.state.inventory
         return {
-            cluster.name: compute_step_capacity(inventory, cluster.name)
+            cluster.name: compute_demo_cluster_capacity(inventory, cluster.name)
             for cluster in self.clusters
         }
 
-    async def join(self, names: Collection[str]) -> None:
+    async def join_clusters(self, names: Collection[str]) -> None:
         """Start the agents of the named clusters if necessary, and wait until they have joined.
 
         Raises:
@@ -83,9 +83,9 @@ class DemoFederation:
                 agent = self.joined[cluster.name] = _create_agent(cluster, log)
                 self.agent_tasks.append(asyncio.create_task(agent.run()))
                 self.tasks.append(self.agent_tasks[-1])
-        await self.wait_until(self.is_settled, "the agents to join")
+        await self.wait_until(self.is_ready_and_idle, "the agents to join")
 
-    async def play(self, scenario: DemoScenario) -> list[Outcome]:
+    async def play_scenario(self, scenario: DemoScenario) -> list[Outcome]:
         """Create a scenario's pods in cluster1, and wait until all of them have finished.
 
         Raises:
@@ -138,7 +138,7 @@ class DemoFederation:
             waiting.cancel()
             await asyncio.wait({waiting})
 
-    def is_settled(self) -> bool:
+    def is_ready_and_idle(self) -> bool:
         """Return whether all started agents have joined and only system pods are running."""
         state = self.scheduler.state
         clusters = [cluster for cluster in self.clusters if cluster.name in self.joined]
@@ -155,12 +155,12 @@ class DemoFederation:
         steps = any(pod.metadata.namespace == NAMESPACE for pod in active)
         # If the scheduler's inventory has no more pods than the system pods that are still running,
         # the log has recorded the end of every workflow step.
-        only_system_pods = len(state.inventory.charges) == len(active)
+        only_system_pods = len(state.inventory.allocations) == len(active)
         return all_joined and only_system_pods and not running and not steps
 
 
 @contextlib.asynccontextmanager
-async def running_federation(
+async def run_demo_federation(
     url: str, nats: CredentialsFolder, speed: float
 ) -> AsyncGenerator[DemoFederation, None]:
     """Run a demo federation on the nats-server at `url`, and stop it gracefully on exit."""

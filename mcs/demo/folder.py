@@ -73,21 +73,21 @@ def create_run_folder(folder: Path, *, fresh: bool) -> Path:
     """
     with translate_file_errors(folder):
         if fresh:
-            for run in list_runs(folder):
-                check_run(run)
-            for run in list_runs(folder):
+            for run in list_demo_runs(folder):
+                check_demo_run_folder(run)
+            for run in list_demo_runs(folder):
                 with _try_lock(run) as held:
                     if not held:
                         raise BadSettings(f"a demo is running in {run}: stop it first")
                     shutil.rmtree(run)
-        last = max((_parse_run_number(run) for run in list_runs(folder)), default=0)
+        last = max((_parse_run_number(run) for run in list_demo_runs(folder)), default=0)
         run = folder / f"{_RUN_PREFIX}{last + 1}"
         run.mkdir(parents=True)
         (run / _MARKER_FILE).write_bytes(msgspec.json.encode(_RunMarker()))
     return run
 
 
-def check_run(run: Path) -> None:
+def check_demo_run_folder(run: Path) -> None:
     """Check that a demo run's folder has only files that mcs created, in a supported format.
 
     Raises:
@@ -134,18 +134,18 @@ def translate_file_errors(folder: Path) -> Iterator[None]:
 
 def read_server_log_tail(run: Path) -> str:
     """Return the last lines that nats-server logged during a demo run."""
-    log = get_run_credentials(run).server / SERVER_LOG
+    log = get_demo_credentials_folder(run).server / SERVER_LOG
     with contextlib.suppress(OSError):
         return "\n".join(log.read_text(errors="replace").splitlines()[-_TAIL_LINES:])
     return ""
 
 
-def get_run_credentials(run: Path) -> CredentialsFolder:
+def get_demo_credentials_folder(run: Path) -> CredentialsFolder:
     """Return the folder with the NATS credentials of a demo run."""
     return CredentialsFolder(run / _STORE)
 
 
-def list_runs(folder: Path) -> list[Path]:
+def list_demo_runs(folder: Path) -> list[Path]:
     """Return the folders of all demo runs in a demo directory, oldest first."""
     folders = [
         path for path in folder.glob(f"{_RUN_PREFIX}*") if _parse_run_number(path) and path.is_dir()
@@ -165,27 +165,27 @@ def _is_unmarked(run: Path) -> bool:
     is_log = (
         any(store.glob("data/jetstream/*/streams/DECISIONS")) and not (store / "ca.crt").exists()
     )
-    return is_log or get_run_credentials(run).get_member_path(MEMBERS[-1]).exists()
+    return is_log or get_demo_credentials_folder(run).get_member_path(MEMBERS[-1]).exists()
 
 
-def find_newest_run(folder: Path) -> Path:
+def find_newest_demo_run(folder: Path) -> Path:
     """Return the folder of the newest demo run in `folder`, or `folder` if it holds a run itself.
 
     Raises:
         BadSettings: There is no run, or the run is not valid.
     """
     if (folder / _STORE).is_dir():
-        check_run(folder)
+        check_demo_run_folder(folder)
         return folder
-    for run in reversed(list_runs(folder)):
+    for run in reversed(list_demo_runs(folder)):
         if (run / _STORE).is_dir():
-            check_run(run)
+            check_demo_run_folder(run)
             return run
     raise BadSettings(f"{folder} contains no demo: run `mcs demo --dir {folder}` first")
 
 
 @contextlib.asynccontextmanager
-async def serve_run(run: Path) -> AsyncGenerator[str, None]:
+async def serve_demo_log(run: Path) -> AsyncGenerator[str, None]:
     """Start a nats-server on a demo run's data, or reuse the running one, and yield its URL.
 
     Raises:
@@ -198,7 +198,7 @@ async def serve_run(run: Path) -> AsyncGenerator[str, None]:
             return
         url_file = run / "url"
         try:
-            nats = get_run_credentials(run)
+            nats = get_demo_credentials_folder(run)
             nats.update(dt.datetime.now(dt.UTC), add=MEMBERS)
             config = nats.server / CONFIGURATION_FILE
             async with embedded_server(nats.server, config=config) as server:

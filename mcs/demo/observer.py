@@ -24,7 +24,7 @@ from mcs.text.log_lines import LogFormatter, LogLine
 _TAIL: Final = 60
 
 
-class StepRun(msgspec.Struct, kw_only=True):
+class WorkflowStepProgress(msgspec.Struct, kw_only=True):
     """The progress of one workflow step. Times are in seconds on the demo's clock.
 
     A step has the pod that the user created in cluster1, and the pod that runs its containers. For
@@ -60,7 +60,7 @@ class DemoObserver:
     """
 
     def __init__(self, clusters: Sequence[DemoCluster], clock: Clock, keys: Keys) -> None:
-        self.steps: dict[tuple[str, str], StepRun] = {}
+        self.steps: dict[tuple[str, str], WorkflowStepProgress] = {}
         self.tail: deque[LogLine] = deque(maxlen=_TAIL)
         self.appended = 0
         self.on_event: Callable[[LogLine], None] | None = None
@@ -103,7 +103,9 @@ class DemoObserver:
         elif RUN in labels:
             # A pod with this label is the original pod that the user created in the source cluster.
             key = labels[RUN], meta.name
-            step = self.steps.setdefault(key, StepRun(run=key[0], name=key[1], created_s=now_s))
+            step = self.steps.setdefault(
+                key, WorkflowStepProgress(run=key[0], name=key[1], created_s=now_s)
+            )
             step.phase = pod.status.phase or "Pending"
             proxy = is_proxy(pod)
             step.elected = step.elected or proxy
@@ -112,7 +114,7 @@ class DemoObserver:
                 _update_step(step, cluster.name, pod, now_s)
 
 
-def _update_step(step: StepRun, cluster: str, pod: Pod, now_s: float) -> None:
+def _update_step(step: WorkflowStepProgress, cluster: str, pod: Pod, now_s: float) -> None:
     """Update a step's phase, location and times from the pod that runs its containers."""
     step.execution_phase = pod.status.phase or "Pending"
     step.location = cluster, pod.spec.node_name or ""

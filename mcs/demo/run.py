@@ -9,12 +9,12 @@ from pathlib import Path
 import msgspec
 from rich.console import Console
 
-from mcs.demo.federation import DemoFederation, running_federation
+from mcs.demo.federation import DemoFederation, run_demo_federation
 from mcs.demo.folder import (
     create_run_folder,
-    get_run_credentials,
+    get_demo_credentials_folder,
     read_server_log_tail,
-    serve_run,
+    serve_demo_log,
     translate_file_errors,
 )
 from mcs.demo.scenarios import DemoScenario, build_scenarios, compute_shortest_duration_s
@@ -22,8 +22,8 @@ from mcs.demo.screen import LiveScreen, PlainScreen
 from mcs.demo.summary import (
     ScenarioResult,
     render_demo_summary,
-    render_interrupted,
-    render_next_steps,
+    render_interruption_message,
+    render_suggested_commands,
 )
 from mcs.errors import Unavailable
 from mcs.text.rich_text import to_rich_text
@@ -62,7 +62,7 @@ async def play_demo(settings: DemoSettings, console: Console) -> list[ScenarioRe
     try:
         with translate_file_errors(run):
             _log_to_file(run / "mcs.log")
-        async with serve_run(run) as url:
+        async with serve_demo_log(run) as url:
             console.print(f"nats-server at {url}, JetStream in [bold]{run}[/]", highlight=False)
             ui_command = command(f"{settings.program} ui --demo-dir {settings.folder}")
             console.print(
@@ -71,10 +71,14 @@ async def play_demo(settings: DemoSettings, console: Console) -> list[ScenarioRe
             )
             results = await _play_scenarios(run, url, settings, console, plain=plain)
     except asyncio.CancelledError:
-        console.print(render_interrupted(settings.folder, settings.program), soft_wrap=True)
+        console.print(
+            render_interruption_message(settings.folder, settings.program), soft_wrap=True
+        )
         raise
     console.print(render_demo_summary(results, speed=settings.speed, charts=plain))
-    console.print(render_next_steps(results, settings.folder, settings.program), soft_wrap=True)
+    console.print(
+        render_suggested_commands(results, settings.folder, settings.program), soft_wrap=True
+    )
     return results
 
 
@@ -82,7 +86,9 @@ async def _play_scenarios(
     run: Path, url: str, settings: DemoSettings, console: Console, *, plain: bool
 ) -> list[ScenarioResult]:
     try:
-        async with running_federation(url, get_run_credentials(run), settings.speed) as federation:
+        async with run_demo_federation(
+            url, get_demo_credentials_folder(run), settings.speed
+        ) as federation:
             screen = PlainScreen(console, federation) if plain else LiveScreen(console, federation)
             async with screen:
                 return [
@@ -112,12 +118,12 @@ def _log_to_file(file: Path) -> None:
 async def _play(
     federation: DemoFederation, scenario: DemoScenario, screen: LiveScreen | PlainScreen
 ) -> ScenarioResult:
-    await federation.join(scenario.clusters)
-    capacities = federation.get_capacities()
+    await federation.join_clusters(scenario.clusters)
+    capacities = federation.get_free_capacities()
     fastest = compute_shortest_duration_s(scenario, capacities)
     screen.begin(scenario, fastest, capacities)
-    outcomes = await federation.play(scenario)
-    await federation.wait_until(federation.is_settled, "all steps to finish")
+    outcomes = await federation.play_scenario(scenario)
+    await federation.wait_until(federation.is_ready_and_idle, "all steps to finish")
     step_runs = {
         step_run.name.removeprefix(f"{scenario.run}-"): step_run
         for step_run in federation.watcher.steps.values()

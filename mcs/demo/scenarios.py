@@ -39,7 +39,7 @@ class DemoScenario(msgspec.Struct, frozen=True, kw_only=True):
     steps: tuple[Step, ...]
 
 
-class StepCapacity(msgspec.Struct, frozen=True, kw_only=True):
+class DemoClusterCapacity(msgspec.Struct, frozen=True, kw_only=True):
     """A cluster's free CPU in millicores, and the number of demo pods that fit there at once."""
 
     free_milli: int
@@ -83,7 +83,7 @@ def build_scenarios(keys: Keys) -> tuple[DemoScenario, ...]:
     )
 
 
-def compute_step_capacity(inventory: Inventory, cluster: str) -> StepCapacity:
+def compute_demo_cluster_capacity(inventory: Inventory, cluster: str) -> DemoClusterCapacity:
     """Compute a cluster's free CPU, and the number of demo pods that fit in the cluster."""
     nodes = inventory.nodes.get(cluster, {})
     free = sum(
@@ -92,11 +92,11 @@ def compute_step_capacity(inventory: Inventory, cluster: str) -> StepCapacity:
     )
     requests = {CPU: parse(CPU, STEP_CPU)}
     slots = ClusterScores(inventory).fit(requests, Constraints(), cluster).total
-    return StepCapacity(free_milli=free, slots=slots)
+    return DemoClusterCapacity(free_milli=free, slots=slots)
 
 
 def compute_shortest_duration_s(
-    scenario: DemoScenario, capacities: Mapping[str, StepCapacity]
+    scenario: DemoScenario, capacities: Mapping[str, DemoClusterCapacity]
 ) -> float:
     """Compute a scenario's shortest possible duration in seconds.
 

@@ -11,12 +11,12 @@ from rich.text import Text
 
 from mcs.demo.clusters import NAMESPACE, NODE_ALLOCATABLE, DemoCluster
 from mcs.demo.federation import DemoFederation
-from mcs.demo.observer import StepRun
-from mcs.demo.scenarios import DemoScenario, StepCapacity
+from mcs.demo.observer import WorkflowStepProgress
+from mcs.demo.scenarios import DemoClusterCapacity, DemoScenario
 from mcs.demo.summary import ScenarioResult, render_step_chart
 from mcs.kubernetes.pods.resource_requests import compute_pod_requests
 from mcs.quantities import CPU, parse
-from mcs.query.status.live_scene import ClusterPanel, LiveScene, PodRow
+from mcs.query.status.live_scene import ClusterPanel, LiveViewContent, PodRow
 from mcs.query.status.live_view import LiveView
 from mcs.query.status.nodes import ClusterNodes, ElectedPodUsage
 from mcs.text.log_lines import LogLine, format_log_line
@@ -41,7 +41,10 @@ class PlainScreen:
         self._federation.watcher.on_event = None
 
     def begin(
-        self, scenario: DemoScenario, fastest_s: float, capacities: Mapping[str, StepCapacity]
+        self,
+        scenario: DemoScenario,
+        fastest_s: float,
+        capacities: Mapping[str, DemoClusterCapacity],
     ) -> None:
         """Print the title of a scenario."""
         fits = format_capacity_heading(scenario, fastest_s, capacities)
@@ -69,7 +72,10 @@ class LiveScreen(LiveView):
         self._begun_s = 0.0
 
     def begin(
-        self, scenario: DemoScenario, fastest_s: float, capacities: Mapping[str, StepCapacity]
+        self,
+        scenario: DemoScenario,
+        fastest_s: float,
+        capacities: Mapping[str, DemoClusterCapacity],
     ) -> None:
         """Switch the live view to a new scenario."""
         self._scenario = scenario
@@ -85,7 +91,7 @@ class LiveScreen(LiveView):
         )
         self.print(Group(Text(), took, render_step_chart(played)))
 
-    def _build_scene(self) -> LiveScene | None:
+    def _build_scene(self) -> LiveViewContent | None:
         if self._scenario is None:
             return None
         run, steps, watcher = (
@@ -99,7 +105,7 @@ class LiveScreen(LiveView):
         done = sum(step.phase == "Succeeded" for step in step_runs)
         elected = any(step.elected for step in step_runs)
         heads = ("proxy in cluster1", "delegate in") if elected else ("pod in cluster1", "runs in")
-        return LiveScene(
+        return LiveViewContent(
             title=build_text(
                 verb(self._scenario.title), good(f"   {elapsed_s:.0f} s, {done} of {steps} done")
             ),
@@ -115,7 +121,7 @@ class LiveScreen(LiveView):
 
 
 def format_capacity_heading(
-    scenario: DemoScenario, fastest_s: float, capacities: Mapping[str, StepCapacity]
+    scenario: DemoScenario, fastest_s: float, capacities: Mapping[str, DemoClusterCapacity]
 ) -> str:
     """Format a line with each cluster's free capacity and the shortest possible duration."""
     clusters = ", ".join(
@@ -148,7 +154,7 @@ def _build_panel(cluster: DemoCluster) -> ClusterPanel:
     return ClusterPanel(cluster=cluster.name, gauges=nodes.group(steps))
 
 
-def _build_pair(step: StepRun) -> PodRow:
+def _build_pair(step: WorkflowStepProgress) -> PodRow:
     name, node = step.location
     return PodRow(
         proxy=step.name, shows=step.phase, target=name, node=node, delegate=step.execution_phase

@@ -11,8 +11,8 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from mcs.demo.observer import StepRun
-from mcs.demo.scenarios import DemoScenario, StepCapacity
+from mcs.demo.observer import WorkflowStepProgress
+from mcs.demo.scenarios import DemoClusterCapacity, DemoScenario
 from mcs.testing.workflows import Outcome
 from mcs.text.rich_text import to_rich_text
 from mcs.text.styled_text import build_text, cluster, command, good, node, quiet
@@ -34,9 +34,9 @@ class ScenarioResult(msgspec.Struct, frozen=True, kw_only=True):
 
     scenario: DemoScenario
     fastest_s: float
-    capacities: Mapping[str, StepCapacity]
+    capacities: Mapping[str, DemoClusterCapacity]
     outcomes: tuple[Outcome, ...]
-    step_runs: tuple[StepRun, ...]
+    step_runs: tuple[WorkflowStepProgress, ...]
 
     @property
     def took_s(self) -> float:
@@ -59,7 +59,7 @@ def render_demo_summary(
     return Group(*parts)
 
 
-def render_interrupted(folder: Path, program: str = "mcs") -> RenderableType:
+def render_interruption_message(folder: Path, program: str = "mcs") -> RenderableType:
     """Render the message for an interrupted demo. Print it with `soft_wrap=True`."""
     log_command = command(f"{program} log --demo-dir {folder}")
     return to_rich_text(build_text("Interrupted. The log was kept: ", log_command))
@@ -113,7 +113,7 @@ def _render_durations(played: Sequence[ScenarioResult], speed: float) -> Table:
     return table
 
 
-def render_next_steps(
+def render_suggested_commands(
     played: Sequence[ScenarioResult], folder: Path, program: str = "mcs"
 ) -> RenderableType:
     """Render a list of commands for exploring the demo's log.

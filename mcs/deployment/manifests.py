@@ -17,14 +17,14 @@ from mcs.deployment.rbac import (
     build_agent_rbac,
     build_cert_controller_rbac,
 )
-from mcs.deployment.task_results import build_result_objects
+from mcs.deployment.task_results import build_task_result_objects
 from mcs.deployment.workloads import (
     DeploymentSettings,
     build_deployment,
-    build_monitoring,
     build_namespace_and_account,
     build_service,
     build_service_account,
+    build_service_monitor_objects,
 )
 from mcs.kubernetes.admission.agent_policies import build_agent_policies
 from mcs.kubernetes.admission.annotation_policies import (
@@ -33,7 +33,7 @@ from mcs.kubernetes.admission.annotation_policies import (
     build_annotations_policy,
     build_bindings_policy,
 )
-from mcs.kubernetes.admission.change_policy import CHANGES_POLICY, build_changes_policy
+from mcs.kubernetes.admission.change_policy import CHANGES_POLICY, build_unsupported_changes_policy
 from mcs.kubernetes.admission.fallback_policy import build_fallback_policy
 from mcs.kubernetes.admission.gate_policies import (
     GATE_POLICY,
@@ -45,10 +45,10 @@ from mcs.kubernetes.admission.policies import (
     DELEGATES_POLICY,
     NODES_POLICY,
     PROXIES_POLICY,
-    build_delegates_policy,
-    build_nodes_policy,
+    build_delegate_labels_policy,
     build_policy_binding,
-    build_proxies_policy,
+    build_proxy_namespace_policy,
+    build_virtual_node_deletion_policy,
 )
 from mcs.kubernetes.admission.registration import (
     SECRET_PATHS_ANNOTATION,
@@ -119,7 +119,7 @@ def build_agent_objects(
         agent_deployment,
         build_disruption_budget(AGENT_APP, namespace),
         build_network_policy(AGENT_APP, namespace, WEBHOOK_PORT, api_servers, kubelets=True),
-        *build_monitoring(AGENT_APP, settings),
+        *build_service_monitor_objects(AGENT_APP, settings),
     ]
 
 
@@ -135,7 +135,7 @@ def build_scheduler_objects(settings: DeploymentSettings) -> list[Json]:
         build_deployment(SCHEDULER_APP, settings, "scheduler", {}, None),
         build_disruption_budget(SCHEDULER_APP, settings.namespace),
         build_network_policy(SCHEDULER_APP, settings.namespace),
-        *build_monitoring(SCHEDULER_APP, settings),
+        *build_service_monitor_objects(SCHEDULER_APP, settings),
     ]
 
 
@@ -150,13 +150,13 @@ def build_ui_objects(settings: DeploymentSettings) -> list[Json]:
         *build_namespace_and_account(settings.namespace, UI_APP),
         build_deployment(UI_APP, settings, "ui", {}, None),
         build_network_policy(UI_APP, settings.namespace),
-        *build_monitoring(UI_APP, settings),
+        *build_service_monitor_objects(UI_APP, settings),
     ]
 
 
-def render_result_manifests(namespaces: Sequence[str], *, definitions: bool = True) -> str:
+def render_task_result_manifests(namespaces: Sequence[str], *, definitions: bool = True) -> str:
     """Return, as YAML, the objects that let Argo Workflows steps write results in a target."""
-    return to_yaml(build_result_objects(namespaces, definitions=definitions))
+    return to_yaml(build_task_result_objects(namespaces, definitions=definitions))
 
 
 def _build_cert_controller(settings: DeploymentSettings, environment: dict[str, str]) -> list[Json]:
@@ -207,13 +207,13 @@ def _build_policies(namespace: str, keys: Keys) -> list[Json]:
     """
     user = f"system:serviceaccount:{namespace}:{AGENT_APP}"
     return [
-        build_proxies_policy(),
+        build_proxy_namespace_policy(),
         build_policy_binding(PROXIES_POLICY),
-        build_delegates_policy(user, keys),
+        build_delegate_labels_policy(user, keys),
         build_policy_binding(DELEGATES_POLICY),
-        build_nodes_policy(),
+        build_virtual_node_deletion_policy(),
         build_policy_binding(NODES_POLICY),
-        build_changes_policy(keys),
+        build_unsupported_changes_policy(keys),
         build_policy_binding(CHANGES_POLICY),
         build_annotations_policy(user, keys),
         build_policy_binding(ANNOTATIONS_POLICY),

@@ -124,7 +124,7 @@ class NatsMember(msgspec.Struct, frozen=True, order=True):
                 return f"{self.role.upper()}S"
 
 
-def parse_member(user: str) -> NatsMember | None:
+def parse_nats_member(user: str) -> NatsMember | None:
     """Return the member for a nats-server user name, or None if the name is not from mcs."""
     *id, name, role, domain = ["", "", "", *user.split(".")]
     if domain != "mcs" or not name or role not in set(NatsRole):
@@ -154,7 +154,7 @@ def build_server_settings(members: Iterable[NatsMember], certificates: str) -> J
         certificates: The directory with the server's `tls.crt` and `tls.key`, and with the `ca.crt`
             that signed the members' certificates.
     """
-    all_accounts = build_accounts(members)
+    all_accounts = build_nats_accounts(members)
     digest = hashlib.sha256(json.dumps(all_accounts, sort_keys=True).encode()).hexdigest()
     return {
         # A running nats-server reports this tag, which shows whether the server has loaded the
@@ -172,7 +172,7 @@ def build_server_settings(members: Iterable[NatsMember], certificates: str) -> J
     }
 
 
-def build_accounts(members: Iterable[NatsMember]) -> Json:
+def build_nats_accounts(members: Iterable[NatsMember]) -> Json:
     """Build the `accounts` section of the nats-server configuration.
 
     nats-server accepts JSON as configuration. The Helm chart takes the section under

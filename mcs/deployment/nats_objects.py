@@ -9,7 +9,7 @@ from importlib import resources
 from typing import Final, cast
 
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.yaml_loading import load_documents
+from mcs.kubernetes.yaml_loading import load_yaml_documents
 
 NATS_SERVICE: Final = "nats"
 SERVER_POD: Final = "nats-0"
@@ -26,7 +26,7 @@ def build_nats_objects(*, exposed: bool = False, checksum: str = "") -> list[Jso
         checksum: A checksum of the Secret `nats-server`. The server restarts when it changes.
     """
     text = resources.files("mcs.deployment").joinpath("nats.yaml").read_bytes()
-    objects = cast(list[Json], load_documents(text))
+    objects = cast(list[Json], load_yaml_documents(text))
     for manifest in objects:
         spec = cast(Json, manifest.get("spec", {}))
         if manifest["kind"] == "Service" and exposed:

@@ -62,7 +62,7 @@ def render_server_configuration(members: Iterable[NatsMember]) -> str:
     )
 
 
-def render_chart_values(members: Iterable[NatsMember]) -> str:
+def render_nats_chart_values(members: Iterable[NatsMember]) -> str:
     """Return values for the official NATS Helm chart that configure TLS and the accounts."""
     settings = build_server_settings(members, "")
     del settings["tls"]
@@ -81,7 +81,7 @@ def render_chart_values(members: Iterable[NatsMember]) -> str:
     )
 
 
-def render_server_secret(files: Mapping[str, bytes]) -> str:
+def render_nats_server_secret(files: Mapping[str, bytes]) -> str:
     """Return the manifest of the Secret with the certificate and configuration of nats-server."""
     return _render_secret(SERVER_SECRET, SERVER_NAMESPACE, files)
 

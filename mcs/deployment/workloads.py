@@ -195,7 +195,7 @@ def build_service(name: str, namespace: str, ports: dict[str, tuple[int, int]]) 
     }
 
 
-def build_monitoring(name: str, settings: DeploymentSettings) -> list[Json]:
+def build_service_monitor_objects(name: str, settings: DeploymentSettings) -> list[Json]:
     """Build a ServiceMonitor and its Service, or nothing if the settings disable monitoring."""
     if not settings.service_monitor:
         return []

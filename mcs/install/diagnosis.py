@@ -17,7 +17,7 @@ from mcs.adapters.kubernetes.configuration import list_context_names
 from mcs.adapters.nats.event_log import JetStream
 from mcs.adapters.process.clock import SystemClock
 from mcs.app.history import create_history
-from mcs.app.log_source import LogSource, find_login, open_nats
+from mcs.app.log_source import LogSource, find_nats_login, open_nats
 from mcs.deployment.manifests import SCHEDULER_APP
 from mcs.errors import BadSettings, Unavailable
 from mcs.events.frames import SCHEMA
@@ -26,17 +26,17 @@ from mcs.install.checks.api_server import API_SERVER_CHECKS
 from mcs.install.checks.catalogue import CLUSTER_CHECKS
 from mcs.install.checks.check import (
     CheckResult,
-    format_command,
     format_context_placeholder,
+    format_shell_command,
     run_checks,
 )
 from mcs.install.checks.cluster_facts import ClusterFacts
-from mcs.install.checks.collectors.cluster import list_workflow_namespaces, read_cluster
-from mcs.install.checks.collectors.log import read_log
+from mcs.install.checks.collectors.cluster import collect_cluster_facts, list_workflow_namespaces
+from mcs.install.checks.collectors.log import collect_log_facts
 from mcs.install.checks.federation import FEDERATION_CHECKS, LogFacts
 from mcs.install.checks.nats import NATS_CHECKS, NatsFacts
 from mcs.install.contexts import ContextConnection, open_contexts
-from mcs.install.nats_facts import read_server
+from mcs.install.nats_facts import collect_nats_facts
 
 
 class _NatsData(msgspec.Struct, frozen=True, kw_only=True):
@@ -91,7 +91,7 @@ def _add_kubeconfig_option(result: CheckResult, kubeconfig: str | None) -> Check
     """Add `--kubeconfig` to the kubectl commands that a check result suggests as remedies."""
     if not kubeconfig or not result.problems:
         return result
-    program = f"kubectl {format_command('--kubeconfig', kubeconfig)}"
+    program = f"kubectl {format_shell_command('--kubeconfig', kubeconfig)}"
     problems = (
         replace(problem, remedy=re.sub(r"\bkubectl(?= --)", lambda _: program, problem.remedy))
         for problem in result.problems
@@ -102,7 +102,7 @@ def _add_kubeconfig_option(result: CheckResult, kubeconfig: str | None) -> Check
 def _find_nats_context(source: LogSource) -> str:
     """Return the kubeconfig context that is used to port-forward to NATS, or a placeholder."""
     try:
-        url = urlsplit(find_login(source)[0])
+        url = urlsplit(find_nats_login(source)[0])
     except BadSettings:
         # The NATS checks report invalid connection settings, so the error can be ignored here.
         return format_context_placeholder("NATS")
@@ -146,12 +146,14 @@ async def _read_nats(source: LogSource) -> _NatsData:
 
 
 async def _read_log(connection: JetStream, source: LogSource) -> _NatsData:
-    nats, ahead_s = await read_server(connection, source)
+    nats, ahead_s = await collect_nats_facts(connection, source)
     if nats.unsuitable or nats.missing:
         return _NatsData(nats=nats, ahead_s=ahead_s)
     history = create_history(connection)
-    log = await read_log(history, time.time() + (ahead_s or 0.0))
-    schemas = {name: await history.agent_schema(name) for name in log.state.membership.members}
+    log = await collect_log_facts(history, time.time() + (ahead_s or 0.0))
+    schemas = {
+        name: await history.read_agent_schema_version(name) for name in log.state.membership.members
+    }
     return _NatsData(nats=nats, log=log, schemas=schemas, ahead_s=ahead_s)
 
 
@@ -186,7 +188,9 @@ async def _read_clusters(
         known = replace(known, context=context.name, error=context.error)
         if context.cluster is None:
             return known, frozenset()
-        facts = await read_cluster(context.cluster, SystemClock(), get_days_until_expiry, known)
+        facts = await collect_cluster_facts(
+            context.cluster, SystemClock(), get_days_until_expiry, known
+        )
         if nats_data.ahead_s is not None:
             facts = replace(facts, ahead_s=facts.ahead_s - nats_data.ahead_s, reference="NATS")
         return facts, await list_workflow_namespaces(context.cluster)

@@ -16,13 +16,18 @@ from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME
 from mcs.errors import NotReady
 from mcs.install.checks.check import CheckSeverity
 from mcs.install.checks.collectors.preflight import run_preflight_checks
-from mcs.install.kind_images import load_image
-from mcs.install.members import wait_for_members
-from mcs.install.nats import create_streams, find_server, install_server, use_server
-from mcs.install.ownership import check_owners, create_namespaces
-from mcs.install.plan import InstallOptions, annotate_image_id, build_site_objects
+from mcs.install.kind_images import load_image_into_kind
+from mcs.install.members import wait_for_clusters_to_join
+from mcs.install.nats import (
+    create_streams,
+    find_nats_cluster,
+    install_nats_server,
+    use_existing_nats_server,
+)
+from mcs.install.ownership import check_no_foreign_owners, create_namespaces
+from mcs.install.plan import InstallOptions, annotate_image_id, build_cluster_manifests
 from mcs.install.rollouts import wait_for_workloads
-from mcs.install.sites import NAMESPACE, Site, open_sites
+from mcs.install.sites import NAMESPACE, InstallationSite, connect_to_clusters
 from mcs.install.smoke_test import run_test_pods
 from mcs.install.waiting import InstallProgress
 from mcs.kubernetes.json_data import Json
@@ -39,9 +44,9 @@ class _Layout(NamedTuple):
         ui_sites: The clusters that run the web UI.
     """
 
-    server: Site | None
-    scheduler: Site | None
-    ui_sites: Sequence[Site] = ()
+    server: InstallationSite | None
+    scheduler: InstallationSite | None
+    ui_sites: Sequence[InstallationSite] = ()
 
 
 async def install(
@@ -53,10 +58,10 @@ async def install(
 
     Raises:
         NotReady: A component cannot be installed or does not start. The message gives a remedy.
-        BadSettings, BadName: The options are invalid. See `open_sites` and `use_server`.
+        BadSettings, BadName: The options are invalid. See `connect_to_clusters` and `use_existing_nats_server`.
         ClusterError, LogError: A request to an API server or to NATS failed.
     """
-    async with open_sites(options.clusters) as sites:
+    async with connect_to_clusters(options.clusters) as sites:
         layout = await _choose_layout(sites, folder, options)
         names = [site.name for site in sites]
         planned = _build_objects_by_cluster(sites, layout, options, folder)
@@ -65,13 +70,14 @@ async def install(
                 tasks.create_task(_check_site(site, planned[site.name], progress))
         async with asyncio.TaskGroup() as tasks:
             loading = [
-                tasks.create_task(load_image(each, options.image, progress)) for each in sites
+                tasks.create_task(load_image_into_kind(each, options.image, progress))
+                for each in sites
             ]
         images = {site.name: task.result() for site, task in zip(sites, loading, strict=True)}
         if layout.server:
-            await install_server(layout.server, folder, names, progress)
+            await install_nats_server(layout.server, folder, names, progress)
         else:
-            await use_server(folder, names, progress)
+            await use_existing_nats_server(folder, names, progress)
         await create_streams(folder, progress)
         # Build the objects again, because the URL of NATS may not have been known before.
         planned = _build_objects_by_cluster(sites, layout, options, folder)
@@ -85,7 +91,7 @@ async def install(
                 secrets = [folder.read_member_secret(member) for member in members]
                 objects = annotate_image_id(planned[site.name], images[site.name])
                 tasks.create_task(_install_site(site, options, objects, secrets, progress))
-        await wait_for_members(sites, folder, progress)
+        await wait_for_clusters_to_join(sites, folder, progress)
         await run_test_pods(sites, options.image, progress)
         for site in layout.ui_sites:
             scope = ("--context", site.context, "--namespace", NAMESPACE)
@@ -97,13 +103,13 @@ async def install(
             )
 
 
-async def dry_run(options: InstallOptions, folder: CredentialsFolder) -> str:
+async def render_install_manifests(options: InstallOptions, folder: CredentialsFolder) -> str:
     """Return the manifests that `install` would apply as YAML, except for Secrets.
 
     Raises:
-        BadSettings, BadName, ClusterError: The clusters cannot be opened. See `open_sites`.
+        BadSettings, BadName, ClusterError: The clusters cannot be opened. See `connect_to_clusters`.
     """
-    async with open_sites(options.clusters) as sites:
+    async with connect_to_clusters(options.clusters) as sites:
         layout = await _choose_layout(sites, folder, options)
         objects = _build_objects_by_cluster(sites, layout, options, folder)
         if layout.server:
@@ -115,18 +121,18 @@ async def dry_run(options: InstallOptions, folder: CredentialsFolder) -> str:
 
 
 async def _choose_layout(
-    sites: Sequence[Site], folder: CredentialsFolder, options: InstallOptions
+    sites: Sequence[InstallationSite], folder: CredentialsFolder, options: InstallOptions
 ) -> _Layout:
     """Choose the clusters for NATS, the scheduler and the web UI.
 
     Existing components stay where they are. New components go to the first cluster, but NATS is not
     installed if the credentials folder belongs to another server.
     """
-    server = scheduler = await find_server(sites)
+    server = scheduler = await find_nats_cluster(sites)
     if server is None and folder.exists():
         # The credentials folder records a kubeconfig context only if `mcs install` created the NATS
         # server. In that case, the server's cluster already runs a scheduler.
-        scheduler = None if folder.context else sites[0]
+        scheduler = None if folder.server_kube_context else sites[0]
     elif server is None:
         server = scheduler = sites[0]
     ui_sites = [site for site in sites if site.ui]
@@ -136,7 +142,10 @@ async def _choose_layout(
 
 
 def _build_objects_by_cluster(
-    sites: Sequence[Site], layout: _Layout, options: InstallOptions, folder: CredentialsFolder
+    sites: Sequence[InstallationSite],
+    layout: _Layout,
+    options: InstallOptions,
+    folder: CredentialsFolder,
 ) -> dict[str, list[Json]]:
     """Return the objects to apply to each cluster, by cluster name."""
     members = folder.list_members() if folder.exists() else {}
@@ -144,7 +153,7 @@ def _build_objects_by_cluster(
     known |= {site.name for site in sites}
     url = folder.url if folder.exists() else _PLACEHOLDER_URL
     return {
-        site.name: build_site_objects(
+        site.name: build_cluster_manifests(
             site,
             options,
             url=url,
@@ -156,7 +165,9 @@ def _build_objects_by_cluster(
     }
 
 
-async def _check_site(site: Site, objects: Sequence[Json], progress: InstallProgress) -> None:
+async def _check_site(
+    site: InstallationSite, objects: Sequence[Json], progress: InstallProgress
+) -> None:
     """Check that `objects` can be applied to a cluster and belong to no other controller.
 
     Raises:
@@ -167,14 +178,14 @@ async def _check_site(site: Site, objects: Sequence[Json], progress: InstallProg
     text = "\n".join(f"{site.name}: {each.text}\n  {each.remedy}" for each in problems)
     if any(result.level is CheckSeverity.ERROR for result in results):
         raise NotReady(text)
-    await check_owners(site, objects)
+    await check_no_foreign_owners(site, objects)
     if text:
         progress.warn(text)
     progress.done(f"{site.name} passed the preflight checks")
 
 
 async def _install_site(
-    site: Site,
+    site: InstallationSite,
     options: InstallOptions,
     objects: Sequence[Json],
     secrets: Sequence[Json],

@@ -7,13 +7,15 @@ import shutil
 from typing import Final
 
 from mcs.errors import NotReady
-from mcs.install.sites import Site
+from mcs.install.sites import InstallationSite
 from mcs.install.waiting import InstallProgress
 
 _KIND_CONTEXT_PREFIX: Final = "kind-"
 
 
-async def load_image(site: Site, image: str, progress: InstallProgress) -> str:
+async def load_image_into_kind(
+    site: InstallationSite, image: str, progress: InstallProgress
+) -> str:
     """Load a local image into a kind cluster.
 
     This does nothing unless the context is that of a kind cluster, the `kind` program is installed,

@@ -10,7 +10,7 @@ from mcs.deployment.nats_accounts import NatsRole
 from mcs.deployment.permissions import AGENT_APP
 from mcs.install.nats import build_log_source
 from mcs.install.rollouts import read_last_log_line
-from mcs.install.sites import NAMESPACE, Site
+from mcs.install.sites import NAMESPACE, InstallationSite
 from mcs.install.waiting import InstallProgress, poll_until_ready
 from mcs.kubernetes.kinds import PODS
 from mcs.projections.state import State
@@ -19,8 +19,8 @@ from mcs.query.status.model import describe_cluster_states
 _TIMEOUT_S = 120.0
 
 
-async def wait_for_members(
-    sites: Sequence[Site], folder: CredentialsFolder, progress: InstallProgress
+async def wait_for_clusters_to_join(
+    sites: Sequence[InstallationSite], folder: CredentialsFolder, progress: InstallProgress
 ) -> None:
     """Wait until all clusters have joined the federation and are ready.
 
@@ -53,7 +53,7 @@ def _describe_membership_problem(state: State, name: str) -> str:
     return f"is not ready ({', '.join(conditions)})" if conditions else ""
 
 
-async def _read_last_agent_log_line(site: Site) -> str:
+async def _read_last_agent_log_line(site: InstallationSite) -> str:
     labels = f"app.kubernetes.io/name={AGENT_APP}"
     pods = await site.api.list(PODS, namespace=NAMESPACE, labels=labels)
     lines = [await read_last_log_line(site, pod) for pod in pods.items]

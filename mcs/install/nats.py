@@ -20,17 +20,17 @@ from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.deployment.nats_objects import NATS_SERVICE, SERVER_POD, build_nats_objects
 from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME, SERVER_NAMESPACE, list_initial_members
 from mcs.errors import BadSettings, LogError, McsError, NotFound, NotReady
-from mcs.install.nats_reload import format_update_instructions, reload_nats
+from mcs.install.nats_reload import format_nats_update_instructions, reload_nats
 from mcs.install.ownership import get_owner
 from mcs.install.rollouts import wait_for_workloads
-from mcs.install.sites import Site, open_sites
+from mcs.install.sites import InstallationSite, connect_to_clusters
 from mcs.install.waiting import InstallProgress, poll_until_ready
 from mcs.kubernetes.kinds import NODES, SERVICES, Service
 from mcs.kubernetes.objects.service_address import (
     ServiceAddress,
     find_load_balancer_address,
     find_node_port_address,
-    is_load_balancer_coming,
+    is_load_balancer_provisioning,
 )
 
 # The seconds to wait for a load balancer controller to react to the new NATS Service, before
@@ -42,7 +42,7 @@ _CONNECT_S: Final = 3.0
 _ADDRESS_KINDS: Final = ("Namespace", "Service")
 
 
-async def find_server(sites: Iterable[Site]) -> Site | None:
+async def find_nats_cluster(sites: Iterable[InstallationSite]) -> InstallationSite | None:
     """Return the cluster in which mcs installed NATS, or None.
 
     A server that something else manages, such as the official Helm chart, does not count.
@@ -57,15 +57,18 @@ async def find_server(sites: Iterable[Site]) -> Site | None:
     return None
 
 
-async def _read_service(site: Site) -> Service | None:
+async def _read_service(site: InstallationSite) -> Service | None:
     try:
         return await site.api.get(SERVICES, NATS_SERVICE, namespace=SERVER_NAMESPACE)
     except NotFound:
         return None
 
 
-async def install_server(
-    site: Site, folder: CredentialsFolder, clusters: Sequence[str], progress: InstallProgress
+async def install_nats_server(
+    site: InstallationSite,
+    folder: CredentialsFolder,
+    clusters: Sequence[str],
+    progress: InstallProgress,
 ) -> None:
     """Create or repair the NATS server in `site`, and create credentials for `clusters`.
 
@@ -92,18 +95,20 @@ async def install_server(
     progress.done(f"NATS runs in {site.name}, at {folder.url}")
 
 
-async def update_server(folder: CredentialsFolder, progress: InstallProgress) -> None:
+async def update_nats_server(folder: CredentialsFolder, progress: InstallProgress) -> None:
     """Update the NATS server that `mcs install` created with the members in `folder`.
 
     Raises:
-        NotReady, BadSettings, ClusterError: See `install_server`.
+        NotReady, BadSettings, ClusterError: See `install_nats_server`.
     """
-    async with open_sites([folder.context]) as (site,):
+    async with connect_to_clusters([folder.server_kube_context]) as (site,):
         await _start_server(site, folder, progress)
     await _wait_for_reload(folder, progress)
 
 
-async def _start_server(site: Site, folder: CredentialsFolder, progress: InstallProgress) -> None:
+async def _start_server(
+    site: InstallationSite, folder: CredentialsFolder, progress: InstallProgress
+) -> None:
     secret = folder.read_server_secret()
     digest = hashlib.sha256(msgspec.json.encode(secret, order="sorted")).hexdigest()
     objects = build_nats_objects(exposed=True, checksum=digest)
@@ -128,7 +133,7 @@ async def _wait_for_reload(folder: CredentialsFolder, progress: InstallProgress)
     await poll_until_ready(progress, "NATS", poll, limit_s=60.0)
 
 
-async def use_server(
+async def use_existing_nats_server(
     folder: CredentialsFolder, clusters: Sequence[str], progress: InstallProgress
 ) -> None:
     """Create credentials for `clusters` on the existing NATS server that `folder` configures.
@@ -144,13 +149,13 @@ async def use_server(
             "NATS"
         )
     folder.update(_now(), add=list_initial_members(clusters))
-    if folder.context:
-        await update_server(folder, progress)
+    if folder.server_kube_context:
+        await update_nats_server(folder, progress)
     else:
         try:
             await reload_nats(folder)
         except McsError as error:
-            raise NotReady(f"{error}\n{format_update_instructions(folder)}") from error
+            raise NotReady(f"{error}\n{format_nats_update_instructions(folder)}") from error
     progress.done(f"NATS is reachable at {folder.url}")
 
 
@@ -181,7 +186,7 @@ def build_log_source(folder: CredentialsFolder, role: NatsRole) -> LogSource:
 
 
 async def _wait_for_address(
-    site: Site, folder: CredentialsFolder, progress: InstallProgress
+    site: InstallationSite, folder: CredentialsFolder, progress: InstallProgress
 ) -> ServiceAddress:
     """Wait for the external address of NATS, and prefer a load balancer to a node port."""
     current = urlsplit(folder.url).hostname or "" if folder.exists() else ""
@@ -192,7 +197,9 @@ async def _wait_for_address(
         nonlocal address
         service = await site.api.read(SERVICES, NATS_SERVICE, namespace=SERVER_NAMESPACE)
         address = find_load_balancer_address(service)
-        if address is None and (is_load_balancer_coming(service) or time.monotonic() < fallback_at):
+        if address is None and (
+            is_load_balancer_provisioning(service) or time.monotonic() < fallback_at
+        ):
             return "NATS has no load balancer yet"
         if address is None:
             address = find_node_port_address(service, (await site.api.list(NODES)).items, current)

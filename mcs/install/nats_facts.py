@@ -12,18 +12,18 @@ from mcs.adapters.certificates import get_days_until_expiry
 from mcs.adapters.nats.credentials_folder import CredentialsFolder, get_default_folder
 from mcs.adapters.nats.event_log import JetStream, is_unauthenticated_remote
 from mcs.adapters.nats.server_stats import (
-    fetch_account_space,
+    fetch_account_storage_usage,
     fetch_server_stats,
     get_server_certificate,
 )
 from mcs.adapters.nats.streams import check_server, compare_streams
-from mcs.app.log_source import LogSource, find_login
+from mcs.app.log_source import LogSource, find_nats_login
 from mcs.errors import BadSettings
-from mcs.install.checks.nats import NatsFacts, StreamStorage
+from mcs.install.checks.nats import JetStreamStorageUsage, NatsFacts
 from mcs.kubernetes.kinds import CERTIFICATE
 
 
-async def read_server(log: JetStream, source: LogSource) -> tuple[NatsFacts, float | None]:
+async def collect_nats_facts(log: JetStream, source: LogSource) -> tuple[NatsFacts, float | None]:
     """Collect the status of the NATS servers and their streams.
 
     Returns:
@@ -46,13 +46,16 @@ async def read_server(log: JetStream, source: LogSource) -> tuple[NatsFacts, flo
     before_s = time.time()
     servers = await fetch_server_stats(log.connection)
     local_s = (before_s + time.time()) / 2
-    account = await fetch_account_space(log.connection)
+    account = await fetch_account_storage_usage(log.connection)
     streams = await compare_streams(log)
     facts = msgspec.structs.replace(
         facts,
         disks=(
-            *(StreamStorage(f"nats-server {each.name}", each.used, each.limit) for each in servers),
-            StreamStorage("the account of the log", account.used, account.limit),
+            *(
+                JetStreamStorageUsage(f"nats-server {each.name}", each.used, each.limit)
+                for each in servers
+            ),
+            JetStreamStorageUsage("the account of the log", account.used, account.limit),
         ),
         missing=tuple(name for name, differences in streams.items() if differences is None),
         different=tuple(
@@ -81,5 +84,5 @@ def read_certificate_expiries(source: LogSource) -> dict[str, float]:
             )
             for member in folder.list_members()
         }
-    own = find_login(source)[1].tls_cert
+    own = find_nats_login(source)[1].tls_cert
     return {"this user": get_days_until_expiry(Path(own).read_bytes())} if own else {}

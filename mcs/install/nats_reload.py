@@ -32,7 +32,9 @@ async def reload_nats(folder: CredentialsFolder) -> None:
             # outdated.
             reload_error = error
         servers = await _fetch_servers(folder, url)
-        outdated = [server.name for server in servers if folder.tag not in server.tags]
+        outdated = [
+            server.name for server in servers if folder.server_config_tag not in server.tags
+        ]
         if outdated or not servers:
             names = f"nats-server {', '.join(outdated)}" if len(servers) > 1 else folder.url
             raise reload_error or BadSettings(
@@ -40,7 +42,7 @@ async def reload_nats(folder: CredentialsFolder) -> None:
             )
 
 
-def format_update_instructions(folder: CredentialsFolder) -> str:
+def format_nats_update_instructions(folder: CredentialsFolder) -> str:
     """Return instructions for updating a NATS server by hand when `reload_nats` has failed."""
     apply = f"kubectl apply -f {folder.server}/secret.json --server-side"
     try:
@@ -60,7 +62,7 @@ async def _reload(folder: CredentialsFolder, url: str) -> None:
     async with _connect_as(folder, url, NatsRole.ADMIN) as admin:
         await reload_server(admin.connection)
         for server in await _fetch_servers(folder, url):
-            if folder.tag not in server.tags:
+            if folder.server_config_tag not in server.tags:
                 await reload_server(admin.connection, server.id)
 
 

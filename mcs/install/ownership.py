@@ -14,7 +14,7 @@ from mcs.deployment.nats_objects import NATS_SERVICE, SERVER_POD
 from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.rbac import CERT_CONTROLLER
 from mcs.errors import BadSettings, NotFound, NotReady
-from mcs.install.sites import Site, build_namespace
+from mcs.install.sites import InstallationSite, build_namespace
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import CLAIMS, NAMESPACES, Kind, Metadata, Unread
 from mcs.kubernetes.status.rollout import DEPLOYMENTS, STATEFUL_SETS
@@ -44,7 +44,7 @@ def get_owner(metadata: Metadata) -> str:
     return (metadata.labels or {}).get(_MANAGED_BY_LABEL, "")
 
 
-async def check_owners(site: Site, objects: Sequence[Json]) -> None:
+async def check_no_foreign_owners(site: InstallationSite, objects: Sequence[Json]) -> None:
     """Check that none of `objects` already exists with an owner reference.
 
     Raises:
@@ -75,7 +75,7 @@ async def check_owners(site: Site, objects: Sequence[Json]) -> None:
         )
 
 
-async def check_namespaces(site: Site, names: Iterable[str]) -> None:
+async def check_namespaces_safe_to_delete(site: InstallationSite, names: Iterable[str]) -> None:
     """Check that deleting the namespaces of mcs would not delete anyone else's workloads.
 
     Raises:
@@ -95,7 +95,7 @@ async def check_namespaces(site: Site, names: Iterable[str]) -> None:
         )
 
 
-async def create_namespaces(site: Site, names: Iterable[str]) -> None:
+async def create_namespaces(site: InstallationSite, names: Iterable[str]) -> None:
     """Create the missing namespaces, and annotate them so that uninstalling can remove them."""
     for name in names:
         try:
@@ -105,7 +105,9 @@ async def create_namespaces(site: Site, names: Iterable[str]) -> None:
             await site.api.create(NAMESPACES, manifest)
 
 
-async def is_unused_created_namespace(site: Site, namespace: Metadata) -> bool:
+async def is_empty_namespace_created_by_install(
+    site: InstallationSite, namespace: Metadata
+) -> bool:
     """Return whether `mcs install` created a namespace and it contains only default objects."""
     if (namespace.annotations or {}).get(CREATED_BY_ANNOTATION) != _INSTALLER:
         return False
@@ -116,7 +118,7 @@ async def is_unused_created_namespace(site: Site, namespace: Metadata) -> bool:
     return True
 
 
-async def _discover_kinds(site: Site) -> list[Kind[Unread]]:
+async def _discover_kinds(site: InstallationSite) -> list[Kind[Unread]]:
     """Return the namespaced resource types that support `list`, except Events and Leases."""
     kinds = []
     for path in ("/api", "/apis"):

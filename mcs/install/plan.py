@@ -10,7 +10,7 @@ import msgspec
 from mcs.deployment.manifests import build_agent_objects, build_scheduler_objects, build_ui_objects
 from mcs.deployment.nats_server import get_default_secret_name
 from mcs.deployment.workloads import DeploymentSettings
-from mcs.install.sites import NAMESPACE, Site, build_namespace
+from mcs.install.sites import NAMESPACE, InstallationSite, build_namespace
 from mcs.kubernetes.json_data import Json
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS
 
@@ -33,8 +33,8 @@ class InstallOptions(msgspec.Struct, frozen=True, kw_only=True):
     ui: bool = False
 
 
-def build_site_objects(
-    site: Site,
+def build_cluster_manifests(
+    site: InstallationSite,
     options: InstallOptions,
     *,
     url: str,

@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from mcs.errors import NotFound
-from mcs.install.sites import Site
+from mcs.install.sites import InstallationSite
 from mcs.install.waiting import DEFAULT_TIMEOUT_S, InstallProgress, poll_until_ready
 from mcs.kubernetes.kinds import Kind, Object
 
@@ -16,7 +16,7 @@ _MAX_LISTED: Final = 3
 
 
 async def delete_and_wait(
-    site: Site,
+    site: InstallationSite,
     kind: Kind[Any],
     objects: Iterable[Object],
     progress: InstallProgress,

@@ -11,7 +11,7 @@ import msgspec
 
 import mcs
 from mcs.errors import ClusterError, NotReady
-from mcs.install.sites import Site
+from mcs.install.sites import InstallationSite
 from mcs.install.waiting import InstallProgress, poll_until_ready
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PODS, Pod
@@ -37,7 +37,7 @@ _BUILD_IMAGE_REMEDY: Final = (
 
 
 async def wait_for_workloads(
-    site: Site, objects: Iterable[Json], progress: InstallProgress
+    site: InstallationSite, objects: Iterable[Json], progress: InstallProgress
 ) -> None:
     """Wait until the Deployments and StatefulSets among `objects` are ready.
 
@@ -49,7 +49,9 @@ async def wait_for_workloads(
             await _wait_for_workload(site, manifest, progress)
 
 
-async def _wait_for_workload(site: Site, manifest: Json, progress: InstallProgress) -> None:
+async def _wait_for_workload(
+    site: InstallationSite, manifest: Json, progress: InstallProgress
+) -> None:
     kind = _WORKLOADS[str(manifest["kind"])]
     metadata = cast(dict[str, str], manifest["metadata"])
     name, namespace = metadata["name"], metadata["namespace"]
@@ -68,7 +70,7 @@ async def _wait_for_workload(site: Site, manifest: Json, progress: InstallProgre
     await poll_until_ready(progress, site.name, poll)
 
 
-async def diagnose_pod(site: Site, pod: Pod) -> str:
+async def diagnose_pod(site: InstallationSite, pod: Pod) -> str:
     """Return the reason why a pod is not running yet, or an empty string if none is known.
 
     Raises:
@@ -95,7 +97,7 @@ async def diagnose_pod(site: Site, pod: Pod) -> str:
     return problem.text
 
 
-async def read_last_log_line(site: Site, pod: Pod, *, previous: bool = False) -> str:
+async def read_last_log_line(site: InstallationSite, pod: Pod, *, previous: bool = False) -> str:
     """Return a pod's last log line, or only its `message` field if it is a JSON log line."""
     path = PODS.path(pod.metadata.namespace, pod.metadata.name, "log")
     query = f"?tailLines=1&previous={str(previous).lower()}"

@@ -23,7 +23,7 @@ from mcs.ports import Patch
 NAMESPACE: Final = "mcs-system"
 
 
-class Site(NamedTuple):
+class InstallationSite(NamedTuple):
     """A cluster that mcs is being installed in or removed from.
 
     Attributes:
@@ -66,7 +66,9 @@ def build_namespace(name: str, **metadata: object) -> Json:
 
 
 @asynccontextmanager
-async def open_sites(arguments: Sequence[str]) -> AsyncGenerator[list[Site], None]:
+async def connect_to_clusters(
+    arguments: Sequence[str],
+) -> AsyncGenerator[list[InstallationSite], None]:
     """Connect to clusters, each given as `CONTEXT` or `NAME=CONTEXT`.
 
     Raises:
@@ -76,7 +78,7 @@ async def open_sites(arguments: Sequence[str]) -> AsyncGenerator[list[Site], Non
         ClusterError: An API server does not respond.
     """
     async with AsyncExitStack() as stack:
-        sites: list[Site] = []
+        sites: list[InstallationSite] = []
         seen: dict[str, str] = {}
         for argument in arguments:
             given, context = parse_cluster_argument(argument)
@@ -99,7 +101,7 @@ async def open_sites(arguments: Sequence[str]) -> AsyncGenerator[list[Site], Non
                 role for role in SOURCE_AND_TARGET if f"MCS_{role.upper()}" in installed
             ] or SOURCE_AND_TARGET
             ui = bool(await _read_environment(api, UI_APP))
-            sites.append(Site(name, context, api, domain, roles, ui))
+            sites.append(InstallationSite(name, context, api, domain, roles, ui))
         yield sites
 
 

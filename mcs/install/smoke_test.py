@@ -11,7 +11,7 @@ from mcs.deployment.workloads import RESTRICTED_CONTAINER_CONTEXT, RESTRICTED_PO
 from mcs.errors import AlreadyExists, Forbidden, NotReady
 from mcs.install.removal import delete_and_wait
 from mcs.install.rollouts import diagnose_pod
-from mcs.install.sites import Site, build_namespace
+from mcs.install.sites import InstallationSite, build_namespace
 from mcs.install.waiting import InstallProgress, poll_until_ready
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import NAMESPACES, PODS, Metadata
@@ -25,7 +25,9 @@ _TIMEOUT_S: Final = 120.0
 _CLEANUP_TIMEOUT_S: Final = 60.0
 
 
-async def run_test_pods(sites: Sequence[Site], image: str, progress: InstallProgress) -> None:
+async def run_test_pods(
+    sites: Sequence[InstallationSite], image: str, progress: InstallProgress
+) -> None:
     """Run a test pod from each cluster in the cluster that follows it in `sites`, then clean up.
 
     Raises:
@@ -50,7 +52,7 @@ async def run_test_pods(sites: Sequence[Site], image: str, progress: InstallProg
             await _clean_up(sites, progress)
 
 
-async def _clean_up(sites: Sequence[Site], progress: InstallProgress) -> None:
+async def _clean_up(sites: Sequence[InstallationSite], progress: InstallProgress) -> None:
     """Delete the test pods, and then their namespaces.
 
     The order matters, because an agent may not release a pod once its namespace is gone.
@@ -64,7 +66,9 @@ async def _clean_up(sites: Sequence[Site], progress: InstallProgress) -> None:
         await asyncio.gather(*deletions)
 
 
-async def _run_pod(source: Site, target: Site, image: str, progress: InstallProgress) -> None:
+async def _run_pod(
+    source: InstallationSite, target: InstallationSite, image: str, progress: InstallProgress
+) -> None:
     """Create a pod in `source`, and wait until it has succeeded in `target`."""
 
     async def try_create() -> str:
@@ -101,7 +105,7 @@ async def _run_pod(source: Site, target: Site, image: str, progress: InstallProg
     progress.done(f"A test pod from {source.name} ran in {target.name}")
 
 
-def _build_test_pod(source: Site, target: str, image: str) -> Json:
+def _build_test_pod(source: InstallationSite, target: str, image: str) -> Json:
     """Build a pod that runs `mcs --version`, because every cluster has the mcs image."""
     keys = Keys(source.domain)
     container: Json = {"name": "mcs", "image": image, "args": ["--version"]}

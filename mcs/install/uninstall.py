@@ -19,11 +19,14 @@ from mcs.deployment.kinds import derive_kind
 from mcs.deployment.nats_accounts import NatsRole
 from mcs.deployment.nats_server import SERVER_NAMESPACE
 from mcs.errors import BadSettings, NotFound
-from mcs.install.nats import find_server
-from mcs.install.ownership import check_namespaces, is_unused_created_namespace
-from mcs.install.plan import InstallOptions, build_site_objects
+from mcs.install.nats import find_nats_cluster
+from mcs.install.ownership import (
+    check_namespaces_safe_to_delete,
+    is_empty_namespace_created_by_install,
+)
+from mcs.install.plan import InstallOptions, build_cluster_manifests
 from mcs.install.removal import delete_and_wait
-from mcs.install.sites import NAMESPACE, Site, build_namespace, open_sites
+from mcs.install.sites import NAMESPACE, InstallationSite, build_namespace, connect_to_clusters
 from mcs.install.smoke_test import NAMESPACE as TEST_NAMESPACE
 from mcs.install.waiting import InstallProgress
 from mcs.kubernetes.admission.agent_policies import COPIES_ROLE
@@ -79,9 +82,9 @@ async def uninstall(
         NotReady: An object was not deleted in time. The message names it.
         ClusterError: An API server does not respond, or rejected a request.
     """
-    async with open_sites(clusters) as sites:
+    async with connect_to_clusters(clusters) as sites:
         names = {site.name for site in sites}
-        server = await find_server(sites)
+        server = await find_nats_cluster(sites)
         members = folder.list_members() if folder.exists() else {}
         others = sorted({each.name for each in members if each.role is NatsRole.CLUSTER} - names)
         if server is not None and others:
@@ -92,7 +95,7 @@ async def uninstall(
             )
         for site in sites:
             own = [NAMESPACE, *([SERVER_NAMESPACE] if site is server else [])]
-            await check_namespaces(site, own)
+            await check_namespaces_safe_to_delete(site, own)
         pods = {site.name: await _list_pods_by_role(site) for site in sites}
         if not delete_pods:
             _check_no_managed_pods(pods)
@@ -107,7 +110,7 @@ async def uninstall(
         return sorted(names)
 
 
-async def _list_pods_by_role(site: Site) -> dict[PodRole, list[Pod]]:
+async def _list_pods_by_role(site: InstallationSite) -> dict[PodRole, list[Pod]]:
     """List all pods of a cluster, grouped by their role in mcs."""
     nodes = {
         each.metadata.name
@@ -136,10 +139,10 @@ def _check_no_managed_pods(pods: Mapping[str, Mapping[PodRole, Sequence[Pod]]]) 
         )
 
 
-async def _remove(site: Site, progress: InstallProgress) -> None:
+async def _remove(site: InstallationSite, progress: InstallProgress) -> None:
     """Remove all components of mcs from a cluster, except for the NATS server."""
     options = InstallOptions(clusters=(), image="")
-    objects = build_site_objects(site, options, url="", scheduler=True, known=())
+    objects = build_cluster_manifests(site, options, url="", scheduler=True, known=())
     admission = [each for each in objects if each["apiVersion"] == ADMISSION_API]
     await _delete_manifests(site, admission, progress)
     await _delete_namespaces(site, [NAMESPACE], progress)
@@ -147,7 +150,7 @@ async def _remove(site: Site, progress: InstallProgress) -> None:
     await delete_and_wait(site, PODS, pods[PodRole.DELEGATE], progress)
     for kind, label in _list_agent_created_kinds(Keys(site.domain)):
         items = (await site.api.list(kind, labels=label)).items
-        # The API server may still enforce the policy from `build_nodes_policy`, which only allows
+        # The API server may still enforce the policy from `build_virtual_node_deletion_policy`, which only allows
         # deleting a NotReady virtual node with a grace period of zero.
         await delete_and_wait(site, kind, items, progress, grace_s=0)
     for kind, name in (
@@ -167,7 +170,7 @@ async def _remove(site: Site, progress: InstallProgress) -> None:
     unused = [
         each.metadata.name
         for each in enabled
-        if await is_unused_created_namespace(site, each.metadata)
+        if await is_empty_namespace_created_by_install(site, each.metadata)
     ]
     await _delete_namespaces(site, unused, progress)
     # Applying a Namespace without labels (server-side apply) removes only the labels that `mcs
@@ -191,7 +194,7 @@ def _list_agent_created_kinds(keys: Keys) -> list[tuple[Kind[Any], str]]:
     ]
 
 
-async def remove_pod_finalizers(site: Site) -> None:
+async def remove_pod_finalizers(site: InstallationSite) -> None:
     """Remove the mcs finalizer from all pods in a cluster.
 
     This covers more than proxies, because a pod keeps the finalizer if its user removes the
@@ -216,7 +219,7 @@ async def remove_pod_finalizers(site: Site) -> None:
 
 
 async def _delete_manifests(
-    site: Site, manifests: Iterable[Json], progress: InstallProgress
+    site: InstallationSite, manifests: Iterable[Json], progress: InstallProgress
 ) -> None:
     """Delete the objects in `manifests`, except for Namespaces and objects in the mcs namespace.
 
@@ -230,6 +233,8 @@ async def _delete_manifests(
             )
 
 
-async def _delete_namespaces(site: Site, names: Iterable[str], progress: InstallProgress) -> None:
+async def _delete_namespaces(
+    site: InstallationSite, names: Iterable[str], progress: InstallProgress
+) -> None:
     namespaces = [Namespace(metadata=Metadata(name=name)) for name in names]
     await delete_and_wait(site, NAMESPACES, namespaces, progress)

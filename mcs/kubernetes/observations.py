@@ -26,10 +26,10 @@ from mcs.kubernetes.kinds import Node, Pod, Raw
 from mcs.kubernetes.nodes.node_pools import KARPENTER_POOL_LABEL
 from mcs.kubernetes.objects.copies import restore_original_names
 from mcs.kubernetes.objects.dependencies import list_dependencies
-from mcs.kubernetes.objects.task_results import list_result_dependencies
+from mcs.kubernetes.objects.task_results import list_task_result_dependencies
 from mcs.kubernetes.ownership import find_local_placement, is_virtual_node
 from mcs.kubernetes.pod_phase import get_phase
-from mcs.kubernetes.pods.constraints import extract_constraints, list_foreign_gates
+from mcs.kubernetes.pods.constraints import extract_constraints, list_non_mcs_scheduling_gates
 from mcs.kubernetes.pods.mirror_record import get_unmirrored_annotations, remove_mirrored_conditions
 from mcs.kubernetes.pods.pod_groups import parse_group_leniently
 from mcs.kubernetes.pods.resource_requests import compute_bound_requests, compute_pod_requests
@@ -169,16 +169,16 @@ def observe_proxy(pod: Pod, keys: Keys) -> ProxyObserved:
         observed = msgspec.structs.replace(
             identity,
             digest="" if is_local or ended else user.digest,
-            gates=list_foreign_gates(pod.spec),
+            gates=list_non_mcs_scheduling_gates(pod.spec),
             requests=compute_pod_requests(user.pod.spec),
             constraints=extract_constraints(user.pod.spec, user.pod.admitted_tolerations),
-            dependencies=(*list_dependencies(user.spec), *list_result_dependencies(pod)),
+            dependencies=(*list_dependencies(user.spec), *list_task_result_dependencies(pod)),
             pinned_to=_find_pinned_cluster(pod, keys),
             may_stay=pod.spec.scheduler_name != SCHEDULER_NAME,
         )
     except (BadManifest, BadQuantity) as error:
         return msgspec.structs.replace(identity, problem=str(error)[:MAX_PROBLEM_LENGTH])
-    problem = check_log_size(observed)
+    problem = check_observation_size(observed)
     return msgspec.structs.replace(identity, problem=problem) if problem else observed
 
 
@@ -199,7 +199,7 @@ def measure_log_bytes(value: object) -> int:
     return len(_encoder.encode(value))
 
 
-def check_log_size(description: object) -> str:
+def check_observation_size(description: object) -> str:
     """Return an error message if a pod's observation is too large for the event log, or else ""."""
     size = measure_log_bytes(description)
     if size <= MAX_OBSERVED_BYTES:
@@ -278,7 +278,7 @@ def observe_delegate(
 
 def _describe_scheduling_gates(pod: Pod) -> str:
     """Return a message that names the scheduling gates of other controllers on a pod, or ""."""
-    names = list_foreign_gates(pod.spec)
+    names = list_non_mcs_scheduling_gates(pod.spec)
     return f"held there by scheduling gate {', '.join(names)}" if names else ""
 
 

@@ -19,7 +19,7 @@ from mcs.names import (
     format_placement_id,
     is_virtual_node_name,
     parse_cluster_name,
-    split_placement,
+    split_placement_id,
 )
 
 _GATE: Final = Gate(name=GATE)
@@ -63,7 +63,7 @@ def find_delegate_owner(pod: Pod, keys: Keys) -> DelegateOwner | None:
         return None
     try:
         # This call only validates the labels.
-        split_placement(f"{uid}.{attempt}")
+        split_placement_id(f"{uid}.{attempt}")
         return DelegateOwner(
             source=parse_cluster_name(source), placement=format_placement_id(uid, int(attempt))
         )

@@ -19,9 +19,9 @@ from mcs.events.observations import ProxyObserved
 from mcs.kubernetes.admission.not_elected import has_elect_annotation
 from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.objects.claim_templates import ClaimTemplate, add_claim_requests
+from mcs.kubernetes.objects.claim_templates import ClaimTemplate, add_device_claim_requests
 from mcs.kubernetes.objects.dependencies import CLAIM_TEMPLATE, list_dependencies
-from mcs.kubernetes.pods.constraints import extract_constraints, list_foreign_gates
+from mcs.kubernetes.pods.constraints import extract_constraints, list_non_mcs_scheduling_gates
 from mcs.kubernetes.pods.pod_groups import parse_group
 from mcs.kubernetes.pods.resource_requests import compute_pod_requests
 from mcs.names import Keys
@@ -83,13 +83,13 @@ class PodTemplate(NamedTuple):
             requests=compute_pod_requests(pod.spec),
             constraints=extract_constraints(pod.spec),
             priority=pod.spec.priority or 0,
-            gates=list_foreign_gates(pod.spec),
+            gates=list_non_mcs_scheduling_gates(pod.spec),
             dependencies=list_dependencies(spec),
             pinned_to=pinned,
             may_stay=pinned in {"", source},
             group=parse_group(pod, keys),
         )
-        return add_claim_requests(proxy, self.claims)
+        return add_device_claim_requests(proxy, self.claims)
 
     def observe_proxies(
         self, keys: Keys, *, numbers: Iterable[int], source: str, created: str

@@ -45,7 +45,7 @@ class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[mis
             raise yaml.MarkedYAMLError(problem=problem, problem_mark=node.start_mark) from None
 
 
-def load_documents(
+def load_yaml_documents(
     data: bytes, *, loader: type[Loader] = Loader, first_only: bool = False
 ) -> list[Any]:
     """Load the documents of a YAML or JSON text in UTF-8 or UTF-16.

@@ -24,7 +24,7 @@ import msgspec
 
 from mcs.errors import REMEDY, LogLost, Unavailable, Uncertain
 from mcs.events.frames import digest
-from mcs.log.cross_checks import check_based_on
+from mcs.log.cross_checks import check_decision_has_its_observations
 from mcs.ports import Clock, EventLog, Reader, Stored, Stream, StreamInfo
 
 # The shortest time in which a NATS server can restart.
@@ -238,7 +238,7 @@ class CheckedLog:
             if not self._partial:
                 ends[stream] = await self._log.get(stream, info.last)
         observed = streams[Stream.OBSERVATIONS].last
-        await check_based_on(self._log, ends[Stream.DECISIONS], observed)
+        await check_decision_has_its_observations(self._log, ends[Stream.DECISIONS], observed)
         if self._cross_check is not None:
             await self._cross_check()
         # Update the fingerprints only after both streams have passed all checks. If one stream is

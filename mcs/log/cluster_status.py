@@ -75,7 +75,7 @@ class ClusterStatus:
         return self._consumer.caught_up
 
     @property
-    def last(self) -> LogPosition:
+    def last_decision_position(self) -> LogPosition:
         """The position of the last decision that was read."""
         return self._consumer.last
 

@@ -140,7 +140,7 @@ class StreamConsumer(Generic[F]):
                 if (await self._log.info(self.stream)).first > max(self.position, after) + 1:
                     raise Unavailable(f"{self.stream} was trimmed while being read") from error
                 raise
-            self._handle_decisions(self._chains.release_held_frames(), handler)
+            self._handle_decisions(self._chains.flush_buffered_frames(), handler)
             self.caught_up.set()
             while True:
                 self._handle(await reader.next(limit=READ_LIMIT), handler)

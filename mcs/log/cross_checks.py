@@ -18,7 +18,9 @@ from mcs.events.observations import Ticked
 from mcs.ports import EventLog, Stored, Stream
 
 
-async def check_based_on(log: EventLog, decision: Stored | None, last_observation: int) -> None:
+async def check_decision_has_its_observations(
+    log: EventLog, decision: Stored | None, last_observation: int
+) -> None:
     """Check that the log contains the observations that a decision was based on.
 
     A foreign decision is ignored, because it can claim anything. It is recognized by a wrong
@@ -51,7 +53,7 @@ async def check_based_on(log: EventLog, decision: Stored | None, last_observatio
         )
 
 
-async def check_decision(log: EventLog, position: LogPosition, error_prefix: str) -> None:
+async def check_decision_is_stored(log: EventLog, position: LogPosition, error_prefix: str) -> None:
     """Check that a decision that was seen earlier is still in the log, unless it was trimmed.
 
     Args:
@@ -76,7 +78,7 @@ async def check_decision(log: EventLog, position: LogPosition, error_prefix: str
         )
 
 
-async def check_ticks(log: EventLog) -> None:
+async def check_last_tick_has_its_decision(log: EventLog) -> None:
     """Check that the log contains the decision that the last clock tick refers to.
 
     Raises:
@@ -90,4 +92,4 @@ async def check_ticks(log: EventLog) -> None:
         frame, _ = codec.decode_observation(stored.subject, stored.data)
         for event in frame.events:
             if isinstance(event, Ticked):
-                await check_decision(log, event.decision, "a scheduler had appended")
+                await check_decision_is_stored(log, event.decision, "a scheduler had appended")

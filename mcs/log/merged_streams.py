@@ -97,7 +97,7 @@ class MergedStreams:
         arrived = await self._decisions.next(limit=limit, timeout_s=timeout_s)
         for stored in arrived:
             message = stored.sequence, stored.subject, stored.data
-            opened = self.state.open(*message)
+            opened = self.state.verify_next_decision(*message)
             if opened is None:
                 _logger.error(
                     "skipped decision %d: it was not written by a scheduler", stored.sequence

@@ -81,7 +81,7 @@ class PlacementLedger:
         return cls(log, subjects.decision("*", cluster), observed, own=False)
 
     @property
-    def last(self) -> LogPosition:
+    def last_decision_position(self) -> LogPosition:
         """The position of the last decision that was read."""
         return self.decisions.last
 

@@ -48,7 +48,7 @@ def parse_snapshot_sequence(name: str) -> int:
     return int(match[1]) if match else -1
 
 
-class SchedulerStart(NamedTuple):
+class SchedulerStartingState(NamedTuple):
     """The state that a scheduler starts from, and a log line that says where it came from."""
 
     state: State
@@ -60,7 +60,7 @@ async def load_newest_snapshot(
     log: EventLog,
     clock: Clock,
     stream_infos: Mapping[Stream, StreamInfo],
-) -> SchedulerStart:
+) -> SchedulerStartingState:
     """Load the newest snapshot that matches the log, or else return an empty state.
 
     Raises:
@@ -69,12 +69,16 @@ async def load_newest_snapshot(
     snapshot = await find_matching_snapshot(snapshots, log, stream_infos, level=logging.WARNING)
     if snapshot is None:
         messages = sum(info.last - info.first + 1 for info in stream_infos.values())
-        return SchedulerStart(State(), f"no snapshot: folding the whole log, {messages:,} messages")
+        return SchedulerStartingState(
+            State(), f"no snapshot: folding the whole log, {messages:,} messages"
+        )
     head, state, size = snapshot
     tail = sum(info.last for info in stream_infos.values()) - state.position
     age = _format_age(clock.now() - head.taken_s)
     origin = f"starting from snapshot at decision {head.decided.sequence}"
-    return SchedulerStart(state, f"{origin} ({age} old, {_format_size(size)}) + {tail:,} messages")
+    return SchedulerStartingState(
+        state, f"{origin} ({age} old, {_format_size(size)}) + {tail:,} messages"
+    )
 
 
 async def find_matching_snapshot(

@@ -111,7 +111,7 @@ class SubjectChains:
             self._drop(message)
         return []
 
-    def release_held_frames(self) -> list[DecisionMessage]:
+    def flush_buffered_frames(self) -> list[DecisionMessage]:
         """Return the decision frames that were buffered while catching up, and stop buffering.
 
         Call this once the reader has reached the end of the log. The frames are in log order.

@@ -36,7 +36,7 @@ from mcs.events.observations import (
     Observation,
     Phase,
 )
-from mcs.names import ALL_SOURCES, get_prospective_pool
+from mcs.names import ALL_SOURCES, get_pool_of_prospective_node
 from mcs.planning.workload import NAMESPACE, ClusterDefinition
 from mcs.projections.decision_folds import fold_decision, fold_decisions
 from mcs.projections.membership import ChannelProgress, ClusterMember
@@ -63,7 +63,7 @@ _NS_PER_MS: Final = 1_000_000
 _EMPTY_STATUS: Final = msgspec.Raw(b"{}")
 
 
-def create_state(clusters: Sequence[ClusterDefinition], policy: Policy) -> State:
+def create_empty_federation(clusters: Sequence[ClusterDefinition], policy: Policy) -> State:
     """Create the state of a federation whose clusters have joined and run no pods yet."""
     state = State()
     fold_decision(state, PolicyActivated(rules=RULES, schema=SCHEMA, version="", policy=policy), 1)
@@ -82,11 +82,13 @@ def create_state(clusters: Sequence[ClusterDefinition], policy: Policy) -> State
         kind="Namespace", name=NAMESPACE, namespace=NAMESPACE, value=ALL_SOURCES
     )
     for cluster in clusters:
-        observe(state, cluster.name, subjects.CAPACITY, open_namespace, *cluster.nodes)
+        fold_simulated_observations(
+            state, cluster.name, subjects.CAPACITY, open_namespace, *cluster.nodes
+        )
     return state
 
 
-def remove_limits(policy: Policy) -> Policy:
+def remove_policy_limits(policy: Policy) -> Policy:
     """Return the policy with cycle size limits, compaction and the heartbeat timeout turned off.
 
     A simulation has no log to protect, and its clusters send no heartbeats.
@@ -100,7 +102,9 @@ def remove_limits(policy: Policy) -> Policy:
     )
 
 
-def observe(state: State, cluster: str, channel: str, *events: Observation) -> None:
+def fold_simulated_observations(
+    state: State, cluster: str, channel: str, *events: Observation
+) -> None:
     """Fold observations into the state, as if the cluster's agent had reported them."""
     frame = ObservationFrame(cluster=cluster, channel=channel, events=events)
     for event in events:
@@ -140,7 +144,7 @@ class SimulatedRun(msgspec.Struct, Generic[Time], gc=False):
     status: msgspec.Raw = _EMPTY_STATUS
 
 
-class Engine(ABC, Generic[Time]):
+class SimulationEngine(ABC, Generic[Time]):
     """The base class of simulations, with a queue of timed events and the lifecycle of pods.
 
     A subclass supplies arrivals through `add_inputs` and durations through `get_duration`, and
@@ -283,7 +287,7 @@ class Engine(ABC, Generic[Time]):
             finish = partial(self._finish, run)
             self.call_at(self.now + duration, finish, self.get_tie_breaker(placement_id))
         # A delegate cannot be bound to a prospective node, so such a pod keeps its reservation.
-        if self.reports_delegates and not get_prospective_pool(node):
+        if self.reports_delegates and not get_pool_of_prospective_node(node):
             if self.ms_per_time_unit is not None:
                 # The state adds a finished pod to the run history for forecasts only if its status
                 # has a start time.
@@ -300,8 +304,8 @@ class Engine(ABC, Generic[Time]):
             if self.reports_delegates and run is not None and cause is End.SUCCEEDED:
                 self._report_phase(placement, run, Phase.SUCCEEDED)
             self.state.ledger.apply(_build_gone_event(placement, cause))
-            self.state.inventory.discharge(placement.id)
-        self.state.backlog.remove(uid)
+            self.state.inventory.free_allocation(placement.id)
+        self.state.backlog.mark_gone(uid)
 
     def delete_pod(self, uid: str, grace_period: Time) -> None:
         """Delete a pod. A running pod keeps its capacity until the grace period is over."""
@@ -355,7 +359,7 @@ class Engine(ABC, Generic[Time]):
             state, passed_ms = self.state, int(time * self.ms_per_time_unit)
             state.now_ns = self._start_ns + passed_ms * _NS_PER_MS
             state.elapsed_ms = self._start_elapsed_ms + passed_ms
-            state.backlog.queue.advance(state.elapsed_ms)
+            state.backlog.queue.advance_time(state.elapsed_ms)
 
     def _finish(self, run: SimulatedRun[Time]) -> None:
         # The pod may have been preempted or deleted since its end was scheduled. In that case,
@@ -396,7 +400,9 @@ class Engine(ABC, Generic[Time]):
             started=True,
             status=run.status,
         )
-        observe(self.state, run.target, subjects.delegate_channel(placement.source), event)
+        fold_simulated_observations(
+            self.state, run.target, subjects.delegate_channel(placement.source), event
+        )
 
 
 def _build_gone_event(placement: Placement, cause: End) -> DelegateGone:

@@ -25,7 +25,7 @@ from mcs.events import subjects
 from mcs.events.decisions import Decision, PodPlaced, Policy
 from mcs.events.forecasts import Forecast
 from mcs.events.observations import ProxyObserved
-from mcs.planning.engine import Engine, observe, remove_limits
+from mcs.planning.engine import SimulationEngine, fold_simulated_observations, remove_policy_limits
 from mcs.planning.workload import create_random
 from mcs.projections.decision_folds import fold_decisions
 from mcs.projections.proxy import Proxy
@@ -63,7 +63,7 @@ _EVENT_LIMIT_PER_POD: Final = 10
 _MIN_EVENT_LIMIT: Final = 1000
 
 
-def forecast_if_quick(state: State, uids: Collection[str]) -> dict[str, Forecast]:
+def forecast_if_federation_is_small(state: State, uids: Collection[str]) -> dict[str, Forecast]:
     """Forecast when these pods start, or return nothing if the federation is too large for that.
 
     With many placements, a forecast would take seconds.
@@ -218,7 +218,7 @@ def _generate_arrivals(
     return heapq.merge(*map(repeat, patterns))
 
 
-class _FutureSimulation(Engine[float]):
+class _FutureSimulation(SimulationEngine[float]):
     """Simulation of one possible future, in seconds from now, with random arrivals and durations.
 
     Attributes:
@@ -238,7 +238,7 @@ class _FutureSimulation(Engine[float]):
         random: Random,
     ) -> None:
         super().__init__(state)
-        state.policy = remove_limits(Policy(score=state.policy.score))
+        state.policy = remove_policy_limits(Policy(score=state.policy.score))
         self.placed_at: dict[str, float] = {}
         self._uids = uids
         self._random = random
@@ -246,7 +246,7 @@ class _FutureSimulation(Engine[float]):
             if pod.remaining_s:
                 # The pod itself was removed from the simulated state, so finishing it only means
                 # freeing its capacity.
-                free_capacity = partial(state.inventory.discharge, pod.placement)
+                free_capacity = partial(state.inventory.free_allocation, pod.placement)
                 self.call_at(random.choice(pod.remaining_s), free_capacity, pod.placement)
         self._handled_events = 0
         self._event_limit = max(_MIN_EVENT_LIMIT, _EVENT_LIMIT_PER_POD * self.queued_events)
@@ -303,4 +303,4 @@ class _FutureSimulation(Engine[float]):
             constraints=arrival.runs.constraints,
             priority=arrival.runs.priority,
         )
-        observe(self.state, kind.source, subjects.PROXY, event)
+        fold_simulated_observations(self.state, kind.source, subjects.PROXY, event)

@@ -76,7 +76,7 @@ class PodShape:
         return free.get(PODS, 0) > 0 and all(free.get(name, 0) >= n for name, n in self.amounts)
 
 
-def create_shape(
+def create_pod_shape(
     requests: Mapping[str, int], selector: Mapping[str, tuple[str, ...]] | None = None
 ) -> PodShape:
     """Create a hashable `PodShape` from requests and a node selector, ignoring requests of zero."""

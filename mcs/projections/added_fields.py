@@ -57,7 +57,7 @@ def always_hashed(*names: str) -> Callable[[type[S]], type[S]]:
     return register
 
 
-def omit_added_defaults(value: Any) -> Any:
+def omit_new_fields_at_default(value: Any) -> Any:
     """Prepare a value for hashing by omitting newly added fields that have their default.
 
     The argument is not changed. The result is only fit for encoding.
@@ -68,9 +68,9 @@ def omit_added_defaults(value: Any) -> Any:
     if isinstance(value, msgspec.Struct):
         return _omit_from_struct(value) if has_added_fields(type(value)) else value
     if isinstance(value, dict):
-        return {key: omit_added_defaults(item) for key, item in value.items()}
+        return {key: omit_new_fields_at_default(item) for key, item in value.items()}
     if isinstance(value, list | tuple):
-        return [omit_added_defaults(item) for item in value]
+        return [omit_new_fields_at_default(item) for item in value]
     return value
 
 
@@ -90,7 +90,7 @@ def _omit_from_struct(struct: msgspec.Struct) -> msgspec.Struct:
     omissions = _find_omissions(type(struct))
     hashed = copy(struct)
     for name in omissions.nested:
-        force_setattr(hashed, name, omit_added_defaults(getattr(struct, name)))
+        force_setattr(hashed, name, omit_new_fields_at_default(getattr(struct, name)))
     # Compare with the defaults by equality. The `omit_defaults` option of msgspec compares by
     # identity, so two equal values could be encoded differently and get different digests.
     for name, default in omissions.defaults:

@@ -6,7 +6,7 @@ import msgspec
 
 from mcs.events.decisions import GroupVerdict
 from mcs.events.observations import ProxyObserved
-from mcs.kubernetes.objects.dependencies import select_required_in_target
+from mcs.kubernetes.objects.dependencies import select_dependencies_required_in_target
 from mcs.projections.digest import TableDigest
 from mcs.projections.equivalence import VerdictsByCluster
 from mcs.projections.ledger import Ledger
@@ -27,14 +27,14 @@ from mcs.projections.proxy import (
 from mcs.projections.scheduling_queue import SchedulingQueue
 
 
-class BacklogDump(msgspec.Struct):
-    """The content of a `Backlog`, as it is stored in a snapshot."""
+class ProxyTableDump(msgspec.Struct):
+    """The content of a `ProxyTable`, as it is stored in a snapshot."""
 
     proxies: list[Proxy] = []
     users: dict[str, str] = {}
 
 
-class Backlog:
+class ProxyTable:
     """All proxies of the federation.
 
     Each method records one change of a proxy and updates the indexes. The backlog reads placements
@@ -79,7 +79,9 @@ class Backlog:
             priority=event.priority,
             gates=encode_gates(event.gates, may_stay=event.may_stay),
             pinned_to=event.pinned_to,
-            needs=select_required_in_target(event.dependencies) if event.dependencies else (),
+            needs=select_dependencies_required_in_target(event.dependencies)
+            if event.dependencies
+            else (),
             missing=event.missing,
             group=event.group,
             problem=event.problem,
@@ -109,14 +111,14 @@ class Backlog:
             self.users[event.uid] = event.user
         self.refresh(event.uid)
 
-    def delete(self, uid: str, grace_s: int | None) -> None:
+    def mark_deleting(self, uid: str, grace_s: int | None) -> None:
         """Record that the deletion of a proxy was requested, with its grace period."""
         if proxy := self.proxies.get(uid):
             proxy.deleting = True
             proxy.grace_s = grace_s
             self.refresh(uid)
 
-    def remove(self, uid: str) -> None:
+    def mark_gone(self, uid: str) -> None:
         """Record that a proxy no longer exists. It is dropped once it has no live placement."""
         if proxy := self.proxies.get(uid):
             proxy.presence = GONE
@@ -135,9 +137,9 @@ class Backlog:
             live = self._ledger.get_live(uid)
             runs_locally = live is not None and live.in_place and live.seen is not None
             if runs_locally or not (outdated and self.proxies[uid].may_stay):
-                self.remove(uid)
+                self.mark_gone(uid)
 
-    def end(self, uid: str) -> None:
+    def mark_ended(self, uid: str) -> None:
         """Record that a proxy will not run again."""
         if proxy := self.proxies.get(uid):
             proxy.phase = ENDED
@@ -165,7 +167,7 @@ class Backlog:
         """
         if proxy := self.proxies.get(uid):
             before, now_ms = proxy.backoff.get(cluster), self.queue.now_ms
-            proxy.backoff[cluster] = Backoff.after(
+            proxy.backoff[cluster] = Backoff.create_next(
                 before, now_ms, reason, (first_ms, max_ms), known_objects
             )
         self.refresh(uid)
@@ -213,7 +215,7 @@ class Backlog:
         """
         for uid in self._find_unlisted(source, sequence):
             if not self._ledger.list_attempts(uid):
-                self.remove(uid)
+                self.mark_gone(uid)
                 continue
             proxy = self.proxies[uid]
             proxy.presence = REMOVED
@@ -242,9 +244,9 @@ class Backlog:
                 proxy = None
                 if uid in self.users:
                     del self.users[uid]
-            self._digest.touch(uid)
+            self._digest.mark_changed(uid)
             self.queue.update(uid)
-            if proxy is not None and proxy.leaving:
+            if proxy is not None and proxy.may_need_cleanup:
                 self.leaving[uid] = None
             else:
                 self.leaving.pop(uid, None)
@@ -255,11 +257,11 @@ class Backlog:
         if proxy is None and live is None:
             self._ledger.forget(uid)
 
-    def dump(self) -> BacklogDump:
+    def dump(self) -> ProxyTableDump:
         """Return the backlog's content for a snapshot, without copying the content."""
-        return BacklogDump(proxies=list(self.proxies.values()), users=self.users)
+        return ProxyTableDump(proxies=list(self.proxies.values()), users=self.users)
 
-    def restore(self, dump: BacklogDump, elapsed_ms: int) -> None:
+    def restore(self, dump: ProxyTableDump, elapsed_ms: int) -> None:
         """Load a snapshot into an empty backlog. The ledger must be restored first."""
         self.queue.now_ms = elapsed_ms
         self.users = dump.users

@@ -28,7 +28,7 @@ _MAX_REASON: Final = 200
 """The length limit of a reason, which is repeated in the decision about every waiting pod."""
 
 
-class TargetKey(NamedTuple):
+class TargetBackoffKey(NamedTuple):
     """The key of a back-off that keeps the pods of one source and namespace off a target."""
 
     target: str
@@ -36,7 +36,7 @@ class TargetKey(NamedTuple):
     namespace: str
 
 
-class PoolKey(NamedTuple):
+class NodePoolBackoffKey(NamedTuple):
     """The key of a node pool's back-off, made of the cluster name and the pool name."""
 
     cluster: str
@@ -54,7 +54,11 @@ class BackoffTable(msgspec.Struct):
     known: dict[str, Backoff] = {}
 
     def begin(
-        self, key: TargetKey | PoolKey, reason: str, now_ms: int, duration_range_ms: tuple[int, int]
+        self,
+        key: TargetBackoffKey | NodePoolBackoffKey,
+        reason: str,
+        now_ms: int,
+        duration_range_ms: tuple[int, int],
     ) -> None:
         """Start a back-off for a target or node pool, unless it is already backing off.
 
@@ -67,11 +71,11 @@ class BackoffTable(msgspec.Struct):
         stored_key = _encode_key(key)
         previous = self.known.get(stored_key)
         if previous is None or previous.until_ms <= now_ms:
-            self.known[stored_key] = Backoff.after(
+            self.known[stored_key] = Backoff.create_next(
                 previous, now_ms, reason[:_MAX_REASON], duration_range_ms
             )
 
-    def end(self, key: TargetKey | PoolKey) -> None:
+    def end(self, key: TargetBackoffKey | NodePoolBackoffKey) -> None:
         """End the back-off of a target or node pool, and reset its duration."""
         self.known.pop(_encode_key(key), None)
 
@@ -79,17 +83,19 @@ class BackoffTable(msgspec.Struct):
         """Drop all back-offs that name a removed cluster as their target or source."""
         for stored_key in list(self.known):
             key = _decode_key(stored_key)
-            names = (key.cluster,) if isinstance(key, PoolKey) else (key.target, key.source)
+            names = (
+                (key.cluster,) if isinstance(key, NodePoolBackoffKey) else (key.target, key.source)
+            )
             if cluster in names:
                 del self.known[stored_key]
 
     def get_active_pools(self, now_ms: int) -> dict[tuple[str, str], Backoff]:
-        """Return the unexpired back-offs of node pools, by `PoolKey`."""
+        """Return the unexpired back-offs of node pools, by `NodePoolBackoffKey`."""
         active = self.get_active(now_ms).items() if self.known else ()
-        return {key: backoff for key, backoff in active if isinstance(key, PoolKey)}
+        return {key: backoff for key, backoff in active if isinstance(key, NodePoolBackoffKey)}
 
     def get_active(self, now_ms: int) -> dict[tuple[str, ...], Backoff]:
-        """Return all back-offs that are in effect, by `TargetKey` or `PoolKey`."""
+        """Return all back-offs that are in effect, by `TargetBackoffKey` or `NodePoolBackoffKey`."""
         return {
             _decode_key(stored_key): backoff
             for stored_key, backoff in self.known.items()
@@ -97,14 +103,14 @@ class BackoffTable(msgspec.Struct):
         }
 
 
-def _encode_key(key: TargetKey | PoolKey) -> str:
-    if isinstance(key, PoolKey):
+def _encode_key(key: TargetBackoffKey | NodePoolBackoffKey) -> str:
+    if isinstance(key, NodePoolBackoffKey):
         return f"{key.cluster}/{PROSPECTIVE_NODE_PREFIX}{key.pool}/"
     return "/".join(key)
 
 
-def _decode_key(stored_key: str) -> TargetKey | PoolKey:
+def _decode_key(stored_key: str) -> TargetBackoffKey | NodePoolBackoffKey:
     cluster, source_or_pool, namespace = stored_key.split("/", 2)
     if source_or_pool.startswith(PROSPECTIVE_NODE_PREFIX):
-        return PoolKey(cluster, source_or_pool.removeprefix(PROSPECTIVE_NODE_PREFIX))
-    return TargetKey(cluster, source_or_pool, namespace)
+        return NodePoolBackoffKey(cluster, source_or_pool.removeprefix(PROSPECTIVE_NODE_PREFIX))
+    return TargetBackoffKey(cluster, source_or_pool, namespace)

@@ -25,7 +25,7 @@ from mcs.events.decisions import (
     SchedulerHeartbeat,
 )
 from mcs.names import VIRTUAL_NODE_PREFIX
-from mcs.projections.backoff import SCHEMA_WITH_DELAYS, PoolKey
+from mcs.projections.backoff import SCHEMA_WITH_DELAYS, NodePoolBackoffKey
 from mcs.projections.tables import SCHEMA_WITH_AUTOSCALING, ProjectionTables
 
 
@@ -53,7 +53,7 @@ def _fold_placements(state: ProjectionTables, events: Sequence[PodPlaced], seque
         state.ledger.apply(event, sequence=sequence, elapsed_ms=state.elapsed_ms)
     for event in events:
         place = (event.target, event.node)
-        state.inventory.charge(event.placement, *place, event.requests, booking=True)
+        state.inventory.allocate(event.placement, *place, event.requests, booking=True)
     for event in events:
         state.backlog.place(event.uid)
 
@@ -79,20 +79,20 @@ def fold_decision(state: ProjectionTables, event: Decision, sequence: int) -> No
             state.ledger.apply(event)
             state.backlog.refresh(event.uid)
         case ProxyEvicted():
-            state.ledger.evict(event.placement)
-            state.backlog.end(event.uid)
+            state.ledger.mark_evicted(event.placement)
+            state.backlog.mark_ended(event.uid)
         case ProxyReleased():
             state.ledger.apply(event)
             state.inventory.cancel_reservation(event.placement)
             state.backlog.release(event.uid)
         case ClusterLost() | ClusterRecovered():
-            state.membership.decide(event)
+            state.membership.apply_decision(event)
         case ClusterRemoved():
-            state.membership.decide(event)
+            state.membership.apply_decision(event)
             state.inventory.forget(event.cluster)
             state.objects.forget(event.cluster)
             state.rests.forget(event.cluster)
-            state.ledger.orphan(event.cluster)
+            state.ledger.mark_target_removed(event.cluster)
             state.backlog.remove_cluster(event.cluster, state.observed.sequence + 1)
         case PlacementRestated():
             # The ledger already holds the restated placement, so only record how far the compaction
@@ -110,7 +110,7 @@ def _withdraw(state: ProjectionTables, event: PlacementWithdrawn) -> None:
     placement = state.ledger.apply(event)
     pool = state.inventory.get_pool_to_scale_up(event.placement)
     if pool and placement is not None and event.reason is Cause.CANNOT_START:
-        state.back_off(PoolKey(event.target, pool), placement.problem)
+        state.back_off(NodePoolBackoffKey(event.target, pool), placement.problem)
     if event.node:
         state.backlog.pin(event.uid, event.node.removeprefix(VIRTUAL_NODE_PREFIX))
     state.backlog.refresh(event.uid, changed=False)
@@ -125,6 +125,6 @@ def _activate(state: ProjectionTables, event: PolicyActivated) -> None:
     # does not track, so that both versions compute the same digest.
     if event.schema < SCHEMA_WITH_DELAYS:
         state.rests.known.clear()
-        state.ledger.forget_delays()
+        state.ledger.clear_creation_errors()
     if event.schema < SCHEMA_WITH_AUTOSCALING:
         state.inventory.prospects.forget("")

@@ -13,7 +13,7 @@ from typing import Final, Generic, TypeVar
 
 import msgspec
 
-from mcs.projections.added_fields import has_added_fields, omit_added_defaults
+from mcs.projections.added_fields import has_added_fields, omit_new_fields_at_default
 
 K = TypeVar("K")
 _MODULUS: Final = 1 << 128
@@ -31,7 +31,7 @@ class TableDigest(Generic[K]):
         self._marked: dict[K, None] = {}
         self._total = 0
 
-    def touch(self, key: K) -> None:
+    def mark_changed(self, key: K) -> None:
         """Mark a table entry as added, changed or removed, so that `compute` rehashes it."""
         self._marked[key] = None
 
@@ -65,7 +65,7 @@ class TableDigest(Generic[K]):
                 if type(entry) is not plain_type:
                     entry_type: type = type(entry)
                     if has_added_fields(entry_type):
-                        entry = omit_added_defaults(entry)
+                        entry = omit_new_fields_at_default(entry)
                     else:
                         plain_type = entry_type
                 _encoder.encode_into((key, entry), encoded)

@@ -59,7 +59,7 @@ class EquivalenceKey(NamedTuple):
     problem: str = ""
 
     @property
-    def without_group(self) -> EquivalenceKey:
+    def key_without_group_name(self) -> EquivalenceKey:
         """A copy of this key with an empty pod group name.
 
         The group name does not affect whether a pod fits in a cluster.
@@ -121,7 +121,7 @@ class EquivalenceClass:
                 del self._by_reasons[_make_hashable(reasons)]
         return bool(self._without_reasons or self._by_reasons)
 
-    def list_outdated(self, reasons: WaitingReasons) -> list[str]:
+    def list_pods_with_stale_reasons(self, reasons: WaitingReasons) -> list[str]:
         """Return the UIDs of the pods whose recorded reasons for waiting differ from `reasons`.
 
         The UIDs are in queue order.

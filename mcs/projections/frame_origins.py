@@ -59,17 +59,17 @@ class _Channel:
             self.recent.popitem(last=False)
 
 
-class OriginResult(msgspec.Struct, frozen=True):
+class FrameClassification(msgspec.Struct, frozen=True):
     """The classification of an observation frame, with the reason if the frame is forged."""
 
     origin: FrameOrigin
     problem: str = ""
 
 
-_NEXT: Final = OriginResult(FrameOrigin.NEXT)
-_RETRIED: Final = OriginResult(FrameOrigin.RETRIED)
-_LATE: Final = OriginResult(FrameOrigin.LATE)
-_GAP: Final = OriginResult(FrameOrigin.GAP)
+_NEXT: Final = FrameClassification(FrameOrigin.NEXT)
+_RETRIED: Final = FrameClassification(FrameOrigin.RETRIED)
+_LATE: Final = FrameClassification(FrameOrigin.LATE)
+_GAP: Final = FrameClassification(FrameOrigin.GAP)
 
 
 class FrameOriginChecker:
@@ -86,7 +86,7 @@ class FrameOriginChecker:
         self._ids: dict[tuple[str, str], None] = {}
         self._channels: dict[tuple[str, int, str], _Channel] = {}
 
-    def classify(self, frame: ObservationFrame, sequence: int, digest: str) -> OriginResult:
+    def classify(self, frame: ObservationFrame, sequence: int, digest: str) -> FrameClassification:
         """Classify an observation frame as in order, retried, late, following a gap, or forged.
 
         `sequence` and `digest` belong to the message that holds the frame.
@@ -110,7 +110,7 @@ class FrameOriginChecker:
                 return _NEXT
         return self._follow(channel, frame, digest, starts=isinstance(first, ResyncStarted))
 
-    def _join(self, source: str, id: str, sequence: int, digest: str) -> OriginResult:
+    def _join(self, source: str, id: str, sequence: int, digest: str) -> FrameClassification:
         is_retry = (source, id) in self._ids
         self._ids[source, id] = self._joins[source, sequence] = None
         if is_retry:
@@ -122,7 +122,7 @@ class FrameOriginChecker:
 
     def _follow(
         self, channel: _Channel, frame: ObservationFrame, digest: str, *, starts: bool
-    ) -> OriginResult:
+    ) -> FrameClassification:
         earlier_digest = channel.recent.get(frame.number)
         if earlier_digest is not None and earlier_digest != digest:
             return _classify_as_foreign(f"carries number {frame.number}, which another frame had")
@@ -141,5 +141,5 @@ class FrameOriginChecker:
         return _NEXT if is_continuous else _GAP
 
 
-def _classify_as_foreign(problem: str) -> OriginResult:
-    return OriginResult(FrameOrigin.FOREIGN, problem)
+def _classify_as_foreign(problem: str) -> FrameClassification:
+    return FrameClassification(FrameOrigin.FOREIGN, problem)

@@ -13,11 +13,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from mcs.events.observations import NodeObserved, PodsObserved
-from mcs.names import get_prospective_pool
+from mcs.names import get_pool_of_prospective_node
 from mcs.projections.digest import TableDigest
-from mcs.projections.inventory_dump import InventoryDump, convert_to_events, dump_pods
+from mcs.projections.inventory_dump import InventoryDump, convert_pods_dump_to_events, dump_pods
 from mcs.projections.node_usage import NodeRegistry, NodeUsageTable
-from mcs.projections.nodes import Charge, ChargesView, NodeState
+from mcs.projections.nodes import NodeAllocation, NodeAllocationsView, NodeState
 from mcs.projections.pods import UnmanagedPods
 from mcs.projections.prospective_nodes import ProspectiveNodes, is_prospective
 from mcs.projections.reservations import Reservations
@@ -39,7 +39,7 @@ class Inventory:
 
     def __init__(self) -> None:
         self.nodes: dict[str, dict[str, NodeState]] = {}
-        self.placed: dict[str, Charge] = {}
+        self.placed: dict[str, NodeAllocation] = {}
         self.usage: dict[str, NodeUsageTable] = {}
         self.cache: object | None = None
         self._registry = NodeRegistry()
@@ -50,12 +50,12 @@ class Inventory:
         self._placed_digest: TableDigest[str] = TableDigest()
 
     @property
-    def charges(self) -> Mapping[str, Charge]:
+    def allocations(self) -> Mapping[str, NodeAllocation]:
         """The resources that each pod or reservation uses on its node.
 
         The key is a placement id, or `<cluster>/<pod uid>` for a pod that mcs does not manage.
         """
-        return ChargesView(self.placed, self.pods, self.usage)
+        return NodeAllocationsView(self.placed, self.pods, self.usage)
 
     def observe_node(self, cluster: str, event: NodeObserved, resync_sequence: int) -> None:
         """Add or update a node."""
@@ -70,7 +70,7 @@ class Inventory:
             pool=event.pool,
             resync=resync_sequence,
         )
-        self._nodes_digest.touch((cluster, event.name))
+        self._nodes_digest.mark_changed((cluster, event.name))
         self._ensure_usage(cluster).observe(event.name, exists=True)
         self._reservations.update(cluster, event.name)
 
@@ -78,7 +78,7 @@ class Inventory:
         """Remove a node. The resources of its pods stay counted until those pods are gone."""
         if self.nodes.get(cluster, {}).pop(name, None) is None:
             return
-        self._nodes_digest.touch((cluster, name))
+        self._nodes_digest.mark_changed((cluster, name))
         self._ensure_usage(cluster).observe(name, exists=False)
         self._reservations.update(cluster, name)
 
@@ -114,7 +114,7 @@ class Inventory:
         if before is not None:
             self._reservations.update(cluster, before)
 
-    def charge(
+    def allocate(
         self,
         placement_id: str,
         cluster: str,
@@ -132,15 +132,15 @@ class Inventory:
             requests: The resources to allocate, in addition to one pod.
             booking: Whether this is a reservation for a delegate that is not bound yet.
         """
-        charge = Charge(cluster, node, requests, booking=booking)
+        charge = NodeAllocation(cluster, node, requests, booking=booking)
         previous = self.placed.get(placement_id)
         if previous is not None:
             # A delegate is reported on every status change, but its node and requests rarely
             # change, so there is usually nothing to update.
             if charge == previous:
                 return
-            self.discharge(placement_id)
-        self._placed_digest.touch(placement_id)
+            self.free_allocation(placement_id)
+        self._placed_digest.mark_changed(placement_id)
         self.placed[placement_id] = charge
         usage = self._ensure_usage(cluster)
         usage.add(usage.ensure_row(node), requests)
@@ -148,12 +148,12 @@ class Inventory:
             self._reservations.add(cluster, node, requests)
         self._reservations.update(cluster, node)
 
-    def discharge(self, key: str) -> None:
+    def free_allocation(self, key: str) -> None:
         """Free the node resources that a placement uses or reserves, if any."""
         charge = self.placed.pop(key, None)
         if charge is None:
             return
-        self._placed_digest.touch(key)
+        self._placed_digest.mark_changed(key)
         usage = self._ensure_usage(charge.cluster)
         usage.subtract(usage.ensure_row(charge.node), charge.requests)
         if charge.booking and not is_prospective(charge.node):
@@ -161,7 +161,7 @@ class Inventory:
         elif charge.booking and not usage.get_used(charge.node):
             # This was the last reservation on the prospective node, so the pool may no longer offer
             # that node.
-            self.prospects.update_nodes(charge.cluster, get_prospective_pool(charge.node))
+            self.prospects.update_nodes(charge.cluster, get_pool_of_prospective_node(charge.node))
         self._reservations.update(charge.cluster, charge.node)
 
     def cancel_reservation(self, key: str) -> None:
@@ -171,7 +171,7 @@ class Inventory:
         """
         charge = self.placed.get(key)
         if charge is not None and charge.booking:
-            self.discharge(key)
+            self.free_allocation(key)
 
     def get_pool_to_scale_up(self, placement_id: str) -> str:
         """Return the node pool that must scale up for a placement.
@@ -179,15 +179,15 @@ class Inventory:
         The result is empty if the delegate is bound, or is reserved on a real node.
         """
         charge = self.placed.get(placement_id)
-        return get_prospective_pool(charge.node) if charge is not None else ""
+        return get_pool_of_prospective_node(charge.node) if charge is not None else ""
 
-    def sweep(self, cluster: str, resync_sequence: int) -> None:
+    def remove_unlisted(self, cluster: str, resync_sequence: int) -> None:
         """Remove the nodes, node pools and pods of a cluster that a full resync did not list."""
         nodes = self.nodes.get(cluster, {})
         for name in [name for name, node in nodes.items() if node.resync < resync_sequence]:
             self.drop_node(cluster, name)
-        self.prospects.sweep(cluster, resync_sequence)
-        self.pods.sweep(self._ensure_usage(cluster), resync_sequence)
+        self.prospects.remove_unlisted(cluster, resync_sequence)
+        self.pods.remove_unlisted(self._ensure_usage(cluster), resync_sequence)
         self._reservations.update_cluster(cluster)
 
     def forget(self, cluster: str) -> None:
@@ -197,7 +197,7 @@ class Inventory:
         self.nodes.pop(cluster, None)
         self.prospects.forget(cluster)
         for key in [key for key, charge in self.placed.items() if charge.cluster == cluster]:
-            self.discharge(key)
+            self.free_allocation(key)
         for uid in list(self.pods.rows.get(cluster, {})):
             self.drop_pod(cluster, uid)
 
@@ -230,16 +230,16 @@ class Inventory:
         for cluster, nodes in dump.nodes.items():
             self.nodes[cluster] = {node.name: node for node in nodes}
             for node in nodes:
-                self._nodes_digest.touch((cluster, node.name))
+                self._nodes_digest.mark_changed((cluster, node.name))
                 self._ensure_usage(cluster).observe(node.name, exists=True)
         for cluster, pods in dump.pods.items():
             self.pods.rows.setdefault(cluster, {})
-            for resync, event in convert_to_events(pods):
+            for resync, event in convert_pods_dump_to_events(pods):
                 self.pods.observe_many(self._ensure_usage(cluster), event, resync)
         # The calls below rebuild the indexes, but they accept only some of the saved fields.
         # So the objects they create are then replaced with the complete objects from the snapshot.
         for key, charge in dump.placed.items():
-            self.charge(key, charge.cluster, charge.node, charge.requests, booking=charge.booking)
+            self.allocate(key, charge.cluster, charge.node, charge.requests, booking=charge.booking)
             self.placed[key] = charge
         for pool in dump.pools:
             self.prospects.observe(pool.cluster, pool.seen, pool.resync)

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import msgspec
 
 from mcs.events.observations import PodsObserved
-from mcs.projections.nodes import Charge, NodeState
+from mcs.projections.nodes import NodeAllocation, NodeState
 from mcs.projections.prospective_nodes import PoolState
 from mcs.quantities import Resources
 
@@ -32,7 +32,7 @@ class InventoryDump(msgspec.Struct):
     """The snapshot form of an `Inventory`. Node usage is left out and recomputed on load."""
 
     nodes: dict[str, list[NodeState]] = {}
-    placed: dict[str, Charge] = {}
+    placed: dict[str, NodeAllocation] = {}
     pods: dict[str, PodsDump] = {}
     pools: list[PoolState] = []
 
@@ -59,7 +59,7 @@ def dump_pods(pods: Iterator[tuple[str, str, Resources, int, int]]) -> PodsDump:
     return dump
 
 
-def convert_to_events(dump: PodsDump) -> Iterator[tuple[int, PodsObserved]]:
+def convert_pods_dump_to_events(dump: PodsDump) -> Iterator[tuple[int, PodsObserved]]:
     """Convert a snapshot's pods to `PodsObserved` events, so that they can be folded again.
 
     Each event comes with the sequence of the full resync that last listed its pods.

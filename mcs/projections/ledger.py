@@ -31,7 +31,7 @@ from mcs.events.observations import (
     DelegateObserved,
     DelegateRejected,
 )
-from mcs.names import split_placement
+from mcs.names import split_placement_id
 from mcs.projections.digest import TableDigest
 from mcs.projections.placement import (
     DECIDED,
@@ -43,8 +43,8 @@ from mcs.projections.placement import (
     STARTED,
     WITHDRAWN,
     WITHDRAWN_IF_UNSTARTED,
-    Intent,
     Placement,
+    PlacementIntent,
     PlacementStage,
 )
 
@@ -144,17 +144,17 @@ class Ledger:
             case _:
                 assert_never(event)
         self._index(placement)
-        self._digest.touch(placement.id)
+        self._digest.mark_changed(placement.id)
         return placement
 
-    def evict(self, id: str) -> None:
+    def mark_evicted(self, id: str) -> None:
         """Record that the proxy of this placement was evicted."""
         if placement := self.placements.get(id):
             placement.evicted = True
             self._update_attention(placement)
-            self._digest.touch(id)
+            self._digest.mark_changed(id)
 
-    def forget_delays(self) -> None:
+    def clear_creation_errors(self) -> None:
         """Clear the error messages of placements whose delegate could not be created yet.
 
         A scheduler before schema 2 ignores the events that report these errors.
@@ -162,15 +162,15 @@ class Ledger:
         for id in [id for id in self.attention if self.placements[id].stage is DECIDED]:
             self.placements[id].message = ""
             self._update_attention(self.placements[id])
-            self._digest.touch(id)
+            self._digest.mark_changed(id)
 
-    def orphan(self, target: str) -> None:
+    def mark_target_removed(self, target: str) -> None:
         """Mark the live placements in a removed target, so that their proxies will be released."""
         for id in self.living.get(target, ()):
             placement = self.placements[id]
             placement.orphaned = True
             self._update_attention(placement)
-            self._digest.touch(id)
+            self._digest.mark_changed(id)
 
     def list_attempts(self, uid: str) -> list[Placement]:
         """Return the placements of a proxy, oldest attempt first."""
@@ -231,7 +231,7 @@ class Ledger:
         for placement in dump.placements:
             self.placements[placement.id] = placement
             self.by_proxy.setdefault(placement.uid, {})[placement.attempt] = placement
-            self._digest.touch(placement.id)
+            self._digest.mark_changed(placement.id)
             if placement.decided and placement.live:
                 self.living.setdefault(placement.target, {})[placement.id] = None
         self.names = {(target, space, name): id for target, space, name, id in dump.names}
@@ -247,7 +247,7 @@ class Ledger:
         Raises:
             BadName: The id is not valid.
         """
-        uid, attempt = split_placement(id)
+        uid, attempt = split_placement_id(id)
         placement = Placement(id=id, uid=uid, attempt=attempt)
         self.placements[id] = placement
         self.by_proxy.setdefault(uid, {})[attempt] = placement
@@ -311,7 +311,7 @@ def _restate(placement: Placement, event: PlacementRestated) -> None:
     placement.grace_s = event.grace_s
     placement.node = event.node or placement.node
     placement.stage = max(placement.stage, PlacementStage(event.stage))
-    placement.intent = max(placement.intent, Intent(event.intent))
+    placement.intent = max(placement.intent, PlacementIntent(event.intent))
     placement.seen = placement.seen or event.seen
     placement.started = placement.started or event.started
     placement.deleting = placement.deleting or event.deleting

@@ -140,7 +140,7 @@ class Membership:
         if member is None or frame.epoch != member.epoch or member.epoch == 0:
             foreign = member is None or (frame.epoch > member.epoch and not member.removed)
             return FrameAdmission.FOREIGN if foreign else FrameAdmission.OLD
-        self._digest.touch(frame.cluster)
+        self._digest.mark_changed(frame.cluster)
         member.last_seen_ms = elapsed_ms
         channel = member.channels.get(frame.channel)
         if channel is None:
@@ -170,7 +170,7 @@ class Membership:
     def start_resync(self, source: str, channel: str, sequence: int) -> None:
         """Record that a full resync of a channel started at the given sequence."""
         self.members[source].channels[channel].resync = sequence
-        self._digest.touch(source)
+        self._digest.mark_changed(source)
 
     def complete_resync(self, source: str, channel: str, started: int) -> bool:
         """Record the end of a full resync, or return False if a newer resync has started.
@@ -182,25 +182,25 @@ class Membership:
         if started < state.resync:
             return False
         state.completed = started
-        self._digest.touch(source)
+        self._digest.mark_changed(source)
         return True
 
     def record_heartbeat(self, source: str, heartbeat: ClusterHeartbeat) -> None:
         """Store the latest heartbeat of a cluster."""
         self.members[source].heartbeat = heartbeat
-        self._digest.touch(source)
+        self._digest.mark_changed(source)
 
-    def leave(self, source: str) -> None:
+    def record_agent_shutdown(self, source: str) -> None:
         """Record that a cluster's agent shut down."""
         self.members[source].left = True
-        self._digest.touch(source)
+        self._digest.mark_changed(source)
 
     def cordon_virtual_node(self, source: str, target: str, *, cordoned: bool) -> None:
         """Record whether the virtual node for a target is cordoned in a source."""
         self.members[source].cordons[target] = cordoned
-        self._digest.touch(source)
+        self._digest.mark_changed(source)
 
-    def command(self, event: OperatorCommanded) -> None:
+    def apply_command(self, event: OperatorCommanded) -> None:
         """Record an operator's command about a cluster."""
         member = self.members.get(event.cluster)
         if member is None:
@@ -213,9 +213,9 @@ class Membership:
             case Verb.RELEASE | Verb.ERASE:
                 # The release and erase commands do not change the status of a cluster.
                 pass
-        self._digest.touch(event.cluster)
+        self._digest.mark_changed(event.cluster)
 
-    def decide(self, event: ClusterLost | ClusterRecovered | ClusterRemoved) -> None:
+    def apply_decision(self, event: ClusterLost | ClusterRecovered | ClusterRemoved) -> None:
         """Fold a decision about a cluster."""
         member = self.members.get(event.cluster)
         if member is None:
@@ -229,7 +229,7 @@ class Membership:
                 member.removed = True
                 member.removing = False
                 member.epoch = 0
-        self._digest.touch(event.cluster)
+        self._digest.mark_changed(event.cluster)
 
     def list_broken_channels(self) -> list[tuple[str, str]]:
         """Return the cluster and name of each channel that needs a full resync."""
@@ -248,7 +248,7 @@ class Membership:
         """Load the clusters from a snapshot into an empty table."""
         for member in members:
             self.members[member.name] = member
-            self._digest.touch(member.name)
+            self._digest.mark_changed(member.name)
 
     def digest(self) -> str:
         """Return the digest of all clusters."""
@@ -258,7 +258,7 @@ class Membership:
         self, join: ClusterJoined, name: str, sequence: int, digest: str, elapsed_ms: int
     ) -> FrameAdmission:
         member = self.members.get(name)
-        self._digest.touch(name)
+        self._digest.mark_changed(name)
         if member is not None and not member.removed:
             if member.join == join.id:
                 return FrameAdmission.OLD

@@ -107,7 +107,7 @@ class NodeUsageTable:
         self._add_column(PODS)
 
     @property
-    def position(self) -> int:
+    def change_count(self) -> int:
         """The number of row changes so far, by which readers track what they have processed."""
         return self.since + len(self.changes)
 
@@ -130,7 +130,7 @@ class NodeUsageTable:
         """Record whether a node exists."""
         row = self.ensure_row(name)
         self._observed[row] = exists
-        self.touch(row)
+        self.mark_changed(row)
         if not exists:
             self._free_row_if_unused(row)
 
@@ -165,7 +165,7 @@ class NodeUsageTable:
         values, counts = np.unique(rows, return_counts=True)
         for row, count in zip(values.tolist(), counts.tolist(), strict=True):
             self._counts[row] += count
-            self.touch(row)
+            self.mark_changed(row)
         for name in dict.fromkeys([PODS, *(name for each in table for name in each)]):
             amounts = [wrap_int64(each.get(name, 0) + (name == PODS)) for each in table]
             np.add.at(self._ensure_column(name), rows, np.array(amounts, np.int64)[request_indexes])
@@ -196,7 +196,7 @@ class NodeUsageTable:
                     shortfall[name] = min(reserved[name], over)
         return shortfall
 
-    def touch(self, row: int) -> None:
+    def mark_changed(self, row: int) -> None:
         """Mark a node's row as changed, so that readers of this table process the row again."""
         self.changes.append(row)
         if len(self.changes) > self._max_changes:

@@ -63,7 +63,7 @@ class NodeTable(Protocol):
 
 
 @always_hashed("resync booking")
-class Charge(msgspec.Struct, gc=False):
+class NodeAllocation(msgspec.Struct, gc=False):
     """The resources that one pod, delegate or reservation uses on a node.
 
     `booking` is true for a reservation. Its name is stored in snapshots and digests.
@@ -76,7 +76,7 @@ class Charge(msgspec.Struct, gc=False):
     booking: bool = False
 
 
-class ChargesView(Mapping[str, Charge]):
+class NodeAllocationsView(Mapping[str, NodeAllocation]):
     """A read-only mapping of the resources that each pod or reservation uses on its node.
 
     The key is a placement id or `<cluster>/<pod uid>`. It is meant for queries, and is too slow for
@@ -84,13 +84,16 @@ class ChargesView(Mapping[str, Charge]):
     """
 
     def __init__(
-        self, placed: Mapping[str, Charge], pods: UnmanagedPods, usage: Mapping[str, NodeUsageTable]
+        self,
+        placed: Mapping[str, NodeAllocation],
+        pods: UnmanagedPods,
+        usage: Mapping[str, NodeUsageTable],
     ) -> None:
         self._placed = placed
         self._pods = pods
         self._usage = usage
 
-    def __getitem__(self, key: str) -> Charge:
+    def __getitem__(self, key: str) -> NodeAllocation:
         if key in self._placed:
             return self._placed[key]
         cluster, _, uid = key.partition("/")
@@ -99,7 +102,7 @@ class ChargesView(Mapping[str, Charge]):
         if pod is None:
             raise KeyError(key)
         node, requests, resync, _ = pod
-        return Charge(cluster, node, requests, resync)
+        return NodeAllocation(cluster, node, requests, resync)
 
     def __iter__(self) -> Iterator[str]:
         for cluster, rows in self._pods.rows.items():

@@ -118,7 +118,7 @@ class ReferencedObjects:
             scope.changed = sequence
             self.version += 1
         scope.objects[key] = ObjectState(event.value, resync_sequence)
-        self._digest.touch((cluster, event.namespace))
+        self._digest.mark_changed((cluster, event.namespace))
 
     def drop(self, cluster: str, event: ObjectGone) -> None:
         """Remove an object. Removing a Namespace also removes all objects in it."""
@@ -130,7 +130,7 @@ class ReferencedObjects:
         scope.objects.pop(_format_key(event.kind, event.name), None)
         self._record_removal(cluster, event.namespace)
 
-    def sweep(self, cluster: str, resync_sequence: int) -> None:
+    def remove_unlisted(self, cluster: str, resync_sequence: int) -> None:
         """Remove the objects of a cluster that a full resync did not list."""
         for namespace, scope in list(self.clusters.get(cluster, {}).items()):
             old = [key for key, item in scope.objects.items() if item.resync < resync_sequence]
@@ -142,7 +142,7 @@ class ReferencedObjects:
     def forget(self, cluster: str) -> None:
         """Remove all objects of a cluster."""
         for namespace in self.clusters.pop(cluster, {}):
-            self._digest.touch((cluster, namespace))
+            self._digest.mark_changed((cluster, namespace))
         self.version += 1
 
     def dump(self) -> ObjectsDump:
@@ -154,7 +154,7 @@ class ReferencedObjects:
         self.clusters, self.version = dump.clusters, dump.version
         for cluster, scopes in dump.clusters.items():
             for namespace in scopes:
-                self._digest.touch((cluster, namespace))
+                self._digest.mark_changed((cluster, namespace))
 
     def digest(self) -> str:
         """Return the digest of all objects."""
@@ -164,7 +164,7 @@ class ReferencedObjects:
         """Record that objects were removed from a namespace, and drop the namespace if empty."""
         if not self.clusters[cluster][namespace].objects:
             del self.clusters[cluster][namespace]
-        self._digest.touch((cluster, namespace))
+        self._digest.mark_changed((cluster, namespace))
         self.version += 1
 
 

@@ -42,10 +42,10 @@ from mcs.events.observations import (
     Ticked,
     VirtualNodeObserved,
 )
-from mcs.names import split_placement
-from mcs.projections.backoff import SCHEMA_WITH_DELAYS, PoolKey, TargetKey
+from mcs.names import split_placement_id
+from mcs.projections.backoff import SCHEMA_WITH_DELAYS, NodePoolBackoffKey, TargetBackoffKey
 from mcs.projections.ledger import DelegateEvent
-from mcs.projections.placement import ENDED, REJECTED, Intent, Placement
+from mcs.projections.placement import ENDED, REJECTED, Placement, PlacementIntent
 from mcs.projections.tables import SCHEMA_WITH_AUTOSCALING, SCHEMA_WITH_LOCAL_PODS, ProjectionTables
 
 ProxyEvent = ProxyObserved | ProxyDeleting | ProxyGone
@@ -124,7 +124,7 @@ def _fold_heartbeat(
 def _fold_cluster_left(
     state: ProjectionTables, frame: ObservationFrame, _: int, __: ClusterLeft
 ) -> None:
-    state.membership.leave(frame.cluster)
+    state.membership.record_agent_shutdown(frame.cluster)
 
 
 def _fold_virtual_node(
@@ -146,8 +146,8 @@ def _fold_resync_completed(
     if not state.membership.complete_resync(source, channel, event.started):
         return
     if channel == subjects.CAPACITY:
-        state.inventory.sweep(source, resync)
-        state.objects.sweep(source, resync)
+        state.inventory.remove_unlisted(source, resync)
+        state.objects.remove_unlisted(source, resync)
     elif channel == subjects.PROXY:
         state.backlog.complete_resync(
             source, resync, outdated=frame.schema < SCHEMA_WITH_LOCAL_PODS <= state.schema
@@ -179,9 +179,9 @@ def _fold_proxy(
                 return None
             state.backlog.observe(frame.cluster, event, resync)
         case ProxyDeleting():
-            state.backlog.delete(event.uid, event.grace_s)
+            state.backlog.mark_deleting(event.uid, event.grace_s)
         case ProxyGone():
-            state.backlog.remove(event.uid)
+            state.backlog.mark_gone(event.uid)
         case _:
             assert_never(event)
     return None
@@ -199,33 +199,33 @@ def _fold_delegate(
     if state.schema < SCHEMA_WITH_DELAYS and isinstance(event, DelegateDelayed):
         return None
     if state.rests.known and known.seen is None and isinstance(event, DelegateObserved):
-        state.rests.end(TargetKey(target, known.source, known.namespace))
+        state.rests.end(TargetBackoffKey(target, known.source, known.namespace))
     placement = state.ledger.apply(event, elapsed_ms=state.elapsed_ms)
     assert placement is not None
     match event:
         case DelegateDelayed():
-            state.back_off(TargetKey(target, known.source, known.namespace), event.message)
+            state.back_off(TargetBackoffKey(target, known.source, known.namespace), event.message)
         case DelegateObserved():
             if placement.stage is ENDED:
                 # Record the pod's duration only once. If the placement holds no resources, an
                 # earlier report already handled its end.
                 if placement.id in state.inventory.placed:
                     _record_run(state, placement)
-                state.inventory.discharge(placement.id)
-                state.backlog.end(placement.uid)
+                state.inventory.free_allocation(placement.id)
+                state.backlog.mark_ended(placement.uid)
                 return None
             # The delegate ended before any container started.
             if event.phase.ended:
-                state.inventory.discharge(placement.id)
+                state.inventory.free_allocation(placement.id)
             elif event.node:
                 if state.rests.known and (
                     pool := state.inventory.get_pool_to_scale_up(placement.id)
                 ):
-                    state.rests.end(PoolKey(target, pool))
-                state.inventory.charge(placement.id, target, event.node, event.requests)
+                    state.rests.end(NodePoolBackoffKey(target, pool))
+                state.inventory.allocate(placement.id, target, event.node, event.requests)
             state.backlog.refresh(placement.uid, changed=False)
         case DelegateRejected() | DelegateGone():
-            state.inventory.discharge(placement.id)
+            state.inventory.free_allocation(placement.id)
             if _may_run_again(placement):
                 # The reason becomes part of decisions and of the state digest, so the text "never
                 # created" must not be reworded.
@@ -239,7 +239,7 @@ def _fold_delegate(
                     known_objects=objects,
                 )
             else:
-                state.backlog.end(placement.uid)
+                state.backlog.mark_ended(placement.uid)
         case _:
             assert_never(event)
     return None
@@ -270,7 +270,7 @@ def _fold_unknown_delegate(
     if charge is not None and charge.cluster != target:
         return "delegate of another cluster, or on another channel"
     try:
-        uid, _ = split_placement(event.placement)
+        uid, _ = split_placement_id(event.placement)
     except BadName:
         return "invalid placement id"
     problem = "delegate without a placement" if uid in state.backlog.proxies else None
@@ -278,9 +278,9 @@ def _fold_unknown_delegate(
         return problem
     if isinstance(event, DelegateObserved) and not event.phase.ended:
         if event.node:
-            state.inventory.charge(event.placement, target, event.node, event.requests)
+            state.inventory.allocate(event.placement, target, event.node, event.requests)
         return problem
-    state.inventory.discharge(event.placement)
+    state.inventory.free_allocation(event.placement)
     return None if charge is not None else problem
 
 
@@ -288,7 +288,7 @@ def _may_run_again(placement: Placement) -> bool:
     """Return whether a proxy can be placed again, because its delegate ended without running."""
     if placement.stage is REJECTED or placement.end is End.NEVER_CREATED:
         return True
-    withdrawn = placement.intent is Intent.WITHDRAWN_IF_UNSTARTED and not placement.started
+    withdrawn = placement.intent is PlacementIntent.WITHDRAWN_IF_UNSTARTED and not placement.started
     return withdrawn or placement.refused
 
 

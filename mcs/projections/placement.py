@@ -34,7 +34,7 @@ class PlacementStage(IntEnum):
     GONE = 5
 
     @property
-    def over(self) -> bool:
+    def is_final(self) -> bool:
         """Whether the delegate does not exist and never will again."""
         return self >= REJECTED
 
@@ -43,7 +43,7 @@ class PlacementStage(IntEnum):
 DECIDED, PENDING, STARTED, ENDED, REJECTED, GONE = PlacementStage
 
 
-class Intent(IntEnum):
+class PlacementIntent(IntEnum):
     """Whether a placement is wanted, withdrawn or released. The value only moves forward.
 
     Attributes:
@@ -59,7 +59,7 @@ class Intent(IntEnum):
     RELEASED = 3
 
 
-WANTED, WITHDRAWN_IF_UNSTARTED, WITHDRAWN, RELEASED = Intent
+WANTED, WITHDRAWN_IF_UNSTARTED, WITHDRAWN, RELEASED = PlacementIntent
 
 
 @always_hashed(
@@ -97,7 +97,7 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
     decided: int = 0
     since_ms: int = 0
     stage: PlacementStage = PlacementStage.DECIDED
-    intent: Intent = Intent.WANTED
+    intent: PlacementIntent = PlacementIntent.WANTED
     reason: str = ""
     message: str = ""
     grace_s: int | None = None

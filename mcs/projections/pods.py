@@ -156,7 +156,7 @@ class UnmanagedPods:
         self._marked.append(row)
         return before
 
-    def sweep(self, usage: NodeUsageTable, resync_sequence: int) -> None:
+    def remove_unlisted(self, usage: NodeUsageTable, resync_sequence: int) -> None:
         """Remove the pods of a cluster that a full resync did not list."""
         rows_by_uid = self.rows.get(usage.cluster, {})
         rows = np.fromiter(rows_by_uid.values(), np.intp, len(rows_by_uid))

@@ -101,7 +101,7 @@ class ProspectiveNodes:
             if cluster in {"", key[0]}:
                 self.drop(*key)
 
-    def sweep(self, cluster: str, resync_sequence: int) -> None:
+    def remove_unlisted(self, cluster: str, resync_sequence: int) -> None:
         """Remove the node pools of a cluster that a full resync did not list."""
         for key, pool in list(self.pools.items()):
             if key[0] == cluster and pool.resync < resync_sequence:
@@ -136,7 +136,7 @@ class ProspectiveNodes:
 
     def update_nodes(self, cluster: str, name: str) -> None:
         """Recompute a node pool's prospective nodes from its maximum size and its reservations."""
-        self._digest.touch((cluster, name))
+        self._digest.mark_changed((cluster, name))
         nodes, usage = self.nodes.setdefault(cluster, {}), self._usage_of(cluster)
         offered = self._build_nodes(cluster, name, usage)
         for old in [old for old, node in nodes.items() if node.pool == name]:

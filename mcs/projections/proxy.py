@@ -41,7 +41,7 @@ class ProxyPhase(IntEnum):
     ENDED = 2
 
 
-class Presence(IntEnum):
+class ProxyPresence(IntEnum):
     """Whether a proxy's Pod object still exists in its source cluster.
 
     Attributes:
@@ -73,7 +73,7 @@ class ReleaseState(IntEnum):
 
 # A module constant is several times faster to look up than a member of an enum class.
 WAITING, PLACED, ENDED = ProxyPhase
-PRESENT, GONE, REMOVED, RETURNED = Presence
+PRESENT, GONE, REMOVED, RETURNED = ProxyPresence
 NONE, REQUESTED, DECIDED = ReleaseState
 
 
@@ -110,7 +110,7 @@ class Backoff(msgspec.Struct, gc=False):
     known_objects: int = 0
 
     @classmethod
-    def after(
+    def create_next(
         cls,
         previous: Backoff | None,
         now_ms: int,
@@ -166,7 +166,7 @@ class Proxy(msgspec.Struct, gc=False):
     problem: str = ""
     resync: int = 0
     phase: ProxyPhase = WAITING
-    presence: Presence = PRESENT
+    presence: ProxyPresence = PRESENT
     release: ReleaseState = NONE
     deleting: bool = False
     grace_s: int | None = None
@@ -228,7 +228,7 @@ class Proxy(msgspec.Struct, gc=False):
         return tuple(gate for gate in self.gates if gate != GATE)
 
     @property
-    def leaving(self) -> bool:
+    def may_need_cleanup(self) -> bool:
         """Whether the proxy is being deleted or released, or its pod or source cluster is gone.
 
         The scheduler may then have to decide a withdrawal or a release. This is also true if the
@@ -251,11 +251,11 @@ class Proxy(msgspec.Struct, gc=False):
         return WaitingReasons(self.deferred, self.deferred_group)
 
     @property
-    def gang(self) -> GroupKey:
+    def group_key(self) -> GroupKey:
         """The source, namespace and name of the pod's group."""
         return (self.source, self.namespace, self.group.name if self.group else "")
 
     @property
-    def order(self) -> QueueOrder:
+    def queue_sort_key(self) -> QueueOrder:
         """The pod's sort key in the scheduling queue."""
         return (-self.priority, self.created, self.uid)

@@ -69,7 +69,7 @@ class Reservations:
         else:
             return
         if node in usage.rows:
-            usage.touch(usage.rows[node])
+            usage.mark_changed(usage.rows[node])
 
     def update_cluster(self, cluster: str) -> None:
         """Recompute the overcommitment of every node in a cluster that has or had reservations."""

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from mcs.names import get_prospective_pool
+from mcs.names import get_pool_of_prospective_node
 from mcs.projections.listeners import PlacementListener
 from mcs.projections.placement import Placement
 from mcs.projections.state import State
@@ -108,7 +108,7 @@ class RunTracker(PlacementListener):
 def _has_node(placement: Placement) -> bool:
     """Return whether a placement has a real node, as opposed to waiting for a scale-up."""
     seen = placement.seen is not None and placement.seen.node
-    return bool(seen) or not get_prospective_pool(placement.node)
+    return bool(seen) or not get_pool_of_prospective_node(placement.node)
 
 
 def _create_run(placement: Placement, now_ms: int) -> PlacementRun:

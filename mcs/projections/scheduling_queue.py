@@ -63,7 +63,7 @@ class SchedulingQueue:
         key = self._build_key(proxy)
         return self.classes.get(key) or EquivalenceClass(key, proxy.requests, proxy.constraints)
 
-    def advance(self, elapsed_ms: int) -> None:
+    def advance_time(self, elapsed_ms: int) -> None:
         """Set the current time, and requeue the proxies whose back-offs have expired.
 
         `elapsed_ms` is the log time (see `State`).
@@ -92,12 +92,12 @@ class SchedulingQueue:
             self.classes[pods.key] = pods
             for cluster, *_ in pods.key.blocked:
                 heapq.heappush(self._backoffs, (proxy.backoff[cluster].until_ms, uid))
-            reasons = pods.add(proxy.order, proxy.waiting_reasons)
+            reasons = pods.add(proxy.queue_sort_key, proxy.waiting_reasons)
             if reasons is not None:
                 # Pods that wait for the same reasons share one object that holds those reasons,
                 # which saves memory when many pods wait.
                 proxy.deferred = reasons.reasons
-            self._queued[uid] = (pods, proxy.order, reasons)
+            self._queued[uid] = (pods, proxy.queue_sort_key, reasons)
 
     def _regroup(self, uid: str, proxy: Proxy | None) -> None:
         """Add a proxy to its pod group, update it there, or remove it from the group."""
@@ -105,11 +105,11 @@ class SchedulingQueue:
         if before is not None:
             self.groups[before].remove(uid)
         if proxy is not None and proxy.group is not None and proxy.counts_for_group:
-            members = self.groups.setdefault(proxy.gang, GroupMembers())
+            members = self.groups.setdefault(proxy.group_key, GroupMembers())
             queued = self._queued.get(uid)
-            order = proxy.order if queued is not None and not proxy.problem else None
+            order = proxy.queue_sort_key if queued is not None and not proxy.problem else None
             members.set(uid, proxy.group, order, served=proxy.phase is not WAITING)
-            self._group_by_uid[uid] = proxy.gang
+            self._group_by_uid[uid] = proxy.group_key
         if before is not None and not self.groups[before].declared:
             del self.groups[before]
 

@@ -15,7 +15,7 @@ import msgspec
 from mcs.errors import BadSnapshot
 from mcs.events.decisions import Policy
 from mcs.events.event import LogPosition
-from mcs.projections.backlog import BacklogDump
+from mcs.projections.backlog import ProxyTableDump
 from mcs.projections.backoff import BackoffTable
 from mcs.projections.compaction import CompactionProgress
 from mcs.projections.inventory_dump import InventoryDump
@@ -49,7 +49,7 @@ class _StateDump(msgspec.Struct, kw_only=True):
     membership: list[ClusterMember]
     inventory: InventoryDump
     objects: ObjectsDump
-    backlog: BacklogDump
+    backlog: ProxyTableDump
     ledger: LedgerDump
     commands: list[str]
     policy: Policy

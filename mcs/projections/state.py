@@ -19,7 +19,7 @@ from mcs.events.event import LogPosition
 from mcs.events.frames import DecisionFrame, ObservationFrame, digest, running_digest
 from mcs.events.observations import OperatorCommanded, Unknown, Verb
 from mcs.names import CLOCK, OPERATOR
-from mcs.projections.added_fields import always_hashed, omit_added_defaults
+from mcs.projections.added_fields import always_hashed, omit_new_fields_at_default
 from mcs.projections.decision_folds import fold_decisions
 from mcs.projections.digest import combine_digests
 from mcs.projections.membership import FrameAdmission
@@ -205,7 +205,7 @@ class State(ProjectionTables):
         for listener in listeners:
             listener.after_observation(self, message, admission)
 
-    def open(
+    def verify_next_decision(
         self, sequence: int, subject: str, data: bytes
     ) -> tuple[DecisionFrame, tuple[Unknown, ...]] | None:
         """Decode the next message of DECISIONS, and check that it continues the hash chain.
@@ -284,7 +284,7 @@ class State(ProjectionTables):
             self.objects.digest(),
             self.backlog.digest(),
             self.ledger.digest(),
-            msgspec.json.encode(omit_added_defaults(scalars), order="sorted").decode(),
+            msgspec.json.encode(omit_new_fields_at_default(scalars), order="sorted").decode(),
         )
 
     def _advance_time(self, time_ns: int) -> None:
@@ -297,7 +297,7 @@ class State(ProjectionTables):
                 return
             self.longest_gap_ms = max(self.longest_gap_ms, gap_ms)
             self.elapsed_ms += min(gap_ms, self.policy.max_gap_s * 1000)
-            self.backlog.queue.advance(self.elapsed_ms)
+            self.backlog.queue.advance_time(self.elapsed_ms)
         else:
             self.compaction.since_ns = time_ns
         # Round the time down to whole milliseconds. The remainder then counts toward the next
@@ -340,7 +340,7 @@ class State(ProjectionTables):
                 self._skip("command on another verb's subject", sequence, subject)
                 continue
             self.commands[event.id] = None
-            self.membership.command(event)
+            self.membership.apply_command(event)
             if event.verb is Verb.RELEASE:
                 self.backlog.request_release(event.cluster, event.namespace, event.name)
             elif event.verb is Verb.ERASE:

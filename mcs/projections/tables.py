@@ -6,8 +6,8 @@ from typing import Final
 
 from mcs.events.decisions import Policy
 from mcs.events.event import LogPosition
-from mcs.projections.backlog import Backlog
-from mcs.projections.backoff import BackoffTable, PoolKey, TargetKey
+from mcs.projections.backlog import ProxyTable
+from mcs.projections.backoff import BackoffTable, NodePoolBackoffKey, TargetBackoffKey
 from mcs.projections.compaction import CompactionProgress
 from mcs.projections.inventory import Inventory
 from mcs.projections.ledger import Ledger
@@ -46,7 +46,7 @@ class ProjectionTables:
         self.objects = ReferencedObjects()
         self.rests = BackoffTable()
         self.ledger = Ledger()
-        self.backlog = Backlog(self.ledger)
+        self.backlog = ProxyTable(self.ledger)
         self.history = RunHistory()
         self.policy = Policy()
         self.rules = 0
@@ -60,7 +60,7 @@ class ProjectionTables:
         self.observed = LogPosition()
         self.decided = LogPosition()
 
-    def back_off(self, key: TargetKey | PoolKey, reason: str) -> None:
+    def back_off(self, key: TargetBackoffKey | NodePoolBackoffKey, reason: str) -> None:
         """Back off a target or node pool that failed to start a pod."""
         # A pod that cannot start is moved after `stuck_after_s`. The back-off must last longer, or
         # the pod could immediately return to the same target or node pool.

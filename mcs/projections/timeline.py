@@ -25,7 +25,7 @@ class TimelineSample(msgspec.Struct, frozen=True, array_like=True):
     running: dict[str, int]
 
 
-class ClusterMark(msgspec.Struct, frozen=True, array_like=True):
+class ClusterTimelineMarker(msgspec.Struct, frozen=True, array_like=True):
     """A marker on the web UI's timeline for a change of a cluster, such as `joined`.
 
     `what` is a phrase such as `joined` or `is lost`.
@@ -48,7 +48,7 @@ class Timeline(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     samples: list[msgspec.Raw]
-    marks: list[ClusterMark]
+    marks: list[ClusterTimelineMarker]
     gap_ms: int
     begins_ms: int
 
@@ -72,7 +72,7 @@ class SampleSeries:
         self._texts.append(msgspec.json.encode(sample))
         self.size += len(self._texts[-1])
 
-    def thin(self) -> None:
+    def drop_every_second_sample(self) -> None:
         """Drop every second sample to save memory."""
         self.times, self._texts = self.times[::2], self._texts[::2]
         self.size = sum(map(len, self._texts))

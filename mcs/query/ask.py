@@ -9,7 +9,7 @@ import yaml
 
 from mcs.errors import BadManifest
 from mcs.kubernetes.pod_templates import find_pod_templates
-from mcs.kubernetes.yaml_loading import load_documents
+from mcs.kubernetes.yaml_loading import load_yaml_documents
 from mcs.names import Keys
 from mcs.planning.ask.dry_run import (
     DryRunResult,
@@ -53,7 +53,7 @@ def simulate_submission(
     return AskResult(answers=dry_run_pods(state, templates, source, Keys()), source=source)
 
 
-def parse_documents(data: bytes, source_name: str) -> list[object]:
+def parse_yaml_documents(data: bytes, source_name: str) -> list[object]:
     """Parse YAML or JSON documents, in any text encoding that YAML allows.
 
     `source_name` identifies the text in error messages.
@@ -62,7 +62,7 @@ def parse_documents(data: bytes, source_name: str) -> list[object]:
         BadManifest: The text is invalid.
     """
     try:
-        return load_documents(data)
+        return load_yaml_documents(data)
     except BadManifest as error:
         raise BadManifest(f"{source_name}: {error}") from error
     except yaml.YAMLError as error:

@@ -14,9 +14,9 @@ from mcs.projections.state import State
 from mcs.projections.timeline import Timeline
 from mcs.projections.usage import UsageHours, add_usage_totals, to_usage_hours
 from mcs.query.cache.log_cache import LogCache
-from mcs.query.cache.message_index import build_scope_key, get_scopes
+from mcs.query.cache.message_index import build_cluster_or_namespace_key, get_clusters_and_namespace
 from mcs.query.errors import NotInLog
-from mcs.query.events import parse_pod
+from mcs.query.events import parse_namespaced_pod_name
 from mcs.query.progress import QueryProgress
 from mcs.query.reader import StateReader
 from mcs.query.status.web_view import WebView, build_web_view
@@ -109,7 +109,10 @@ class CachedHistory:
             backward: Whether to find the preceding decision.
         """
         moment = await self._reader.locate(at)
-        sequences = {sequence for _, sequence in self.cache.find_messages(build_scope_key(scope))}
+        sequences = {
+            sequence
+            for _, sequence in self.cache.find_messages(build_cluster_or_namespace_key(scope))
+        }
         for sequence in sorted(sequences, reverse=backward):
             if (sequence <= moment.ends.decisions) != backward:
                 continue
@@ -122,7 +125,7 @@ class CachedHistory:
             if backward and time_ms >= moment.time_ns // _NS_PER_MS:
                 continue
             for line in LogFormatter().format_message(stored):
-                if line.event is not None and scope in get_scopes(line.event):
+                if line.event is not None and scope in get_clusters_and_namespace(line.event):
                     return DecisionSummary(time_ms=time_ms, text=to_plain_text(line.words))
         return None
 
@@ -143,7 +146,7 @@ class CachedHistory:
         Raises:
             NotInLog: There is no such pod.
         """
-        key, moment = parse_pod(pod), await self._reader.locate(at)
+        key, moment = parse_namespaced_pod_name(pod), await self._reader.locate(at)
         while True:
             try:
                 return await PodExplainer(self._reader.log, self.cache, moment, at).explain(

@@ -74,7 +74,7 @@ class EventFilter(msgspec.Struct, frozen=True, kw_only=True):
         return proxy is not None and PodKey(proxy.namespace, proxy.name) == self.pod
 
 
-def parse_pod(text: str) -> PodKey:
+def parse_namespaced_pod_name(text: str) -> PodKey:
     """Parse `NAMESPACE/NAME`.
 
     Raises:
@@ -86,7 +86,7 @@ def parse_pod(text: str) -> PodKey:
     return PodKey(namespace, name)
 
 
-async def build_filter(
+async def build_event_filter(
     reader: StateReader,
     ends: StreamPositions,
     *,
@@ -110,7 +110,7 @@ async def build_filter(
         )
     return EventFilter(
         cluster=cluster,
-        pod=parse_pod(pod) if pod else None,
+        pod=parse_namespaced_pod_name(pod) if pod else None,
         since_ns=parse_since_ns(since, await reader.now_s(ends)) if since else 0,
     )
 
@@ -122,7 +122,9 @@ async def read_events(
     log, formatter = reader.log, LogFormatter()
     ends = await StreamPositions.from_log(log)
     identities = {stream: (await log.info(stream)).identity for stream in Stream}
-    wanted = await build_filter(reader, ends, cluster=cluster, pod=pod, since=since, follow=follow)
+    wanted = await build_event_filter(
+        reader, ends, cluster=cluster, pod=pod, since=since, follow=follow
+    )
     async with aclosing(
         read_chronologically(log, ends, since_ns=wanted.since_ns, follow=follow)
     ) as messages:

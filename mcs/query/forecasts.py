@@ -57,12 +57,12 @@ async def review_forecasts(reader: StateReader) -> ForecastAccuracy:
     )
 
 
-def accuracy_to_json(accuracy: ForecastAccuracy) -> dict[str, object]:
+def forecast_accuracy_to_json(accuracy: ForecastAccuracy) -> dict[str, object]:
     """Return the data that `mcs status --forecasts --json` prints."""
     return {"within": accuracy.within, "likely": accuracy.likely, "forecasts": accuracy.forecasts}
 
 
-def format_accuracy(accuracy: ForecastAccuracy) -> RenderableType:
+def format_forecast_accuracy(accuracy: ForecastAccuracy) -> RenderableType:
     """Format the number of forecasts, and how often pods started within the forecast time."""
     count = len(accuracy.forecasts)
     if not count:

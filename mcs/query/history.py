@@ -14,15 +14,15 @@ from mcs.events import SCHEMA, codec, subjects
 from mcs.events.checkpoints import Checkpoint
 from mcs.log.points_in_time import ResolvedPointInTime
 from mcs.log.reader import StreamPositions, read_chronologically
-from mcs.planning.forecast import forecast_if_quick
+from mcs.planning.forecast import forecast_if_federation_is_small
 from mcs.ports import Archive, Fork, Storage, Stored, Stream, StreamInfo
 from mcs.projections.state import Listener, State
 from mcs.query.ask import AskResult, simulate_submission
-from mcs.query.audit.export import ExportProgress, export
-from mcs.query.audit.verification import Verification, verify_log
+from mcs.query.audit.export import ExportProgress, copy_log_to_archive
+from mcs.query.audit.verification import VerificationResult, verify_log
 from mcs.query.cache.log_cache import LogCache
 from mcs.query.cached_history import CachedHistory
-from mcs.query.events import LogEntry, parse_pod, read_events
+from mcs.query.events import LogEntry, parse_namespaced_pod_name, read_events
 from mcs.query.forecasts import ForecastAccuracy, review_forecasts
 from mcs.query.playback import LogPlayer, prepare_player
 from mcs.query.pods.pod_history import PodHistory, read_pod_histories
@@ -97,7 +97,7 @@ class History:
             state,
             now_s=moment.time_ns / 1e9,
             decided_ns=moment.decided_ns,
-            forecasts=forecast_if_quick(state, first),
+            forecasts=forecast_if_federation_is_small(state, first),
         )
 
     async def changes(self, since: PointInTime = "", until: PointInTime = "") -> FederationChanges:
@@ -169,7 +169,7 @@ class History:
         Raises:
             NotInLog: There is no such pod.
         """
-        return await read_pod_histories(self._reader, parse_pod(pod), cluster, at)
+        return await read_pod_histories(self._reader, parse_namespaced_pod_name(pod), cluster, at)
 
     def spans(
         self, *, pod: str = "", since: str = "", follow: bool = False
@@ -198,7 +198,7 @@ class History:
 
     # The following methods verify, export and inspect the stored log.
 
-    async def verify(self, expect: str = "") -> Verification:
+    async def verify(self, expect: str = "") -> VerificationResult:
         """Check that the log is complete and unchanged, and recompute its decisions (`mcs verify`).
 
         `expect` is a checkpoint that the log must contain.
@@ -212,7 +212,7 @@ class History:
         def report(copied: ExportProgress) -> None:
             reader.on_progress(QueryProgress(copied.stream, copied.messages, copied.total))
 
-        return await export(reader.log, archive, report, reader.snapshots)
+        return await copy_log_to_archive(reader.log, archive, report, reader.snapshots)
 
     async def streams(self) -> dict[Stream, StreamInfo]:
         """Return the identity and the first and last sequence of each stream."""
@@ -233,7 +233,7 @@ class History:
         """Return the disk space that the log takes in NATS, or None for an exported log."""
         return None if self._storage is None else await read_log_size(self._reader, self._storage)
 
-    async def agent_schema(self, cluster: str) -> int:
+    async def read_agent_schema_version(self, cluster: str) -> int:
         """Return the event schema version that a cluster's agent writes.
 
         If the log does not show the agent's version, return the version that this mcs writes.

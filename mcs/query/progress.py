@@ -33,5 +33,5 @@ NoticeCallback = Callable[[str], None]
 """A function that receives a sentence about a limitation of a result."""
 
 
-def ignore_report(_report: object) -> None:
+def ignore_progress_or_notice(_report: object) -> None:
     """Discard a progress report or a notice."""

@@ -13,7 +13,12 @@ from mcs.log.reader import StreamPositions, fold, read_newest_timestamp_ns, read
 from mcs.log.starting_state import load_starting_state
 from mcs.ports import Clock, EventLog, Snapshots, Stream
 from mcs.projections.state import State
-from mcs.query.progress import NoticeCallback, ProgressCallback, QueryProgress, ignore_report
+from mcs.query.progress import (
+    NoticeCallback,
+    ProgressCallback,
+    QueryProgress,
+    ignore_progress_or_notice,
+)
 from mcs.text.amounts import format_clock_time
 
 PointInTime = str | ResolvedPointInTime
@@ -44,8 +49,8 @@ class StateReader(msgspec.Struct, frozen=True, kw_only=True):
     snapshots: Snapshots | None
     clock: Clock
     export: ExportInfo | None = None
-    on_progress: ProgressCallback = ignore_report
-    on_notice: NoticeCallback = ignore_report
+    on_progress: ProgressCallback = ignore_progress_or_notice
+    on_notice: NoticeCallback = ignore_progress_or_notice
 
     async def now_s(self, ends: StreamPositions) -> float:
         """Return the current Unix time, or for an exported log the time of its last message."""

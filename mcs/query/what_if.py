@@ -18,12 +18,12 @@ from mcs.planning.what_if.outcome import (
     compute_statistics,
 )
 from mcs.planning.what_if.recorder import WhatIfRecorder
-from mcs.planning.what_if.recording import Recording, create_recording, speed_up_recording
+from mcs.planning.what_if.recording import WhatIfRecording, create_recording, speed_up_recording
 from mcs.planning.what_if.recording_simulation import WhatIfChange, simulate_recording
-from mcs.planning.what_if.report import OutcomeColumn, WhatIfReport
+from mcs.planning.what_if.report import WhatIfReport, WhatIfReportColumn
 from mcs.planning.workload import SimulatedWorkload
 from mcs.query.errors import NotInLog
-from mcs.query.progress import ProgressCallback, QueryProgress, ignore_report
+from mcs.query.progress import ProgressCallback, QueryProgress, ignore_progress_or_notice
 from mcs.query.reader import StateReader
 from mcs.text.amounts import format_clock_time, format_iso_time
 
@@ -89,12 +89,12 @@ class RecordedPeriod(msgspec.Struct, frozen=True, kw_only=True):
     Simulations can take minutes, and need no connection to the log.
     """
 
-    recording: Recording
+    recording: WhatIfRecording
     begin_ns: int
     end_ns: int
 
     def what_if(
-        self, alternatives: Alternatives, on_progress: ProgressCallback = ignore_report
+        self, alternatives: Alternatives, on_progress: ProgressCallback = ignore_progress_or_notice
     ) -> WhatIfReport:
         """Simulate the period unchanged and under each alternative, and compare with the log.
 
@@ -138,7 +138,7 @@ async def record_period(
 def simulate_workload(
     workload: SimulatedWorkload,
     alternatives: Alternatives,
-    on_progress: ProgressCallback = ignore_report,
+    on_progress: ProgressCallback = ignore_progress_or_notice,
 ) -> WhatIfReport:
     """Simulate a workload unchanged and under each alternative, and compare the results.
 
@@ -159,12 +159,12 @@ def simulate_workload(
 
 
 def _simulate_alternatives(
-    recording: Recording,
+    recording: WhatIfRecording,
     alternatives: Alternatives,
     baseline: SchedulingOutcome,
     on_progress: ProgressCallback,
     begin_ms: int = 0,
-) -> list[OutcomeColumn]:
+) -> list[WhatIfReportColumn]:
     columns = []
     for name, change in alternatives.changes.items():
         outcome = _simulate(recording, change, name, on_progress)
@@ -172,7 +172,7 @@ def _simulate_alternatives(
     return columns
 
 
-def _check_clusters(recording: Recording, alternatives: Alternatives) -> None:
+def _check_clusters(recording: WhatIfRecording, alternatives: Alternatives) -> None:
     supplied = {supply.cluster for supply in recording.outcome.nodes}
     for change in alternatives.changes.values():
         for name in (*change.without, *change.added):
@@ -187,11 +187,11 @@ def _check_clusters(recording: Recording, alternatives: Alternatives) -> None:
 def _build_column(
     name: str,
     outcome: SchedulingOutcome,
-    recording: Recording,
+    recording: WhatIfRecording,
     begin_ms: int = 0,
     before: SchedulingOutcome | None = None,
-) -> OutcomeColumn:
-    return OutcomeColumn(
+) -> WhatIfReportColumn:
+    return WhatIfReportColumn(
         name=name,
         figures=compute_statistics(outcome),
         line=build_timeline(outcome, recording.deleted_at_ms, begin_ms),
@@ -200,7 +200,7 @@ def _build_column(
 
 
 def _simulate(
-    recording: Recording, change: WhatIfChange, name: str, on_progress: ProgressCallback
+    recording: WhatIfRecording, change: WhatIfChange, name: str, on_progress: ProgressCallback
 ) -> SchedulingOutcome:
     done, total = 0, len(recording.outcome.pods)
 

@@ -28,7 +28,7 @@ _MAX_MOVES = 6
 _logger = logging.getLogger(__name__)
 
 
-class Rehearsal(Listener):
+class PolicyRehearsal(Listener):
     """A listener that computes where an alternative policy would have placed each pod.
 
     `score` is the name of that scoring policy.
@@ -97,7 +97,7 @@ async def rehearse(
     """
     ends = await StreamPositions.from_log(log)
     state = await load_starting_state(log, snapshots, ends, whole=False)
-    rehearsal = Rehearsal(policy_name)
+    rehearsal = PolicyRehearsal(policy_name)
     state.add_listener(rehearsal)
     reported_s = clock.monotonic()
     _logger.info("rehearsing %s starting at decision %d", policy_name, state.decided.sequence)

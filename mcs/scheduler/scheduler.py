@@ -45,7 +45,7 @@ from mcs.events.decisions import (
 from mcs.events.frames import SCHEMA, ObservationFrame
 from mcs.events.observations import Ticked
 from mcs.log.checked_log import CheckedLog
-from mcs.log.cross_checks import check_ticks
+from mcs.log.cross_checks import check_last_tick_has_its_decision
 from mcs.log.merged_streams import MergedStreams
 from mcs.log.snapshots import Snapshotter, load_newest_snapshot
 from mcs.names import CLOCK
@@ -104,7 +104,10 @@ class Scheduler:
         self.state = State()
         self.active = False
         self._log = CheckedLog(
-            log, clock, reset="restart the scheduler", cross_check=lambda: check_ticks(log)
+            log,
+            clock,
+            reset="restart the scheduler",
+            cross_check=lambda: check_last_tick_has_its_decision(log),
         )
         self._requests = requests
         self._clock = clock
@@ -157,7 +160,7 @@ class Scheduler:
             # If the log lost the previous scheduler's last decision, our takeover event has reused
             # its sequence. The last clock tick still names the lost decision, which reveals the
             # loss.
-            await check_ticks(self._log)
+            await check_last_tick_has_its_decision(self._log)
             self._on_active()
             self.active = True
             _logger.info("active: term %d", self.state.term)

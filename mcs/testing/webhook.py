@@ -7,7 +7,7 @@ from typing import Any
 
 from mcs.errors import Forbidden
 from mcs.kubernetes.admission.elected_pods import PodRefusal, admit_pod
-from mcs.kubernetes.admission.review_response import Creator
+from mcs.kubernetes.admission.review_response import RequestingUser
 from mcs.kubernetes.kinds import Namespace
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, Keys
 from mcs.testing.api_server.cluster import Mutator
@@ -23,7 +23,7 @@ def admission(keys: Keys, *, home: str = "", user: str = "") -> Mutator:
         home: The name of the cluster, if elected pods may run locally.
         user: The name of the user who creates all pods.
     """
-    creator = Creator(username=user)
+    creator = RequestingUser(username=user)
 
     async def admit(pod: dict[str, Any], namespace: Namespace) -> Sequence[Mapping[str, object]]:
         labels = namespace.metadata.labels or {}

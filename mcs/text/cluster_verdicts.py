@@ -16,7 +16,7 @@ from mcs.decisions.verdict_basis import (
     Reservation,
     VerdictBasis,
     build_upcoming_reservation,
-    find_freest_node,
+    find_node_with_most_free,
     find_verdict_basis,
     get_free_by_node,
 )
@@ -84,9 +84,9 @@ def explain_verdicts(
     line = state.backlog.queue.get_class(proxy.uid)
     if line is None or proxy.source not in state.membership.members:
         return ()
-    verdicts, ranking = selector.reasons(line), selector.ranking(line)
+    verdicts, ranking = selector.get_verdicts(line), selector.score_clusters(line)
     best = min(ranking, key=lambda name: (-ranking[name], name), default="")
-    weights = selector.scores.weights(line.constraints)
+    weights = selector.scores.get_affinity_weights(line.constraints)
     tied = [name for name in sorted(ranking) if ranking[name] == ranking[best]]
     return tuple(
         ClusterVerdict(
@@ -146,10 +146,10 @@ def _reserve_group(
 ) -> None:
     """Reserve capacity for a whole pod group if `proxy` is the group's first waiting pod."""
     # A queue entry is a tuple whose last item is the pod's uid.
-    if state.backlog.queue.groups[proxy.gang].waiting[0][2] != proxy.uid:
+    if state.backlog.queue.groups[proxy.group_key].waiting[0][2] != proxy.uid:
         return
     preemption = PreemptionPlanner(state, selection)
-    for uid, choice in place_group(state, selection, preemption, proxy.gang).places.items():
+    for uid, choice in place_group(state, selection, preemption, proxy.group_key).places.items():
         member = state.backlog.proxies[uid]
         reservations.setdefault(choice.target, []).append(
             build_upcoming_reservation(member, choice.node)
@@ -194,7 +194,7 @@ def _describe_shortage(
     summary = build_text(wait(f"not enough {resource}"))
     if not free:
         return summary
-    best = find_freest_node(state, selection, proxy, name, resource)
+    best = find_node_with_most_free(state, selection, proxy, name, resource)
     label = "the only eligible node" if len(free) == 1 else f"the best of {len(free)} nodes"
     if resource == PODS:
         return build_text(

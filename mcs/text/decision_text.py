@@ -37,7 +37,7 @@ from mcs.events.decisions import (
     SchedulerHeartbeat,
     Verdict,
 )
-from mcs.names import get_prospective_pool, split_placement
+from mcs.names import get_pool_of_prospective_node, split_placement_id
 from mcs.text.amounts import format_amounts
 from mcs.text.styled_text import (
     StyledText,
@@ -148,7 +148,7 @@ def _describe_placement(
     name = style_pod_name(event.namespace, event.name)
     match event:
         case PodPlaced():
-            pool = get_prospective_pool(event.node)
+            pool = get_pool_of_prospective_node(event.node)
             where: list[TextPiece] = [" on ", cluster(event.target)]
             where += [f", a new node of pool {pool}"] if pool else [" node ", node(event.node)]
             requests = (
@@ -187,4 +187,4 @@ def _describe_proxy_end(event: ProxyEvicted | ProxyReleased) -> StyledText:
 
 
 def _format_attempt(placement: str) -> str:
-    return f" (attempt {split_placement(placement)[1]})"
+    return f" (attempt {split_placement_id(placement)[1]})"

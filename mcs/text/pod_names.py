@@ -16,7 +16,7 @@ from mcs.events.observations import (
     ProxyObserved,
     Verb,
 )
-from mcs.names import split_placement
+from mcs.names import split_placement_id
 from mcs.projections.state import State
 from mcs.text.styled_text import StyledText, TextSpan, build_text, quiet, style_pod_name
 
@@ -82,12 +82,12 @@ class PodNameIndex:
                 uids = [uid for uid, proxy in self.proxies.items() if proxy == released]
                 return (uids[-1] if uids else ""), released
             case _:
-                uid, _ = split_placement_leniently(getattr(event, "placement", ""))
+                uid, _ = split_placement_id_leniently(getattr(event, "placement", ""))
                 return uid, self.proxies.get(uid)
 
     def format_placement(self, placement: str) -> tuple[TextSpan, int]:
         """Return the styled name of a placement's proxy, and the attempt number."""
-        uid, attempt = split_placement_leniently(placement)
+        uid, attempt = split_placement_id_leniently(placement)
         proxy = self.proxies.get(uid)
         name = (
             style_pod_name(proxy.namespace, proxy.name)
@@ -112,7 +112,7 @@ class PodNameIndex:
         return [
             build_text(
                 self.format_placement(id)[0]
-                if split_placement_leniently(id)[1]
+                if split_placement_id_leniently(id)[1]
                 else self.format_pod(event.target, id)
             )
             for id in event.victims
@@ -123,9 +123,9 @@ class PodNameIndex:
         self._pods.pop((cluster, uid), None)
 
 
-def split_placement_leniently(placement: str) -> tuple[str, int]:
+def split_placement_id_leniently(placement: str) -> tuple[str, int]:
     """Split a placement id into proxy uid and attempt, or return `(placement, 0)` if invalid."""
     try:
-        return split_placement(placement)
+        return split_placement_id(placement)
     except BadName:
         return placement, 0

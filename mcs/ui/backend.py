@@ -12,14 +12,14 @@ import msgspec
 from mcs.adapters.nats.event_log import JetStream
 from mcs.adapters.process.fork import ProcessFork
 from mcs.app.history import create_history
-from mcs.app.log_source import Log, LogSource, describe_reader, open_log
+from mcs.app.log_source import Log, LogSource, describe_nats_user, open_log
 from mcs.errors import BadSettings, LogLost, McsError, Unavailable
 from mcs.projections.state import State
 from mcs.query.cache.log_cache import LogCache
 from mcs.query.cached_history import CachedHistory
 from mcs.query.status.web_view import WebView, build_web_view
 from mcs.ui.server import serve_web_ui
-from mcs.ui.simulations import Simulations
+from mcs.ui.simulations import SimulationHandlers
 from mcs.ui.updates import LogReadStatus, UpdateBroadcaster
 
 # The maximum share of one core for building views of the current state while a browser is
@@ -32,7 +32,7 @@ _POLL_S = 1.0
 _LIVE_TIMEOUT_S = 10.0
 
 
-async def serve(
+async def run_web_ui(
     source: LogSource,
     listen: str,
     *,
@@ -51,7 +51,7 @@ async def serve(
     if not colon or not port.isdecimal() or int(port) > 65535:
         raise BadSettings(f"--listen {listen!r} is invalid: use HOST:PORT, such as 127.0.0.1:8440")
     backend = _Backend(source)
-    simulations = Simulations(source, backend.get_current_state, ProcessFork())
+    simulations = SimulationHandlers(source, backend.get_current_state, ProcessFork())
     lookups = {
         "moment": backend.status_at,
         "line": backend.timeline,
@@ -88,7 +88,7 @@ class _Backend:
     def __init__(self, source: LogSource) -> None:
         self.updates = UpdateBroadcaster()
         self._source = source
-        self._reader = describe_reader(source)
+        self._reader = describe_nats_user(source)
         self._log: Log | None = None
         self._history: CachedHistory | None = None
         self._opened = asyncio.Event()

@@ -25,14 +25,14 @@ from mcs.errors import BadSettings, McsError, Unavailable
 from mcs.events.forecasts import Forecast
 from mcs.names import Keys
 from mcs.planning.ask.report import convert_dry_run_to_json
-from mcs.planning.forecast import MAX_PLACEMENTS_FOR_QUICK_FORECAST, forecast_if_quick
+from mcs.planning.forecast import MAX_PLACEMENTS_FOR_QUICK_FORECAST, forecast_if_federation_is_small
 from mcs.ports import Fork
 from mcs.projections.state import State
-from mcs.query.ask import parse_documents, simulate_submission
+from mcs.query.ask import parse_yaml_documents, simulate_submission
 from mcs.runtime.control.forecasts import decode_forecasts
 from mcs.scheduler.forecaster import MAX_FORECAST_PODS
 from mcs.ui import what_if_worker
-from mcs.ui.what_if_worker import WhatIfRequest, WorkerLine
+from mcs.ui.what_if_worker import WhatIfOutputLine, WhatIfRequest
 
 # The time for which a pod's forecast is reused.
 FORECAST_MAX_AGE_S: Final = 60.0
@@ -52,7 +52,7 @@ _NS_PER_MS: Final = 1_000_000
 _MAX_LINE_BYTES: Final = 2**30
 
 
-class Simulations:
+class SimulationHandlers:
     """The handlers for the web UI's simulation requests.
 
     Args:
@@ -176,7 +176,7 @@ class _RecentForecasts:
             is_missing = needed in uids and needed not in self._forecasts
             if is_missing or time.monotonic() - self._computed_s >= FORECAST_MAX_AGE_S:
                 encoded = self._fork.start(
-                    lambda: msgspec.json.encode(forecast_if_quick(state, uids))
+                    lambda: msgspec.json.encode(forecast_if_federation_is_small(state, uids))
                 )
                 self._forecasts = decode_forecasts(await encoded)
                 self._computed_s, self._computed_ms = time.monotonic(), state.now_ns // _NS_PER_MS
@@ -187,7 +187,7 @@ def _dry_run(state: State, query: Mapping[str, str], body: bytes) -> bytes:
     """Return the result of a dry run, or its error, as JSON. This runs in a child process."""
     namespace, cluster = query.get("namespace") or "default", query.get("cluster", "")
     try:
-        documents = parse_documents(body, "this text")
+        documents = parse_yaml_documents(body, "this text")
         result = simulate_submission(state, documents, namespace=namespace, cluster=cluster)
         return msgspec.json.encode(
             {"answer": convert_dry_run_to_json(result.answers, result.source, Keys())}
@@ -228,7 +228,7 @@ async def _run_worker(request: WhatIfRequest) -> AsyncGenerator[bytes, None]:
             raise Unavailable(
                 f"the what-if process failed with exit code {status}: see the output of `mcs ui`"
             )
-        if error := msgspec.json.decode(work.result(), type=WorkerLine).error:
+        if error := msgspec.json.decode(work.result(), type=WhatIfOutputLine).error:
             raise BadSettings(error)
         yield work.result()
     finally:
@@ -254,7 +254,7 @@ async def _exchange(
     async for line in process.stdout:
         # The last line is incomplete if the process was killed while writing it.
         with suppress(msgspec.DecodeError):
-            if text := msgspec.json.decode(line, type=WorkerLine).progress:
+            if text := msgspec.json.decode(line, type=WhatIfOutputLine).progress:
                 progress.append(text)
     return line.rstrip()
 

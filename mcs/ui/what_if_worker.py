@@ -39,7 +39,7 @@ class WhatIfRequest(msgspec.Struct, frozen=True):
     load: str = "1"
 
 
-class WorkerLine(msgspec.Struct, frozen=True):
+class WhatIfOutputLine(msgspec.Struct, frozen=True):
     """A line of the what-if process's output, with a progress report or an error.
 
     The line with the simulation's result decodes with both fields empty.

@@ -156,7 +156,7 @@ class Journal:
         stored = self.get(Stream.DECISIONS, state.decided.sequence + 1)
         if stored is None:
             return False
-        opened = state.open(stored.sequence, stored.subject, stored.data)
+        opened = state.verify_next_decision(stored.sequence, stored.subject, stored.data)
         if opened is None and f'"state_digest":"{INJECTED_STATE_DIGEST}"'.encode() in stored.data:
             return True
         # Apart from injected frames, only schedulers write decisions, so all must be readable.

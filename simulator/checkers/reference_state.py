@@ -36,7 +36,7 @@ from mcs.events.observations import (
     ResyncCompleted,
     ResyncStarted,
 )
-from mcs.names import split_placement
+from mcs.names import split_placement_id
 from mcs.quantities import PODS, Resources
 from simulator.checkers.violations import Violations
 
@@ -213,7 +213,7 @@ class ReferenceState:
     ) -> None:
         """Apply a report about a delegate, unless it comes from the wrong cluster or channel."""
         try:
-            uid, _ = split_placement(event.placement)
+            uid, _ = split_placement_id(event.placement)
         except BadName:
             return
         placed = self.placed.get(event.placement)

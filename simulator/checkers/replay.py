@@ -2,7 +2,7 @@
 
 - I3: Each cycle has the same state digest and observations digest as the replay.
 - I4: Each cycle equals, byte for byte, what `schedule` returns in the replayed state. A leadership
-  claim cannot be recomputed, so `find_claim_problem` validates its content instead.
+  claim cannot be recomputed, so `find_leadership_claim_error` validates its content instead.
 - I9: An accepted frame is on the subject of its own cluster.
 
 It also passes each frame to three other checkers:
@@ -18,9 +18,9 @@ from collections.abc import Sequence
 from typing import Final
 
 from mcs.decisions.recomputation import (
-    Reproducibility,
-    find_claim_problem,
-    get_reproducibility,
+    CycleReproducibility,
+    find_leadership_claim_error,
+    get_cycle_reproducibility,
     recompute_cycle,
 )
 from mcs.events import subjects
@@ -97,8 +97,8 @@ class ReplayChecker(Listener):
             self._add_violation(
                 "I3", frame, f"was decided over other observations up to {frame.based_on}"
             )
-        kind = get_reproducibility(state, frame)
-        if kind is Reproducibility.FOREIGN_RULES:
+        kind = get_cycle_reproducibility(state, frame)
+        if kind is CycleReproducibility.FOREIGN_RULES:
             self._add_violation(
                 "I4", frame, f"has rules {state.rules}, which this version does not know"
             )
@@ -107,8 +107,8 @@ class ReplayChecker(Listener):
             self._add_violation(
                 "I3", frame, f"was decided in state {frame.state_digest}; replay has {expected}"
             )
-        claims = kind is Reproducibility.CLAIMED
-        if claims and (problem := find_claim_problem(state, frame)):
+        claims = kind is CycleReproducibility.CLAIMED
+        if claims and (problem := find_leadership_claim_error(state, frame)):
             self._add_violation("I4", frame, f"is an invalid claim: {problem}")
         if frame.term != state.term + claims:
             self._add_violation("I4", frame, f"has term {frame.term}, but {state.term} is active")

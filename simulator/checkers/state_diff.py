@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import msgspec
 
-from mcs.projections.backlog import Backlog
+from mcs.projections.backlog import ProxyTable
 from mcs.projections.digest import TableDigest
 from mcs.projections.inventory import Inventory
 from mcs.projections.ledger import Ledger
@@ -61,7 +61,7 @@ def find_stale_digests(state: State) -> list[str]:
     for name, (table, cached) in _list_tables(state).items():
         fresh: TableDigest[Any] = TableDigest()
         for key in table:
-            fresh.touch(key)
+            fresh.mark_changed(key)
         if fresh.compute(table.get) != cached.compute(table.get):
             problems.append(f"the cached digest of {name} does not match its entries")
     return problems
@@ -74,7 +74,7 @@ def find_digest_defects(state: State) -> list[str]:
     for table, cached in _list_tables(copy).values():
         for key in table:
             # Mark every entry as changed, so that the digest is recomputed from scratch.
-            cached.touch(key)
+            cached.mark_changed(key)
     original = copy.digest()
     for field, alter in _list_alterations(copy):
         undo = alter()
@@ -99,7 +99,7 @@ def _compare(first: Any, second: Any, path: str) -> Iterator[str]:
                 yield f"{path}[{key}] is only in the {'first' if key in first else 'second'} state"
             else:
                 yield from _compare(first[key], second[key], f"{path}[{key}]")
-    elif isinstance(second, Inventory | Backlog | Ledger):
+    elif isinstance(second, Inventory | ProxyTable | Ledger):
         first_contents = get_comparable_contents(first)
         for name, value in get_comparable_contents(second).items():
             yield from _compare(first_contents[name], value, f"{path}.{name}")
@@ -110,9 +110,9 @@ def _compare(first: Any, second: Any, path: str) -> Iterator[str]:
         yield f"{path} is {first!r}, not {second!r}"
 
 
-def get_comparable_contents(projection: Inventory | Backlog | Ledger) -> dict[str, object]:
+def get_comparable_contents(projection: Inventory | ProxyTable | Ledger) -> dict[str, object]:
     """Return the data of a projection in a comparable form, without its indexes and caches."""
-    if isinstance(projection, Backlog):
+    if isinstance(projection, ProxyTable):
         lines = {kind: list(line.orders) for kind, line in sorted(projection.queue.classes.items())}
         leaving = sorted(projection.leaving)
         return {"proxies": projection.proxies, "lines": lines, "leaving": leaving}
@@ -122,7 +122,7 @@ def get_comparable_contents(projection: Inventory | Backlog | Ledger) -> dict[st
         return {
             name: value for name, value in attributes.items() if not isinstance(value, TableDigest)
         }
-    charges = dict(sorted(projection.charges.items()))
+    charges = dict(sorted(projection.allocations.items()))
     places = {(charge.cluster, charge.node) for charge in charges.values()}
     return {
         "nodes": projection.nodes,
@@ -207,6 +207,6 @@ def _create_alteration(
 
 def _create_marker(digest: TableDigest[Any], key: object) -> Callable[[], None]:
     def mark() -> None:
-        digest.touch(key)
+        digest.mark_changed(key)
 
     return mark

@@ -18,7 +18,7 @@ from mcs.adapters.certificates import (
     issue_certificate,
     to_alternative_name,
 )
-from mcs.adapters.kubernetes.oidc import renew
+from mcs.adapters.kubernetes.oidc import renew_oidc_tokens
 from mcs.adapters.nats.tls import load_tls_context
 from mcs.kubernetes.kinds import LEASES
 from tests.adapters.kubernetes.api_servers import FakeServer, lease
@@ -91,7 +91,7 @@ async def test_an_api_server_without_key_identifiers_is_accepted(tmp_path):
 @pytest.mark.usefixtures("strict", "without_key_identifiers")
 async def test_an_oidc_issuer_without_key_identifiers_is_accepted(tmp_path):
     async with Issuer(tmp_path).serving() as issuer:
-        assert await renew(issuer.settings)
+        assert await renew_oidc_tokens(issuer.settings)
 
 
 @pytest.mark.usefixtures("strict")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.agent.cluster_properties import read_property_labels
+from mcs.agent.cluster_properties import read_cluster_property_labels
 from mcs.errors import Forbidden, Invalid, NotFound, Unreachable
 from mcs.kubernetes.cluster_labels import CLUSTER_PROPERTY_KINDS
 from mcs.testing.api_server.cluster import MemoryCluster
@@ -35,5 +35,5 @@ async def test_cluster_properties_become_labels_if_the_agent_can_read_them(
             raise failures.pop(0)
 
     cluster.before = fail
-    assert await read_property_labels(cluster, clock) == labels
+    assert await read_cluster_property_labels(cluster, clock) == labels
     assert not failures

@@ -249,7 +249,7 @@ async def test_log_positions_that_a_newer_mcs_version_wrote_to_the_lease_are_kep
         second = world.candidate("second")
         await second.acquire()
         second.known[Stream.DECISIONS] = StreamFingerprint("log-1", 42)
-        await second.save()
+        await second.save_log_positions()
 
         kept = (await world.lease()).metadata.annotations[KEYS.key("logs")]
         assert '"METRICS"' in kept
@@ -271,7 +271,7 @@ async def test_log_positions_not_yet_saved_are_kept_when_the_leader_leads_again(
         await first.acquire()
         first.known[Stream.DECISIONS] = StreamFingerprint("log-1", 41)
         first.known[Stream.OBSERVATIONS] = StreamFingerprint("log-2", 7)
-        await first.save()
+        await first.save_log_positions()
         first.known[Stream.DECISIONS] = StreamFingerprint("log-1", 42)
         await world.clock.advance(60)
         await first.acquire()
@@ -284,12 +284,12 @@ async def test_log_positions_in_a_new_lease_replace_those_in_memory():
         first = world.candidate("first")
         await first.acquire()
         first.known[Stream.DECISIONS] = StreamFingerprint("log-1", 42)
-        await first.save()
+        await first.save_log_positions()
         await world.cluster.delete(LEASES, SETTINGS.name, namespace="default")
         second = world.candidate("second")
         await second.acquire()
         second.known[Stream.DECISIONS] = StreamFingerprint("log-1", 3)
-        await second.save()
+        await second.save_log_positions()
         leading = world.start(first.acquire())
         await world.clock.advance(60)
         await leading

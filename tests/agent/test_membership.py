@@ -7,8 +7,8 @@ import pytest
 from mcs.agent.membership import (
     end_epoch_on_removal,
     fetch_cluster_uid,
-    join,
-    leave,
+    join_federation,
+    leave_federation,
     watch_for_newer_agent,
 )
 from mcs.agent.observer.publisher import Publisher
@@ -36,7 +36,7 @@ class Bench(Log):
 
     async def join(self, id="one", uid="home"):
         event = ClusterJoined(id=id, uid=uid)
-        return await join(self.connection, self.leaping, "c1", event)
+        return await join_federation(self.connection, self.leaping, "c1", event)
 
     @property
     def observations(self):
@@ -214,7 +214,7 @@ async def test_the_leave_event_follows_all_published_events():
     publisher = Publisher(append, bench.leaping, "c1", epoch.number, joined=epoch.digest)
     publishing = asyncio.create_task(publisher.run())
     publisher.offer("cluster", ClusterHeartbeat())
-    await leave(publisher, "stopped")
+    await leave_federation(publisher, "stopped")
     await stopped(publishing)
 
     events = bench.published("c1", "cluster")

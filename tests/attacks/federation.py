@@ -13,7 +13,7 @@ import nats.errors
 from nats.aio.client import Client
 from nats.aio.msg import Msg
 
-from mcs.adapters.nats.credentials import Credentials, build_connect_options
+from mcs.adapters.nats.credentials import NatsCredentials, build_connect_options
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.nats.event_log import JetStream, connect
 from mcs.adapters.nats.server_reload import reload_server
@@ -79,7 +79,7 @@ class Federation:
         self.server: NatsServer
         self._stack = stack
 
-    def credentials(self, member: NatsMember) -> Credentials:
+    def credentials(self, member: NatsMember) -> NatsCredentials:
         """Return the credential files with which a member logs in."""
         return self.folder.get_login(member).credentials
 

@@ -39,7 +39,7 @@ def binding(name, node, **labels):
     return {"apiVersion": "v1", "kind": "Binding", "metadata": metadata, "target": target}
 
 
-async def test_the_token_creates_only_delegates_and_only_in_opted_in_namespaces(
+async def test_an_agents_token_creates_only_delegates_and_only_in_opted_in_namespaces(
     thief, closed, namespace
 ):
     await refused(thief.create(path("mcs-system"), labelled("x", "mcs-system")))
@@ -127,7 +127,7 @@ async def test_an_agents_token_cannot_read_secrets_outside_opted_in_namespaces(t
     await refused(thief.get("/api/v1/secrets"))
 
 
-async def test_the_token_cannot_change_admission_or_rbac(thief, closed, namespace):
+async def test_an_agents_token_cannot_change_admission_or_rbac(thief, closed, namespace):
     for place in (
         f"{ADMISSION}/mutatingwebhookconfigurations/mcs-elected-pods",
         f"{ADMISSION}/validatingadmissionpolicies/mcs-agent-pods",

@@ -7,7 +7,7 @@ import json
 
 import pytest
 
-from mcs.adapters.nats.credentials import Credentials
+from mcs.adapters.nats.credentials import NatsCredentials
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.nats.event_log import connect
 from mcs.errors import BadSettings
@@ -51,7 +51,7 @@ async def test_a_server_without_tls_gets_no_password_on_the_first_connection(tmp
         with pytest.raises(BadSettings, match="does not offer TLS"):
             await connect(
                 f"{scheme}://{address}",
-                credentials=Credentials(user="ann", password="secret", tls_ca=ca),
+                credentials=NatsCredentials(user="ann", password="secret", tls_ca=ca),
             )
         await asyncio.wait_for(plain.left.wait(), SOON_S)
 

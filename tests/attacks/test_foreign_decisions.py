@@ -14,8 +14,8 @@ from mcs.events.frames import DecisionFrame, digest
 from mcs.log.cluster_status import ClusterStatus
 from mcs.log.placement_ledger import PlacementLedger
 from mcs.ports import Stream
-from mcs.query.audit.findings import DifferenceKind
-from mcs.query.audit.verify import verify
+from mcs.query.audit.findings import LogDifferenceKind
+from mcs.query.audit.verify import verify_streams
 from mcs.testing.event_log import MemoryBroker
 from tests.decisions.placements import ID, placed
 from tests.log_builder import node, proxy
@@ -46,7 +46,7 @@ FOREIGN = {
 
 
 @pytest.mark.parametrize("data", FOREIGN.values(), ids=FOREIGN)
-async def test_schedulers_and_agents_continue_after_a_foreign_decision_i8(data):
+async def test_schedulers_and_agents_continue_after_a_forged_decision_i8(data):
     broker = MemoryBroker(SystemClock())
     agents = Agents(broker)
     first, _ = scheduler(broker)
@@ -58,7 +58,9 @@ async def test_schedulers_and_agents_continue_after_a_foreign_decision_i8(data):
         sequence = broker.store([(subjects.GLOBAL_DECISIONS, data)])
         agents.proxies("c1", proxy("u2"))
         await eventually(lambda: len(first.state.ledger.placements) == 2 or tasks[0].done())
-        await eventually(lambda: agent.last.sequence > sequence + 1 or tasks[1].done())
+        await eventually(
+            lambda: agent.last_decision_position.sequence > sequence + 1 or tasks[1].done()
+        )
         assert [task.exception() for task in tasks if task.done()] == []
         assert agent.removed == {}
         assert first.state.skipped["foreign decision"].sequence == sequence
@@ -67,9 +69,9 @@ async def test_schedulers_and_agents_continue_after_a_foreign_decision_i8(data):
         await eventually(lambda: second.active or task.done())
         assert sorted(second.state.ledger.placements) == ["u1.1", "u2.1"]
 
-    found = await verify(broker.connect(), now_s=0)
+    found = await verify_streams(broker.connect(), now_s=0)
     assert [(each.flaw, each.sequence) for each in found.differences] == [
-        (DifferenceKind.FOREIGN, sequence)
+        (LogDifferenceKind.FOREIGN, sequence)
     ]
 
 
@@ -84,7 +86,7 @@ async def test_a_scheduler_takes_over_a_log_that_ends_in_a_forged_decision():
         assert not task.done()
 
 
-async def test_a_chain_that_continues_from_a_foreign_decision_is_reported_as_data_loss_i6():
+async def test_a_changed_decision_inside_the_digest_chain_is_reported_as_data_loss_i6():
     """If the chain continues from the frame, an earlier message was lost or changed."""
     broker = MemoryBroker(SystemClock())
     agents = Agents(broker)

@@ -120,7 +120,7 @@ async def test_a_heartbeat_that_names_a_future_decision_stops_no_scheduler_i8():
         assert not task.done()
 
 
-async def test_a_source_trusts_only_the_target_of_a_placement_i8():
+async def test_a_source_accepts_delegate_reports_only_from_the_placements_target_i8():
     log = Log()
     log.decide(placed(), target="c2", source="c1")
     channel = subjects.delegate_channel("c1")
@@ -139,7 +139,7 @@ async def test_a_source_trusts_only_the_target_of_a_placement_i8():
     assert [subject for subject, _ in heard] == ["mcs.dec.c2.c1", "mcs.obs.c2.delegate.c1"]
 
 
-async def test_a_source_trusts_only_the_target_even_if_reports_precede_the_decision_i8():
+async def test_a_source_accepts_early_delegate_reports_only_from_the_placements_target_i8():
     log = Log()
     channel = subjects.delegate_channel("c1")
     followed = PlacementLedger.for_source(log.broker.connect(), "c1")

@@ -7,7 +7,7 @@ import json
 import nats.errors
 import pytest
 
-from mcs.adapters.nats.credentials import Credentials
+from mcs.adapters.nats.credentials import NatsCredentials
 from mcs.adapters.nats.event_log import connect
 from mcs.deployment.nats_accounts import (
     MAX_CONNECTIONS,
@@ -26,13 +26,13 @@ pytestmark = pytest.mark.live
 NEW = NatsMember(NatsRole.CLUSTER, "cluster4")
 
 
-async def test_without_a_members_certificate_no_decision_can_be_forged(tmp_path):
+async def test_neither_an_anonymous_client_nor_an_agent_can_forge_a_decision(tmp_path):
     """A forged `pod.placed` could run any pod in any target."""
     async with running_server(tmp_path) as federation:
         scheduler = await federation.connect(SCHEDULER)
         ca = federation.credentials(CLUSTERS[0]).tls_ca
         with pytest.raises(BadSettings):
-            await connect(federation.server.url, credentials=Credentials(tls_ca=ca))
+            await connect(federation.server.url, credentials=NatsCredentials(tls_ca=ca))
         member = await federation.connect(CLUSTERS[0])
         with pytest.raises(Unavailable):
             await member.append([("mcs.dec.cluster2.cluster1", b"forged")])
@@ -75,7 +75,7 @@ async def test_message_headers_that_imitate_a_nats_status_do_not_hide_the_messag
             assert await log.get(Stream.OBSERVATIONS, number, subject) == last
 
 
-async def test_a_cluster_joins_the_running_server_and_disturbs_no_other(tmp_path):
+async def test_adding_a_cluster_to_a_running_nats_server_disconnects_no_other_member(tmp_path):
     async with running_server(tmp_path) as federation:
         logs = [await federation.connect(member) for member in (*CLUSTERS, SCHEDULER)]
         reader = await logs[0].read(Stream.OBSERVATIONS, subject="mcs.obs.*.cluster")

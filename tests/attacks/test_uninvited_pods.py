@@ -54,7 +54,7 @@ async def test_a_target_refuses_a_placement_that_ignores_its_namespace_labels():
         (CLAIMS, {"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "x"}}]}),
     ],
 )
-async def test_a_pod_uses_only_objects_of_the_target_that_are_open_to_its_cluster(kind, spec):
+async def test_a_delegate_may_use_only_objects_that_the_target_labelled_for_its_source(kind, spec):
     home = sends(**spec)
     target = Target(asker=home)
     target.home = home

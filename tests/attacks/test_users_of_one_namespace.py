@@ -76,7 +76,9 @@ async def test_a_workload_cannot_create_pods_with_delegate_labels(federation, us
     assert await user.items(path(namespace)) == []
 
 
-async def test_a_pod_that_looks_elected_is_a_proxy_or_an_ordinary_pod(federation, namespace):
+async def test_a_user_cannot_bypass_the_webhook_by_writing_the_fields_of_a_proxy(
+    federation, namespace
+):
     """A user cannot bypass the webhook by writing the fields that it would write."""
     user = await user_of(federation.planes["c1"], namespace)
     hidden = '{"volumes": [{"name": "v", "hostPath": {"path": "/"}}], "containers": []}'

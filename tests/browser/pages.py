@@ -9,7 +9,7 @@ from playwright.async_api import Error as BrowserError
 
 from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.process.clock import SystemClock
-from mcs.query.audit.export import export
+from mcs.query.audit.export import copy_log_to_archive
 from tests.support.logs import WorldLog
 from tools.installation.browser import launch_browser
 from tools.polling import eventually
@@ -91,5 +91,5 @@ async def _load(page, address, errors):
 async def exported(world, folder):
     """Export the log of a `World`, and return the folder for `--log`."""
     with open_archive(folder, SystemClock()) as archive:
-        await export(WorldLog(world).connection, archive)
+        await copy_log_to_archive(WorldLog(world).connection, archive)
     return str(folder)

@@ -16,7 +16,7 @@ from random import Random
 
 import nats
 
-from mcs.adapters.nats.credentials import read_tls
+from mcs.adapters.nats.credentials import reload_tls_context
 from tests.chaos import verdict
 from tests.chaos.ack_recorder import AckRecorder, digest_of
 from tests.chaos.supervisor import Supervisor, parts_of
@@ -43,7 +43,7 @@ class Run:
         self.recorder = PodRecorder(federation.planes)
         self.supervisor = Supervisor(federation, parts_of(federation))
         self.ack_recorder = AckRecorder(
-            federation.nats.url, read_tls(federation.members.credentials)
+            federation.nats.url, reload_tls_context(federation.members.credentials)
         )
         # This maps the digest of each bad frame to its kind.
         self.planted = {}
@@ -161,7 +161,7 @@ class Run:
         """Store bad frames in the log, as a broken or malicious agent would."""
         client = await nats.connect(
             self.federation.nats.url.split(","),
-            tls=read_tls(self.federation.members.credentials),
+            tls=reload_tls_context(self.federation.members.credentials),
             max_reconnect_attempts=-1,
             reconnect_time_wait=0.1,
             error_cb=_ignore,

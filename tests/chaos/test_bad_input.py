@@ -12,7 +12,7 @@ import pytest
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import apply_streams
 from mcs.adapters.process.clock import SystemClock
-from mcs.agent.membership import join
+from mcs.agent.membership import join_federation
 from mcs.agent.observer.publisher import Publisher
 from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.errors import Unavailable
@@ -76,7 +76,7 @@ class Cluster:
     async def join(self):
         event = ClusterJoined(id=f"id-{self.name}", uid=f"uid-{self.name}")
         clock, append = SystemClock(), self.log.append
-        epoch = await join(self.log, clock, self.name, event)
+        epoch = await join_federation(self.log, clock, self.name, event)
         self.epoch = epoch.number
         self.words = Publisher(append, clock, self.name, epoch.number, joined=epoch.digest)
         return self.words.run()
@@ -286,7 +286,7 @@ FOREIGN = {
 
 
 @pytest.mark.parametrize("make", FOREIGN.values(), ids=FOREIGN)
-async def test_a_foreign_decision_stops_no_scheduler_and_no_agent_i8(make, tmp_path):
+async def test_a_forged_decision_stops_no_scheduler_and_no_agent_i8(make, tmp_path):
     async with decided_log(tmp_path) as log:
         for subject in subjects.GLOBAL_DECISIONS, "mcs.dec.good.good":
             await log.append([(subject, make())])
@@ -295,7 +295,7 @@ async def test_a_foreign_decision_stops_no_scheduler_and_no_agent_i8(make, tmp_p
         status, placements = ClusterStatus(log), PlacementLedger.for_target(log, "good")
         async with working(scheduler.run(), status.run(), placements.run()):
             await eventually(lambda: scheduler.active)
-            await eventually(lambda: status.last.sequence > end)
+            await eventually(lambda: status.last_decision_position.sequence > end)
             await placements.wait_until_caught_up()
             assert scheduler.state.skipped["foreign decision"].count == 2
             assert list(placements.ledger.placements) == ["u1.1"]

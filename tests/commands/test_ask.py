@@ -16,7 +16,7 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.events.decisions import Policy
 from mcs.events.observations import Phase
 from mcs.names import Keys
-from mcs.query.audit.export import export
+from mcs.query.audit.export import copy_log_to_archive
 from mcs.runtime.timestamps import format_meta_time
 from tests.log_builder import World, delegate, node, proxy
 from tests.stored_log import StoredLog
@@ -77,7 +77,7 @@ def exported(world, tmp_path_factory):
     world.mark()
     folder = tmp_path_factory.mktemp("log") / "log"
     with open_archive(folder, SystemClock()) as archive:
-        asyncio.run(export(StoredLog.of(world), archive))
+        asyncio.run(copy_log_to_archive(StoredLog.of(world), archive))
     return str(folder)
 
 

@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from mcs import cli
-from mcs.adapters.archive.reader import open_folder
+from mcs.adapters.archive.reader import open_exported_log
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import apply_streams
 from mcs.ports import Stream
@@ -200,7 +200,7 @@ def test_an_export_killed_and_restarted_several_times_is_complete(run, loop, tmp
         await log.close()
 
     async def decisions():
-        log, found = open_folder(folder), []
+        log, found = open_exported_log(folder), []
         reader = await log.read(Stream.DECISIONS)
         while len(found) < len(messages):
             found += await reader.next()

@@ -10,7 +10,7 @@ from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import apply_streams
 from mcs.adapters.otlp import SpanSender
 from mcs.app.history import create_history
-from mcs.app.traces import send_batch, send_traces
+from mcs.app.traces import send_span_batch, send_traces
 from mcs.events.subjects import TICKS
 from mcs.testing.nats_server import embedded_server
 from tests.adapters.archive.exports import export_to_folder
@@ -83,9 +83,9 @@ async def test_trace_follow_keeps_sending_spans_after_the_collector_rejects_a_ba
         monkeypatch.setenv(VARIABLE, collector.url)
         sender = SpanSender()
         collector.status = 400
-        await send_batch(sender, spans[:3], keep_trying=True)
+        await send_span_batch(sender, spans[:3], keep_trying=True)
         collector.status = 200
-        await send_batch(sender, spans[3:], keep_trying=True)
+        await send_span_batch(sender, spans[3:], keep_trying=True)
         sender.close()
 
     assert len(collector.spans) == len(spans) - 3

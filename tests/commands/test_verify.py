@@ -11,7 +11,7 @@ from mcs import cli
 from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.process.clock import SystemClock
 from mcs.ports import Stream
-from mcs.query.audit.export import export
+from mcs.query.audit.export import copy_log_to_archive
 from tests.log_builder import World, deleted, node, proxy
 from tests.stored_log import StoredLog
 
@@ -43,7 +43,7 @@ def world():
 
 def exported(log, folder):
     with open_archive(folder, SystemClock()) as archive:
-        asyncio.run(export(log, archive))
+        asyncio.run(copy_log_to_archive(log, archive))
         return str(folder), archive.manifest.checkpoint
 
 

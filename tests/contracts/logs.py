@@ -6,7 +6,7 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Self
 
-from mcs.adapters.archive.reader import FolderLog, open_folder
+from mcs.adapters.archive.reader import FolderLog, open_exported_log
 from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.nats.event_log import JetStream, connect
 from mcs.adapters.nats.jetstream_api import ApiResponse, call_api
@@ -15,7 +15,7 @@ from mcs.adapters.nats.streams import apply_streams
 from mcs.adapters.process.clock import SystemClock
 from mcs.errors import Unavailable
 from mcs.ports import Stored, Stream, StreamInfo
-from mcs.query.audit.export import export
+from mcs.query.audit.export import copy_log_to_archive
 from mcs.testing.event_log import MemoryBroker, MemoryLog
 from mcs.testing.snapshots import MemorySnapshots
 from simulator.nats.server import MemoryNats
@@ -142,8 +142,8 @@ class Exported:
         folder = self._folder / f"export-{len(self._exports)}"
         ends = [(await self._log.info(stream)).last for stream in Stream]
         with open_archive(folder, SystemClock(), segment_messages=max(3, max(ends) // 16)) as made:
-            await export(self._log, made)
-        self._exports.append(open_folder(folder))
+            await copy_log_to_archive(self._log, made)
+        self._exports.append(open_exported_log(folder))
         return self._exports[-1]
 
 

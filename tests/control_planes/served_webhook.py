@@ -13,13 +13,13 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.agent.webhook.certificates import CertificateSecret
 from mcs.agent.webhook.registration import WebhookRegistration
 from mcs.agent.webhook.webhook import WebhookController
-from mcs.kubernetes.admission.change_policy import CHANGES_POLICY, build_changes_policy
-from mcs.kubernetes.admission.hints import review_hints
+from mcs.kubernetes.admission.change_policy import CHANGES_POLICY, build_unsupported_changes_policy
+from mcs.kubernetes.admission.hints import review_annotation_mistakes
 from mcs.kubernetes.admission.pod_review import review_pod
 from mcs.kubernetes.admission.policies import (
     PROXIES_POLICY,
     build_policy_binding,
-    build_proxies_policy,
+    build_proxy_namespace_policy,
 )
 from mcs.kubernetes.admission.registration import HINTS_PATH, PODS_PATH, WebhookUrl
 from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
@@ -58,7 +58,7 @@ class Serving:
 
     async def hint(self, body):
         self.asked.append("hint")
-        return review_hints(body, KEYS)
+        return review_annotation_mistakes(body, KEYS)
 
     async def is_registered(self, path):
         return await self.registration.is_registered(path)
@@ -90,7 +90,7 @@ class Serving:
             home=self.home,
         )
         self.webhook = WebhookController(self.server, source, self.registration, clock)
-        await self.webhook.step()
+        await self.webhook.reconcile()
 
     async def stop(self):
         await self.server.__aexit__(None, None, None)
@@ -121,9 +121,9 @@ SETUP = [
         "metadata": {"name": "defaults", "namespace": "limited"},
         "spec": {"limits": [{"type": "Container", "defaultRequest": {"cpu": "123m"}}]},
     },
-    build_proxies_policy(),
+    build_proxy_namespace_policy(),
     build_policy_binding(PROXIES_POLICY),
-    build_changes_policy(KEYS),
+    build_unsupported_changes_policy(KEYS),
     build_policy_binding(CHANGES_POLICY),
 ]
 

@@ -169,7 +169,7 @@ CHANGES = [FORGED, dict.fromkeys(FORGED), {KEYS.placement: None, **FORGED}]
 
 
 @pytest.mark.parametrize("phase", PHASES)
-async def test_the_webhook_restores_the_creator_and_the_placement_in_every_phase(source, phase):
+async def test_the_webhook_reverts_changes_to_the_creator_and_placement_annotations(source, phase):
     place = await source.create_in_phase(phase)
     before = trusted_annotations(await source.user.get(place))
     assert before[KEYS.creator] == USER
@@ -336,7 +336,7 @@ async def test_only_the_users_own_gate_can_be_removed_while_the_webhook_is_down(
     assert gates(await source.user.get(place)) == [GATE]
 
 
-async def test_a_user_cannot_open_the_gate_by_imitating_the_agent(source):
+async def test_a_user_cannot_remove_the_mcs_scheduling_gate_by_imitating_the_agent(source):
     place = await source.create_in_phase("gated")
     tolerations = [*(await source.user.get(place))["spec"]["tolerations"], *PROXY_TOLERATIONS]
     spec = {"tolerations": tolerations, "nodeSelector": {VIRTUAL_NODE_TAINT: "mcs"}}

@@ -159,7 +159,7 @@ async def test_a_pod_that_no_local_node_accepts_moves_to_another_cluster(federat
     assert delegate["spec"]["affinity"] == affinity
 
 
-async def test_node_affinity_and_namespaces_choose_clusters_by_their_names(federation):
+async def test_node_affinity_and_namespace_annotations_select_clusters_by_name(federation):
     home, there = federation.planes["c1"], federation.planes["c2"]
     await home.kubectl("annotate", "namespace", "default", f"{DOMAIN}/prefer=c1")
 

@@ -58,7 +58,7 @@ async def _emptied(federation, name):
     for plane in federation.planes.values():
         await plane.kubectl("delete", "namespace", name, "--wait=false")
     async with replayed_log(federation) as log:
-        await log.read_to("all room is free", lambda state: not state.inventory.charges)
+        await log.read_to("all room is free", lambda state: not state.inventory.allocations)
 
 
 async def reasons(log, namespace, name, expected):

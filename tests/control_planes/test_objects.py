@@ -147,12 +147,14 @@ async def test_a_proxys_status_needs_no_second_patch_in_any_phase(plane, reachab
         await bind(plane, name)
         proxy = await cluster.get(PODS, name, namespace="default")
         running = await observed(cluster, name)
-        patch = proxy_status.build_mirror_patch(proxy, running, KEYS, at=AT, reachable=reachable)
+        patch = proxy_status.build_proxy_status_patch(
+            proxy, running, KEYS, at=AT, reachable=reachable
+        )
         proxy = await write(cluster, name, patch)
 
         assert proxy.status.phase == "Running"
         assert (proxy.status.pod_ip is not None) is reachable
-        again = proxy_status.build_mirror_patch(
+        again = proxy_status.build_proxy_status_patch(
             proxy, running, KEYS, at="later", reachable=reachable
         )
         assert again is None, again
@@ -183,13 +185,15 @@ async def test_a_proxys_status_needs_no_second_patch_in_any_phase(plane, reachab
         assert b'"exitCode":3' in bytes(proxy.status.container_statuses)
         assert not proxy.metadata.finalizers
         assert proxy_status.build_release_patch(proxy, KEYS, at="later", delegate=last) is None
-        assert proxy_status.build_mirror_patch(proxy, last, KEYS, at="later") is None
+        assert proxy_status.build_proxy_status_patch(proxy, last, KEYS, at="later") is None
 
 
 async def test_a_patch_for_a_replaced_pod_is_rejected(plane):
     async with connected(plane) as cluster:
         proxy = await bound_proxy(plane, cluster, "replaced")
-        patch = proxy_status.build_finish_patch(proxy, Phase.FAILED, reason="R", message="m", at=AT)
+        patch = proxy_status.build_terminal_phase_patch(
+            proxy, Phase.FAILED, reason="R", message="m", at=AT
+        )
         other = {**patch, "metadata": {"uid": "another"}}
 
         with pytest.raises(Exception, match="uid"):

@@ -146,10 +146,10 @@ async def test_virtual_nodes_and_proxies_do_not_count_as_capacity(federation, na
         )
 
         assert not [name for name in nodes(log.state, "c1") if name.startswith("mcs-")]
-        uses = [charge for charge in log.state.inventory.charges if charge.endswith(seen.uid)]
+        uses = [charge for charge in log.state.inventory.allocations if charge.endswith(seen.uid)]
         assert uses == []
         placement = log.state.ledger.get_latest(seen.uid)
-        charge = log.state.inventory.charges[placement.id]
+        charge = log.state.inventory.allocations[placement.id]
         assert (charge.cluster, charge.requests) == ("c2", {"cpu": 700})
         delegate = await federation.planes["c2"].api.get(path(namespace, placement.delegate))
         assert charge.node == delegate["spec"]["nodeName"]

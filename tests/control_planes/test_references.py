@@ -64,7 +64,7 @@ async def runs(federation, namespace, target, name="p"):
     assert proxy["spec"]["nodeName"] == f"mcs-{target}"
 
 
-async def test_a_stateful_set_uses_its_own_claim_although_another_cluster_has_one_of_the_same_name(
+async def test_a_stateful_set_uses_its_own_pvc_although_another_cluster_has_one_of_that_name(
     federation, namespace
 ):
     source, target = federation.planes["c1"], federation.planes["c2"]

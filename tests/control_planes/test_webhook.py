@@ -214,7 +214,7 @@ async def inject(body):
 
 
 async def test_reinvocation_keeps_what_another_webhook_added(plane, webhook):
-    data = CertificateAuthority(["127.0.0.1"]).renewed({}, SystemClock().now())
+    data = CertificateAuthority(["127.0.0.1"]).renew_if_due({}, SystemClock().now())
 
     async def is_registered(path):
         return path == PODS_PATH
@@ -259,14 +259,14 @@ async def test_a_deleted_or_changed_webhook_configuration_is_repaired(plane, web
     path = f"/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations/{WEBHOOK}"
     await plane.api.delete(path)
 
-    webhook.call(webhook.webhook.step())
+    webhook.call(webhook.webhook.reconcile())
 
     await plane.api.merge(path, {"metadata": {"labels": {"mine": "x"}}})
     before = await plane.api.get(path)
-    webhook.call(webhook.webhook.step())
+    webhook.call(webhook.webhook.reconcile())
     assert await plane.api.get(path) == before
     await plane.api.merge(path, {"webhooks": []})
-    webhook.call(webhook.webhook.step())
+    webhook.call(webhook.webhook.reconcile())
     assert without_words(await plane.api.get(path)) == without_words(before)
     await wait_admitted(plane, is_proxy)
     assert webhook.call(webhook.cluster.get(WEBHOOKS, WEBHOOK)).metadata.name == WEBHOOK

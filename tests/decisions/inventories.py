@@ -70,9 +70,9 @@ class RandomInventory:
             case 5:
                 self.serial += 1
                 self.placed.append(f"u{self.serial}")
-                inventory.charge(self.placed[-1], cluster, where, {"cpu": 200}, booking=True)
+                inventory.allocate(self.placed[-1], cluster, where, {"cpu": 200}, booking=True)
             case 6 if self.placed:
-                inventory.discharge(self.placed.pop())
+                inventory.free_allocation(self.placed.pop())
             case 7 if chance.random() < 0.2:
                 each = [(f"p{chance.randrange(99)}", where, 10) for _ in range(3)]
                 inventory.observe_pods(cluster, pods(*each), 1)

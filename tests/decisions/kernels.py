@@ -36,4 +36,4 @@ def compiled():
         compiler = shlex.split(os.environ.get("CC", "cc"))
         command = [*compiler, "-Wall", "-Werror", "-O1", "-shared", "-fPIC", source, "-o", path]
         subprocess.run(command, check=True)
-        return kernel.load(str(path))
+        return kernel.load_c_library(str(path))

@@ -193,7 +193,7 @@ class ReferencePlacement:
     def list_pods(self, cluster):
         """Return the priority, id, requests and node of each pod in a cluster."""
         state = self.state
-        for key, charge in state.inventory.charges.items():
+        for key, charge in state.inventory.allocations.items():
             if charge.cluster != cluster:
                 continue
             placement = state.ledger.placements.get(key)

@@ -362,7 +362,7 @@ def test_time_limits_do_not_count_outages_of_the_log_i8():
     assert world.cycle() == ()
 
 
-def test_a_removed_cluster_releases_what_was_placed_there_and_withdraws_what_it_placed():
+def test_removing_a_cluster_releases_pods_sent_to_it_and_withdraws_pods_sent_from_it():
     world = two_clusters()
     running(world, "u1")
     world.proxies("c2", proxy("u2", pinned_to="c1"))

@@ -16,7 +16,7 @@ from mcs.decisions.delegate_reconciler import (
 from mcs.events.observations import DelegateGone, DelegateObserved, DelegateRejected, End, Phase
 from mcs.kubernetes.kinds import Metadata, Pod, PodSpec, PodStatus
 from mcs.projections.ledger import Ledger
-from mcs.projections.placement import Intent, Placement, PlacementStage
+from mcs.projections.placement import Placement, PlacementIntent, PlacementStage
 from tests.decisions.placements import ID, gone, observed, placed, released, withdrawn
 
 UNSEEN = DelegateView()
@@ -187,7 +187,7 @@ def test_a_delegate_is_created_at_most_once_and_only_when_asked_for(history, sig
 
     if isinstance(step, CreateDelegatePod):
         assert sight == DelegateView()
-        assert record.intent is Intent.WANTED
+        assert record.intent is PlacementIntent.WANTED
         assert record.stage is PlacementStage.DECIDED
         assert record.decided > 0
         assert record.decided >= removed
@@ -200,9 +200,9 @@ def test_a_delegate_is_deleted_only_by_a_decision_that_names_it(history, sight, 
     step = reconcile(record, sight, removed=removed)
 
     if isinstance(step, DeleteDelegatePod):
-        assert record.intent is not Intent.WANTED
+        assert record.intent is not PlacementIntent.WANTED
         assert step.uid == sight.pod.metadata.uid
-        if record.intent is Intent.WITHDRAWN_IF_UNSTARTED and not record.stage.over:
+        if record.intent is PlacementIntent.WITHDRAWN_IF_UNSTARTED and not record.stage.is_final:
             assert sight.pod.status.phase == "Pending"
             assert not record.started
             assert step.resource_version == sight.pod.metadata.resource_version

@@ -55,7 +55,9 @@ def agree(state):
 
 
 @pytest.mark.parametrize(("seed", "kernel"), seeds_with_kernels(range(30)))
-def test_placement_equals_the_reference_in_random_histories(seed, kernel, monkeypatch):
+def test_placement_matches_the_reference_implementation_in_random_histories(
+    seed, kernel, monkeypatch
+):
     use(monkeypatch, kernel)
     RandomWorld(seed, lambda state, _: agree(state)).run(60)
 
@@ -178,7 +180,9 @@ class Market:
 
 
 @pytest.mark.parametrize(("seed", "kernel"), seeds_with_kernels(range(40)))
-def test_placement_equals_the_reference_under_every_policy(seed, kernel, monkeypatch):
+def test_placement_matches_the_reference_implementation_under_every_policy(
+    seed, kernel, monkeypatch
+):
     use(monkeypatch, kernel)
     market = Market(seed)
     for _ in range(12):

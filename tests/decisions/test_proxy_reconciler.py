@@ -6,14 +6,14 @@ from hypothesis import strategies as st
 
 from mcs.decisions.proxy_reconciler import (
     BindProxy,
-    CollectResults,
+    CollectWorkflowResults,
     DeleteProxy,
     ExplainWaiting,
     FinishProxy,
     ProxyView,
     ReleaseProxy,
-    ResultsState,
     ShowDelegateStatus,
+    WorkflowResultsState,
     reconcile_proxy,
 )
 from mcs.events.decisions import Insufficient
@@ -21,7 +21,7 @@ from mcs.events.observations import DelegateObserved, End, Phase
 from mcs.kubernetes.kinds import Gate, Metadata, Pod, PodSpec, PodStatus
 from mcs.names import Keys
 from mcs.projections.ledger import Ledger
-from mcs.projections.placement import Intent, PlacementStage
+from mcs.projections.placement import PlacementIntent, PlacementStage
 from tests.decisions.placements import (
     UID,
     deferred,
@@ -203,16 +203,18 @@ def test_a_proxy_shows_the_final_status_of_a_delegate_that_was_deleted_after_it_
     [(SUCCEEDED,), (observed(phase=Phase.FAILED, node="n1"),), (RUNNING, gone(End.SUCCEEDED))],
 )
 def test_a_proxy_does_not_end_before_its_results_reach_the_source(ended):
-    due = ResultsState(due=True)
+    due = WorkflowResultsState(due=True)
 
-    assert steps(proxy(NODE, "Running"), placed(), *ended, results=due) == (CollectResults(),)
+    assert steps(proxy(NODE, "Running"), placed(), *ended, results=due) == (
+        CollectWorkflowResults(),
+    )
     assert steps(proxy(NODE, "Running"), placed(), RUNNING, results=due) == (
         ShowDelegateStatus(RUNNING, urgent=True),
     )
 
 
 def test_a_proxy_fails_if_its_delegate_succeeded_but_the_workflow_results_are_lost():
-    lost = ResultsState(lost="the cluster is lost")
+    lost = WorkflowResultsState(lost="the cluster is lost")
     failed = observed(phase=Phase.FAILED, node="n1")
 
     (step,) = steps(proxy(NODE, "Running"), placed(), SUCCEEDED, results=lost)
@@ -225,7 +227,7 @@ def test_a_proxy_fails_if_its_delegate_succeeded_but_the_workflow_results_are_lo
 
 
 def test_a_proxy_released_before_its_workflow_results_arrive_is_not_marked_succeeded():
-    due = ResultsState(due=True)
+    due = WorkflowResultsState(due=True)
 
     (step,) = steps(proxy(NODE, "Running"), placed(), SUCCEEDED, released=released(), results=due)
     assert (step.delegate, step.end) == (None, End.UNKNOWN)
@@ -309,7 +311,7 @@ views = {
     "lost": st.sampled_from([frozenset(), frozenset({"c2"})]),
     "released": st.sampled_from([None, released()]),
     "deferred": st.sampled_from([None, deferred()]),
-    "results": st.sampled_from([ResultsState(), ResultsState(due=True)]),
+    "results": st.sampled_from([WorkflowResultsState(), WorkflowResultsState(due=True)]),
 }
 
 
@@ -324,7 +326,7 @@ def test_a_proxy_is_bound_only_if_its_delegate_has_started_or_its_target_is_lost
         assert not pod.spec.node_name
         assert not pod.spec.scheduling_gates
         assert not pod.metadata.deletion_timestamp
-        assert record.intent < Intent.WITHDRAWN
+        assert record.intent < PlacementIntent.WITHDRAWN
         assert record.started or "c2" in view["lost"]
 
 

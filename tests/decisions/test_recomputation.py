@@ -4,9 +4,9 @@ import msgspec
 import pytest
 
 from mcs.decisions.recomputation import (
-    Reproducibility,
-    find_claim_problem,
-    get_reproducibility,
+    CycleReproducibility,
+    find_leadership_claim_error,
+    get_cycle_reproducibility,
     recompute_cycle,
 )
 from mcs.events.decisions import Policy, PolicyActivated, SchedulerClaimed, SchedulerHeartbeat
@@ -51,7 +51,7 @@ def test_a_cycle_is_recomputed_byte_for_byte(score, target):
     _, subject, data, frame = made.decisions[-1]
 
     assert frame.events[0].target == target
-    assert get_reproducibility(before, frame) is Reproducibility.DECIDED
+    assert get_cycle_reproducibility(before, frame) is CycleReproducibility.DECIDED
     assert recompute_cycle(before, frame).messages == ((subject, data),)
 
 
@@ -61,10 +61,10 @@ def test_cycles_of_a_scheduler_that_replaced_a_newer_one_are_not_recomputed():
     _, _, _, frame = made.decisions[-1]
     older = PolicyActivated(rules=RULES, schema=2, version="t", policy=Policy())
     fold_decision(made.state, older, made.state.decided.sequence)
-    assert get_reproducibility(made.state, frame) is Reproducibility.FOREIGN_RULES
+    assert get_cycle_reproducibility(made.state, frame) is CycleReproducibility.FOREIGN_RULES
 
     fold_decision(made.state, activated(), made.state.decided.sequence)
-    assert get_reproducibility(made.state, frame) is Reproducibility.DECIDED
+    assert get_cycle_reproducibility(made.state, frame) is CycleReproducibility.DECIDED
 
 
 def test_a_cycle_without_decisions_is_recomputed_as_a_heartbeat():
@@ -80,7 +80,7 @@ def test_a_cycle_without_decisions_is_recomputed_as_a_heartbeat():
 def test_a_leadership_claim_is_copied_and_the_rest_of_its_frame_is_recomputed():
     _, subject, data, frame = World().decisions[0]
 
-    assert get_reproducibility(State(), frame) is Reproducibility.CLAIMED
+    assert get_cycle_reproducibility(State(), frame) is CycleReproducibility.CLAIMED
     assert recompute_cycle(State(), frame).messages == ((subject, data),)
 
 
@@ -88,29 +88,29 @@ def test_a_leadership_claim_is_copied_and_the_rest_of_its_frame_is_recomputed():
 def test_decisions_by_newer_rules_cannot_be_recomputed(newer):
     state = world().state
     frame = claim(activated(**newer))
-    assert get_reproducibility(state, frame) is Reproducibility.FOREIGN_RULES
+    assert get_cycle_reproducibility(state, frame) is CycleReproducibility.FOREIGN_RULES
 
     state.rules, state.schema = newer.get("rules", RULES), newer.get("schema", SCHEMA)
     mark = msgspec.structs.replace(frame, events=(SchedulerHeartbeat(),))
-    assert get_reproducibility(state, mark) is Reproducibility.FOREIGN_RULES
+    assert get_cycle_reproducibility(state, mark) is CycleReproducibility.FOREIGN_RULES
 
 
 def test_decisions_made_under_an_unknown_policy_cannot_be_recomputed():
     state, greenest = world().state, Policy(score="greenest")
     frame = claim(activated(policy=greenest))
-    assert get_reproducibility(state, frame) is Reproducibility.FOREIGN_RULES
+    assert get_cycle_reproducibility(state, frame) is CycleReproducibility.FOREIGN_RULES
 
     state.policy = greenest
     mark = msgspec.structs.replace(frame, events=(SchedulerHeartbeat(),))
-    assert get_reproducibility(state, mark) is Reproducibility.FOREIGN_RULES
-    assert get_reproducibility(state, claim(activated())) is Reproducibility.CLAIMED
+    assert get_cycle_reproducibility(state, mark) is CycleReproducibility.FOREIGN_RULES
+    assert get_cycle_reproducibility(state, claim(activated())) is CycleReproducibility.CLAIMED
 
 
 def test_a_leadership_claim_that_reactivates_the_current_rules_is_recomputed():
     state = world().state
     state.rules = RULES + 1
 
-    assert get_reproducibility(state, claim(activated())) is Reproducibility.CLAIMED
+    assert get_cycle_reproducibility(state, claim(activated())) is CycleReproducibility.CLAIMED
 
 
 @pytest.mark.parametrize(
@@ -133,8 +133,10 @@ def test_a_leadership_claim_that_reactivates_the_current_rules_is_recomputed():
     ],
 )
 def test_invalid_leadership_claims_are_reported(frame, problem):
-    assert find_claim_problem(world().state, frame) == problem
+    assert find_leadership_claim_error(world().state, frame) == problem
 
 
 def test_the_first_leadership_claim_must_activate_a_policy():
-    assert find_claim_problem(State(), claim(term=1)) == "the first claim activates no policy"
+    assert (
+        find_leadership_claim_error(State(), claim(term=1)) == "the first claim activates no policy"
+    )

@@ -13,7 +13,7 @@ from mcs.events.decisions import (
     PolicyActivated,
 )
 from mcs.events.observations import DelegateGone, End, NodePoolGone, NodePoolObserved, Phase
-from mcs.projections.backoff import PoolKey
+from mcs.projections.backoff import NodePoolBackoffKey
 from mcs.projections.decision_folds import fold_decision
 from mcs.projections.serialization import dump, restore
 from mcs.projections.state import RULES
@@ -158,11 +158,11 @@ def test_binding_a_delegate_to_its_new_node_does_not_update_other_prospective_no
     world = federation(c2=[pool(limit=100)])
     placed(world, gpus("u1"), gpus("u2"))
     usage = world.state.inventory.usage["c2"]
-    before = usage.position
+    before = usage.change_count
     world.delegates("c2", "c1", delegate("u1.1", node="real", requests={"cpu": 1000, GPU: 1}))
     world.delegates("c2", "c1", delegate("u2.1", node="real", requests={"cpu": 1000, GPU: 1}))
 
-    assert usage.position - before < 10
+    assert usage.change_count - before < 10
 
 
 def test_a_delegate_is_not_moved_while_its_new_node_boots():
@@ -210,7 +210,7 @@ def test_a_pool_that_refuses_a_node_backs_off_for_longer_each_time():
 
     world.tick(50)
     assert places(world.cycle()) == {"u2": ("c2", "+a100/1")}
-    world.state.back_off(PoolKey("c2", "a100"), "again")
+    world.state.back_off(NodePoolBackoffKey("c2", "a100"), "again")
     assert world.state.rests.known["c2/+a100/"].wait_ms == 80_000
 
 

@@ -1,8 +1,8 @@
 """Defects in how agents create, bind, update, delete and release pods."""
 
-from mcs.agent.copies.copy_collector import CopyCollector
+from mcs.agent.copies.copy_collector import CopyGarbageCollector
 from mcs.agent.executor.creations import DelegateCreator
-from mcs.agent.feedback.proxy_views import ProxyViews
+from mcs.agent.feedback.proxy_views import ProxyStateTracker
 from mcs.agent.virtual_nodes.controller import VirtualNodeController
 from mcs.decisions import delegate_reconciler, proxy_reconciler
 from mcs.kubernetes.observations import observe_proxy
@@ -42,7 +42,7 @@ OF_CLUSTERS = (
         ("I7",),
         (
             Edit(
-                proxy_status.build_mirror_patch,
+                proxy_status.build_proxy_status_patch,
                 "build_status_patch(proxy, annotations=annotations, changes=changes)",
                 "build_status_patch(\n        proxy, annotations=annotations, changes=changes, "
                 "let_go=keys.finalizer\n    )",
@@ -82,7 +82,7 @@ OF_CLUSTERS = (
         ("I2",),
         (
             Edit(
-                ProxyViews.build_view,
+                ProxyStateTracker.build_view,
                 "latest = self._ledger.get_latest(uid)",
                 "latest = next(iter(self._ledger.list_attempts(uid)), None)",
             ),
@@ -134,8 +134,8 @@ OF_CLUSTERS = (
         "copies in use are deleted",
         ("I7",),
         (
-            Edit(CopyCollector.run, "if not self._table.is_used(key)", "if True"),
-            Edit(CopyCollector.delete_unused, "if self._table.is_used(key):", "if False:"),
+            Edit(CopyGarbageCollector.run, "if not self._table.is_used(key)", "if True"),
+            Edit(CopyGarbageCollector.delete_unused, "if self._table.is_used(key):", "if False:"),
         ),
     ),
     Defect(

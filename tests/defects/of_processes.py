@@ -179,7 +179,7 @@ OF_PROCESSES = (
         ("I2",),
         (
             Edit(
-                DelegateReporter.complete,
+                DelegateReporter.finish_resync,
                 "for placement in list(self._placements.ledger.placements.values()):",
                 "for placement in ():",
             ),

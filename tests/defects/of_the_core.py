@@ -13,7 +13,7 @@ from mcs.decisions.capacity import node_columns
 from mcs.decisions.capacity.scores import ClusterScores
 from mcs.events import codec
 from mcs.projections import decision_folds, observation_folds
-from mcs.projections.backlog import Backlog
+from mcs.projections.backlog import ProxyTable
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.inventory import Inventory
 from mcs.projections.membership import Membership
@@ -58,7 +58,7 @@ OF_THE_CORE = (
     Defect(
         "capacity is released twice",
         ("I3", "I5", "crash"),
-        (Edit(Inventory.discharge, "self.placed.pop(key, None)", "self.placed.get(key)"),),
+        (Edit(Inventory.free_allocation, "self.placed.pop(key, None)", "self.placed.get(key)"),),
     ),
     Defect(
         "a node accepts any number of pods",
@@ -184,7 +184,7 @@ OF_THE_CORE = (
         ("I3",),
         (
             Edit(
-                Backlog.digest,
+                ProxyTable.digest,
                 "self._digest.compute(self.proxies.get)",
                 "self._digest.compute(\n"
                 "        lambda uid: (proxy := self.proxies.get(uid))\n"
@@ -198,7 +198,7 @@ OF_THE_CORE = (
         ("I3",),
         (
             Edit(
-                Backlog.refresh,
+                ProxyTable.refresh,
                 "self._digest.mark_changed(uid)",
                 "uid in self.queue._queued or self._digest.mark_changed(uid)",
             ),
@@ -236,7 +236,7 @@ OF_THE_CORE = (
         ("I2",),
         (
             Edit(
-                EquivalenceClass.list_outdated,
+                EquivalenceClass.list_pods_with_stale_reasons,
                 "if each.reasons != reasons]",
                 "if not each.reasons]",
             ),
@@ -269,7 +269,7 @@ OF_THE_CORE = (
         ("I2", "I3"),
         (
             Edit(
-                SchedulingQueue.advance,
+                SchedulingQueue.advance_time,
                 "while self._backoffs and",
                 "while False and",
             ),

@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.demo.folder import create_run_folder, find_newest_run, list_runs, serve_run
+from mcs.demo.folder import create_run_folder, find_newest_demo_run, list_demo_runs, serve_demo_log
 from mcs.errors import BadSettings
 
 
@@ -13,7 +13,7 @@ def test_demo_run_folders_are_numbered(tmp_path):
     )
 
     assert [first.name, second.name] == ["run-1", "run-2"]
-    assert list_runs(tmp_path) == [first, second]
+    assert list_demo_runs(tmp_path) == [first, second]
 
 
 def test_the_fresh_option_deletes_earlier_demo_runs_but_keeps_other_files(tmp_path):
@@ -23,7 +23,7 @@ def test_the_fresh_option_deletes_earlier_demo_runs_but_keeps_other_files(tmp_pa
 
     run = create_run_folder(tmp_path, fresh=True)
 
-    assert list_runs(tmp_path) == [run]
+    assert list_demo_runs(tmp_path) == [run]
     assert run.name == "run-1"
     assert (tmp_path / "notes.txt").read_text() == "mine"
 
@@ -77,10 +77,10 @@ def test_demo_run_folders_from_old_versions_without_a_marker_file_are_recognized
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text("")
 
-    assert find_newest_run(tmp_path).name == "run-3"
-    assert find_newest_run(tmp_path / "run-1").name == "run-1"
+    assert find_newest_demo_run(tmp_path).name == "run-3"
+    assert find_newest_demo_run(tmp_path / "run-1").name == "run-1"
     assert create_run_folder(tmp_path, fresh=True).name == "run-1"
-    assert len(list_runs(tmp_path)) == 1
+    assert len(list_demo_runs(tmp_path)) == 1
 
 
 def test_a_demo_run_from_a_newer_mcs_is_rejected_with_the_required_version(tmp_path):
@@ -89,7 +89,7 @@ def test_a_demo_run_from_a_newer_mcs_is_rejected_with_the_required_version(tmp_p
     (run / "demo.json").write_text('{"format":"mcs-demo","version":2,"mcs":"9.9","shape":[1]}')
 
     for open_it in (
-        lambda: find_newest_run(tmp_path),
+        lambda: find_newest_demo_run(tmp_path),
         lambda: create_run_folder(tmp_path, fresh=True),
     ):
         with pytest.raises(BadSettings, match=r"newer mcs: format 2; use mcs 9\.9 or later"):
@@ -101,13 +101,13 @@ def test_demo_runs_are_sorted_numerically_so_that_run_10_follows_run_9(tmp_path)
     for _ in range(10):
         (create_run_folder(tmp_path, fresh=False) / "nats").mkdir()
 
-    assert find_newest_run(tmp_path).name == "run-10"
-    assert find_newest_run(tmp_path / "run-3").name == "run-3"
+    assert find_newest_demo_run(tmp_path).name == "run-10"
+    assert find_newest_demo_run(tmp_path / "run-3").name == "run-3"
 
 
 def test_a_folder_without_a_demo_is_refused_with_a_remedy(tmp_path):
     with pytest.raises(BadSettings, match="run `mcs demo --dir"):
-        find_newest_run(tmp_path)
+        find_newest_demo_run(tmp_path)
 
 
 def test_the_error_for_an_unusable_folder_includes_its_path(tmp_path):
@@ -123,7 +123,7 @@ async def test_the_error_for_a_read_only_folder_includes_its_path(tmp_path):
     (run / "url").mkdir()
 
     with pytest.raises(BadSettings, match="--dir"):
-        async with serve_run(run):
+        async with serve_demo_log(run):
             pytest.fail("served")
 
 
@@ -131,7 +131,7 @@ async def test_the_error_for_a_read_only_folder_includes_its_path(tmp_path):
 async def test_a_second_reader_of_a_demo_log_reuses_the_running_nats_server(tmp_path):
     run = create_run_folder(tmp_path, fresh=False)
 
-    async with serve_run(run) as first, serve_run(run) as second:
+    async with serve_demo_log(run) as first, serve_demo_log(run) as second:
         assert first == second
         with pytest.raises(BadSettings, match="a demo is running"):
             create_run_folder(tmp_path, fresh=True)

@@ -12,7 +12,7 @@ from mcs import cli
 from mcs.app.log_source import LogSource, open_log
 from mcs.demo import federation as demo_federation
 from mcs.demo import folder as demo_folder
-from mcs.demo.folder import find_newest_run, get_run_credentials, list_runs
+from mcs.demo.folder import find_newest_demo_run, get_demo_credentials_folder, list_demo_runs
 from mcs.demo.run import DemoSettings, play_demo
 from mcs.demo.scenarios import STEP_S
 from mcs.errors import Unavailable
@@ -120,7 +120,7 @@ async def test_the_demos_log_can_be_read_and_folded(played):
     assert len(placed) == 23  # Each step was placed exactly once.
     assert state.skipped == {}
     assert {member.left for member in state.membership.members.values()} == {True}
-    assert find_newest_run(folder) == list_runs(folder)[-1]
+    assert find_newest_demo_run(folder) == list_demo_runs(folder)[-1]
 
 
 def test_the_demos_log_passes_verification(played, capsys):
@@ -149,7 +149,7 @@ def test_simulating_the_demos_log_reproduces_the_actual_outcome(played, capsys):
 
 
 def test_the_demo_causes_no_nats_permission_violations(played):
-    log = get_run_credentials(find_newest_run(played[2])).server / SERVER_LOG
+    log = get_demo_credentials_folder(find_newest_demo_run(played[2])).server / SERVER_LOG
 
     assert "Violation" not in log.read_text()
 

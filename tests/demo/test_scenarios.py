@@ -5,11 +5,11 @@ import math
 import pytest
 
 from mcs.demo.scenarios import (
+    DemoClusterCapacity,
     DemoScenario,
-    StepCapacity,
     build_scenarios,
+    compute_demo_cluster_capacity,
     compute_shortest_duration_s,
-    compute_step_capacity,
 )
 from mcs.names import Keys
 from mcs.testing.workflows import Step
@@ -17,7 +17,7 @@ from tests.log_builder import World, node, pod
 
 
 def room(**slots):
-    return {name: StepCapacity(free_milli=0, slots=count) for name, count in slots.items()}
+    return {name: DemoClusterCapacity(free_milli=0, slots=count) for name, count in slots.items()}
 
 
 @pytest.mark.parametrize(
@@ -44,6 +44,6 @@ def test_capacity_counts_the_steps_that_fit_on_each_node():
     world = World()
     world.join("c1", node("n1", cpu=940), node("n2", cpu=940), pod("p", "n1", 550))
 
-    assert compute_step_capacity(world.state.inventory, "c1") == StepCapacity(
+    assert compute_demo_cluster_capacity(world.state.inventory, "c1") == DemoClusterCapacity(
         free_milli=1330, slots=1 + 4
     )

@@ -7,8 +7,8 @@ from rich.console import Console
 
 from mcs.adapters.process.clock import SystemClock
 from mcs.demo.clusters import DemoCluster
-from mcs.demo.observer import DemoObserver, StepRun
-from mcs.demo.scenarios import StepCapacity, build_scenarios
+from mcs.demo.observer import DemoObserver, WorkflowStepProgress
+from mcs.demo.scenarios import DemoClusterCapacity, build_scenarios
 from mcs.demo.screen import LiveScreen, PlainScreen, format_capacity_heading
 from mcs.kubernetes.kinds import PODS
 from mcs.names import Keys
@@ -18,7 +18,7 @@ from mcs.text.log_lines import LogFormatter
 pytestmark = pytest.mark.virtual_time
 
 KEYS = Keys()
-ROOM = {name: StepCapacity(free_milli=980, slots=3) for name in ("cluster1", "cluster2")}
+ROOM = {name: DemoClusterCapacity(free_milli=980, slots=3) for name in ("cluster1", "cluster2")}
 
 
 class Scene:
@@ -28,7 +28,7 @@ class Scene:
         self.clock = SystemClock()
         self.clusters = [DemoCluster(name, self.clock, KEYS) for name in ("cluster1", "cluster2")]
         self.watcher = DemoObserver(self.clusters, self.clock, KEYS)
-        self.watcher.steps["elected", "elected-step-1"] = StepRun(
+        self.watcher.steps["elected", "elected-step-1"] = WorkflowStepProgress(
             run="elected",
             name="elected-step-1",
             created_s=0.0,

@@ -5,13 +5,13 @@ from pathlib import Path
 
 from rich.console import Console
 
-from mcs.demo.observer import StepRun
-from mcs.demo.scenarios import DemoScenario, StepCapacity
+from mcs.demo.observer import WorkflowStepProgress
+from mcs.demo.scenarios import DemoClusterCapacity, DemoScenario
 from mcs.demo.summary import (
     ScenarioResult,
     render_demo_summary,
-    render_next_steps,
     render_step_chart,
+    render_suggested_commands,
 )
 from mcs.testing.workflows import Outcome, Step
 
@@ -19,7 +19,7 @@ from mcs.testing.workflows import Outcome, Step
 def played(phase="Succeeded"):
     steps = (Step(name="a"), Step(name="b"))
     works = tuple(
-        StepRun(
+        WorkflowStepProgress(
             run="r",
             name=f"r-{name}",
             created_s=100.0,
@@ -35,7 +35,7 @@ def played(phase="Succeeded"):
     return ScenarioResult(
         scenario=DemoScenario(run="r", title="two steps", clusters=("cluster1",), steps=steps),
         fastest_s=20.0,
-        capacities={"cluster1": StepCapacity(free_milli=200, slots=1)},
+        capacities={"cluster1": DemoClusterCapacity(free_milli=200, slots=1)},
         outcomes=(
             Outcome(step="a", phase="Succeeded", ended_s=10.0),
             Outcome(step="b", phase=phase, ended_s=20.5),
@@ -72,13 +72,13 @@ def test_numbers_are_not_truncated_on_a_narrow_terminal():
 
 
 def test_the_suggested_commands_use_the_pod_that_waited_longest():
-    text = text_of(render_next_steps([played()], Path("mcs-demo")))
+    text = text_of(render_suggested_commands([played()], Path("mcs-demo")))
 
     assert "mcs why --demo-dir mcs-demo default/r-b" in text
     assert "All steps succeeded." in text
 
 
 def test_the_summary_does_not_report_success_if_a_step_failed():
-    text = text_of(render_next_steps([played(phase="Failed")], Path("mcs-demo")))
+    text = text_of(render_suggested_commands([played(phase="Failed")], Path("mcs-demo")))
 
     assert "All steps succeeded" not in text

@@ -63,7 +63,7 @@ async def test_generated_config_supports_the_streams_and_syncs_every_write(nats)
     conf = nats.server / "nats.conf"
     async with embedded_server(nats.server, config=conf, extra=["-m", str(port)]) as server:
         admin = await log_in(nats, ADMIN, server.url)
-        assert (await apply_streams(admin)).correct
+        assert (await apply_streams(admin)).has_required_config
         await admin.close()
         assert (await asyncio.to_thread(jetstream_config, port))["sync_always"] is True
     assert (nats.path / "data" / "jetstream").is_dir()

@@ -3,7 +3,7 @@
 import yaml
 
 from mcs.deployment.kinds import derive_kind
-from mcs.deployment.manifests import build_agent_objects, render_result_manifests
+from mcs.deployment.manifests import build_agent_objects, render_task_result_manifests
 from mcs.deployment.workloads import DeploymentSettings
 
 SETTINGS = DeploymentSettings(image="r/mcs:1", namespace="mcs-system", nats="", nats_secret="")
@@ -12,7 +12,7 @@ SETTINGS = DeploymentSettings(image="r/mcs:1", namespace="mcs-system", nats="", 
 def test_derived_kinds_have_the_api_paths_of_kubernetes():
     objects = [
         *build_agent_objects(SETTINGS, cluster="c1"),
-        *yaml.safe_load_all(render_result_manifests(["ml"])),
+        *yaml.safe_load_all(render_task_result_manifests(["ml"])),
     ]
 
     assert {derive_kind(each).path("NS") for each in objects} == {

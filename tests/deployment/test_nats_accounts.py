@@ -8,7 +8,7 @@ from mcs.deployment.nats_accounts import (
     REQUESTS_ACCOUNT,
     NatsMember,
     NatsRole,
-    build_accounts,
+    build_nats_accounts,
     build_server_settings,
 )
 from mcs.errors import BadName
@@ -25,7 +25,7 @@ MEMBERS = [
 
 def imported(name, exporter):
     """Return the subjects that an account imports from another account."""
-    found = build_accounts(MEMBERS)[name]["imports"]
+    found = build_nats_accounts(MEMBERS)[name]["imports"]
     services = [each["service"] for each in found]
     return {each["subject"] for each in services if each["account"] == exporter}
 
@@ -33,7 +33,7 @@ def imported(name, exporter):
 def test_each_member_logs_in_to_one_account_by_the_name_in_its_certificate():
     users = {
         each["user"]: name
-        for name, account in build_accounts(MEMBERS).items()
+        for name, account in build_nats_accounts(MEMBERS).items()
         for each in account.get("users", ())
     }
     assert users == {
@@ -54,21 +54,21 @@ def test_all_clusters_have_the_same_permissions_except_for_their_names():
 
 def test_adding_a_cluster_leaves_the_log_account_and_other_clusters_unchanged():
     before, after = (
-        build_accounts(MEMBERS),
-        build_accounts([*MEMBERS, NatsMember(NatsRole.CLUSTER, "c3")]),
+        build_nats_accounts(MEMBERS),
+        build_nats_accounts([*MEMBERS, NatsMember(NatsRole.CLUSTER, "c3")]),
     )
     assert {name for name in after if after[name] != before.get(name)} == {REQUESTS_ACCOUNT, "c3"}
 
 
 def test_the_nats_accounts_do_not_depend_on_the_order_of_members():
-    assert build_accounts(MEMBERS) == build_accounts([*reversed(MEMBERS), MEMBERS[0]])
+    assert build_nats_accounts(MEMBERS) == build_nats_accounts([*reversed(MEMBERS), MEMBERS[0]])
 
 
 @pytest.mark.parametrize("name", ["LOG", "a.b", "*", ""])
 def test_a_member_name_that_is_not_a_dns_label_is_refused(name):
     for role in NatsRole:
         with pytest.raises(BadName):
-            build_accounts([NatsMember(role, name)])
+            build_nats_accounts([NatsMember(role, name)])
 
 
 def test_the_nats_server_settings_are_valid_json_without_passwords():

@@ -2,11 +2,11 @@
 
 import yaml
 
-from mcs.deployment.manifests import render_result_manifests
+from mcs.deployment.manifests import render_task_result_manifests
 
 
 def objects(*namespaces, **options):
-    return list(yaml.safe_load_all(render_result_manifests(namespaces, **options)))
+    return list(yaml.safe_load_all(render_task_result_manifests(namespaces, **options)))
 
 
 def test_service_accounts_in_the_given_namespaces_may_write_only_task_results():

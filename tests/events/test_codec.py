@@ -104,7 +104,7 @@ def test_bytes_without_a_header_are_rejected_as_a_frame(data):
 
 
 @pytest.mark.parametrize("fields", [{"cluster": "c2"}, {"channel": "proxy"}])
-def test_a_frame_must_belong_to_its_subject_i9(fields):
+def test_a_frame_is_rejected_if_its_header_does_not_match_its_subject_i9(fields):
     with pytest.raises(BadFrame, match="do not match its NATS subject"):
         codec.decode_observation(SUBJECT, codec.encode(frame(**fields)))
 
@@ -190,7 +190,7 @@ def test_every_number_in_the_log_is_bounded():
     assert len(seen) > 30
 
 
-def test_a_command_belongs_to_its_verbs_subject_i9():
+def test_an_operator_command_is_decoded_only_on_the_subject_for_its_action_i9():
     data = codec.encode(ObservationFrame(cluster="_operator", channel="remove", events=()))
 
     assert codec.decode_observation("mcs.obs._operator.remove", data)

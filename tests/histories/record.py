@@ -360,7 +360,7 @@ def fold(history, before_cycle=None, state=None):
         frame, _ = codec.decode_decision(stored.subject, stored.data)
         if frame.index == 0 and before_cycle is not None:
             before_cycle(state, stored, frame)
-        state.open(stored.sequence, stored.subject, stored.data)
+        state.verify_next_decision(stored.sequence, stored.subject, stored.data)
         state.decide(stored.sequence, stored.subject, stored.data, frame)
     return state
 

@@ -15,7 +15,7 @@ from mcs.events.frames import digest
 from mcs.log.snapshot_format import decode_snapshot
 from mcs.ports import Stream
 from mcs.projections.state import RULES
-from mcs.query.audit.verify import verify
+from mcs.query.audit.verify import verify_streams
 from tests.histories.record import (
     fold,
     histories,
@@ -97,7 +97,7 @@ def test_folding_a_recorded_log_gives_the_recorded_states(path):
 
 
 @every
-def test_every_cycle_of_the_current_rules_is_recomputed_byte_for_byte_i4(path):
+def test_cycles_recorded_with_the_current_rules_version_are_recomputed_byte_for_byte_i4(path):
     history = log(path)
     frames = {}
     for stream, stored, frame, _ in decoded(path):
@@ -126,7 +126,7 @@ async def test_every_recorded_log_verifies_and_is_recomputed_if_its_rules_versio
     history = log(path)
     streams = ([each for name, each in history if name is stream] for stream in Stream)
 
-    found = await verify(StoredLog(*streams), now_s=0)
+    found = await verify_streams(StoredLog(*streams), now_s=0)
 
     assert found.has_no_differences, found.differences
     rules, cycles = numbers(path)[1], found.counts.cycles

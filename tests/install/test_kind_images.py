@@ -3,9 +3,9 @@
 import pytest
 
 from mcs.errors import NotReady
-from mcs.install.kind_images import load_image
-from mcs.install.plan import InstallOptions, annotate_image_id, build_site_objects
-from mcs.install.sites import Site
+from mcs.install.kind_images import load_image_into_kind
+from mcs.install.plan import InstallOptions, annotate_image_id, build_cluster_manifests
+from mcs.install.sites import InstallationSite
 
 pytestmark = pytest.mark.real_time  # these tests start processes
 
@@ -34,7 +34,7 @@ def loaded(tmp_path, monkeypatch):
 
 async def test_a_local_image_is_loaded_into_a_kind_cluster(loaded):
     steps = Steps()
-    await load_image(Site("one", "kind-c1", None), "mcs:1", steps)
+    await load_image_into_kind(InstallationSite("one", "kind-c1", None), "mcs:1", steps)
 
     assert loaded() == ["load docker-image mcs:1 --name c1"]
     assert steps.lines == ["Loaded mcs:1 into one"]
@@ -48,10 +48,12 @@ async def test_a_rebuilt_image_with_the_same_tag_causes_a_rollout(loaded, tmp_pa
     templates = []
     for id in ("1", "1", "2"):
         (tmp_path / "id").write_text(id)
-        image = await load_image(Site("one", "kind-c1", None), "mcs:1", Steps())
-        site = Site("one", "kind-c1", None)
+        image = await load_image_into_kind(
+            InstallationSite("one", "kind-c1", None), "mcs:1", Steps()
+        )
+        site = InstallationSite("one", "kind-c1", None)
         options = InstallOptions(clusters=["kind-c1"], image="mcs:1")
-        objects = build_site_objects(
+        objects = build_cluster_manifests(
             site, options, url="tls://nats:4222", scheduler=True, known=["one"]
         )
         made = annotate_image_id(objects, image)
@@ -71,12 +73,12 @@ async def test_an_image_that_kind_cannot_load_ends_the_installation(loaded, tmp_
     docker.chmod(0o755)
 
     with pytest.raises(NotReady, match="kind cannot load missing:1 into one"):
-        await load_image(Site("one", "kind-c1", None), "missing:1", Steps())
+        await load_image_into_kind(InstallationSite("one", "kind-c1", None), "missing:1", Steps())
 
 
 async def test_an_image_that_is_missing_from_the_local_docker_is_not_an_error(loaded):
     steps = Steps()
-    await load_image(Site("one", "kind-c1", None), "missing:1", steps)
+    await load_image_into_kind(InstallationSite("one", "kind-c1", None), "missing:1", steps)
 
     assert len(loaded()) == 1
     assert steps.lines == []
@@ -86,6 +88,6 @@ async def test_an_image_that_is_missing_from_the_local_docker_is_not_an_error(lo
     ("context", "image"), [("prod", "mcs:1"), ("kind-c1", "registry.example.com/mcs:1")]
 )
 async def test_nothing_is_loaded_for_non_kind_clusters_or_registry_images(loaded, context, image):
-    await load_image(Site("one", context, None), image, Steps())
+    await load_image_into_kind(InstallationSite("one", context, None), image, Steps())
 
     assert loaded() == []

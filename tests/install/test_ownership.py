@@ -7,14 +7,14 @@ import pytest
 from mcs.adapters.process.clock import SystemClock
 from mcs.deployment.kinds import derive_kind
 from mcs.errors import BadSettings, NotReady
-from mcs.install.nats import find_server, install_server
+from mcs.install.nats import find_nats_cluster, install_nats_server
 from mcs.install.ownership import (
-    check_namespaces,
-    check_owners,
+    check_namespaces_safe_to_delete,
+    check_no_foreign_owners,
     create_namespaces,
-    is_unused_created_namespace,
+    is_empty_namespace_created_by_install,
 )
-from mcs.install.sites import Site
+from mcs.install.sites import InstallationSite
 from mcs.kubernetes.kinds import CONFIG_MAPS, NAMESPACES, SERVICES
 from mcs.testing.api_server.cluster import MemoryCluster
 
@@ -41,7 +41,7 @@ class Cluster(MemoryCluster):
 
 @pytest.fixture
 def site():
-    return Site("c1", "kind-c1", Cluster("c1", SystemClock()))
+    return InstallationSite("c1", "kind-c1", Cluster("c1", SystemClock()))
 
 
 async def namespace(site, name):
@@ -54,9 +54,9 @@ async def test_an_existing_object_that_another_controller_owns_stops_the_install
     for each in (mine, theirs):
         await site.api.create(derive_kind(each), each, namespace="default")
 
-    await check_owners(site, [mine, manifest("ConfigMap", "new", "default")])
+    await check_no_foreign_owners(site, [mine, manifest("ConfigMap", "new", "default")])
     with pytest.raises(NotReady, match="Service default/mcs-agent of Platform prod"):
-        await check_owners(site, [mine, theirs])
+        await check_no_foreign_owners(site, [mine, theirs])
 
 
 async def test_nats_from_the_official_helm_chart_is_not_managed_by_mcs(site):
@@ -65,9 +65,9 @@ async def test_nats_from_the_official_helm_chart_is_not_managed_by_mcs(site):
     made = manifest("Service", "nats", "mcs-nats", labels=helm)
     await site.api.create(SERVICES, made, namespace="mcs-nats")
 
-    assert await find_server([site]) is None
+    assert await find_nats_cluster([site]) is None
     with pytest.raises(BadSettings, match="has NATS in mcs-nats already, from Helm"):
-        await install_server(site, None, ["c1"], None)
+        await install_nats_server(site, None, ["c1"], None)
 
 
 async def test_a_namespace_is_removable_if_mcs_created_it_and_it_is_empty(site):
@@ -76,10 +76,10 @@ async def test_a_namespace_is_removable_if_mcs_created_it_and_it_is_empty(site):
         root = manifest("ConfigMap", "kube-root-ca.crt", name)
         await site.api.create(CONFIG_MAPS, root, namespace=name)
 
-    assert not await is_unused_created_namespace(site, await namespace(site, "default"))
-    assert await is_unused_created_namespace(site, await namespace(site, "ml"))
+    assert not await is_empty_namespace_created_by_install(site, await namespace(site, "default"))
+    assert await is_empty_namespace_created_by_install(site, await namespace(site, "ml"))
     await site.api.create(CONFIG_MAPS, manifest("ConfigMap", "mine", "ml"), namespace="ml")
-    assert not await is_unused_created_namespace(site, await namespace(site, "ml"))
+    assert not await is_empty_namespace_created_by_install(site, await namespace(site, "ml"))
 
 
 async def test_uninstall_does_not_delete_unrelated_workloads_in_the_mcs_namespace(site):
@@ -89,4 +89,4 @@ async def test_uninstall_does_not_delete_unrelated_workloads_in_the_mcs_namespac
         await site.api.create(derive_kind(made), made, namespace="mcs-system")
 
     with pytest.raises(BadSettings, match="has Deployment mcs-system/grafana, which"):
-        await check_namespaces(site, ["mcs-system"])
+        await check_namespaces_safe_to_delete(site, ["mcs-system"])

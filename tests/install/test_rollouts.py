@@ -6,7 +6,7 @@ import pytest
 import mcs
 from mcs.errors import NotReady
 from mcs.install.rollouts import diagnose_pod
-from mcs.install.sites import Site
+from mcs.install.sites import InstallationSite
 from mcs.kubernetes.kinds import Pod
 
 
@@ -23,7 +23,7 @@ def lacking(image):
 
 async def test_a_pull_error_for_the_default_image_suggests_building_it():
     with pytest.raises(NotReady) as raised:
-        await diagnose_pod(Site("one", "kind-c1", None), lacking(mcs.IMAGE))
+        await diagnose_pod(InstallationSite("one", "kind-c1", None), lacking(mcs.IMAGE))
 
     assert f"one cannot get the image {mcs.IMAGE}: not found" in str(raised.value)
     assert f"docker build --tag mcs:{mcs.__version__} ." in str(raised.value)
@@ -31,4 +31,4 @@ async def test_a_pull_error_for_the_default_image_suggests_building_it():
 
 async def test_a_pull_error_for_a_custom_image_suggests_loading_or_replacing_it():
     with pytest.raises(NotReady, match="Load it into the cluster's nodes"):
-        await diagnose_pod(Site("one", "kind-c1", None), lacking("nats:2"))
+        await diagnose_pod(InstallationSite("one", "kind-c1", None), lacking("nats:2"))

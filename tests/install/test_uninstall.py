@@ -1,7 +1,7 @@
 """Tests for the cleanup of pods that keep running after mcs is uninstalled."""
 
 from mcs.adapters.process.clock import SystemClock
-from mcs.install.sites import Site
+from mcs.install.sites import InstallationSite
 from mcs.install.uninstall import remove_pod_finalizers
 from mcs.kubernetes.kinds import PODS
 from mcs.names import Keys
@@ -19,7 +19,7 @@ async def test_uninstall_removes_the_mcs_finalizer_from_all_pods():
         await cluster.create(PODS, pod, namespace="default")
     plain = await cluster.get(PODS, "plain", namespace="default")
 
-    await remove_pod_finalizers(Site("c1", "kind-c1", cluster))
+    await remove_pod_finalizers(InstallationSite("c1", "kind-c1", cluster))
 
     opened = await cluster.get(PODS, "opened", namespace="default")
     assert opened.metadata.finalizers == ("x/y",)

@@ -12,7 +12,7 @@ from mcs.events.observations import (
     ProxyObserved,
     VirtualNodeObserved,
 )
-from mcs.kubernetes.admission.elected_pods import Creator
+from mcs.kubernetes.admission.elected_pods import RequestingUser
 from mcs.kubernetes.kinds import Node, Pod
 from mcs.kubernetes.observations import (
     find_node_pool,
@@ -197,7 +197,7 @@ def test_a_proxy_is_observed_as_its_user_wrote_it():
 def test_a_proxy_is_observed_with_its_authenticated_creator():
     made = {"metadata": {"annotations": ELECTED}, "spec": {"containers": CONTAINERS}}
     for name in ("ann@example.com", "x" * 300):
-        seen = as_read_proxy(admitted(made, creator=Creator(username=name), home="c1"))
+        seen = as_read_proxy(admitted(made, creator=RequestingUser(username=name), home="c1"))
         assert observe_proxy(seen, KEYS).user == name[:256]
 
 

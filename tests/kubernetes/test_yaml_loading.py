@@ -13,8 +13,8 @@ import mcs
 from mcs.adapters.kubernetes.kubeconfig import Kubeconfig
 from mcs.errors import BadManifest, BadSettings
 from mcs.kubernetes import yaml_loading
-from mcs.kubernetes.yaml_loading import load_documents
-from mcs.query.ask import parse_documents
+from mcs.kubernetes.yaml_loading import load_yaml_documents
+from mcs.query.ask import parse_yaml_documents
 
 
 def chain(first, level, count):
@@ -44,7 +44,7 @@ EXCESSIVE = {
 @pytest.mark.parametrize(("text", "limit"), EXCESSIVE.values(), ids=EXCESSIVE)
 def test_a_manifest_beyond_a_limit_is_refused_with_its_line_and_the_limit(text, limit):
     with pytest.raises(BadManifest, match=rf"job.yaml: line \d+: .*{limit}"):
-        parse_documents(text.encode(), "job.yaml")
+        parse_yaml_documents(text.encode(), "job.yaml")
 
 
 @pytest.mark.parametrize(("text", "limit"), EXCESSIVE.values(), ids=EXCESSIVE)
@@ -64,20 +64,20 @@ def test_a_kubeconfig_beyond_a_limit_is_refused(tmp_path, text, limit):
 )
 def test_the_limits_apply_to_all_documents_together(text, limit):
     with pytest.raises(BadManifest, match=limit):
-        parse_documents(text.encode(), "job.yaml")
+        parse_yaml_documents(text.encode(), "job.yaml")
 
 
 def test_the_limit_on_yaml_values_also_applies_without_aliases(monkeypatch):
     monkeypatch.setattr(yaml_loading, "MAX_VALUES", 100)
-    assert load_documents(json.dumps([0] * 99).encode()) == [[0] * 99]
+    assert load_yaml_documents(json.dumps([0] * 99).encode()) == [[0] * 99]
     with pytest.raises(BadManifest, match="more than 100 values"):
-        load_documents(json.dumps([0] * 100).encode())
+        load_yaml_documents(json.dumps([0] * 100).encode())
 
 
 @pytest.mark.parametrize("value", ["!!bool maybe", "!!timestamp soon", "!!int ''", "2026-13-01"])
 def test_an_invalid_value_is_reported_with_its_line(value):
     with pytest.raises(BadManifest, match=r"is not valid YAML: invalid \w+ at line 2"):
-        parse_documents(f"a: 1\nb: {value}".encode(), "job.yaml")
+        parse_yaml_documents(f"a: 1\nb: {value}".encode(), "job.yaml")
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
@@ -90,7 +90,7 @@ containers:
 """
     text = f"{document}---{document}---\n{'[' * 100}{']' * 100}"
 
-    assert load_documents(text.encode(encoding)) == list(yaml.safe_load_all(text))
+    assert load_yaml_documents(text.encode(encoding)) == list(yaml.safe_load_all(text))
 
 
 def test_mcs_ask_refuses_an_alias_bomb_in_a_pod_without_running_out_of_memory(tmp_path):

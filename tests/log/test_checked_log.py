@@ -76,7 +76,7 @@ async def test_a_replaced_stream_is_rejected_with_advice_for_the_operator(stream
         await bench.logs.info(stream)
 
 
-async def test_a_shorter_log_is_rejected():
+async def test_a_log_that_shrank_since_the_last_check_is_rejected():
     bench = Bench()
     for _ in range(3):
         bench.decide(SchedulerHeartbeat())

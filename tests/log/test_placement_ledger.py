@@ -70,7 +70,7 @@ async def test_handlers_are_called_after_each_event_was_folded():
         await eventually(lambda: len(calls) == 2)
 
     assert calls == [(placed(), sequence), (withdrawn(), sequence)]
-    assert followed.last.sequence == sequence + 1
+    assert followed.last_decision_position.sequence == sequence + 1
 
 
 def test_buffered_observations_without_a_decision_expire_and_free_the_buffer(monkeypatch):

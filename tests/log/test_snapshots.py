@@ -62,7 +62,7 @@ def forged(packed, **changes):
 # -- start from a snapshot -------------------------------------------------------------------------
 
 
-async def test_every_snapshot_and_later_messages_give_the_state_of_the_whole_log_i3():
+async def test_any_snapshot_plus_the_later_messages_gives_the_same_state_as_a_full_replay_i3():
     saved = Saved()
     whole = fold_tail(State(), saved.world)
     for packed in saved.packed[1:]:
@@ -254,7 +254,9 @@ async def test_a_snapshot_is_used_if_the_trimmed_log_begins_right_after_it():
     assert (await saved.start()).state.observed == head.observed
 
 
-async def test_a_snapshot_of_older_rules_is_skipped_if_the_log_is_complete_i3(caplog):
+async def test_a_snapshot_computed_by_older_folding_rules_is_skipped_if_the_log_is_untrimmed_i3(
+    caplog,
+):
     """Older rules may have produced a state that a replay with the current rules does not."""
     saved = Saved()
     saved.bucket = {"a": forged(saved.packed[-1], rules=RULES - 1)}

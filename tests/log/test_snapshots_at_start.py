@@ -46,7 +46,7 @@ async def test_a_scheduler_starts_from_a_snapshot_and_the_tail_of_the_log(caplog
         terms.verify()
 
 
-async def test_every_snapshot_is_of_a_cycle_in_the_log_i3():
+async def test_every_snapshot_equals_the_state_at_some_cycle_of_the_log_i3():
     async with Terms(**OFTEN | {"snapshots_kept": 100}) as terms:
         first = terms.start("s1")
         await eventually(lambda: first.active)

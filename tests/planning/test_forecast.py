@@ -5,10 +5,10 @@ import pytest
 from mcs.decisions.reason_text import format_forecast
 from mcs.events.forecasts import Forecast
 from mcs.events.observations import NodeObserved
-from mcs.planning.engine import create_state, decide_until_stable
+from mcs.planning.engine import create_empty_federation, decide_until_stable
 from mcs.planning.estimate.workload_simulation import create_simulation_policy, submit_pods
 from mcs.planning.forecast import MIN_PAST_RUNS, forecast
-from mcs.planning.workload import ClusterDefinition, WorkloadPod, create_shape
+from mcs.planning.workload import ClusterDefinition, WorkloadPod, create_pod_shape
 from mcs.projections.run_history import PastRuns, get_workload_key
 from tests.forecasts import collect_cases, measure_accuracy
 
@@ -19,14 +19,14 @@ RARE_ARRIVALS = [1] * MIN_PAST_RUNS
 
 def pod(name, cpu=1000):
     return WorkloadPod(
-        name=name, source="a", arrival_s=0, duration_s=0, shape=create_shape({"cpu": cpu})
+        name=name, source="a", arrival_s=0, duration_s=0, shape=create_pod_shape({"cpu": cpu})
     )
 
 
 def create_full_state(lengths_s, created_s=RARE_ARRIVALS):
     """Create a state with two running pods, a waiting pod that needs their node, and past runs."""
     nodes = (NodeObserved(name="n", allocatable={"cpu": 2000, "pods": 110}),)
-    state = create_state(
+    state = create_empty_federation(
         [ClusterDefinition(name="a", nodes=nodes)], create_simulation_policy("most-replicas")
     )
     state.now_ns = NOW_S * 10**9

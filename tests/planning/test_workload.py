@@ -1,22 +1,24 @@
 """Tests of workloads and pod shapes."""
 
 from mcs.events.constraints import Constraints
-from mcs.planning.workload import create_random, create_shape
+from mcs.planning.workload import create_pod_shape, create_random
 from tests.planning.workloads import GPU, cluster, node, pod, workload
 
 
 def test_pod_shapes_with_the_same_requests_are_equal():
-    assert create_shape({"memory": 2, "cpu": 1, GPU: 0}) == create_shape({"cpu": 1, "memory": 2})
-    assert create_shape({"cpu": 1}).requests == {"cpu": 1}
+    assert create_pod_shape({"memory": 2, "cpu": 1, GPU: 0}) == create_pod_shape(
+        {"cpu": 1, "memory": 2}
+    )
+    assert create_pod_shape({"cpu": 1}).requests == {"cpu": 1}
 
 
 def test_a_pod_shape_without_a_node_selector_has_no_constraints():
-    assert create_shape({"cpu": 1}).constraints == Constraints()
-    assert create_shape({"cpu": 1}).matches(node())
+    assert create_pod_shape({"cpu": 1}).constraints == Constraints()
+    assert create_pod_shape({"cpu": 1}).matches(node())
 
 
 def test_a_selector_matches_nodes_with_one_of_its_values():
-    selective = create_shape({}, {"gpu": ("T4", "A100")})
+    selective = create_pod_shape({}, {"gpu": ("T4", "A100")})
 
     assert selective.matches(node(labels={"gpu": "A100"}))
     assert not selective.matches(node(labels={"gpu": "G2"}))
@@ -24,7 +26,7 @@ def test_a_selector_matches_nodes_with_one_of_its_values():
 
 
 def test_a_pod_fits_only_if_its_requests_and_a_pod_slot_are_free():
-    shape = create_shape({"cpu": 2, GPU: 1})
+    shape = create_pod_shape({"cpu": 2, GPU: 1})
 
     assert shape.fits({"cpu": 2, GPU: 1, "pods": 1})
     assert not shape.fits({"cpu": 2, "pods": 1})

@@ -7,7 +7,7 @@ from mcs.planning.workload import (
     Node,
     SimulatedWorkload,
     WorkloadPod,
-    create_shape,
+    create_pod_shape,
 )
 from mcs.quantities import CPU, MEMORY, PODS
 
@@ -29,7 +29,7 @@ def pod(name="p1", source="c1", *, at=0, lasts=10, cpu=1000, selector=None, prio
         source=source,
         arrival_s=at,
         duration_s=lasts,
-        shape=create_shape({CPU: cpu, **more}, selector),
+        shape=create_pod_shape({CPU: cpu, **more}, selector),
         priority=priority,
     )
 

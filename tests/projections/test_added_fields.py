@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from mcs.events import Decision, Observation
-from mcs.projections.added_fields import always_hashed, omit_added_defaults
+from mcs.projections.added_fields import always_hashed, omit_new_fields_at_default
 from tests.projections.added_fields import EXPORTS
 
 HASHED_PROJECTIONS = {
@@ -104,7 +104,11 @@ def test_only_added_fields_that_equal_their_default_are_omitted(fields, hashed):
     outer = Outer("a", **fields)
     before = msgspec.json.encode(outer)
 
-    assert msgspec.to_builtins(omit_added_defaults(outer)) == {"name": "a", "count": 0, **hashed}
+    assert msgspec.to_builtins(omit_new_fields_at_default(outer)) == {
+        "name": "a",
+        "count": 0,
+        **hashed,
+    }
     assert msgspec.json.encode(outer) == before
 
 
@@ -113,4 +117,4 @@ def test_an_array_like_struct_cannot_be_hashed():
         count: int = 0
 
     with pytest.raises(TypeError, match="Row is array-like"):
-        omit_added_defaults(Row())
+        omit_new_fields_at_default(Row())

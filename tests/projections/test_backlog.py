@@ -5,9 +5,9 @@ import pytest
 from mcs.events.constraints import Group
 from mcs.events.decisions import PodPlaced
 from mcs.events.observations import DelegateGone, End
-from mcs.projections.backlog import Backlog
+from mcs.projections.backlog import ProxyTable
 from mcs.projections.ledger import Ledger
-from mcs.projections.proxy import Presence, ProxyPhase, ReleaseState
+from mcs.projections.proxy import ProxyPhase, ProxyPresence, ReleaseState
 from tests.log_builder import proxy
 
 MEMBER = proxy("u1", group=Group(name="g", size=1))
@@ -35,7 +35,7 @@ def lose_delegate(backlog):
 
 
 def after(*changes):
-    backlog = Backlog(Ledger())
+    backlog = ProxyTable(Ledger())
     backlog.observe("c1", MEMBER, 5)
     for change in changes:
         change(backlog)
@@ -47,11 +47,11 @@ def observe(backlog):
 
 
 def delete(backlog):
-    backlog.delete("u1", 30)
+    backlog.mark_deleting("u1", 30)
 
 
 def remove(backlog):
-    backlog.remove("u1")
+    backlog.mark_gone("u1")
 
 
 def remove_cluster(backlog):
@@ -59,7 +59,7 @@ def remove_cluster(backlog):
 
 
 def end(backlog):
-    backlog.end("u1")
+    backlog.mark_ended("u1")
 
 
 def release(backlog):
@@ -107,15 +107,15 @@ def test_a_proxy_is_dropped_once_it_is_gone_and_no_placement_is_live(changes):
 
 
 def test_the_creator_of_a_proxy_is_kept_with_it_but_is_not_hashed():
-    backlog, unnamed = Backlog(Ledger()), Backlog(Ledger())
+    backlog, unnamed = ProxyTable(Ledger()), ProxyTable(Ledger())
     backlog.observe("c1", proxy("u1", user="ann"), 5)
     unnamed.observe("c1", proxy("u1"), 5)
     assert backlog.digest() == unnamed.digest()  # as older schedulers compute it
 
-    again = Backlog(Ledger())
+    again = ProxyTable(Ledger())
     again.restore(backlog.dump(), 0)
     assert again.users == {"u1": "ann"}
-    again.remove("u1")
+    again.mark_gone("u1")
     assert again.users == {}
 
 
@@ -123,7 +123,7 @@ def test_a_proxy_is_not_placed_again_when_its_removed_cluster_rejoins():
     backlog = after(place, lose_delegate, remove_cluster, observe)
     known = backlog.proxies["u1"]
 
-    assert (known.phase, known.presence) == (ProxyPhase.WAITING, Presence.RETURNED)
+    assert (known.phase, known.presence) == (ProxyPhase.WAITING, ProxyPresence.RETURNED)
     assert not known.waits
 
 
@@ -140,6 +140,6 @@ def test_the_back_off_of_a_cluster_doubles_up_to_a_maximum():
     assert waits == [10, 20, 40, 50]
     (line,) = backlog.queue.classes
     assert line.blocked == (("c2", "QuotaExceeded", 0),)
-    backlog.queue.advance(50)
+    backlog.queue.advance_time(50)
     (line,) = backlog.queue.classes
     assert line.blocked == ()

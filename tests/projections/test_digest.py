@@ -11,7 +11,7 @@ TABLES = st.dictionaries(st.text(max_size=3), st.integers(0, 5), max_size=6)
 def settled(table, digest=None, touched=None):
     digest = digest or TableDigest()
     for key in touched if touched is not None else table:
-        digest.touch(key)
+        digest.mark_changed(key)
     return digest.compute(table.get)
 
 

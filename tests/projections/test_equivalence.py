@@ -35,7 +35,7 @@ def test_pods_whose_waiting_reasons_changed_or_were_never_recorded_are_listed_as
         latest[uid] = reason
         subject.add(order(uid), reason)
 
-    assert subject.list_outdated(reasons) == sorted(
+    assert subject.list_pods_with_stale_reasons(reasons) == sorted(
         uid for uid, reason in latest.items() if reason != reasons
     )
     assert list(subject.orders) == sorted(order(uid) for uid in latest)
@@ -44,19 +44,19 @@ def test_pods_whose_waiting_reasons_changed_or_were_never_recorded_are_listed_as
 def test_a_pod_whose_waiting_reasons_are_unchanged_is_not_listed_as_stale():
     subject = line()
     subject.add(order("a"), None)
-    assert subject.list_outdated(FIRST) == ["a"]
+    assert subject.list_pods_with_stale_reasons(FIRST) == ["a"]
     subject.remove(order("a"), None)
     subject.add(order("a"), FIRST)
 
-    assert subject.list_outdated(FIRST) == []
-    assert subject.list_outdated(OTHER) == ["a"]
+    assert subject.list_pods_with_stale_reasons(FIRST) == []
+    assert subject.list_pods_with_stale_reasons(OTHER) == ["a"]
 
 
 def test_waiting_reasons_are_equal_regardless_of_the_order_of_clusters():
     subject = line()
     subject.add(order("a"), WaitingReasons(dict(reversed(FIRST.reasons.items()))))
 
-    assert subject.list_outdated(FIRST) == []
+    assert subject.list_pods_with_stale_reasons(FIRST) == []
 
 
 def test_pods_with_equal_waiting_reasons_share_one_object():
@@ -80,4 +80,4 @@ def test_pods_are_ordered_by_priority_and_then_by_age():
 def test_equivalence_keys_of_two_pod_groups_are_equal_once_the_group_name_is_removed():
     kind = EquivalenceKey("c1", "default", "c2", b"shape", blocked=(("c3", "why", 0),))
 
-    assert kind._replace(group="train").without_group == kind
+    assert kind._replace(group="train").key_without_group_name == kind

@@ -101,7 +101,7 @@ def test_a_proxy_is_due_for_eviction_once_after_its_delegate_is_deleted_from_out
     ledger = folded(PLACED, seen(started=True, deleting=True))
     assert ledger.placements["u.1"].evictable
 
-    ledger.evict("u.1")
+    ledger.mark_evicted("u.1")
 
     assert not ledger.placements["u.1"].evictable
 

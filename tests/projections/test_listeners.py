@@ -10,7 +10,7 @@ from mcs.projections.runs import RunTracker
 from mcs.projections.serialization import dump
 from mcs.projections.state import Listener, State
 from mcs.projections.usage import UsageMeter
-from mcs.scheduler.rehearsal import Rehearsal
+from mcs.scheduler.rehearsal import PolicyRehearsal
 from tests.log_builder import World, node, proxy
 from tests.planning.histories import generate_busy_log
 from tests.random_histories import fold_tail
@@ -19,7 +19,7 @@ from tests.random_histories import fold_tail
 KINDS = (
     (UsageMeter, lambda meter, state: meter.get_totals(state.now_ns // 1_000_000)),
     (RunTracker, lambda runs, _: runs.ended),
-    (lambda: Rehearsal("binpack"), lambda rehearsal, _: rehearsal.choices),
+    (lambda: PolicyRehearsal("binpack"), lambda rehearsal, _: rehearsal.choices),
     (
         lambda: WhatIfRecorder(0),
         lambda recorder, state: recorder.build_recording(state.now_ns // 1_000_000),

@@ -83,7 +83,7 @@ def test_a_join_that_reuses_a_cluster_name_is_skipped_until_the_first_cluster_is
     assert list(world.state.inventory.nodes["c1"]) == ["other"]
 
 
-def test_a_frame_whose_cluster_is_not_its_subjects_is_skipped_i9():
+def test_a_frame_published_on_the_subject_of_another_cluster_is_skipped_i9():
     world = World()
     world.join("c1", node())
     world.join("c2", node())

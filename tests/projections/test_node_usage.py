@@ -85,8 +85,8 @@ def test_the_usage_table_counts_every_row_change_but_keeps_only_recent_changes()
     row, other = subject.ensure_row("a"), subject.ensure_row("b")
     subject.add(other, {})
     for number in range(1, 30_000):
-        subject.touch(row)
-        assert subject.position == number + 1
+        subject.mark_changed(row)
+        assert subject.change_count == number + 1
     assert subject.since > 0
     assert len(subject.changes) < 15_000
     subject.add(other, {})
@@ -99,7 +99,7 @@ def test_the_list_of_row_changes_stays_bounded_when_pods_are_added():
     row = subject.ensure_row("a")
     for number in range(1, 20_001):
         subject.add(row, {})
-        assert subject.position == number  # listed once, also where older ones are dropped
+        assert subject.change_count == number  # listed once, also where older ones are dropped
 
     assert subject.since > 0
     assert subject.get_used("a") == {PODS: 20_000}

@@ -44,7 +44,7 @@ class Kept:
             case "gone":
                 self.pods.drop(self.loads, given)
             case "sweep":
-                self.pods.sweep(self.loads, self.resync)
+                self.pods.remove_unlisted(self.loads, self.resync)
             case "account":
                 self.resync += 1
             case "digest":

@@ -7,7 +7,7 @@ from mcs.decisions.cycle import schedule
 from mcs.errors import BadSnapshot
 from mcs.events.decisions import PlacementWithdrawn
 from mcs.projections import serialization
-from mcs.projections.backlog import Backlog
+from mcs.projections.backlog import ProxyTable
 from mcs.projections.inventory import Inventory
 from mcs.projections.ledger import Ledger
 from mcs.projections.placement import PlacementStage
@@ -29,7 +29,7 @@ def picture(value):
     if isinstance(value, msgspec.Struct):
         fields = value.__struct_fields__
         return [type(value).__name__, *((name, picture(getattr(value, name))) for name in fields)]
-    if isinstance(value, Inventory | Backlog | Ledger):
+    if isinstance(value, Inventory | ProxyTable | Ledger):
         return picture(get_comparable_contents(value))
     if type(value).__module__.startswith("mcs.projections") and hasattr(value, "__dict__"):
         return [type(value).__name__, *((n, picture(v)) for n, v in vars(value).items())]
@@ -63,7 +63,7 @@ def test_a_restored_state_equals_the_folded_one_at_any_cycle(seed):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_snapshot_and_later_messages_give_the_state_of_the_whole_log(seed):
+def test_a_snapshot_plus_the_later_messages_gives_the_same_state_as_a_full_replay(seed):
     dumps = []
     world = RandomWorld(seed, lambda state, events: dumps.append((dump(state), events)))
     world.run(60)

@@ -83,7 +83,7 @@ frames = st.tuples(
     max_examples=150, deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=True
 )
 @given(st.lists(frames, min_size=1, max_size=8))
-def test_any_observations_are_folded_and_replayed_i3_i8(written):
+def test_arbitrary_observations_fold_without_error_and_replay_to_the_same_state_i3_i8(written):
     world = inhabited()
     for subject, events, wrong in written:
         store_frame(world, subject, events, **wrong)
@@ -151,7 +151,7 @@ def test_unknown_tags_use_a_bounded_amount_of_memory_i8():
     assert skipped["others"].sequence == len(world.observations)
 
 
-def test_a_command_counts_only_on_its_own_verbs_subject_i9():
+def test_an_operator_command_takes_effect_only_on_the_subject_for_its_action_i9():
     world = inhabited()
     event = OperatorCommanded(id="1", verb=Verb.REMOVE, cluster="c1")
     for channel in "cordon", "remove":
@@ -186,7 +186,7 @@ def test_a_decision_that_no_scheduler_wrote_is_counted_and_has_no_effect():
     cycle = frame_cycle(State(), 9, (SchedulerHeartbeat(),))
     before, sequence = world.state.ledger.digest(), world.state.decided.sequence + 1
 
-    assert world.state.open(sequence, *cycle.messages[0]) is None
+    assert world.state.verify_next_decision(sequence, *cycle.messages[0]) is None
     assert world.state.skipped["foreign decision"].sequence == sequence
     assert world.state.ledger.digest() == before
     assert frame_cycle(world.state, 1, (SchedulerHeartbeat(),)).after == sequence

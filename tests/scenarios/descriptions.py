@@ -40,7 +40,7 @@ from mcs.events.observations import (
 )
 from mcs.kubernetes.kinds import EVENTS, LEASES, NODES, PODS
 from mcs.kubernetes.status.delegate_status import decode_status
-from mcs.names import split_placement
+from mcs.names import split_placement_id
 from mcs.text.amounts import format_amounts
 from mcs.text.styled_text import to_plain_text
 
@@ -153,7 +153,7 @@ def _has(resources):
 
 
 def _attempt(event):
-    _, attempt = split_placement(event.placement)
+    _, attempt = split_placement_id(event.placement)
     return f"attempt {attempt}" if attempt > 1 else ""
 
 

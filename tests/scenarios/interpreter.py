@@ -16,7 +16,7 @@ from mcs.events.observations import OperatorCommanded, Verb
 from mcs.kubernetes.kinds import EVENTS, NAMESPACES, NODES, PODS
 from mcs.names import GATE, OPEN_NAMESPACE, OPERATOR, Keys
 from mcs.ports import Patch
-from mcs.query.audit.verify import verify
+from mcs.query.audit.verify import verify_streams
 from mcs.testing.autoscaler import Machines
 from mcs.testing.event_log import Fate
 from mcs.testing.kubelet import EXIT_CODE, RUN_FOR
@@ -397,7 +397,7 @@ def play(text):
         federation = interpreter.federation
         answered = [block.answered(await interpreter.play(block)) for block in blocks]
         log = federation.broker.connect()
-        findings = await verify(log, now_s=federation.clock.now())
+        findings = await verify_streams(log, now_s=federation.clock.now())
         assert findings.differences == [], findings.differences
         assert findings.counts.derived, "no cycle was decided again"
         await federation.close()

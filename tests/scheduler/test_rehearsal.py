@@ -7,7 +7,7 @@ import pytest
 
 from mcs.ports import Stream
 from mcs.projections.state import State
-from mcs.scheduler.rehearsal import REPORT_S, Rehearsal, rehearse
+from mcs.scheduler.rehearsal import REPORT_S, PolicyRehearsal, rehearse
 from tests.log_builder import node
 from tests.planning.histories import RunningPodsWorld
 from tests.random_histories import RandomWorld, fold_tail
@@ -27,7 +27,7 @@ def two_sizes():
 
 
 def test_a_rehearsal_reports_where_the_other_policy_would_have_placed_pods():
-    other, same = Rehearsal("binpack"), Rehearsal("most-replicas")
+    other, same = PolicyRehearsal("binpack"), PolicyRehearsal("most-replicas")
     fold_tail(State(other, same), two_sizes())
     assert other.choices == {("large", "small"): 3}
     assert other.report() == (
@@ -39,7 +39,7 @@ def test_a_rehearsal_reports_where_the_other_policy_would_have_placed_pods():
 @pytest.mark.parametrize("seed", range(5))
 def test_a_rehearsal_does_not_change_the_state(seed):
     world = RandomWorld(seed).run(200)
-    fold_tail(State(Rehearsal("spread")), world)  # compares the digest before each cycle
+    fold_tail(State(PolicyRehearsal("spread")), world)  # compares the digest before each cycle
 
 
 class HourlyClock(LeapingClock):

@@ -16,7 +16,7 @@ from mcs.events.observations import Phase, Verb
 from mcs.log.placement_ledger import PlacementLedger
 from mcs.ports import Stream
 from mcs.projections.state import RULES
-from mcs.query.audit.verify import load_earliest_snapshot, verify
+from mcs.query.audit.verify import load_earliest_snapshot, verify_streams
 from mcs.testing.snapshots import MemorySnapshots
 from tests.histories.later_versions import raise_number
 from tests.log.test_snapshots import forged
@@ -162,7 +162,7 @@ async def test_the_erase_command_trims_all_earlier_events():
 async def verified(terms):
     log = terms.broker.connect()
     start = await load_earliest_snapshot(MemorySnapshots(terms.bucket), log)
-    return await verify(log, now_s=0.0, start=start)
+    return await verify_streams(log, now_s=0.0, start=start)
 
 
 async def test_a_full_log_is_trimmed_early_and_scheduling_continues():

@@ -300,7 +300,7 @@ async def test_a_standby_does_not_take_over_after_the_log_lost_observations():
     assert decisions.last == end
 
 
-async def test_a_scheduler_does_not_claim_after_a_loss_of_decisions():
+async def test_a_scheduler_does_not_become_active_after_the_log_lost_decisions():
     broker = MemoryBroker(SystemClock())
     agents = Agents(broker)
     subject, _ = scheduler(broker)

@@ -24,7 +24,7 @@ from mcs.names import OPEN_NAMESPACE, Keys, PodKey, format_delegate_name
 from mcs.ports import Patch, Stream
 from mcs.runtime.event_recorder import EventRecorder
 from mcs.runtime.informers.namespaces import NamespaceInformer
-from mcs.runtime.informers.objects import ObjectInformer
+from mcs.runtime.informers.objects import ReferencedObjectInformer
 from mcs.runtime.informers.pods import PodInformer
 from mcs.settings import AgentSettings
 from mcs.testing.api_server.cluster import MemoryCluster
@@ -173,7 +173,7 @@ class Member:
             "recorder": self.recorder,
             "pods": self.pods,
             "namespaces": self.namespaces,
-            "objects": ObjectInformer(self.cluster, self.clock),
+            "objects": ReferencedObjectInformer(self.cluster, self.clock),
             "cluster_status": self.cluster_status,
             "observer": SimpleNamespace(proxies=proxies),
         }

@@ -16,7 +16,7 @@ from mcs.adapters.nats.streams import apply_streams
 from mcs.adapters.process.clock import SystemClock
 from mcs.events.subjects import TICKS
 from mcs.ports import Stream
-from mcs.query.audit.export import export
+from mcs.query.audit.export import copy_log_to_archive
 from mcs.testing.nats_server import NatsServer
 from tests.log_builder import World, node, proxy
 from tests.support.logs import WorldLog
@@ -66,7 +66,7 @@ async def wait_for_update(client, matches):
 
 async def test_the_web_ui_serves_queries_on_an_exported_log_and_shows_it_as_not_live(tmp_path):
     with open_archive(tmp_path / "log", SystemClock()) as archive:
-        await export(WorldLog(history()).connection, archive)
+        await copy_log_to_archive(WorldLog(history()).connection, archive)
     async with served("--log", str(tmp_path / "log")) as client:
         update = await wait_for_update(client, lambda update: update["read"] == 1)
         assert (update["live"], update["missing"]) == (False, "")
@@ -101,7 +101,7 @@ async def test_the_web_ui_serves_queries_on_an_exported_log_and_shows_it_as_not_
 
 async def test_dry_runs_what_ifs_and_forecasts_work_on_an_exported_log(tmp_path):
     with open_archive(tmp_path / "log", SystemClock()) as archive:
-        await export(WorldLog(history()).connection, archive)
+        await copy_log_to_archive(WorldLog(history()).connection, archive)
     job = b"{kind: Pod, apiVersion: v1, metadata: {name: p}, spec: {containers: [{name: c}]}}"
     async with served("--log", str(tmp_path / "log")) as client:
         for question, body, matches in (

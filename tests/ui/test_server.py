@@ -37,7 +37,7 @@ async def test_the_server_serves_static_files_json_and_events():
         assert await live.content.read() == b"event: now\ndata: {}\n\n"
 
 
-async def test_on_loopback_other_host_names_are_rejected():
+async def test_a_server_on_loopback_rejects_requests_with_a_non_local_host_header():
     """Any website could otherwise read the log through DNS rebinding."""
     async with (
         serve_web_ui("127.0.0.1", 0, {"moment": moment}, updates) as port,

@@ -8,7 +8,7 @@ from contextlib import aclosing
 import msgspec
 import pytest
 
-from mcs.adapters.nats.credentials import Credentials
+from mcs.adapters.nats.credentials import NatsCredentials
 from mcs.adapters.process.fork import ProcessFork
 from mcs.app.log_source import LogSource
 from mcs.errors import BadSettings, Unavailable
@@ -17,7 +17,7 @@ from mcs.projections.serialization import dump
 from mcs.testing.fork import InlineFork
 from mcs.testing.virtual_time import run_virtually
 from mcs.ui import simulations as page_questions
-from mcs.ui.simulations import Simulations
+from mcs.ui.simulations import SimulationHandlers
 from mcs.ui.what_if_worker import WhatIfRequest
 from tests.log_builder import node, proxy
 from tests.planning.histories import RunningPodsWorld, generate_busy_log
@@ -46,7 +46,7 @@ def create_simulations(state, source=None, fork=None):
     async def present():
         return state
 
-    return Simulations(source or LogSource(), present, fork or ProcessFork())
+    return SimulationHandlers(source or LogSource(), present, fork or ProcessFork())
 
 
 async def last(lines):
@@ -102,7 +102,7 @@ async def test_concurrent_forecast_requests_share_one_computation(monkeypatch):
         made.append(sorted(uids))
         return {uid: Forecast(likely_s=60) for uid in uids}
 
-    monkeypatch.setattr(page_questions, "forecast_if_quick", make)
+    monkeypatch.setattr(page_questions, "forecast_if_federation_is_small", make)
     simulations = create_simulations(waiting(), fork=InlineFork())
     answers = await asyncio.gather(*(simulations.forecast({"uid": "job-7"}) for _ in range(9)))
     assert len(set(answers)) == 1
@@ -112,8 +112,10 @@ async def test_concurrent_forecast_requests_share_one_computation(monkeypatch):
 @pytest.mark.parametrize(
     "source",
     [
-        LogSource(url="nats://127.0.0.1:1", credentials=Credentials(user="ann", password="=x y")),
-        LogSource(nats_dir="nats", credentials=Credentials(tls_ca="ca.crt", tls_cert="c.crt")),
+        LogSource(
+            url="nats://127.0.0.1:1", credentials=NatsCredentials(user="ann", password="=x y")
+        ),
+        LogSource(nats_dir="nats", credentials=NatsCredentials(tls_ca="ca.crt", tls_cert="c.crt")),
         LogSource(demo_dir="demo"),
         LogSource(folder="log"),
     ],

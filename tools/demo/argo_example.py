@@ -19,7 +19,7 @@ from types import TracebackType
 from typing import Any, Self
 
 from mcs.demo.clusters import NODE_ALLOCATABLE, SYSTEM_PODS
-from mcs.demo.scenarios import StepCapacity, compute_step_capacity
+from mcs.demo.scenarios import DemoClusterCapacity, compute_demo_cluster_capacity
 from mcs.kubernetes.pods.proxy import is_proxy_spec
 from mcs.log.reader import StreamPositions, fold
 from mcs.names import Keys
@@ -149,10 +149,10 @@ class ArgoExample:
     ) -> None:
         await self._stack.aclose()
 
-    async def read_capacities(self) -> dict[str, StepCapacity]:
+    async def read_capacities(self) -> dict[str, DemoClusterCapacity]:
         """Return the free capacity of each cluster, as folded from the log."""
         state = await self._fold_state()
-        return {name: compute_step_capacity(state.inventory, name) for name in CLUSTERS}
+        return {name: compute_demo_cluster_capacity(state.inventory, name) for name in CLUSTERS}
 
     async def run(
         self, file: str, progress: Callable[[float, list[StepPod]], None] = lambda _, __: None
@@ -224,7 +224,7 @@ class ArgoExample:
         pods = sum(len(pods) for name in CLUSTERS for pods in SYSTEM_PODS[name])
         expected = (len(CLUSTERS), 1) if self.containers else (pods, 3)
         nodes = {len(state.inventory.nodes.get(name, {})) for name in CLUSTERS}
-        return (len(state.inventory.charges), *nodes) == expected
+        return (len(state.inventory.allocations), *nodes) == expected
 
     async def _fold_state(self) -> State:
         log, state = await self.federation.connect(), State()

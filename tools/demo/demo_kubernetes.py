@@ -22,14 +22,14 @@ from rich.table import Table
 from rich.text import Text
 
 from mcs.demo.folder import create_run_folder
-from mcs.demo.observer import StepRun
+from mcs.demo.observer import WorkflowStepProgress
 from mcs.demo.scenarios import DemoScenario, build_scenarios, compute_shortest_duration_s
 from mcs.demo.screen import format_capacity_heading
 from mcs.demo.summary import (
     ScenarioResult,
     render_demo_summary,
-    render_next_steps,
     render_step_chart,
+    render_suggested_commands,
 )
 from mcs.errors import BadSettings
 from mcs.names import Keys
@@ -72,7 +72,7 @@ async def run_demo(folder: Path, console: Console, *, fresh: bool) -> list[Scena
         nats.stop()
         shutil.copytree(nats.store / "jetstream", run / "nats" / "data" / "jetstream")
     console.print(render_demo_summary(played, charts=False))
-    console.print(render_next_steps(played, folder, _find_mcs_command()), soft_wrap=True)
+    console.print(render_suggested_commands(played, folder, _find_mcs_command()), soft_wrap=True)
     return played
 
 
@@ -144,9 +144,9 @@ class _ProgressPrinter:
             self._last = line
 
 
-def _to_step_run(ran: WorkflowResult, step: StepPod, name: str) -> StepRun:
+def _to_step_run(ran: WorkflowResult, step: StepPod, name: str) -> WorkflowStepProgress:
     started, ended = step.times
-    return StepRun(
+    return WorkflowStepProgress(
         run=ran.name,
         name=name,
         created_s=step.created_s,

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
-from mcs.adapters.nats.credentials import Credentials
+from mcs.adapters.nats.credentials import NatsCredentials
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.deployment.nats_accounts import LOG_ACCOUNT, NatsMember, NatsRole
 from mcs.deployment.nats_server import CONFIGURATION_FILE, DEFAULT_MEMBER_NAME
@@ -41,7 +41,7 @@ class FederationCredentials:
         )
 
     @property
-    def credentials(self) -> Credentials:
+    def credentials(self) -> NatsCredentials:
         """The credentials of the unrestricted test user."""
         return self.folder.get_login(_TEST_USER).credentials
 

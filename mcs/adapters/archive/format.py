@@ -53,7 +53,7 @@ _FRAME_SEPARATOR: Final = b',"frame":'
 _RAW_DECODER: Final = msgspec.json.Decoder(msgspec.Raw)
 
 
-class Segment(msgspec.Struct, frozen=True, kw_only=True):
+class ExportSegment(msgspec.Struct, frozen=True, kw_only=True):
     """The manifest entry for one file of an exported log, with consecutive messages of a stream.
 
     Attributes:
@@ -96,10 +96,10 @@ class ExportedStream(msgspec.Struct, frozen=True, kw_only=True):
     identity: str
     first: int
     last: int
-    segments: tuple[Segment, ...] = ()
+    segments: tuple[ExportSegment, ...] = ()
 
 
-class Manifest(msgspec.Struct, frozen=True, kw_only=True):
+class ExportManifest(msgspec.Struct, frozen=True, kw_only=True):
     """The content of `manifest.json`, which describes the files of an exported log.
 
     Attributes:
@@ -142,7 +142,7 @@ class _Line(msgspec.Struct, frozen=True):
 _LINE_DECODER: Final = msgspec.json.Decoder(_Line)
 
 
-def read_manifest(folder: Path) -> Manifest | None:
+def read_manifest(folder: Path) -> ExportManifest | None:
     """Read the manifest of an export folder, or return None if the folder has no manifest.
 
     Raises:
@@ -172,7 +172,7 @@ def read_manifest(folder: Path) -> Manifest | None:
                 f"{path} was written before mcs 0.1.0, in a format that is not supported: export "
                 "the log to another folder"
             )
-        return msgspec.json.decode(data, type=Manifest)
+        return msgspec.json.decode(data, type=ExportManifest)
     except msgspec.MsgspecError as error:
         raise LogLost(f"{path} is damaged ({error}): export the log to another folder") from error
 
@@ -193,7 +193,7 @@ def format_segment_name(stream: Stream, first: int, last: int) -> str:
     return f"{stream.lower()}-{first:012}-{last:012}.jsonl.gz"
 
 
-def encode_line(stored: Stored) -> bytes:
+def encode_export_line(stored: Stored) -> bytes:
     """Encode a log message as one JSON line of an exported log, including the newline."""
     head = (
         f'{{"sequence":{stored.sequence},"time":"{format_utc(stored.time_ns // 1_000_000_000)}",'
@@ -204,7 +204,7 @@ def encode_line(stored: Stored) -> bytes:
     return head + b',"base64":"' + base64.b64encode(stored.data) + b'"}\n'
 
 
-def decode_line(line: bytes) -> Stored:
+def decode_export_line(line: bytes) -> Stored:
     """Decode one JSON line of an exported log, given without its newline, into a log message.
 
     A malformed line raises one of the exceptions in `MALFORMED_LINE_ERRORS`.
@@ -238,7 +238,7 @@ def format_utc(unix_s: int) -> str:
 
 
 MALFORMED_LINE_ERRORS: Final = (ValueError, msgspec.MsgspecError, binascii.Error)
-"""The exceptions that `decode_line` raises for a malformed line."""
+"""The exceptions that `decode_export_line` raises for a malformed line."""
 
 
 def _is_single_line_object(data: bytes) -> bool:

@@ -22,10 +22,10 @@ from mcs.adapters.archive.format import (
     MALFORMED_LINE_ERRORS,
     MANIFEST,
     ExportedStream,
-    Manifest,
-    Segment,
+    ExportManifest,
+    ExportSegment,
     compute_sha256,
-    decode_line,
+    decode_export_line,
     read_manifest,
 )
 from mcs.errors import BadSettings, BadSnapshot, LogLost, Unavailable
@@ -39,7 +39,7 @@ _logger = logging.getLogger(__name__)
 _CACHED_SEGMENTS: Final = 16
 
 
-def open_folder(folder: Path) -> FolderLog:
+def open_exported_log(folder: Path) -> FolderLog:
     """Open the exported log in a folder.
 
     Raises:
@@ -66,7 +66,7 @@ def open_folder(folder: Path) -> FolderLog:
 class FolderLog:
     """A read-only implementation of `mcs.ports.EventLog` for an export folder."""
 
-    def __init__(self, folder: Path, manifest: Manifest) -> None:
+    def __init__(self, folder: Path, manifest: ExportManifest) -> None:
         self.folder = folder
         self.manifest = manifest
         self.snapshots = FolderSnapshots(folder, manifest.base)
@@ -266,7 +266,7 @@ class FolderReader:
         raise Unavailable("the reader was closed")
 
 
-def find_segment(exported: ExportedStream, sequence: int) -> Segment:
+def find_segment(exported: ExportedStream, sequence: int) -> ExportSegment:
     """Return the manifest entry of the export file that holds message number `sequence`.
 
     The sequence must be within the exported range.
@@ -276,7 +276,7 @@ def find_segment(exported: ExportedStream, sequence: int) -> Segment:
     ]
 
 
-def read_segment(folder: Path, segment: Segment) -> tuple[Stored, ...]:
+def read_segment(folder: Path, segment: ExportSegment) -> tuple[Stored, ...]:
     """Read the messages in one file of an exported log, and verify them against the manifest.
 
     Raises:
@@ -295,7 +295,7 @@ def read_segment(folder: Path, segment: Segment) -> tuple[Stored, ...]:
         )
     try:
         lines = gzip.decompress(data).splitlines()
-        messages = tuple(decode_line(line) for line in lines)
+        messages = tuple(decode_export_line(line) for line in lines)
     except (*MALFORMED_LINE_ERRORS, OSError, EOFError, zlib.error) as error:
         raise LogLost(f"{path} is damaged: {error}") from error
     if [message.sequence for message in messages] != list(range(segment.first, segment.last + 1)):

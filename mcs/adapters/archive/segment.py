@@ -9,9 +9,9 @@ import msgspec
 
 from mcs.adapters.archive.format import (
     ExportedStream,
-    Segment,
+    ExportSegment,
     compute_sha256,
-    encode_line,
+    encode_export_line,
     format_segment_name,
 )
 from mcs.events.frames import digest, running_digest
@@ -32,7 +32,7 @@ class SegmentBuffer(msgspec.Struct):
         unsaved: Whether some of the messages have not been written to a file yet.
     """
 
-    previous: tuple[Segment, ...]
+    previous: tuple[ExportSegment, ...]
     messages: list[Stored] = []
     lines: list[bytes] = []
     size: int = 0
@@ -41,11 +41,11 @@ class SegmentBuffer(msgspec.Struct):
     def add(self, stored: Stored) -> None:
         """Append a log message to the buffer."""
         self.messages.append(stored)
-        self.lines.append(encode_line(stored))
+        self.lines.append(encode_export_line(stored))
         self.size += len(self.lines[-1])
         self.unsaved = True
 
-    def encode(self, stream: Stream, exported: ExportedStream) -> tuple[Segment, bytes]:
+    def encode(self, stream: Stream, exported: ExportedStream) -> tuple[ExportSegment, bytes]:
         """Return the manifest entry and the compressed file content for the buffered messages."""
         first, last = self.messages[0], self.messages[-1]
         before = self.previous[-1] if self.previous else None
@@ -64,7 +64,7 @@ class SegmentBuffer(msgspec.Struct):
                 )
         # A fixed modification time makes the file and its digest reproducible.
         data = gzip.compress(b"".join(self.lines), GZIP_LEVEL, mtime=0)
-        segment = Segment(
+        segment = ExportSegment(
             file=format_segment_name(stream, first.sequence, last.sequence),
             first=first.sequence,
             last=last.sequence,

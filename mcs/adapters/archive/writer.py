@@ -29,8 +29,8 @@ from mcs.adapters.archive.format import (
     MALFORMED_LINE_ERRORS,
     MANIFEST,
     ExportedStream,
-    Manifest,
-    decode_line,
+    ExportManifest,
+    decode_export_line,
     format_utc,
     read_manifest,
 )
@@ -79,7 +79,7 @@ def open_archive(
             stack.enter_context(lock_folder(folder))
             # Read the manifest again, because another export may have changed it before this
             # process got the lock.
-            manifest = read_manifest(folder) or Manifest()
+            manifest = read_manifest(folder) or ExportManifest()
             archive = FolderArchive(folder, clock, manifest, segment_bytes, segment_messages)
             archive.check_segment_files()
             archive.remove_leftovers()
@@ -93,7 +93,7 @@ class FolderArchive:
         self,
         folder: Path,
         clock: Clock,
-        manifest: Manifest,
+        manifest: ExportManifest,
         segment_bytes: int,
         segment_messages: int,
     ) -> None:
@@ -210,7 +210,7 @@ class FolderArchive:
         exported = self.manifest.streams.get(Stream(stream.upper()))
         try:
             lines = gzip.decompress(path.read_bytes()).splitlines()
-            ends = [decode_line(line) for line in (lines[0], lines[-1])]
+            ends = [decode_export_line(line) for line in (lines[0], lines[-1])]
         except (OSError, EOFError, zlib.error, IndexError, *MALFORMED_LINE_ERRORS):
             return False
         return exported is not None and all(
@@ -247,7 +247,7 @@ class FolderArchive:
             self._write_manifest({**self.manifest.streams, stream: grown})
 
     def _write_manifest(self, streams: dict[Stream, ExportedStream]) -> None:
-        manifest = Manifest(
+        manifest = ExportManifest(
             mcs=mcs.__version__,
             written=format_utc(int(self._clock.now())),
             checkpoint=str(_build_checkpoint(streams)),
@@ -265,7 +265,7 @@ class FolderArchive:
         part = self.folder / f"{name}{TEMPORARY_SUFFIX}"
         # Only the owner may read the file, because the log contains names, status messages and
         # annotations of pods.
-        with open(part, "wb", opener=open_private) as file:
+        with open(part, "wb", opener=open_owner_only_file) as file:
             file.write(data)
             file.flush()
             os.fsync(file.fileno())
@@ -278,7 +278,7 @@ class FolderArchive:
             os.close(descriptor)
 
 
-def open_private(path: str, flags: int) -> int:
+def open_owner_only_file(path: str, flags: int) -> int:
     """Open a file with mode 0600. Pass this function as the `opener` argument of `open`."""
     return os.open(path, flags, 0o600)
 

@@ -24,7 +24,7 @@ from mcs.adapters.certificates import SERVER_AUTH, build_subject, create_ca, iss
 from mcs.adapters.http.exchange import READ_BYTES, HttpConnection, TcpConnection
 from mcs.adapters.http.server_tls import create_server_context, load_certificate
 from mcs.errors import BadSettings, Unavailable
-from mcs.kubernetes.nodes.remote_command import ExitStatusTracker, ends_with_status
+from mcs.kubernetes.nodes.remote_command import ExitStatusTracker, protocol_sends_exit_status
 from mcs.kubernetes.nodes.virtual_nodes import KUBELET_PORT_COUNT
 from mcs.ports import Connection, Exchange, HttpRequest, HttpResponse
 
@@ -282,7 +282,7 @@ async def _handle_request(
 
 async def _relay_response(upstream: Exchange, client: HttpConnection) -> None:
     """Copy the upstream response to the client, and report an error if it is interrupted."""
-    status = ExitStatusTracker() if ends_with_status(client.response.headers) else None
+    status = ExitStatusTracker() if protocol_sends_exit_status(client.response.headers) else None
     try:
         while data := await upstream.read():
             await client.write(status.feed(data) if status else data)

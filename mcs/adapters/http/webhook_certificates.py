@@ -44,7 +44,7 @@ class CertificateAuthority:
     def __init__(self, hosts: Sequence[str]) -> None:
         self._hosts = tuple(hosts)
 
-    def renewed(self, data: Mapping[str, bytes], now_s: float) -> dict[str, bytes] | None:
+    def renew_if_due(self, data: Mapping[str, bytes], now_s: float) -> dict[str, bytes] | None:
         """Return the new data for the certificate Secret, or None if nothing needs to change.
 
         A certificate is replaced if it is missing, unreadable, issued for other hosts, or past two

@@ -17,8 +17,8 @@ import msgspec
 
 from mcs.adapters.kubernetes.configuration import JSON, open_client
 from mcs.adapters.kubernetes.decoding import get_decoder
-from mcs.adapters.kubernetes.transport import CONNECTIONS, Transport
-from mcs.adapters.kubernetes.watch import WATCH_TIMEOUT_S, get_idle_timeout_s, read_events
+from mcs.adapters.kubernetes.transport import CONNECTIONS, ApiServerTransport
+from mcs.adapters.kubernetes.watch import WATCH_TIMEOUT_S, get_idle_timeout_s, read_watch_events
 from mcs.errors import Expired, Invalid
 from mcs.kubernetes.kinds import Kind, Object, Unread
 from mcs.ports import Listed, Manifest, Patch, Watched
@@ -36,7 +36,7 @@ _VALID_NAME = re.compile(r"[A-Za-z0-9:_-][A-Za-z0-9:._-]*\Z")
 _encode: Final = msgspec.json.Encoder().encode
 
 
-class KubernetesCluster(Transport):
+class KubernetesCluster(ApiServerTransport):
     """An implementation of `mcs.ports.Cluster` for a real API server. Create it with `connect`."""
 
     async def fetch(self, path: str, *, accept: str = JSON) -> bytes:
@@ -82,7 +82,7 @@ class KubernetesCluster(Transport):
         }
         path = _build_path(kind, namespace) + _build_query(query, labels, fields)
         async with self.stream(path, where, get_idle_timeout_s(kind)) as content:
-            yield read_events(content, get_decoder(kind), where)
+            yield read_watch_events(content, get_decoder(kind), where)
 
     async def get(self, kind: Kind[T], name: str, *, namespace: str = "") -> T:
         """Return one object, decoded into the struct of its kind."""
@@ -184,7 +184,7 @@ class KubernetesCluster(Transport):
     ) -> str:
         """Describe an API request by verb, resource, name and server, for error messages.
 
-        `Transport` also counts requests by this text.
+        `ApiServerTransport` also counts requests by this text.
         """
         resource = f"{kind.plural}/{subresource}" if subresource else kind.plural
         return f"{verb} {resource} {namespace}/{name} at {self.url}"

@@ -24,7 +24,7 @@ from yarl import URL
 import mcs
 from mcs.adapters.kubernetes.kubeconfig import Kubeconfig
 from mcs.adapters.kubernetes.login import Headers, KubeconfigAuthenticator
-from mcs.adapters.kubernetes.proxies import ConnectionRoute, NetworkProxy, find_proxy
+from mcs.adapters.kubernetes.proxies import ConnectionRoute, NetworkProxy, find_network_proxy
 from mcs.errors import BadSettings
 
 JSON: Final = "application/json"
@@ -169,7 +169,7 @@ async def open_client(kubeconfig: str | None, context: str | None) -> ApiServerC
     login = KubeconfigAuthenticator(files, context)
     try:
         await login.load_and_set(configuration)
-        proxy = find_proxy(str(configuration.host), configuration.proxy)
+        proxy = find_network_proxy(str(configuration.host), configuration.proxy)
         return ApiServerClient(configuration, proxy, login.impersonation)
     except (OSError, ValueError) as error:
         source = f"kubeconfig {os.pathsep.join(files.paths)}"

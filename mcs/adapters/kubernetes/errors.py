@@ -56,17 +56,19 @@ _UID_CAUSE: Final = StatusCause(field="metadata.uid")
 _status_decoder: Final = msgspec.json.Decoder(ApiStatus)
 
 
-def from_response(code: int, headers: Mapping[str, str], body: bytes, where: str) -> ClusterError:
+def error_from_response(
+    code: int, headers: Mapping[str, str], body: bytes, where: str
+) -> ClusterError:
     """Return the exception that corresponds to an HTTP error response."""
     try:
         status = _status_decoder.decode(body)
     except (msgspec.DecodeError, UnicodeDecodeError):
         # The body may be empty, or be the error page of a load balancer or a network proxy.
         status = ApiStatus(message=body[:MAX_QUOTED_BYTES].decode(errors="replace").strip())
-    return from_status(status, where, code=code, retry_after=headers.get("Retry-After", ""))
+    return error_from_status(status, where, code=code, retry_after=headers.get("Retry-After", ""))
 
 
-def from_status(
+def error_from_status(
     status: ApiStatus, where: str, *, code: int = 0, retry_after: str = ""
 ) -> ClusterError:
     """Return the exception that corresponds to a Kubernetes `Status` object.

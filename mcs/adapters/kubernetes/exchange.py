@@ -19,7 +19,7 @@ from mcs.ports import HttpRequest
 OPEN_TIMEOUT_S: Final = 30.0
 
 
-async def open_exchange(client: ApiServerClient, request: HttpRequest) -> HttpConnection:
+async def send_on_new_connection(client: ApiServerClient, request: HttpRequest) -> HttpConnection:
     """Send a request to the API server over a new connection, and return that connection.
 
     Raises:

@@ -23,7 +23,7 @@ from kubernetes_asyncio.config import kube_config
 from kubernetes_asyncio.config.kube_config import ConfigNode, KubeConfigMerger
 
 from mcs.errors import BadManifest, BadSettings
-from mcs.kubernetes.yaml_loading import Loader, load_documents
+from mcs.kubernetes.yaml_loading import Loader, load_yaml_documents
 
 _SECTIONS: Final = {"contexts": "context", "clusters": "cluster", "users": "user"}
 _PATH_FIELDS: Final = {"certificate-authority", "client-certificate", "client-key", "tokenFile"}
@@ -164,7 +164,7 @@ def save_tokens(path: str, user: str, tokens: Mapping[str, str]) -> None:
         OSError: The file cannot be written.
     """
     file = Path(path).resolve()
-    (content,) = load_documents(file.read_bytes())
+    (content,) = load_yaml_documents(file.read_bytes())
     for entry in content["users"]:
         if str(entry["name"]) == user:
             entry["user"]["auth-provider"]["config"].update(tokens)
@@ -191,7 +191,7 @@ class _Loader(Loader):
 def _read_yaml(file: Path) -> dict[str, Any]:
     try:
         data = _read_pipe(file, file.stat().st_ino) if file.is_fifo() else file.read_bytes()
-        content = next(iter(load_documents(data, loader=_Loader, first_only=True)), None)
+        content = next(iter(load_yaml_documents(data, loader=_Loader, first_only=True)), None)
     except BadManifest as error:
         raise BadSettings(f"kubeconfig {file}: {error}") from None
     except OSError as error:

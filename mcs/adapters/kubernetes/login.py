@@ -24,7 +24,7 @@ from kubernetes_asyncio.config.kube_config import ConfigNode, FileOrData, KubeCo
 from mcs.adapters.kubernetes import oidc
 from mcs.adapters.kubernetes.exec_plugin import CredentialPlugin
 from mcs.adapters.kubernetes.kubeconfig import Kubeconfig, save_tokens
-from mcs.adapters.kubernetes.proxies import find_proxy, is_valid_url
+from mcs.adapters.kubernetes.proxies import find_network_proxy, is_valid_url
 from mcs.errors import BadSettings
 
 # This is the minimum interval between two attempts to renew a token.
@@ -137,7 +137,7 @@ class KubeconfigAuthenticator(KubeConfigLoader):
         assert self._user is not None
         provider = self._user["auth-provider"]["config"].value
         try:
-            renewed = await oidc.renew(provider)
+            renewed = await oidc.renew_oidc_tokens(provider)
         except (aiohttp.ClientError, OSError, ValueError) as error:
             reason = str(error) or "the request timed out"
             raise BadSettings(
@@ -177,7 +177,7 @@ class KubeconfigAuthenticator(KubeConfigLoader):
     def _describe_cluster(self) -> dict[str, Any]:
         """Return the cluster information that is passed to credential plugins."""
         cluster_fields = self._server.value
-        proxy = find_proxy(cluster_fields["server"], cluster_fields.get("proxy-url"))
+        proxy = find_network_proxy(cluster_fields["server"], cluster_fields.get("proxy-url"))
         extensions = {
             extension["name"]: extension for extension in cluster_fields.get("extensions", ())
         }

@@ -15,7 +15,7 @@ import aiohttp
 import msgspec
 
 from mcs.adapters.client_tls import create_client_context
-from mcs.adapters.kubernetes.proxies import ConnectionRoute, find_proxy
+from mcs.adapters.kubernetes.proxies import ConnectionRoute, find_network_proxy
 from mcs.errors import BadSettings
 
 # A token is renewed this long before it expires. The margin must exceed the one-minute interval at
@@ -37,7 +37,7 @@ class _Tokens(msgspec.Struct):
     refresh_token: str | None = None
 
 
-async def renew(provider: dict[str, str]) -> bool:
+async def renew_oidc_tokens(provider: dict[str, str]) -> bool:
     """Renew the tokens in an auth provider's `config` in place, if the ID token expires soon.
 
     Returns:
@@ -92,7 +92,7 @@ async def _request_tokens(provider: dict[str, str]) -> _Tokens:
 def _create_session(url: str, tls: ssl.SSLContext) -> aiohttp.ClientSession:
     """Create an HTTP session for a URL, using the network proxy from the environment if any."""
     return aiohttp.ClientSession(
-        connector=ConnectionRoute(tls, proxy=find_proxy(url)).create_connector(),
+        connector=ConnectionRoute(tls, proxy=find_network_proxy(url)).create_connector(),
         timeout=aiohttp.ClientTimeout(total=REQUEST_TIMEOUT_S),
     )
 

@@ -46,7 +46,7 @@ class NetworkProxy(msgspec.Struct, frozen=True):
         return f"the proxy {parts.scheme}://{parts.netloc.rpartition('@')[2]} ({self.origin})"
 
 
-def find_proxy(url: str, proxy_url: str | None = None) -> NetworkProxy | None:
+def find_network_proxy(url: str, proxy_url: str | None = None) -> NetworkProxy | None:
     """Return the network proxy to use for a URL, or None for a direct connection.
 
     Args:

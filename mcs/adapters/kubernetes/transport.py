@@ -30,8 +30,8 @@ from multidict import CIMultiDict
 
 from mcs.adapters.http.exchange import HttpConnection
 from mcs.adapters.kubernetes.configuration import JSON, ApiServerClient
-from mcs.adapters.kubernetes.errors import from_connection_error, from_response
-from mcs.adapters.kubernetes.exchange import open_exchange
+from mcs.adapters.kubernetes.errors import error_from_response, from_connection_error
+from mcs.adapters.kubernetes.exchange import send_on_new_connection
 from mcs.adapters.kubernetes.proxies import CONNECT_S
 from mcs.errors import BadSettings
 from mcs.ports import HttpRequest
@@ -49,7 +49,7 @@ RELOAD_INTERVAL_S: Final = 5.0
 _logger = logging.getLogger(__name__)
 
 
-class Transport:
+class ApiServerTransport:
     """A pool of connections to one API server."""
 
     def __init__(
@@ -130,7 +130,7 @@ class Transport:
         except (aiohttp.ClientError, OSError, BadSettings) as error:
             raise from_connection_error(error, where) from error
         if response.status >= 300:
-            raise from_response(response.status, response.headers, data, where)
+            raise error_from_response(response.status, response.headers, data, where)
         return data
 
     @asynccontextmanager
@@ -154,7 +154,7 @@ class Transport:
             raise from_connection_error(error, where) from error
         try:
             if response.status != 200:
-                raise from_response(response.status, response.headers, error_body, where)
+                raise error_from_response(response.status, response.headers, error_body, where)
             yield response.content
         finally:
             _abort_connection(response)
@@ -166,12 +166,12 @@ class Transport:
             Unreachable: The connection failed, or the API server did not respond in time.
         """
         client = self._client
-        exchange = await open_exchange(client, request)
+        exchange = await send_on_new_connection(client, request)
         if exchange.response.status != 401:
             return exchange
         await exchange.close()
         await self._reload_credentials(client)
-        return await open_exchange(self._client, request)
+        return await send_on_new_connection(self._client, request)
 
     @asynccontextmanager
     async def open_websocket(

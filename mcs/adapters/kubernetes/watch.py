@@ -16,7 +16,7 @@ from typing import Final, TypeVar
 import aiohttp
 
 from mcs.adapters.kubernetes.decoding import KindDecoder
-from mcs.adapters.kubernetes.errors import ApiStatus, from_connection_error, from_status
+from mcs.adapters.kubernetes.errors import ApiStatus, error_from_status, from_connection_error
 from mcs.errors import Expired, Unreachable
 from mcs.kubernetes.kinds import EVENTS, Kind, Object
 from mcs.ports import Watched
@@ -35,7 +35,7 @@ def get_idle_timeout_s(kind: Kind[T]) -> float:
     return WATCH_TIMEOUT_S + _TIMEOUT_GRACE_S if kind.plural == EVENTS.plural else _IDLE_TIMEOUT_S
 
 
-async def read_events(
+async def read_watch_events(
     content: aiohttp.StreamReader, decoder: KindDecoder[T], where: str
 ) -> AsyncIterator[Watched[T]]:
     """Yield the events of a watch until the server ends it.
@@ -79,7 +79,7 @@ class LineSplitter:
 
 
 def _to_watch_error(status: ApiStatus, where: str) -> Expired | Unreachable:
-    error = from_status(status, where)
+    error = error_from_status(status, where)
     if isinstance(error, Expired | Unreachable):
         return error
     return Unreachable(error.message, code=error.code, reason=error.reason, where=where)

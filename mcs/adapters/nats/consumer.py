@@ -31,7 +31,7 @@ from mcs.adapters.nats.consumer_api import (
     generate_consumer_name,
     parse_delivery,
 )
-from mcs.adapters.nats.pull_requests import PullRequests
+from mcs.adapters.nats.pull_requests import PullRequestTracker
 from mcs.errors import Unavailable
 from mcs.ports import Stored, Stream
 
@@ -84,7 +84,7 @@ class PullConsumer:
         """Whether the consumer stopped because the server skipped a stream sequence."""
         self.received = 0
         """The number of messages and statuses received, from which the reader detects a stall."""
-        self.pulls = PullRequests()
+        self.pulls = PullRequestTracker()
         self.pending = 1
         """The number of undelivered messages that the server reported with the latest message."""
         self.claimed_last = 0
@@ -217,7 +217,7 @@ class PullConsumer:
         match headers.get("Status"):
             case "100":
                 # Status 100 is an idle heartbeat.
-                self.pulls.confirm()
+                self.pulls.confirm_oldest_request()
                 self._receive_heartbeat(headers)
             case "404" | "408" | "409" if "Nats-Pending-Messages" in headers:
                 # The pull request has expired or reached its byte limit. Stop expecting the

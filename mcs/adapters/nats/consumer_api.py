@@ -30,7 +30,7 @@ With five replicas, one search in 70,000 fails.
 """
 
 
-class Delivery(NamedTuple):
+class DeliveryMetadata(NamedTuple):
     """The metadata that the server attaches to a message that it delivers to a consumer.
 
     Attributes:
@@ -46,7 +46,7 @@ class Delivery(NamedTuple):
     pending: int
 
 
-def parse_delivery(message: Msg) -> Delivery | None:
+def parse_delivery(message: Msg) -> DeliveryMetadata | None:
     """Parse the delivery metadata of a message, or return None for a status message."""
     # The metadata is encoded in the reply subject, which has this form:
     #   $JS.ACK.<stream>.<consumer>.<count>.<stream seq>.<consumer seq>.<time>.<pending>
@@ -55,7 +55,7 @@ def parse_delivery(message: Msg) -> Delivery | None:
     if len(parts) < 9 or parts[1] != "ACK":
         return None
     offset = 5 if len(parts) == 9 else 7
-    return Delivery(*map(int, parts[offset : offset + 4]))
+    return DeliveryMetadata(*map(int, parts[offset : offset + 4]))
 
 
 def generate_consumer_name() -> str:
@@ -116,7 +116,7 @@ async def delete_consumer(connection: NatsConnection, stream: Stream, name: str)
     await connection.publish(f"$JS.API.CONSUMER.DELETE.{stream}.{name}", b"")
 
 
-async def get_on_subject(
+async def get_message_on_subject(
     connection: NatsConnection, stream: Stream, sequence: int, subject: str
 ) -> Stored | None:
     """Return message number `sequence` of a stream if its subject matches, or else None.

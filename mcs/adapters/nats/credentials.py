@@ -20,7 +20,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from mcs.adapters.certificates import get_alternative_names
 from mcs.adapters.nats.tls import load_tls_context
-from mcs.deployment.nats_accounts import NatsMember, parse_member
+from mcs.deployment.nats_accounts import NatsMember, parse_nats_member
 from mcs.errors import BadSettings
 
 # In base32, this prefix byte makes a user's public key start with the letter U.
@@ -29,7 +29,7 @@ _USER_PREFIX = 20 << 3
 _SEED_BYTES = slice(2, 34)
 
 
-class Credentials(msgspec.Struct, frozen=True, kw_only=True):
+class NatsCredentials(msgspec.Struct, frozen=True, kw_only=True):
     """The credentials and TLS files for a NATS connection. Empty fields are not used.
 
     At most one of `creds_file`, `nkey_file` and `user` may be set.
@@ -44,7 +44,7 @@ class Credentials(msgspec.Struct, frozen=True, kw_only=True):
     tls_key: str = ""
 
 
-def build_connect_options(credentials: Credentials) -> tuple[dict[str, Any], str]:
+def build_connect_options(credentials: NatsCredentials) -> tuple[dict[str, Any], str]:
     """Return the connection options for nats-py, and the public nkey if `nkey_file` is set.
 
     The files are read immediately, so that an invalid file fails before the first connection
@@ -70,11 +70,11 @@ def build_connect_options(credentials: Credentials) -> tuple[dict[str, Any], str
         options["user"] = credentials.user
         options["password"] = credentials.password
     if credentials.tls_ca or credentials.tls_cert:
-        options["tls"] = read_tls(credentials)
+        options["tls"] = reload_tls_context(credentials)
     return options, public
 
 
-def read_tls(credentials: Credentials) -> ssl.SSLContext:
+def reload_tls_context(credentials: NatsCredentials) -> ssl.SSLContext:
     """Create a TLS context from the current content of the certificate files.
 
     Raises:
@@ -83,7 +83,7 @@ def read_tls(credentials: Credentials) -> ssl.SSLContext:
     return load_tls_context(credentials.tls_ca, credentials.tls_cert, credentials.tls_key)
 
 
-def read_member(certificate_path: str) -> NatsMember | None:
+def read_certificate_member(certificate_path: str) -> NatsMember | None:
     """Return the NATS user (role and name) that a client certificate file identifies.
 
     The result is None if the path is empty or if `mcs nats` did not issue the certificate.
@@ -93,7 +93,7 @@ def read_member(certificate_path: str) -> NatsMember | None:
     names = get_alternative_names(
         x509.load_pem_x509_certificate(Path(certificate_path).read_bytes())
     )
-    members = map(parse_member, names.get_values_for_type(x509.DNSName))
+    members = map(parse_nats_member, names.get_values_for_type(x509.DNSName))
     return next(filter(None, members), None)
 
 

@@ -47,17 +47,17 @@ from mcs.adapters.certificates import (
     load_key_pair,
     to_alternative_name,
 )
-from mcs.adapters.nats.credentials import Credentials
+from mcs.adapters.nats.credentials import NatsCredentials
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.deployment.nats_server import (
     CONFIGURATION_FILE,
     MAX_SECRET_BYTES,
     PROCESS_BY_ROLE,
     SERVER_HOSTS,
-    render_chart_values,
     render_member_secret,
+    render_nats_chart_values,
+    render_nats_server_secret,
     render_server_configuration,
-    render_server_secret,
 )
 from mcs.errors import BadSettings
 from mcs.kubernetes.json_data import Json
@@ -86,7 +86,7 @@ _PRIVATE_FILES: Final = {KEY, _CA_KEY, _SECRET}
 _IN_CLUSTER_ROLES: Final = {NatsRole.CLUSTER, NatsRole.SCHEDULER}
 
 
-class FolderUpdate(msgspec.Struct, frozen=True, kw_only=True):
+class CredentialsUpdateSummary(msgspec.Struct, frozen=True, kw_only=True):
     """A summary of the changes that `CredentialsFolder.update` made.
 
     Attributes:
@@ -102,11 +102,11 @@ class FolderUpdate(msgspec.Struct, frozen=True, kw_only=True):
     configuration: bool = False
 
 
-class MemberLogin(msgspec.Struct, frozen=True, kw_only=True):
+class NatsLogin(msgspec.Struct, frozen=True, kw_only=True):
     """The server URL and the credentials with which a cluster, scheduler or person logs in."""
 
     url: str
-    credentials: Credentials
+    credentials: NatsCredentials
 
 
 class CredentialsFolder:
@@ -128,7 +128,7 @@ class CredentialsFolder:
         return local_file.read_text().strip() if local_file.exists() else self.url
 
     @property
-    def tag(self) -> str:
+    def server_config_tag(self) -> str:
         """The tag that a NATS server reports once it has loaded this folder's configuration.
 
         The tag shows that the server has the current list of members.
@@ -144,7 +144,7 @@ class CredentialsFolder:
         """Return the subfolder that holds the credentials of one NATS user."""
         return self.path / f"{member.role}s" / member.name
 
-    def get_login(self, member: NatsMember) -> MemberLogin:
+    def get_login(self, member: NatsMember) -> NatsLogin:
         """Return the server URL and the credentials with which a NATS user connects.
 
         If `path` is itself the subfolder of a single member, that member's credentials are
@@ -164,9 +164,9 @@ class CredentialsFolder:
             )
         # The URL file is missing if the folder is a mounted Secret.
         url = directory / _URL
-        return MemberLogin(
+        return NatsLogin(
             url=url.read_text().strip() if url.exists() else "",
-            credentials=Credentials(
+            credentials=NatsCredentials(
                 tls_ca=str(directory / CA),
                 tls_cert=str(directory / CERTIFICATE),
                 tls_key=str(directory / KEY),
@@ -212,7 +212,7 @@ class CredentialsFolder:
         remove: Iterable[NatsMember] = (),
         server_hosts: Sequence[str] = (),
         port: int = PORT,
-    ) -> FolderUpdate:
+    ) -> CredentialsUpdateSummary:
         """Add and remove NATS users, renew due certificates, and rewrite the server's files.
 
         The first call also creates the CA.
@@ -254,7 +254,7 @@ class CredentialsFolder:
             for member in issued:
                 self._issue(member, ca, now)
             configured = self._write_derived_files()
-        return FolderUpdate(
+        return CredentialsUpdateSummary(
             issued=tuple(issued),
             removed=tuple(removed),
             server_certificate=renewed,
@@ -262,7 +262,7 @@ class CredentialsFolder:
         )
 
     @property
-    def context(self) -> str:
+    def server_kube_context(self) -> str:
         """The kubeconfig context in which `mcs install` installed NATS, or an empty string."""
         file = self.path / _CONTEXT
         return file.read_text() if file.exists() else ""
@@ -413,9 +413,9 @@ class CredentialsFolder:
         changed = _write(
             self.server / CONFIGURATION_FILE, render_server_configuration(members_with_ids).encode()
         )
-        _write(self.server / _VALUES, render_chart_values(members_with_ids).encode())
+        _write(self.server / _VALUES, render_nats_chart_values(members_with_ids).encode())
         files = {name: (self.server / name).read_bytes() for name in _SERVER_FILES}
-        _write(self.server / _SECRET, render_server_secret(files).encode())
+        _write(self.server / _SECRET, render_nats_server_secret(files).encode())
         return changed
 
 

@@ -26,8 +26,13 @@ from nats.errors import SecureConnWantedError
 
 from mcs.adapters.nats.append_limits import check_append
 from mcs.adapters.nats.connection import Headers, NatsConnection
-from mcs.adapters.nats.consumer_api import get_last_on_subject, get_on_subject
-from mcs.adapters.nats.credentials import Credentials, build_connect_options, read_tls, redact_url
+from mcs.adapters.nats.consumer_api import get_last_on_subject, get_message_on_subject
+from mcs.adapters.nats.credentials import (
+    NatsCredentials,
+    build_connect_options,
+    redact_url,
+    reload_tls_context,
+)
 from mcs.adapters.nats.jetstream_api import (
     REJECTED_CODES,
     ApiError,
@@ -46,7 +51,7 @@ from mcs.adapters.nats.object_store import JetStreamSnapshots
 from mcs.adapters.nats.reader import JetStreamReader
 from mcs.adapters.nats.request_reply import Responder, request
 from mcs.adapters.nats.tls import explain_tls_error
-from mcs.adapters.nats.tolerant_client import TolerantClient, cancel_until_done
+from mcs.adapters.nats.tolerant_client import ResilientNatsClient, cancel_until_done
 from mcs.errors import AppendRejected, BadSettings, LogError, Unavailable, Uncertain
 from mcs.ports import Stored, Stream, StreamInfo
 
@@ -63,7 +68,7 @@ _RECONNECT_S: Final = 0.5
 async def connect(
     url: str,
     *,
-    credentials: Credentials = Credentials(),  # noqa: B008 (frozen)
+    credentials: NatsCredentials = NatsCredentials(),  # noqa: B008 (frozen)
     name: str = "mcs",
     timeout_s: float = 5.0,
     request_timeout_s: float = 5.0,
@@ -84,7 +89,7 @@ async def connect(
         Unavailable: No connection was established within `timeout_s`.
     """
     options, public_key = build_connect_options(credentials)
-    client = TolerantClient()
+    client = ResilientNatsClient()
     if public_key:
         client._public_nkey = public_key  # noqa: SLF001 (no public API without the nkeys extra)
     connection = NatsConnection(client, redact_url(url), request_timeout_s=request_timeout_s)
@@ -106,7 +111,7 @@ async def connect(
     )
     await guard.wait(attempt, timeout_s)
     if "tls" in options:
-        client.read_tls = functools.partial(read_tls, credentials)
+        client.read_tls = functools.partial(reload_tls_context, credentials)
     # Keep the list of NATS servers in order, so that a reconnecting client tries all other servers
     # before the one that it just lost.
     client.options["dont_randomize"] = True
@@ -196,7 +201,7 @@ class JetStream:
         if sequence <= 0:
             return None
         if subject:
-            return await get_on_subject(self.connection, stream, sequence, subject)
+            return await get_message_on_subject(self.connection, stream, sequence, subject)
         return await get_message(self.connection, stream, {"seq": sequence})
 
     async def last(self, stream: Stream, subject: str) -> Stored | None:

@@ -131,7 +131,7 @@ class StreamConfig(msgspec.Struct, frozen=True):
         return self.metadata.get(IDENTITY_KEY, "")
 
 
-class Replica(msgspec.Struct, frozen=True):
+class ReplicaStatus(msgspec.Struct, frozen=True):
     """The status of a stream's follower, as reported by the stream leader.
 
     Attributes:
@@ -157,7 +157,7 @@ class RaftGroup(msgspec.Struct, frozen=True):
 
     leader: str = ""
     leader_since: str | None = None
-    replicas: tuple[Replica, ...] = ()
+    replicas: tuple[ReplicaStatus, ...] = ()
 
     @property
     def has_quorum(self) -> bool:
@@ -368,7 +368,7 @@ async def _request_message(
         raise to_read_error(response.error, stream)
     if response.message is None:
         raise Unavailable(f"NATS returned neither a message nor an error for stream {stream}")
-    return to_stored(response.message)
+    return to_stored_message(response.message)
 
 
 def to_read_error(error: ApiError, stream: str) -> LogError:
@@ -406,7 +406,7 @@ def parse_last_sequence(error: ApiError) -> int | None:
     return int(match[1]) if match else None
 
 
-def to_stored(raw: RawMessage) -> Stored:
+def to_stored_message(raw: RawMessage) -> Stored:
     """Convert a message from a STREAM.MSG.GET response to a `Stored` message."""
     data = base64.b64decode(raw.data)
     return Stored(sequence=raw.seq, subject=raw.subject, time_ns=parse_time_ns(raw.time), data=data)

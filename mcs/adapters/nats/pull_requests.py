@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections import deque
 
 
-class PullRequests:
+class PullRequestTracker:
     """A count of the messages that a JetStream consumer has requested but not yet received."""
 
     def __init__(self) -> None:
@@ -30,7 +30,7 @@ class PullRequests:
         """Record that a pull request for `count` messages was sent."""
         self._unconfirmed.append(count)
 
-    def confirm(self) -> None:
+    def confirm_oldest_request(self) -> None:
         """Mark the oldest open pull request as received by the server."""
         if not self.confirmed and self._unconfirmed:
             self.confirmed = self._unconfirmed.popleft()
@@ -43,7 +43,7 @@ class PullRequests:
             self.confirmed -= count
             return
         while count > 0 and self.outstanding:
-            self.confirm()
+            self.confirm_oldest_request()
             part = min(count, self.confirmed)
             self.confirmed -= part
             count -= part

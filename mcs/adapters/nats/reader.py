@@ -30,7 +30,7 @@ from typing import Final
 
 from mcs.adapters.nats.connection import NatsConnection
 from mcs.adapters.nats.consumer import HEARTBEAT_S, PullConsumer
-from mcs.adapters.nats.consumer_api import get_on_subject
+from mcs.adapters.nats.consumer_api import get_message_on_subject
 from mcs.adapters.nats.jetstream_api import fetch_stream_info, find_gap, get_message
 from mcs.errors import LOST, LogError, LogLost, Unavailable
 from mcs.ports import Stored, Stream
@@ -358,7 +358,7 @@ class JetStreamReader:
         if newest is None or newest.sequence < first:
             return
         if self._subject:
-            stored = await get_on_subject(
+            stored = await get_message_on_subject(
                 self._connection, self._stream, newest.sequence, newest.subject
             )
         else:

@@ -38,7 +38,7 @@ class ServerStats(msgspec.Struct, frozen=True):
     tags: tuple[str, ...] = ()
 
 
-class AccountSpace(msgspec.Struct, frozen=True):
+class AccountStorageUsage(msgspec.Struct, frozen=True):
     """The storage usage of the NATS account that holds the log.
 
     Attributes:
@@ -91,7 +91,7 @@ async def fetch_server_stats(connection: NatsConnection) -> tuple[ServerStats, .
     return tuple(sorted(servers, key=lambda stats: stats.name))
 
 
-async def fetch_account_space(connection: NatsConnection) -> AccountSpace:
+async def fetch_account_storage_usage(connection: NatsConnection) -> AccountStorageUsage:
     """Return the storage usage and limit of the NATS account that holds the log.
 
     Raises:
@@ -100,7 +100,7 @@ async def fetch_account_space(connection: NatsConnection) -> AccountSpace:
     account = await call_api(connection, "INFO", _AccountInfoResponse)
     if account.error is not None:
         raise Unavailable(account.error.description)
-    return AccountSpace(account.storage, account.limits.get("max_storage", -1))
+    return AccountStorageUsage(account.storage, account.limits.get("max_storage", -1))
 
 
 def get_server_certificate(connection: NatsConnection) -> bytes:

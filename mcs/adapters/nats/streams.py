@@ -101,7 +101,7 @@ class ConfigDifference(msgspec.Struct, frozen=True, kw_only=True):
     applied: bool = False
 
 
-class AppliedStream(msgspec.Struct, frozen=True, kw_only=True):
+class StreamSetupResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of creating or validating one JetStream stream.
 
     Attributes:
@@ -117,22 +117,22 @@ class AppliedStream(msgspec.Struct, frozen=True, kw_only=True):
     differences: tuple[ConfigDifference, ...] = ()
 
     @property
-    def correct(self) -> bool:
+    def has_required_config(self) -> bool:
         """Whether the stream's configuration now matches what mcs requires."""
         return all(difference.applied for difference in self.differences)
 
 
-class AppliedStreams(msgspec.Struct, frozen=True, kw_only=True):
+class JetStreamSetupReport(msgspec.Struct, frozen=True, kw_only=True):
     """The result of creating or validating both log streams and the snapshot store."""
 
     server_version: str
-    streams: tuple[AppliedStream, ...]
-    snapshots: AppliedStream
+    streams: tuple[StreamSetupResult, ...]
+    snapshots: StreamSetupResult
 
     @property
-    def correct(self) -> bool:
+    def has_required_config(self) -> bool:
         """Whether the configurations of all streams now match what mcs requires."""
-        return all(stream.correct for stream in (*self.streams, self.snapshots))
+        return all(stream.has_required_config for stream in (*self.streams, self.snapshots))
 
 
 class _ConfigResponse(ApiResponse, frozen=True):
@@ -143,7 +143,7 @@ class _ConfigResponse(ApiResponse, frozen=True):
 
 async def apply_streams(
     log: JetStream, *, replicas: int = 1, change: bool = False
-) -> AppliedStreams:
+) -> JetStreamSetupReport:
     """Create OBSERVATIONS, DECISIONS and the snapshot store, or validate them if they exist.
 
     Args:
@@ -162,7 +162,7 @@ async def apply_streams(
         await _apply(connection, stream, build_required_config(stream, replicas), change=change)
         for stream in (*Stream, SNAPSHOTS)
     ]
-    return AppliedStreams(
+    return JetStreamSetupReport(
         server_version=version,
         streams=tuple(streams),
         snapshots=msgspec.structs.replace(snapshots, stream=BUCKET),
@@ -184,7 +184,7 @@ async def compare_streams(log: JetStream) -> dict[str, tuple[ConfigDifference, .
         response = await call_api(log.connection, f"STREAM.INFO.{stream}", _ConfigResponse)
         if response.error is None:
             replicas = cast(int, response.config["num_replicas"])
-            by_stream[stream] = find_differences(
+            by_stream[stream] = find_config_differences(
                 build_required_config(stream, replicas), response.config
             )
         elif response.error.err_code == STREAM_NOT_FOUND:
@@ -243,7 +243,7 @@ def build_required_config(stream: str, replicas: int) -> Config:
     }
 
 
-def find_differences(wanted: Config, config: Config) -> tuple[ConfigDifference, ...]:
+def find_config_differences(wanted: Config, config: Config) -> tuple[ConfigDifference, ...]:
     """Return how a stream's actual configuration differs from the required one."""
     result = []
     for field, value in wanted.items():
@@ -262,13 +262,13 @@ def find_differences(wanted: Config, config: Config) -> tuple[ConfigDifference, 
 
 async def _apply(
     connection: NatsConnection, stream: str, wanted: Config, *, change: bool
-) -> AppliedStream:
+) -> StreamSetupResult:
     response = await call_api(connection, f"STREAM.INFO.{stream}", _ConfigResponse)
     if response.error is not None and response.error.err_code == STREAM_NOT_FOUND:
         config = _add_identity({"name": stream, _CONSUMERS: _CONSUMER_LIMITS, **wanted})
         response = await call_api(connection, f"STREAM.CREATE.{stream}", _ConfigResponse, config)
         if response.error is None:
-            return AppliedStream(
+            return StreamSetupResult(
                 stream=stream, identity=_get_identity(response.config), created=True
             )
         # Another process created the stream in the meantime.
@@ -279,13 +279,13 @@ async def _apply(
     current = response.config
     if change and not current.get(_CONSUMERS):
         wanted = wanted | {_CONSUMERS: _CONSUMER_LIMITS}
-    differing = find_differences(wanted, current)
+    differing = find_config_differences(wanted, current)
     if change and any(difference.safe for difference in differing):
         current = await _correct(connection, stream, current, differing)
         differing = tuple(
             msgspec.structs.replace(difference, applied=difference.safe) for difference in differing
         )
-    return AppliedStream(stream=stream, identity=_get_identity(current), differences=differing)
+    return StreamSetupResult(stream=stream, identity=_get_identity(current), differences=differing)
 
 
 async def _correct(

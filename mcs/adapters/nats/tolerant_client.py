@@ -75,7 +75,7 @@ class _PromptTransport(TcpTransport):
             asyncio.get_running_loop().call_later(_CLOSE_S, abort)
 
 
-class TolerantClient(Client):
+class ResilientNatsClient(Client):
     """A nats-py client that survives malformed messages and never stops reconnecting."""
 
     read_tls: Callable[[], ssl.SSLContext] | None = None

@@ -26,7 +26,7 @@ FULL_PASS_EVERY: Final = 30
 _logger = logging.getLogger(__name__)
 
 
-class CopyCollector:
+class CopyGarbageCollector:
     """A garbage collector for copies that no delegate uses.
 
     `run` only finds the copies. It calls `on_unused` with the name of their source, and the worker

@@ -2,7 +2,7 @@
 
 Before a delegate is created, its source confirms that the copies are current. A new remote pod
 therefore never starts with older content than a local pod would. While the delegate runs, the
-source is polled every `POLL_S` seconds. `CopyCollector` deletes the copies that no running or
+source is polled every `POLL_S` seconds. `CopyGarbageCollector` deletes the copies that no running or
 pending delegate uses.
 
 Each source has its own worker, so an unresponsive source does not delay others (invariant I8).
@@ -18,11 +18,11 @@ from typing import Final
 
 from mcs.agent.context import AgentContext
 from mcs.agent.copies import messages
-from mcs.agent.copies.copy_collector import CopyCollector
+from mcs.agent.copies.copy_collector import CopyGarbageCollector
 from mcs.agent.copies.copy_table import CopyKey, CopyRecord, CopyTable
 from mcs.agent.copies.copy_writer import CopyWriter
 from mcs.agent.copies.messages import ObjectRequest, ObjectResponse, ObjectStatus, map_concurrently
-from mcs.agent.copies.target_objects import TargetObjects
+from mcs.agent.copies.target_objects import TargetOverrides
 from mcs.agent.sealed.requests import request_batch
 from mcs.decisions import rejections
 from mcs.errors import ClusterError, Unavailable
@@ -66,7 +66,7 @@ class CopyController:
         self._notify: Callable[[str], None] = lambda _: None
         self._table = CopyTable()
         self._writer = CopyWriter(context.cluster, context.keys)
-        self._target_objects = TargetObjects(context.cluster, context.keys)
+        self._target_objects = TargetOverrides(context.cluster, context.keys)
         # The monotonic time at which each placement started waiting for its copies.
         self._waiting_since_s: dict[str, float] = {}
         # The last error of each unresponsive source.
@@ -74,7 +74,7 @@ class CopyController:
         self._queue = WorkQueue(
             self._sync_source, clock, name="copies", workers=WORKERS, describe=_describe
         )
-        self._collector = CopyCollector(context, self._writer, self._table, self._queue.add)
+        self._collector = CopyGarbageCollector(context, self._writer, self._table, self._queue.add)
         context.pods.add_event_handler(self._on_pod)
 
     def subscribe(self, notify: Callable[[str], None]) -> None:
@@ -90,7 +90,7 @@ class CopyController:
             tasks.create_task(self._queue.run())
             tasks.create_task(self._collector.run())
 
-    def prepare(
+    def prepare_copies(
         self, placement: Placement, annotations: Mapping[str, str]
     ) -> DelegateRejected | bool:
         """Check the copies that a delegate needs, and request those that are not confirmed yet.
@@ -108,7 +108,7 @@ class CopyController:
             return True
         is_new = placement.id not in self._waiting_since_s
         since_s = self._waiting_since_s.setdefault(placement.id, self._clock.monotonic())
-        copies = self._table.add_user(
+        copies = self._table.mark_used(
             placement.id, placement.source, placement.namespace, dependencies
         )
         for copy in copies:
@@ -158,10 +158,10 @@ class CopyController:
         )
         if dependencies:
             self._waiting_since_s.pop(placement, None)
-            self._table.add_user(placement, source, metadata.namespace, dependencies)
+            self._table.mark_used(placement, source, metadata.namespace, dependencies)
             self._queue.add(source)
         elif dependencies is None:
-            self._table.add_user_of_all(placement, source, metadata.namespace)
+            self._table.mark_all_used(placement, source, metadata.namespace)
             _logger.warning(
                 "cannot parse annotation %s of pod %s/%s: keeping all ConfigMaps and Secrets "
                 "that were copied from cluster %s into the pod's namespace",
@@ -178,7 +178,7 @@ class CopyController:
         await self._collector.delete_unused(source)
         requested_s, copies = self._clock.monotonic(), self._table.get_source_copies(source)
         since_s = requested_s - POLL_S
-        due = [(key, copy) for key, copy in copies.items() if copy.is_due(since_s)]
+        due = [(key, copy) for key, copy in copies.items() if copy.needs_refresh(since_s)]
         # Take the least recently requested copies, so that failing ones cannot starve the rest.
         batch = dict(sorted(due, key=lambda item: item[1].requested_s)[:BATCH_SIZE])
         if not batch:
@@ -208,7 +208,7 @@ class CopyController:
     ) -> list[ObjectResponse]:
         """Return the desired state of each copy, in the order of `copies`.
 
-        It comes from the source, unless an object of this cluster overrides it (`TargetObjects`).
+        It comes from the source, unless an object of this cluster overrides it (`TargetOverrides`).
 
         Raises:
             Unavailable: The source does not respond.
@@ -231,7 +231,7 @@ class CopyController:
                 copy.version = ""
         overrides = await self._target_objects.find_overrides(copies)
         requests = [
-            ObjectRequest(copy.proxy, key.namespace, key.kind, key.name, copy.version)
+            ObjectRequest(copy.proxy_uid, key.namespace, key.kind, key.name, copy.version)
             for key, copy in copies.items()
             if key not in overrides
         ]

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from mcs.events.constraints import Dependency
 from mcs.kubernetes.objects.copies import make_copy_name
-from mcs.names import split_placement
+from mcs.names import split_placement_id
 
 _NEVER: Final = float("-inf")
 
@@ -63,7 +63,7 @@ class CopyRecord:
     absent: bool = False
 
     @property
-    def proxy(self) -> str:
+    def proxy_uid(self) -> str:
         """The uid of a proxy that references the original object, or "" if no pod uses the copy.
 
         This is the newest user at first. Each time the source does not recognize the proxy, the
@@ -72,9 +72,9 @@ class CopyRecord:
         users = tuple(self.users)
         if not users:
             return ""
-        return split_placement(users[-1 - self.unknown_count % len(users)])[0]
+        return split_placement_id(users[-1 - self.unknown_count % len(users)])[0]
 
-    def is_due(self, stale_before_s: float) -> bool:
+    def needs_refresh(self, stale_before_s: float) -> bool:
         """Return whether the copy must be refreshed from its source.
 
         Content that the source last confirmed before `stale_before_s` counts as stale.
@@ -96,7 +96,7 @@ class CopyTable:
         # The source and namespace of each placement whose list of copies cannot be parsed.
         self._unparsed: dict[str, tuple[str, str]] = {}
 
-    def add_user(
+    def mark_used(
         self, placement: str, source: str, namespace: str, dependencies: Iterable[Dependency]
     ) -> tuple[CopyRecord, ...]:
         """Record that a placement uses these ConfigMaps and Secrets, and return their copy records.
@@ -110,7 +110,7 @@ class CopyTable:
             copy.users[placement] = None
         return copies
 
-    def add_user_of_all(self, placement: str, source: str, namespace: str) -> None:
+    def mark_all_used(self, placement: str, source: str, namespace: str) -> None:
         """Protect all copies from a source in one namespace from deletion, for this placement."""
         self._unparsed[placement] = source, namespace
 

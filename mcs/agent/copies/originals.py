@@ -27,7 +27,7 @@ from mcs.projections.ledger import Ledger
 MAX_RESPONSE_BYTES: Final = 4 * 1024 * 1024
 
 
-class ObjectResponder:
+class CopyRequestHandler:
     """A handler that sends this source's ConfigMaps and Secrets to the targets that request them.
 
     `ledger` holds the placements of this cluster's proxies, which authorize the requests.

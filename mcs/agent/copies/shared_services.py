@@ -25,9 +25,9 @@ from mcs.kubernetes.objects.shared_services import (
     build_service_copy,
     build_service_copy_patch,
     find_copy_source,
-    is_reserved_name,
-    make_portable_spec,
-    restrict_to_source,
+    is_reserved_service_name,
+    make_portable_service_spec,
+    restrict_selector_to_source,
 )
 from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.status.reachability import selects_labels
@@ -71,7 +71,7 @@ class SharedService(msgspec.Struct, frozen=True, array_like=True):
 _services_decoder: Final = msgspec.msgpack.Decoder(list[SharedService])
 
 
-class ServiceResponder:
+class ServiceRequestHandler:
     """A handler that sends each target the Services that select the pods placed in that target.
 
     It responds only after `ready` is set. Until then, `services` and `ledger` may be incomplete,
@@ -119,7 +119,7 @@ class _CachedService(NamedTuple):
     has_last_applied: bool
 
 
-class ServiceController:
+class ServiceCopyController:
     """A controller that maintains the copies of Services in a target."""
 
     def __init__(self, context: AgentContext) -> None:
@@ -166,7 +166,7 @@ class ServiceController:
             uid=metadata.uid,
             resource_version=metadata.resource_version,
             source=find_copy_source(service, self._keys),
-            spec=make_portable_spec(service.spec),
+            spec=make_portable_service_spec(service.spec),
             has_last_applied=LAST_APPLIED in (metadata.annotations or {}),
         )
 
@@ -230,7 +230,7 @@ class ServiceController:
         allowed = set()
         # Existing copies come first, so that a new Service never displaces one that is in use.
         for key in sorted(wanted, key=lambda key: (key not in copies, key)):
-            if is_reserved_name(key.name):
+            if is_reserved_service_name(key.name):
                 reason = (
                     "its name is reserved, because pods use it to find the API server. Rename it"
                 )
@@ -261,8 +261,8 @@ class ServiceController:
             raise NoAnswer(f"the list of Services from cluster {source} is malformed") from error
         specs = {}
         for service in shared:
-            if spec := make_portable_spec(service.spec):
-                specs[ServiceKey(service.namespace, service.name)] = restrict_to_source(
+            if spec := make_portable_service_spec(service.spec):
+                specs[ServiceKey(service.namespace, service.name)] = restrict_selector_to_source(
                     spec, source, self._keys
                 )
         return specs

@@ -38,7 +38,7 @@ CA_BUNDLE_MARKERS: Final = frozenset(
 _LATER: Final = ObjectResponse(ObjectStatus.LATER)
 
 
-class TargetObjects:
+class TargetOverrides:
     """The target's own ConfigMaps and Secrets that delegates get instead of those of the source.
 
     An object of the target overrides the source's object of the same name.

@@ -19,7 +19,7 @@ from mcs.agent.context import AgentContext
 from mcs.agent.copies.copy_controller import CopyController
 from mcs.agent.executor.delays import REPORT_AFTER_S
 from mcs.agent.executor.delegate_sets import DelegateSetController
-from mcs.agent.executor.references import check_priority_class, check_references
+from mcs.agent.executor.references import check_priority_class, check_referenced_objects
 from mcs.agent.executor.tolerations import find_missing_tolerations
 from mcs.agent.peers.manifests import ManifestReader, build_delegate
 from mcs.decisions import rejections
@@ -31,7 +31,7 @@ from mcs.kubernetes.json_data import Json, get_list
 from mcs.kubernetes.kinds import NAMESPACES, PODS, Metadata, Namespace
 from mcs.kubernetes.ownership import find_delegate_owner, find_local_placement, is_gated
 from mcs.kubernetes.pods.gate import build_run_local_patch
-from mcs.kubernetes.pods.implied_tolerations import decode_sent_pod
+from mcs.kubernetes.pods.implied_tolerations import decode_transferred_user_pod
 from mcs.names import PlacementId
 from mcs.ports import Clock, Manifest
 from mcs.projections.placement import Placement
@@ -72,7 +72,7 @@ def describe_delegate(placement: Placement) -> str:
     return f"delegate {placement.namespace}/{placement.delegate} of {placement.source}"
 
 
-class CreateTracker:
+class CreateRequestTracker:
     """The state of each pod create request that this process has sent, by placement id."""
 
     def __init__(self, clock: Clock) -> None:
@@ -127,7 +127,7 @@ class CreateTracker:
         """Return whether a create request got no response and may still create the delegate."""
         return placement in self._unanswered
 
-    def get_remaining_s(self, placement: str) -> float:
+    def get_remaining_timeout_s(self, placement: str) -> float:
         """Return for how many seconds an unanswered request can still take effect, or 0."""
         sent_s = self._unanswered.get(placement)
         if sent_s is None:
@@ -142,7 +142,7 @@ class DelegateCreator:
     """
 
     def __init__(self, context: AgentContext) -> None:
-        self.requests = CreateTracker(context.clock)
+        self.requests = CreateRequestTracker(context.clock)
         self.manifests = ManifestReader(context.sealed, context.clock)
         self.copies = CopyController(context)
         self.sets = DelegateSetController(context)
@@ -172,7 +172,7 @@ class DelegateCreator:
             return self._reject(placement, manifest)
         if isinstance(manifest, CreationBlocker):
             return manifest
-        if rejection := await check_references(self._cluster, placement, manifest):
+        if rejection := await check_referenced_objects(self._cluster, placement, manifest):
             return self._reject(placement, rejection)
         objects, spec = self._context.objects, cast(Json, manifest["spec"])
         if rejection := await check_priority_class(self._cluster, objects, placement, spec):
@@ -219,13 +219,13 @@ class DelegateCreator:
             overdue = self.manifests.get_overdue_message(placement)
             reason = f"waiting for the pod manifest from cluster {placement.source}"
             return (
-                rejections.reject_not_sent(placement, overdue)
+                rejections.reject_missing_manifest(placement, overdue)
                 if overdue
                 else CreationBlocker(reason, None)
             )
         try:
             manifest = build_delegate(placement, text, self._keys)
-            sent = decode_sent_pod(text)
+            sent = decode_transferred_user_pod(text)
         except BadManifest as error:
             return rejections.reject_bad_manifest(placement, error)
         spec, labels = cast(Json, manifest["spec"]), self._context.settings.all_labels
@@ -235,7 +235,7 @@ class DelegateCreator:
             nodes = [node.labels for node in self._context.nodes.real.values()]
             manifest["spec"] = remove_satisfied_requirements(spec, labels, nodes)
         metadata = cast(dict[str, dict[str, str]], manifest["metadata"])
-        prepared = self.copies.prepare(placement, metadata["annotations"])
+        prepared = self.copies.prepare_copies(placement, metadata["annotations"])
         if isinstance(prepared, DelegateRejected):
             return prepared
         if not prepared:
@@ -276,7 +276,7 @@ class DelegateCreator:
             return self._reject(placement, rejection)
         raise error
 
-    async def resolve_unanswered(self, placement: Placement) -> CreationOutcome:
+    async def resolve_unanswered_create(self, placement: Placement) -> CreationOutcome:
         """Determine the outcome of a create request that got no response."""
         if placement.wanted:
             return await self.create(placement)
@@ -288,7 +288,7 @@ class DelegateCreator:
         if await self._find_name_holder(placement) == placement.id:
             self.requests.mark_created(placement.id)
             return WATCH_TIMEOUT_S
-        if remaining_s := self.requests.get_remaining_s(placement.id):
+        if remaining_s := self.requests.get_remaining_timeout_s(placement.id):
             return remaining_s
         self.requests.forget(placement.id)
         return 0.0
@@ -356,7 +356,7 @@ class DelegateCreator:
         """Return `rejection`, or the seconds to wait if an earlier create may still succeed."""
         if self.requests.get_state(placement.id) is CreationState.MADE:
             return 0.0
-        if remaining_s := self.requests.get_remaining_s(placement.id):
+        if remaining_s := self.requests.get_remaining_timeout_s(placement.id):
             return min(remaining_s, BLOCKED_RETRY_S)
         self.requests.forget(placement.id)
         return rejection

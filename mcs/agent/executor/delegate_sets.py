@@ -161,7 +161,7 @@ class DelegateSetController:
             ClusterError: The DelegateSet cannot be written. A retry may succeed.
         """
         parent = find_workload(pod)
-        if not parent.may_have_scale:
+        if not parent.may_have_scale_subresource:
             return build_delegate_owners(namespace, None, self._kind)
         key = DelegateSetKey(placement.namespace, make_delegate_set_name(placement.source, parent))
         members = self._get_members(key)
@@ -175,7 +175,7 @@ class DelegateSetController:
             return build_delegate_owners(namespace, None, self._kind)
         return build_delegate_owners(namespace, members.written, self._kind)
 
-    async def exclude_delegate(self, placement: str) -> None:
+    async def exclude_from_replica_count(self, placement: str) -> None:
         """Lower the replica count for a delegate that is about to be deleted."""
         key = self._set_keys.get(placement)
         if key is None or not self._sets[key].wanted[placement]:
@@ -188,7 +188,7 @@ class DelegateSetController:
             # update in the background.
             self._queue.add(key)
 
-    def restore_delegate(self, placement: str) -> None:
+    def restore_to_replica_count(self, placement: str) -> None:
         """Restore the replica count for a delegate whose deletion did not happen."""
         if key := self._set_keys.get(placement):
             self._sets[key].wanted[placement] = True

@@ -39,7 +39,7 @@ from mcs.decisions.delegate_reconciler import (
     WaitForChange,
     reconcile,
 )
-from mcs.decisions.rejections import format_delay
+from mcs.decisions.rejections import format_creation_error
 from mcs.errors import ClusterError, Conflict, NotFound
 from mcs.events import Decision, Observation, subjects
 from mcs.events.observations import DelegateGone, DelegateRejected
@@ -148,7 +148,7 @@ class Executor:
     ) -> None:
         if placement is None:
             return
-        if placement.stage.over:
+        if placement.stage.is_final:
             self._reported.discard(placement.id)
         self._queue.add(placement.id)
 
@@ -201,7 +201,7 @@ class Executor:
         id = placement.id
         if pod is None and self._requests.is_unanswered(id):
             self._set_wait_reason(placement, "the outcome of a create request is still unknown")
-            return await self._attempt_creation(placement, self._creator.resolve_unanswered)
+            return await self._attempt_creation(placement, self._creator.resolve_unanswered_create)
         if pod is None and has_ended(placement):
             del self._waiting[id]
             return await self._update_or_forget(placement, pod)
@@ -251,7 +251,7 @@ class Executor:
         if self._deleted.get(step.placement) == step:
             # This deletion was already accepted, and the watch will report it.
             return None
-        await self._sets.exclude_delegate(step.placement)
+        await self._sets.exclude_from_replica_count(step.placement)
         try:
             await self._cluster.delete(
                 PODS,
@@ -265,7 +265,7 @@ class Executor:
             # The pod is already gone, and the watch will report that.
             return None
         except Conflict:
-            self._sets.restore_delegate(step.placement)
+            self._sets.restore_to_replica_count(step.placement)
             # The pod has changed, for example by starting. Its watch event usually triggers the
             # next reconciliation before this timeout.
             return WATCH_TIMEOUT_S
@@ -291,7 +291,7 @@ class Executor:
         try:
             outcome = await attempt(placement)
         except ClusterError as error:
-            self._record_delay(placement, format_delay(error), started_s)
+            self._record_delay(placement, format_creation_error(error), started_s)
             raise
         match outcome:
             case DelegateRejected():

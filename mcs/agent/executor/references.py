@@ -21,21 +21,21 @@ from mcs.kubernetes.objects.dependencies import (
     PRIORITY_CLASS,
     SERVICE_ACCOUNT,
     list_dependencies,
-    select_required_in_target,
+    select_dependencies_required_in_target,
 )
 from mcs.kubernetes.objects.priority_classes import (
-    find_default_class,
+    find_default_priority_class,
     format_priority_class,
-    is_class_open_to,
+    may_use_priority_class,
 )
 from mcs.ports import Cluster, Manifest
 from mcs.projections.placement import Placement
-from mcs.runtime.informers.objects import ObjectInformer
+from mcs.runtime.informers.objects import ReferencedObjectInformer
 
 _KINDS: Final[dict[str, Kind[Any]]] = {SERVICE_ACCOUNT: SERVICE_ACCOUNTS, CLAIM: CLAIMS}
 
 
-async def check_references(
+async def check_referenced_objects(
     cluster: Cluster, placement: Placement, manifest: Manifest
 ) -> DelegateRejected | None:
     """Return a rejection if a remote delegate references an object that it may not use.
@@ -48,7 +48,7 @@ async def check_references(
     spec = cast(Json, manifest["spec"])
     # `serviceAccount` is a deprecated alias that the API server still accepts.
     account = spec.get("serviceAccountName") or spec.get("serviceAccount")
-    for dependency in select_required_in_target(
+    for dependency in select_dependencies_required_in_target(
         list_dependencies({**spec, "serviceAccountName": account})
     ):
         if dependency.kind in CLASS_KINDS or dependency.kind in COPIED_KINDS:
@@ -70,7 +70,7 @@ async def check_references(
 
 
 async def check_priority_class(
-    cluster: Cluster, objects: ObjectInformer, placement: Placement, spec: Json
+    cluster: Cluster, objects: ReferencedObjectInformer, placement: Placement, spec: Json
 ) -> DelegateRejected | None:
     """Return a rejection if a delegate's source is not allowed to use its PriorityClass.
 
@@ -84,14 +84,14 @@ async def check_priority_class(
     name = spec.get("priorityClassName")
     # Most pods name no PriorityClass. For those pods, look up the default class in the informer
     # cache instead of sending a request.
-    classes = None if name else objects.get_values(PRIORITY_CLASSES)
+    classes = None if name else objects.get_placement_properties(PRIORITY_CLASSES)
     if classes is None:
         listed = await cluster.list(PRIORITY_CLASSES)
         classes = {item.metadata.name: format_priority_class(item) for item in listed.items}
     if name:
         used = next((each for each in classes.items() if each[0] == name), None)
     else:
-        used = find_default_class(classes.items())
-    if used is None or is_class_open_to(placement.source, used[1]):
+        used = find_default_priority_class(classes.items())
+    if used is None or may_use_priority_class(placement.source, used[1]):
         return None
-    return rejections.reject_source(placement, PRIORITY_CLASS, used[0])
+    return rejections.reject_disallowed_source(placement, PRIORITY_CLASS, used[0])

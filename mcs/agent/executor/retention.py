@@ -11,7 +11,7 @@ from typing import Final
 from mcs.agent.context import AgentContext
 from mcs.events import Decision, Observation
 from mcs.ports import Stored, Stream
-from mcs.projections.placement import Intent, Placement
+from mcs.projections.placement import Placement, PlacementIntent
 
 RETENTION_S: Final = 600.0
 """How long an ended placement is kept, so that a delegate that appears late is still deleted."""
@@ -23,7 +23,9 @@ def has_ended(placement: Placement) -> bool:
     A release can arrive after its placement was forgotten. It then creates a record without a
     source, about which the executor has nothing to report.
     """
-    return placement.stage.over or (placement.intent is Intent.RELEASED and not placement.source)
+    return placement.stage.is_final or (
+        placement.intent is PlacementIntent.RELEASED and not placement.source
+    )
 
 
 class PlacementRetention:
@@ -57,7 +59,9 @@ class PlacementRetention:
             for each in ledger.list_attempts(uid)
         ):
             return None
-        if placement.intent is not Intent.RELEASED and not self._is_known_to_scheduler(uid):
+        if placement.intent is not PlacementIntent.RELEASED and not self._is_known_to_scheduler(
+            uid
+        ):
             return RETENTION_S / 10
         now_s = self._clock.monotonic()
         due_s = self._due_s.setdefault(uid, now_s + RETENTION_S)

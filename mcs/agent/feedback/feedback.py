@@ -16,13 +16,13 @@ import logging
 from typing import Final
 
 from mcs.agent.context import AgentContext
-from mcs.agent.feedback.proxy_views import ProxyViews
+from mcs.agent.feedback.proxy_views import ProxyStateTracker
 from mcs.agent.feedback.proxy_writer import ProxyWriter
 from mcs.agent.feedback.unelected import UnelectedPodReporter
 from mcs.agent.gateway.gateway import ServiceGateway
-from mcs.agent.peers.results import ResultCollector
+from mcs.agent.peers.results import TaskResultCollector
 from mcs.decisions.proxy_reconciler import (
-    CollectResults,
+    CollectWorkflowResults,
     ExplainWaiting,
     FinishProxy,
     ProxyView,
@@ -33,7 +33,7 @@ from mcs.decisions.user_messages import (
     NO_DECISION_MESSAGE,
     PLACEMENT_EVENT_REASONS,
     ProxyNotice,
-    build_announcement,
+    build_proxy_notice,
     relay_event,
 )
 from mcs.errors import Conflict, NotFound
@@ -41,10 +41,10 @@ from mcs.events import Decision, Observation, subjects
 from mcs.events.decisions import Cause, PlacementWithdrawn, PodDeferred, PodPlaced, ProxyEvicted
 from mcs.events.observations import DelegateDelayed, DelegateRejected, DelegateReported
 from mcs.kubernetes.ownership import PodRole
-from mcs.kubernetes.pods.constraints import list_foreign_gates
+from mcs.kubernetes.pods.constraints import list_non_mcs_scheduling_gates
 from mcs.kubernetes.status.reachability import (
     CONNECTING_REASON,
-    build_lost_condition,
+    build_target_lost_condition,
     has_condition,
     is_network_joined,
 )
@@ -114,12 +114,14 @@ class FeedbackController:
         self._recorder.busy = lambda: len(self._queue) > 0
         self._recorder.obsolete = self._is_obsolete
         self._unelected = UnelectedPodReporter(context)
-        self._results = ResultCollector(
+        self._results = TaskResultCollector(
             context,
             changed=self._queue.add,
             late=lambda proxy, message: self._recorder.warn(proxy, "ResultsAwaited", message),
         )
-        self._views = ProxyViews(name, self._placements.ledger, cluster_status, self._results)
+        self._views = ProxyStateTracker(
+            name, self._placements.ledger, cluster_status, self._results
+        )
         self._writer = ProxyWriter(context.cluster, pods, keys, clock)
         self.services = ServiceInformer(context.cluster, clock, self._on_service)
         self._gateway = ServiceGateway(context, self.services, self._queue.add)
@@ -192,7 +194,7 @@ class FeedbackController:
                 pod = PodKey(placement.namespace, placement.name)
             case _:
                 return
-        self._record_notice(stored, pod, uid, build_announcement(event, placement))
+        self._record_notice(stored, pod, uid, build_proxy_notice(event, placement))
 
     def _relay_delegate_events(self, stored: Stored, event: DelegateReported) -> None:
         """Record on a proxy the Kubernetes Events that the target reported for its delegate."""
@@ -292,9 +294,9 @@ class FeedbackController:
         reachable = is_network_joined(target, self._joined_networks)
         unready = None if reachable else self._gateway.get_unready_condition(proxy, target)
         if view.latest is not None and self._views.is_target_lost(view.latest):
-            unready = build_lost_condition(target)
+            unready = build_target_lost_condition(target)
         for step in reconcile_proxy(view, self._keys):
-            if isinstance(step, CollectResults) and view.latest is not None:
+            if isinstance(step, CollectWorkflowResults) and view.latest is not None:
                 self._results.request_results(proxy, view.latest)
             patch = self._writer.build_patch(step, proxy, reachable=reachable, unready=unready)
             if isinstance(step, ShowDelegateStatus | ExplainWaiting):
@@ -351,7 +353,7 @@ class FeedbackController:
             ]:
                 del self._undecided_since_s[uid]
                 proxy = self._pods.proxies.get(uid)
-                if proxy is not None and list_foreign_gates(proxy.spec):
+                if proxy is not None and list_non_mcs_scheduling_gates(proxy.spec):
                     # The pod has other scheduling gates, so no decision is expected yet.
                     self._undecided_since_s[uid] = self._clock.monotonic()
                 elif proxy is not None:

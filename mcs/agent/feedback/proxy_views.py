@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from mcs.agent.peers.results import ResultCollector
+from mcs.agent.peers.results import TaskResultCollector
 from mcs.decisions.proxy_reconciler import ProxyView
 from mcs.events import Decision, Observation
 from mcs.events.decisions import (
@@ -26,18 +26,18 @@ from mcs.events.observations import (
 from mcs.kubernetes.kinds import Pod
 from mcs.log.cluster_status import ClusterStatus
 from mcs.projections.ledger import Ledger
-from mcs.projections.placement import Intent, Placement
+from mcs.projections.placement import Placement, PlacementIntent
 from mcs.runtime.timestamps import format_meta_time
 
 
-class ExpectedStart(NamedTuple):
+class ExpectedStartTime(NamedTuple):
     """The time at which a waiting pod is expected to start, as a Unix time and as a message."""
 
     likely_s: float
     text: str
 
 
-class ProxyViews:
+class ProxyStateTracker:
     """The scheduler's decisions and start time forecasts for each proxy of this source.
 
     Attributes:
@@ -45,7 +45,7 @@ class ProxyViews:
     """
 
     def __init__(
-        self, name: str, ledger: Ledger, cluster_status: ClusterStatus, results: ResultCollector
+        self, name: str, ledger: Ledger, cluster_status: ClusterStatus, results: TaskResultCollector
     ) -> None:
         self._name = name
         self._ledger = ledger
@@ -55,7 +55,7 @@ class ProxyViews:
         self._released: dict[str, ProxyReleased] = {}
         self._evicted: set[str] = set()
         self.ignored: set[str] = set()
-        self._expected: dict[str, ExpectedStart] = {}
+        self._expected: dict[str, ExpectedStartTime] = {}
 
     def update_forecast(self, uid: str, forecast: Forecast, now_s: float) -> bool:
         """Store a proxy's forecast start time, and return whether it changed significantly."""
@@ -73,7 +73,7 @@ class ProxyViews:
         text = f"expected to start about {format_meta_time(likely_s)[:16]}Z"
         if forecast.within_s is not None:
             text += f", by {format_meta_time(now_s + forecast.within_s)[:16]}Z in nine of ten cases"
-        self._expected[uid] = ExpectedStart(likely_s, text)
+        self._expected[uid] = ExpectedStartTime(likely_s, text)
         return True
 
     def apply(self, event: Decision | Observation, placement: Placement | None) -> str:
@@ -111,7 +111,7 @@ class ProxyViews:
         """Record a proxy's eviction or release from an event that a compaction has restated."""
         if event.evicted:
             self._evicted.add(event.uid)
-        if event.intent == Intent.RELEASED:
+        if event.intent == PlacementIntent.RELEASED:
             self._released[event.uid] = ProxyReleased(
                 uid=event.uid,
                 source=event.source,

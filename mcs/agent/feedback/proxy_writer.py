@@ -13,7 +13,7 @@ import msgspec
 
 from mcs.decisions.proxy_reconciler import (
     BindProxy,
-    CollectResults,
+    CollectWorkflowResults,
     DeleteProxy,
     ExplainWaiting,
     FinishProxy,
@@ -90,7 +90,7 @@ class ProxyWriter:
         at = format_meta_time(self._clock.now())
         match step:
             case ShowDelegateStatus():
-                return proxy_status.build_mirror_patch(
+                return proxy_status.build_proxy_status_patch(
                     proxy,
                     step.delegate,
                     self._keys,
@@ -104,7 +104,7 @@ class ProxyWriter:
                     proxy, reason=step.reason, message=step.message, at=at
                 )
             case FinishProxy():
-                return proxy_status.build_finish_patch(
+                return proxy_status.build_terminal_phase_patch(
                     proxy, step.phase, reason=step.reason, message=step.message, at=at
                 )
             case ReleaseProxy():
@@ -116,7 +116,7 @@ class ProxyWriter:
                     end=step.end,
                     message=step.why,
                 )
-            case BindProxy() | CollectResults() | DeleteProxy():
+            case BindProxy() | CollectWorkflowResults() | DeleteProxy():
                 return None
             case _:
                 assert_never(step)

@@ -38,7 +38,7 @@ from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.status.reachability import (
     build_connecting_condition,
     build_unreachable_condition,
-    format_join_advice,
+    format_network_join_advice,
     is_delegate_ready,
     is_network_joined,
     is_ready,
@@ -188,10 +188,10 @@ class ServiceGateway:
             key = ServiceKey(namespace, name)
             ports = self._services.objects[namespace][name].spec.ports or ()
             if self._servers is None:
-                return build_unreachable_condition(name, target, format_join_advice(target))
+                return build_unreachable_condition(name, target, format_network_join_advice(target))
             if not ports or self._get_ports(key) != ports:
                 return build_unreachable_condition(
-                    name, target, f"{UNSUPPORTED_SERVICE}; {format_join_advice(target)}"
+                    name, target, f"{UNSUPPORTED_SERVICE}; {format_network_join_advice(target)}"
                 )
             if reason:
                 return build_unreachable_condition(name, target, reason)

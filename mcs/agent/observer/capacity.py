@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping
 import msgspec
 
 from mcs.agent.observer.new_nodes import NewNodeBuffer
-from mcs.agent.observer.pod_columns import PodColumns
+from mcs.agent.observer.pod_columns import PodColumnBuffer
 from mcs.agent.observer.publisher import Publisher
 from mcs.agent.observer.usage import NodeRequestTotals
 from mcs.decisions.reason_text import format_pool
@@ -62,17 +62,17 @@ class CapacityReporter:
         self._pool_sizes: Counter[str] = Counter()
         self._published_pools: dict[str, NodePoolObserved] = {}
         # The pods of the current resync that are not published yet.
-        self._columns: PodColumns | None = None
+        self._columns: PodColumnBuffer | None = None
         # The nodes and pods that the current resync has published. None if no resync is running.
         self._resynced: set[str] | None = set()
 
-    def begin(self) -> None:
+    def start_resync(self) -> None:
         """Start a resync, during which every node and pod is published again."""
         self._resynced = set()
-        self._columns = PodColumns()
+        self._columns = PodColumnBuffer()
         self._published_pools.clear()
 
-    def complete(self) -> None:
+    def finish_resync(self) -> None:
         """Finish a resync by publishing the node pools, after all their nodes have been counted."""
         self._resynced = None
         self._flush_columns()
@@ -115,14 +115,14 @@ class CapacityReporter:
         if after is None:
             self.new_nodes.forget(node.name)
             self._publish(NodeGone(name=node.name))
-        elif not self.new_nodes.hold_if_awaited(before, after) and (
+        elif not self.new_nodes.hold_for_pending_pods(before, after) and (
             self._add_to_resync(node.name) or before != after
         ):
             self._publish(after)
         if after != before:
             self._update_pool_sizes(before, after)
 
-    def on_usage(self, before: PodObserved | None, after: PodObserved | None) -> None:
+    def on_unmanaged_pod(self, before: PodObserved | None, after: PodObserved | None) -> None:
         """Handle a change in the node or resource requests of a pod that mcs does not manage."""
         pod = after or before
         assert pod is not None, "a pod event has an old or a new state"
@@ -132,7 +132,7 @@ class CapacityReporter:
         )
         # Updating the Pending pods may publish a new node that was held back for this pod. The
         # pod's binding must be published first, or the node would look empty.
-        self.new_nodes.set_waiting(pod.uid, pod.requests if is_pending else None)
+        self.new_nodes.set_pending_pod(pod.uid, pod.requests if is_pending else None)
 
     def _on_bound_pod(self, before: PodObserved | None, after: PodObserved | None) -> None:
         if before != after:
@@ -194,4 +194,4 @@ class CapacityReporter:
 
     def _flush_columns(self) -> None:
         if self._columns:
-            self._publisher.offer(subjects.CAPACITY, self._columns.take())
+            self._publisher.offer(subjects.CAPACITY, self._columns.take_event())

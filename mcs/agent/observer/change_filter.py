@@ -79,6 +79,6 @@ class ChangeFilter:
         if self._published.pop(key, None) is not None and final_event is not None:
             self._publisher.offer(self.channel, final_event)
 
-    def has(self, key: str) -> bool:
+    def was_published(self, key: str) -> bool:
         """Return whether an event with this key was published since the last reset."""
         return key in self._published

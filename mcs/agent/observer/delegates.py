@@ -21,7 +21,7 @@ from mcs.kubernetes.ownership import DelegateOwner, find_delegate_owner
 from mcs.kubernetes.status import delegate_status
 from mcs.kubernetes.status.delegate_start import has_started
 from mcs.log.placement_ledger import PlacementLedger
-from mcs.names import Keys, PodKey, get_prospective_pool
+from mcs.names import Keys, PodKey, get_pool_of_prospective_node
 from mcs.ports import Clock
 from mcs.projections.placement import PlacementStage
 from mcs.runtime.informers.pods import PodEvent, PodInformer
@@ -68,12 +68,12 @@ class DelegateReporter:
         """Return the names of the sources that have a delegate channel to resync."""
         return sorted(self._placements.sources | set(self._filters))
 
-    def begin(self, source: str) -> None:
+    def start_resync(self, source: str) -> None:
         """Start a resync of a source's channel, during which every delegate is published again."""
         self._get_filter(source).reset()
         self._gone[source] = set()
 
-    def complete(self, source: str) -> None:
+    def finish_resync(self, source: str) -> None:
         """Finish a resync by reporting the delegates that disappeared while no agent was watching.
 
         These are the delegates that the log shows as existing but the full list of pods does not
@@ -92,7 +92,7 @@ class DelegateReporter:
                 )
                 self._publish_gone(source, placement.id, seen, end)
 
-    def set_problem(self, owner: DelegateOwner, message: str) -> None:
+    def set_startup_error(self, owner: DelegateOwner, message: str) -> None:
         """Publish why a delegate cannot start, or clear the reason if `message` is empty.
 
         A generic timeout message never replaces a more specific reason.
@@ -104,7 +104,7 @@ class DelegateReporter:
         self._problems[owner.placement] = message
         self._publish(owner, pod)
 
-    def set_refused(self, owner: DelegateOwner, reason: str) -> None:
+    def set_scale_up_refusal(self, owner: DelegateOwner, reason: str) -> None:
         """Publish why the autoscaler will not add a node for a delegate. "" clears the reason."""
         pod = self._pods.delegates.get(owner.placement)
         if pod is not None and self._refusals.get(owner.placement, "") != reason:
@@ -170,7 +170,7 @@ class DelegateReporter:
         if refusal := self._refusals.get(observed.placement):
             return msgspec.structs.replace(observed, problem=refusal, refused=True)
         placement = self._placements.ledger.placements.get(observed.placement)
-        if placement is None or not (pool := get_prospective_pool(placement.node)):
+        if placement is None or not (pool := get_pool_of_prospective_node(placement.node)):
             return observed
         problem = f"waits for a new node ({self._format_pool(pool)})"
         return msgspec.structs.replace(observed, problem=problem)

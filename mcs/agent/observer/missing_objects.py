@@ -87,7 +87,7 @@ class MissingObjectTracker:
             return None
         return tuple(item for key, item in needed.items() if self._found[key] is None)
 
-    def get_templates(self, uid: str) -> dict[str, ClaimTemplate]:
+    def get_resource_claim_templates(self, uid: str) -> dict[str, ClaimTemplate]:
         """Return the existing ResourceClaimTemplates that a proxy references, by name."""
         found = ((key.name, self._found.get(key)) for key in self._needed.get(uid, ()))
         return {name: item for name, item in found if isinstance(item, ClaimTemplate)}

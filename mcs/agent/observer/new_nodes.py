@@ -49,7 +49,7 @@ class NewNodeBuffer:
         """Publish each delayed node after `MAX_HOLD_S` at the latest, until cancelled."""
         await self._timeouts.run()
 
-    def set_waiting(self, uid: str, requests: Resources | None) -> None:
+    def set_pending_pod(self, uid: str, requests: Resources | None) -> None:
         """Record the requests of a Pending pod, or pass None when it stops being Pending.
 
         This can release held nodes, so the caller must first publish the node that the pod was
@@ -68,7 +68,7 @@ class NewNodeBuffer:
                 if not self._is_awaited(node):
                     self._release(node.name)
 
-    def hold_if_awaited(self, before: NodeObserved | None, after: NodeObserved) -> bool:
+    def hold_for_pending_pods(self, before: NodeObserved | None, after: NodeObserved) -> bool:
         """Delay publishing a node update that adds capacity which a Pending pod is waiting for.
 
         Returns:

@@ -8,16 +8,16 @@ from mcs.agent.observer.publisher import Publisher
 from mcs.events import subjects
 from mcs.events.observations import ObjectGone, ObjectObserved
 from mcs.kubernetes.kinds import NAMESPACES, QUOTAS
-from mcs.runtime.informers.objects import ObjectInformer
+from mcs.runtime.informers.objects import ReferencedObjectInformer
 
 
-class ObjectReporter:
+class ReferencedObjectReporter:
     """A reporter of the objects that delegates may reference, such as ServiceAccounts.
 
     It publishes all objects at the end of a resync, and individual changes between resyncs.
     """
 
-    def __init__(self, publisher: Publisher, objects: ObjectInformer) -> None:
+    def __init__(self, publisher: Publisher, objects: ReferencedObjectInformer) -> None:
         self._publisher = publisher
         self._objects = objects
         # The namespaces that opted in. The empty name stands for cluster-scoped objects.
@@ -28,11 +28,11 @@ class ObjectReporter:
         self._freed: dict[str, int] = {}
         objects.add_event_handler(self._on_object)
 
-    def begin(self) -> None:
+    def start_resync(self) -> None:
         """Start a resync, during which individual changes are not published."""
         self._resyncing = True
 
-    def complete(self) -> None:
+    def finish_resync(self) -> None:
         """Finish a resync by publishing all objects."""
         self._resyncing = False
         self._publish(*self._objects)

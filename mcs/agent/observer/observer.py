@@ -19,10 +19,10 @@ from typing import Final
 from mcs.agent.observer.capacity import CapacityReporter
 from mcs.agent.observer.delegates import DelegateReporter
 from mcs.agent.observer.namespace_preferences import NamespacePreferences
-from mcs.agent.observer.objects import ObjectReporter
+from mcs.agent.observer.objects import ReferencedObjectReporter
 from mcs.agent.observer.proxies import ProxyReporter
 from mcs.agent.observer.publisher import Publisher
-from mcs.agent.observer.quotas import QuotaReporter
+from mcs.agent.observer.quotas import FreedQuotaPoller
 from mcs.agent.observer.usage import NodeRequestTotals
 from mcs.events import SCHEMA, subjects
 from mcs.events.observations import NodePoolObserved, ResyncCompleted, ResyncStarted
@@ -36,7 +36,7 @@ from mcs.names import Keys
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.devices import DeviceInformer
 from mcs.runtime.informers.nodes import NodeInformer
-from mcs.runtime.informers.objects import ObjectInformer
+from mcs.runtime.informers.objects import ReferencedObjectInformer
 from mcs.runtime.informers.pods import PodEvent, PodInformer
 
 # The minimum interval between requested resyncs of a channel. A resync republishes every pod.
@@ -69,7 +69,7 @@ class Observer:
         cluster_status: ClusterStatus,
         source: bool = True,
         placements: PlacementLedger | None = None,
-        objects: ObjectInformer | None = None,
+        objects: ReferencedObjectInformer | None = None,
         pools: Iterable[NodePoolObserved] = (),
         labels: Mapping[str, str] | None = None,
         preferences: NamespacePreferences | None = None,
@@ -79,7 +79,7 @@ class Observer:
         self.complete = asyncio.Event()
         self.usage = NodeRequestTotals()
         self.capacity = CapacityReporter(publisher, self.usage, clock, pools, labels or {})
-        self.objects = ObjectReporter(publisher, objects) if objects is not None else None
+        self.objects = ReferencedObjectReporter(publisher, objects) if objects is not None else None
         self.proxies = ProxyReporter(publisher, keys, pods, cluster, clock) if source else None
         if self.proxies is not None and preferences is not None:
             self.proxies.defaults = preferences.get_defaults
@@ -96,7 +96,7 @@ class Observer:
             )
         self._quotas = None
         if placements is not None and self.objects is not None:
-            self._quotas = QuotaReporter(cluster, clock, placements, self.objects.on_quota_freed)
+            self._quotas = FreedQuotaPoller(cluster, clock, placements, self.objects.on_quota_freed)
         self._preferences = preferences
         self._publisher = publisher
         self._clock = clock
@@ -156,7 +156,7 @@ class Observer:
         self._nodes.add_event_handler(self._on_node)
         self._nodes.add_real_node_handler(self.capacity.on_node)
         self._pods.add_event_handler(self._on_pod)
-        self._pods.add_usage_handler(self.capacity.on_usage)
+        self._pods.add_usage_handler(self.capacity.on_unmanaged_pod)
         async with asyncio.TaskGroup() as tasks:
             if self._placements is not None:
                 await self._placements.wait_until_caught_up()
@@ -209,7 +209,7 @@ class Observer:
             for node in self._nodes.real.values():
                 self.capacity.on_node(node, node)
             for used in self._pods.others.values():
-                self.capacity.on_usage(used, used)
+                self.capacity.on_unmanaged_pod(used, used)
         elif channel == subjects.PROXY and self.proxies is not None:
             for virtual in self._nodes.virtual.values():
                 self.proxies.on_node(virtual, virtual)
@@ -237,22 +237,22 @@ class Observer:
         """Reset the reporters of a channel, so that they publish every object again."""
         source = subjects.delegate_source(channel)
         if channel == subjects.CAPACITY:
-            self.capacity.begin()
+            self.capacity.start_resync()
             if self.objects is not None:
-                self.objects.begin()
+                self.objects.start_resync()
         elif channel == subjects.PROXY and self.proxies is not None:
-            self.proxies.begin()
+            self.proxies.start_resync()
         elif source is not None and self.delegates is not None:
-            self.delegates.begin(source)
+            self.delegates.start_resync(source)
 
     async def _finish_resyncs(self, started: dict[str, int]) -> None:
         """Complete the resyncs after all objects were passed to the reporters."""
         for channel, sequence in started.items():
             source = subjects.delegate_source(channel)
             if channel == subjects.CAPACITY:
-                self.capacity.complete()
+                self.capacity.finish_resync()
                 if self.objects is not None:
-                    self.objects.complete()
+                    self.objects.finish_resync()
             elif channel == subjects.PROXY and self.proxies is not None:
                 # A proxy is published only after the objects that it references have been looked
                 # up. Wait for those lookups, because readers drop every proxy that is missing from
@@ -262,7 +262,7 @@ class Observer:
                 # To find the delegates that have disappeared, wait until the ledger has read all
                 # observations from before the resync.
                 await self._placements.observations.wait_for_sequence(sequence)
-                self.delegates.complete(source)
+                self.delegates.finish_resync(source)
             await self._publisher.publish(channel, ResyncCompleted(started=sequence))
             self.resyncs[channel] = sequence
 
@@ -295,4 +295,4 @@ class Observer:
         if event.owner is not None:
             is_pending = event.after is not None and is_unschedulable(event.after)
             requests = compute_pod_requests(event.pod.spec) if is_pending else None
-            self.capacity.new_nodes.set_waiting(event.pod.metadata.uid, requests)
+            self.capacity.new_nodes.set_pending_pod(event.pod.metadata.uid, requests)

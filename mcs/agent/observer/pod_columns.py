@@ -17,7 +17,7 @@ _STRING_BYTES: Final = 3
 _AMOUNT_BYTES: Final = 24
 
 
-class PodColumns:
+class PodColumnBuffer:
     """A buffer that collects pods for one `PodsObserved` event."""
 
     def __init__(self) -> None:
@@ -48,7 +48,7 @@ class PodColumns:
         self._request.append(self._requests[request])
         self._bytes += len(pod.uid) + len(pod.name) + 2 * _STRING_BYTES + _INDEX_BYTES
 
-    def take(self) -> PodsObserved:
+    def take_event(self) -> PodsObserved:
         """Return the buffered pods as one event, and empty the buffer."""
         priorities = [priority for priority, _ in self._requests]
         event = PodsObserved(

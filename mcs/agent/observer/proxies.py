@@ -19,7 +19,7 @@ from mcs.events import subjects
 from mcs.events.constraints import Dependency, Preference
 from mcs.events.observations import ProxyGone, ProxyObserved
 from mcs.kubernetes.kinds import Node, Pod
-from mcs.kubernetes.objects.claim_templates import add_claim_requests
+from mcs.kubernetes.objects.claim_templates import add_device_claim_requests
 from mcs.kubernetes.objects.dependencies import CLAIM_TEMPLATE
 from mcs.kubernetes.observations import (
     observe_proxy,
@@ -56,7 +56,7 @@ class ProxyReporter:
         self._keys = keys
         self._pods = pods
 
-    def begin(self) -> None:
+    def start_resync(self) -> None:
         """Start a resync, during which every proxy and virtual node is published again."""
         self._filter.reset()
 
@@ -72,7 +72,11 @@ class ProxyReporter:
             self._filter.forget(_make_deletion_key(metadata.uid))
             fields = get_proxy_log_fields(event.pod)
             _logger.debug("proxy %s: published its end", get_pod_key(event.pod), extra=fields)
-        elif before is None or not self._filter.has(metadata.uid) or _may_differ(before, after):
+        elif (
+            before is None
+            or not self._filter.was_published(metadata.uid)
+            or _may_differ(before, after)
+        ):
             self._publish(after)
 
     def on_node(self, before: Node | None, after: Node | None) -> None:
@@ -135,7 +139,7 @@ class ProxyReporter:
         uid, name = pod.metadata.uid, get_pod_key(pod)
         # An elected pod that is not a proxy runs locally.
         is_local = uid not in self._pods.proxies
-        if is_local and self._filter.has(uid) and not get_phase(pod).ended:
+        if is_local and self._filter.was_published(uid) and not get_phase(pod).ended:
             return
         observed = self._build_observation(pod)
         if is_local or observed.ended or self._must_stay(observed):
@@ -149,8 +153,8 @@ class ProxyReporter:
                 return
             if _is_pending(pod):
                 observed = msgspec.structs.replace(observed, missing=missing)
-            if templates := self.missing.get_templates(uid):
-                observed = add_claim_requests(observed, templates)
+            if templates := self.missing.get_resource_claim_templates(uid):
+                observed = add_device_claim_requests(observed, templates)
         stable = msgspec.structs.replace(observed, digest="")
         if self._filter.publish(uid, observed, stable, urgent=urgent):
             _logger.debug("proxy %s: published", name, extra=get_proxy_log_fields(pod))

@@ -29,7 +29,7 @@ RETRIES_PER_SECOND: Final = 20
 MAX_POLLS: Final = 300
 
 
-class QuotaReporter:
+class FreedQuotaPoller:
     """A poller that detects freed quota in namespaces where a ResourceQuota rejected delegates.
 
     It calls `notify` with the namespace when the usage drops.

@@ -20,7 +20,7 @@ from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PODS, Pod
 from mcs.kubernetes.ownership import find_delegate_owner
 from mcs.kubernetes.pod_phase import get_phase
-from mcs.names import Keys, format_virtual_node_name, split_placement
+from mcs.names import Keys, format_virtual_node_name, split_placement_id
 from mcs.ports import Cluster, Requests
 from mcs.runtime.control.responder import serve_requests
 from mcs.runtime.log_fields import get_proxy_log_fields
@@ -46,7 +46,7 @@ class EvictionRequest(msgspec.Struct, frozen=True, kw_only=True):
     dry_run: bool = False
 
 
-class EvictionReviewer:
+class EvictionAdmissionHandler:
     """An admission handler that allows a delegate's eviction only if its source agrees.
 
     The source checks its PodDisruptionBudgets by evicting the proxy.
@@ -87,7 +87,7 @@ class EvictionReviewer:
             return ""
         annotations = pod.metadata.annotations or {}
         request = EvictionRequest(
-            uid=split_placement(owned.placement)[0],
+            uid=split_placement_id(owned.placement)[0],
             namespace=annotations.get(self._keys.proxy_namespace, ""),
             name=annotations.get(self._keys.proxy_name, ""),
             dry_run=review.dry_run,

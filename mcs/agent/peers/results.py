@@ -17,7 +17,7 @@ import msgspec
 
 from mcs.agent.context import AgentContext
 from mcs.agent.sealed.requests import request_batch
-from mcs.decisions.proxy_reconciler import ResultsState
+from mcs.decisions.proxy_reconciler import WorkflowResultsState
 from mcs.errors import AlreadyExists, ClusterError, Invalid, NotFound, Unavailable
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Pod
@@ -25,9 +25,9 @@ from mcs.kubernetes.objects.task_results import (
     NODE_ID_ANNOTATION,
     TASK_RESULTS,
     TaskResult,
-    build_source_result,
+    build_source_task_result,
     extract_task_result,
-    get_result_name,
+    get_task_result_name,
     has_same_owner,
 )
 from mcs.kubernetes.ownership import find_delegate_owner
@@ -41,7 +41,7 @@ RESULTS_TOPIC: Final = "results"
 BATCH_SIZE: Final = 16
 
 
-class DelegateResults(msgspec.Struct, frozen=True, array_like=True):
+class DelegateTaskResults(msgspec.Struct, frozen=True, array_like=True):
     """A target's response with the Argo task results that one delegate wrote.
 
     Attributes:
@@ -55,10 +55,10 @@ class DelegateResults(msgspec.Struct, frozen=True, array_like=True):
     gone: bool = False
 
 
-_results_decoder: Final = msgspec.msgpack.Decoder(list[DelegateResults])
+_results_decoder: Final = msgspec.msgpack.Decoder(list[DelegateTaskResults])
 
 
-class ResultResponder:
+class TaskResultResponder:
     """The target's handler that sends the Argo task results of delegates to their sources."""
 
     def __init__(self, context: AgentContext) -> None:
@@ -79,22 +79,24 @@ class ResultResponder:
         )
         return msgspec.msgpack.encode(responses)
 
-    async def _read(self, source: str, placement: str) -> DelegateResults:
+    async def _read(self, source: str, placement: str) -> DelegateTaskResults:
         pod = self._pods.delegates.get(placement)
         owned = find_delegate_owner(pod, self._keys) if pod is not None else None
         if pod is None or owned is None or owned.source != source:
-            return DelegateResults(gone=True)
+            return DelegateTaskResults(gone=True)
         name, namespace = pod.metadata.name, pod.metadata.namespace
         try:
-            if get_result_name(pod):
+            if get_task_result_name(pod):
                 manifest = await self._cluster.read(TASK_RESULTS, name, namespace=namespace)
-                return DelegateResults(objects={TASK_RESULTS.plural: extract_task_result(manifest)})
+                return DelegateTaskResults(
+                    objects={TASK_RESULTS.plural: extract_task_result(manifest)}
+                )
         except NotFound:
             # The delegate did not write an Argo task result.
             pass
         except ClusterError as error:
-            return DelegateResults(error=str(error))
-        return DelegateResults()
+            return DelegateTaskResults(error=str(error))
+        return DelegateTaskResults()
 
 
 RETRY_S: Final = 1.0
@@ -119,7 +121,7 @@ class _PendingFetch(msgspec.Struct, frozen=True):
     since_s: float
 
 
-class ResultCollector:
+class TaskResultCollector:
     """A client that copies the Argo task results of finished delegates into this source.
 
     `changed(uid)` is called when a proxy's results have arrived or are lost. `late(proxy, message)`
@@ -141,7 +143,7 @@ class ResultCollector:
         self._changed = changed
         self._late = late
         # The placement id and the outcome of each finished request for task results, by proxy uid.
-        self._outcomes: dict[str, tuple[str, ResultsState]] = {}
+        self._outcomes: dict[str, tuple[str, WorkflowResultsState]] = {}
         # The pending requests for task results, by target and placement id.
         self._wanted: dict[str, dict[str, _PendingFetch]] = {}
         self._queue = WorkQueue(self._fetch_batch, context.clock, name="results", workers=WORKERS)
@@ -150,7 +152,7 @@ class ResultCollector:
         """Fetch the requested Argo task results from the targets until cancelled."""
         await self._queue.run()
 
-    def get_state(self, proxy: Pod, latest_placement: Placement | None) -> ResultsState:
+    def get_state(self, proxy: Pod, latest_placement: Placement | None) -> WorkflowResultsState:
         """Return whether a proxy's Argo task results are pending, complete or lost.
 
         The results of a local pod are already in the right cluster, so they count as complete.
@@ -158,11 +160,11 @@ class ResultCollector:
         if (
             latest_placement is None
             or latest_placement.target == self._name
-            or not get_result_name(proxy)
+            or not get_task_result_name(proxy)
         ):
-            return ResultsState()
-        placement, state = self._outcomes.get(proxy.metadata.uid, ("", ResultsState()))
-        return state if placement == latest_placement.id else ResultsState(due=True)
+            return WorkflowResultsState()
+        placement, state = self._outcomes.get(proxy.metadata.uid, ("", WorkflowResultsState()))
+        return state if placement == latest_placement.id else WorkflowResultsState(due=True)
 
     def request_results(self, proxy: Pod, latest_placement: Placement) -> None:
         """Queue a request for the Argo task results of a finished delegate."""
@@ -190,18 +192,18 @@ class ResultCollector:
                 self._sealed, target, RESULTS_TOPIC, placements, _results_decoder
             )
         except Unavailable as error:
-            responses = [DelegateResults(error=str(error))] * len(batch)
+            responses = [DelegateTaskResults(error=str(error))] * len(batch)
         done = await asyncio.gather(*map(self._store_results, batch, responses))
         if not self._wanted[target]:
             return None
         return 0.0 if any(done) else RETRY_S
 
-    async def _store_results(self, wanted: _PendingFetch, response: DelegateResults) -> bool:
+    async def _store_results(self, wanted: _PendingFetch, response: DelegateTaskResults) -> bool:
         """Store a delegate's Argo task results in the source. Return False to request a retry."""
         proxy, error = wanted.proxy, response.error
         lost = "the pod was deleted before they were read" if response.gone else ""
         try:
-            if get_result_name(proxy) and TASK_RESULTS.plural in response.objects:
+            if get_task_result_name(proxy) and TASK_RESULTS.plural in response.objects:
                 await self._write(response.objects[TASK_RESULTS.plural], proxy)
         except Invalid as refused:
             lost = str(refused)
@@ -224,19 +226,19 @@ class ResultCollector:
             if waited_s > OVERDUE_WARNING_S:
                 self._late(proxy, f"cannot fetch the results from cluster {wanted.target}: {error}")
             return False
-        self._outcomes[proxy.metadata.uid] = wanted.placement, ResultsState(lost=lost)
+        self._outcomes[proxy.metadata.uid] = wanted.placement, WorkflowResultsState(lost=lost)
         self._changed(proxy.metadata.uid)
         return True
 
     async def _write(self, task_result: TaskResult, proxy: Pod) -> None:
         namespace = proxy.metadata.namespace
-        manifest = build_source_result(task_result, proxy)
+        manifest = build_source_task_result(task_result, proxy)
         try:
             await self._cluster.create(TASK_RESULTS, manifest, namespace=namespace)
         except AlreadyExists:
             # The task result already exists in the source. Either a previous agent wrote it, or the
             # pod's first containers ran locally and wrote it.
-            name = get_result_name(proxy)
+            name = get_task_result_name(proxy)
             # The agent has no permission to get the object, but an empty patch returns it.
             existing = (
                 await self._cluster.patch(TASK_RESULTS, name, {}, namespace=namespace)

@@ -21,14 +21,16 @@ from mcs.kubernetes.nodes.resource_metrics import (
     PodMetrics,
     UsageCounters,
 )
-from mcs.names import split_placement
+from mcs.names import split_placement_id
 
 USAGE_TOPIC: Final = "usage"
 
 _logger = logging.getLogger(__name__)
 
 
-async def fetch_usage(client: SealedRequests, target: str) -> dict[str, tuple[ContainerUsage, ...]]:
+async def fetch_pod_metrics(
+    client: SealedRequests, target: str
+) -> dict[str, tuple[ContainerUsage, ...]]:
     """Fetch the resource usage of this cluster's delegates in a target, by proxy uid.
 
     Raises:
@@ -39,7 +41,7 @@ async def fetch_usage(client: SealedRequests, target: str) -> dict[str, tuple[Co
     )
 
 
-class UsageResponder:
+class PodMetricsResponder:
     """The target's handler that sends the resource usage of delegates to their sources."""
 
     def __init__(self, context: AgentContext) -> None:
@@ -69,7 +71,7 @@ class UsageResponder:
             try:
                 at_s = dt.datetime.fromisoformat(metrics.timestamp).timestamp()
                 used = self._meters.add(owner.placement, metrics, at_s)
-                usage_by_uid[split_placement(owner.placement)[0]] = used
+                usage_by_uid[split_placement_id(owner.placement)[0]] = used
             except (BadQuantity, ValueError) as error:
                 _logger.warning(
                     "ignoring invalid metrics of pod %s: %s", metrics.metadata.name, error

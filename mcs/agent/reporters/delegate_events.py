@@ -18,11 +18,11 @@ from mcs.events.subjects import delegate_channel
 from mcs.kubernetes.kinds import EVENTS, CoreEvent
 from mcs.kubernetes.ownership import DelegateOwner
 from mcs.kubernetes.status.delegate_events import (
-    describe_event_problem,
+    describe_start_failure_event,
     is_scale_up_refused,
     sanitize_event,
 )
-from mcs.names import split_placement
+from mcs.names import split_placement_id
 from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.informers.reflector import Reflector
 
@@ -134,16 +134,18 @@ class DelegateEventReporter:
                 if not self._should_publish(owner.placement, converted):
                     continue
                 # A local pod already shows its own Events, so they need not be published.
-                if event.involved_object.uid != split_placement(owner.placement)[0]:
+                if event.involved_object.uid != split_placement_id(owner.placement)[0]:
                     by_owner.setdefault(owner, []).append(converted)
                 refused = is_scale_up_refused(converted)
                 if refused is not None:
-                    self._delegates.set_refused(owner, converted.message if refused else "")
-                problem = describe_event_problem(converted)
+                    self._delegates.set_scale_up_refusal(
+                        owner, converted.message if refused else ""
+                    )
+                problem = describe_start_failure_event(converted)
                 # An Event of type Normal shows progress, so it clears the reason why the delegate
                 # cannot start. A warning about something else leaves that reason unchanged.
                 if problem or not converted.warning:
-                    self._delegates.set_problem(owner, problem)
+                    self._delegates.set_startup_error(owner, problem)
         # Events are published in batches, so they can arrive here after their delegate was deleted.
         # Drop the repetition counters of such delegates again.
         for placement in placements:

@@ -41,7 +41,10 @@ async def publish_heartbeats(context: AgentContext, *, kubernetes: str) -> None:
 
 def _build_heartbeat(context: AgentContext, kubernetes: str) -> ClusterHeartbeat:
     summary, placements = context.observer.summarize_capacity(), context.placements
-    positions = [context.cluster_status.last, *([placements.last] if placements else [])]
+    positions = [
+        context.cluster_status.last_decision_position,
+        *([placements.last_decision_position] if placements else []),
+    ]
     return ClusterHeartbeat(
         allocatable=summary.totals,
         growth=context.observer.capacity.get_scale_up_capacity(),

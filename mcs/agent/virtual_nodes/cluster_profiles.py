@@ -14,8 +14,8 @@ from mcs.kubernetes.objects.cluster_profiles import (
     CLUSTER_SET_LABEL,
     MANAGER_LABEL,
     MANAGER_NAME,
-    build_profile,
-    build_profile_status,
+    build_cluster_profile,
+    build_cluster_profile_status,
 )
 from mcs.runtime.timestamps import format_meta_time
 
@@ -74,11 +74,11 @@ class ClusterProfileController:
             lost = name in self._cluster_status.lost
             self._since.pop((name, not lost), None)
             since = self._since.setdefault((name, lost), format_meta_time(self._clock.now()))
-            status = build_profile_status(name, heartbeat, lost=lost, since=since)
+            status = build_cluster_profile_status(name, heartbeat, lost=lost, since=since)
             if name not in existing:
                 try:
                     await self._cluster.create(
-                        CLUSTER_PROFILES, build_profile(name), namespace=namespace
+                        CLUSTER_PROFILES, build_cluster_profile(name), namespace=namespace
                     )
                 except AlreadyExists:
                     _logger.debug("ClusterProfile %s belongs to another manager", name)

@@ -100,8 +100,8 @@ class VirtualNodeController:
             ):
                 await synced.wait()
             for cluster in self._cluster_status.known.values():
-                self._targets.restate(cluster)
-            for target in self._targets.list_names():
+                self._targets.add_restated_cluster(cluster)
+            for target in self._targets.list_cluster_names():
                 self._queue.add(target)
             self.ready.set()
             tasks.create_task(self._queue.run())

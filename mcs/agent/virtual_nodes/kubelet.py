@@ -15,7 +15,7 @@ from mcs.kubernetes.kinds import PODS, Node, Pod
 from mcs.kubernetes.nodes.virtual_nodes import VIRTUAL_NODE_LABELS, build_binding
 from mcs.kubernetes.ownership import PodRole, find_node_name
 from mcs.kubernetes.status import foreign_pods
-from mcs.kubernetes.status.foreign_pods import ForeignPodStep
+from mcs.kubernetes.status.foreign_pods import NonProxyPodAction
 from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.pod_writes import get_pod_key, patch_pod, post_to_pod
 from mcs.runtime.timestamps import format_meta_time
@@ -68,27 +68,27 @@ class VirtualKubelet:
                 pod = await self._cluster.get(
                     PODS, pod.metadata.name, namespace=pod.metadata.namespace
                 )
-            if step := foreign_pods.choose_next_step(pod):
+            if step := foreign_pods.choose_non_proxy_pod_action(pod):
                 await self._perform_step(step, pod)
         except (NotFound, Conflict):
             # The pod is gone or already bound. A watch event will follow.
             return None
         return None
 
-    async def _perform_step(self, step: ForeignPodStep, pod: Pod) -> None:
+    async def _perform_step(self, step: NonProxyPodAction, pod: Pod) -> None:
         meta, node = pod.metadata, find_node_name(pod)
         match step:
-            case ForeignPodStep.BIND:
+            case NonProxyPodAction.BIND:
                 await post_to_pod(
                     self._cluster, pod, "binding", build_binding(pod, node, VIRTUAL_NODE_LABELS)
                 )
-            case ForeignPodStep.WRITE_STATUS:
-                patch = foreign_pods.build_foreign_status_patch(
+            case NonProxyPodAction.WRITE_STATUS:
+                patch = foreign_pods.build_non_proxy_status_patch(
                     pod, at=format_meta_time(self._clock.now())
                 )
                 if patch is not None:
                     await patch_pod(self._cluster, pod, patch, "status")
-            case ForeignPodStep.REMOVE:
+            case NonProxyPodAction.REMOVE:
                 await self._cluster.delete(
                     PODS, meta.name, namespace=meta.namespace, uid=meta.uid, grace_s=0
                 )

@@ -12,7 +12,7 @@ import msgspec
 
 from mcs.agent.context import AgentContext
 from mcs.agent.peers.pod_streams import PodStreamRequest, TextResponse
-from mcs.agent.peers.usage import fetch_usage
+from mcs.agent.peers.usage import fetch_pod_metrics
 from mcs.agent.virtual_nodes.kubelet_authorization import KubeletAuthorizer
 from mcs.errors import NoAnswer, Refused, Unavailable
 from mcs.kubernetes.kinds import Pod
@@ -72,7 +72,7 @@ class KubeletApi:
     async def _serve_usage(self, node: str, target: str) -> Exchange:
         """Return the resource metrics of the pods on a virtual node, in Prometheus format."""
         try:
-            usage = await fetch_usage(self._sealed, target)
+            usage = await fetch_pod_metrics(self._sealed, target)
         except Unavailable as error:
             return self._build_error(target, error)
         proxies = ((uid, self._pods.proxies.get(uid)) for uid in usage)

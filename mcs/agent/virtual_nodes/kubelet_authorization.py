@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 
 from mcs.errors import ClusterError, LeadershipLost
 from mcs.kubernetes.kinds import Camel, Kind, Object, UserInfo
-from mcs.kubernetes.nodes.kubelet_api import find_node_subresource
+from mcs.kubernetes.nodes.kubelet_api import find_required_node_subresource
 from mcs.ports import Clock, Cluster, HttpRequest
 
 # How long the result of a TokenReview or SubjectAccessReview is cached. Kubelets cache denials for
@@ -87,7 +87,7 @@ class KubeletAuthorizer:
             if user is None:
                 return 401, "Unauthorized"
             verb = _VERBS.get(request.method, request.method.lower())
-            subresource = find_node_subresource(urlsplit(request.target).path)
+            subresource = find_required_node_subresource(urlsplit(request.target).path)
             if await self._is_allowed(user, verb, node, subresource):
                 return None
         except (ClusterError, LeadershipLost) as error:

@@ -74,7 +74,7 @@ class TargetHeartbeats:
         """
         await self._consumer.run(self._fold)
 
-    def restate(self, cluster: KnownCluster) -> None:
+    def add_restated_cluster(self, cluster: KnownCluster) -> None:
         """Add a cluster whose join was trimmed from the log but restated by a compaction.
 
         Call this only after `caught_up` is set.
@@ -90,7 +90,7 @@ class TargetHeartbeats:
         restated.is_target = TARGET in cluster.roles
         restated.heartbeat = restated.heartbeat or ClusterHeartbeat(kubernetes=cluster.kubernetes)
 
-    def list_names(self) -> list[str]:
+    def list_cluster_names(self) -> list[str]:
         """Return the sorted names of all clusters that appear in the log."""
         return sorted(self._epochs)
 
@@ -115,7 +115,7 @@ class TargetHeartbeats:
             name: self.get_heartbeat(
                 name, since=removed_clusters[name].based_on if name in removed_clusters else 0
             )
-            for name in self.list_names()
+            for name in self.list_cluster_names()
         }
         return {name: heartbeat for name, heartbeat in heartbeats.items() if heartbeat is not None}
 

@@ -34,7 +34,7 @@ class ServingCertificate(msgspec.Struct, frozen=True, kw_only=True):
 class CertificateIssuer(Protocol):
     """A certificate authority that creates and renews the content of the certificate Secret."""
 
-    def renewed(self, data: Mapping[str, bytes], now_s: float) -> dict[str, bytes] | None:
+    def renew_if_due(self, data: Mapping[str, bytes], now_s: float) -> dict[str, bytes] | None:
         """Return the new data for the Secret, or None if nothing is due for renewal."""
 
 
@@ -66,7 +66,7 @@ class CertificateSecret:
         for _ in range(_ATTEMPTS):
             secret = await self._read()
             data = _decode_data(secret)
-            renewed = self._issuer.renewed(data, self._clock.now()) if self._issuer else None
+            renewed = self._issuer.renew_if_due(data, self._clock.now()) if self._issuer else None
             if renewed is None:
                 return self._to_certificate(data)
             try:

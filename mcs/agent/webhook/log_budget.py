@@ -13,7 +13,7 @@ from mcs.ports import Clock
 HOUR_S: Final = 3600.0
 
 
-class LogBudget:
+class EventLogRateLimiter:
     """A per-namespace limit on the bytes that elected pods add to the event log, as a token bucket.
 
     `per_hour` is both the size of a bucket and its hourly refill. 0 disables the limit.

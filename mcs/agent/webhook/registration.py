@@ -20,7 +20,7 @@ from mcs.kubernetes.admission.registration import (
     WebhookUrl,
     build_drift_patch,
     build_webhook_configuration,
-    find_path_secret,
+    find_webhook_path_secret,
     list_registered_paths,
 )
 from mcs.kubernetes.json_data import Json
@@ -131,7 +131,7 @@ class WebhookRegistration:
                 process may not repair it.
         """
         current = await self._read()
-        suffix = find_path_secret(current) or await self._generate_suffix()
+        suffix = find_webhook_path_secret(current) or await self._generate_suffix()
         desired = self._build_desired(ca_bundle, suffix, self._home)
         if not self._writes and build_drift_patch(desired, current):
             # This process only verifies the webhook configuration, so also accept the variant that

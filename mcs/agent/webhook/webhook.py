@@ -50,7 +50,7 @@ class WebhookController:
         self._clock = clock
         self._served: ServingCertificate | None = None
 
-    async def step(self) -> None:
+    async def reconcile(self) -> None:
         """Load or renew the certificate, start serving it, and then register the webhooks.
 
         Raises:
@@ -71,7 +71,7 @@ class WebhookController:
         """Reconcile the certificate and the registration every minute until cancelled."""
         while True:
             await retry(
-                self.step,
+                self.reconcile,
                 self._clock,
                 on=McsError,
                 what="cannot set up the webhook's certificate or registration",

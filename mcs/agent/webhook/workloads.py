@@ -19,7 +19,7 @@ _BAD_REQUEST: Final = 400
 _logger = logging.getLogger(__name__)
 
 
-class WorkloadReviewer:
+class WorkloadAdmissionHandler:
     """An admission handler that warns if a Service may not reach a workload's remote pods.
 
     `name` is this cluster's name. `joined` lists the clusters whose pod networks it reaches

@@ -27,7 +27,7 @@ _SAFE_NAME: Final = re.compile(r"[a-z0-9./-]+")
 _Completer = Callable[[click.Context, click.Parameter, str], list[str]]
 
 
-def create_completer(names: Callable[[State], Iterable[str]]) -> _Completer:
+def create_name_completer(names: Callable[[State], Iterable[str]]) -> _Completer:
     """Create a completion callback that offers names from the current state of the log.
 
     The callback reads the same log as the command would. If it cannot read the log in time, it
@@ -56,11 +56,11 @@ async def _read_state(source: LogSource) -> State:
         return await history.at()
 
 
-clusters = create_completer(lambda state: state.membership.members)
-pods = create_completer(
+clusters = create_name_completer(lambda state: state.membership.members)
+pods = create_name_completer(
     lambda state: (f"{proxy.namespace}/{proxy.name}" for proxy in state.backlog.proxies.values())
 )
-deleted_pods = create_completer(
+deleted_pods = create_name_completer(
     lambda state: (
         f"{proxy.source}/{proxy.namespace}/{proxy.name}"
         for proxy in state.backlog.proxies.values()

@@ -10,26 +10,32 @@ from typing import Any
 
 import click
 
-from mcs.adapters.nats.credentials import read_member
-from mcs.adapters.nats.credentials_folder import CredentialsFolder, FolderUpdate, get_default_folder
+from mcs.adapters.nats.credentials import read_certificate_member
+from mcs.adapters.nats.credentials_folder import (
+    CredentialsFolder,
+    CredentialsUpdateSummary,
+    get_default_folder,
+)
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.errors import BadSettings, McsError, NotReady
 from mcs.kubernetes.kinds import CERTIFICATE
 
 
-def remove_members(nats_dir: str, role: str, names: Sequence[str]) -> None:
+def remove_nats_members(nats_dir: str, role: str, names: Sequence[str]) -> None:
     """Remove the NATS credentials of the named members, and report any unknown names."""
-    folder, unwanted = open_existing_folder(nats_dir), to_members(role, names)
+    folder, unwanted = open_existing_credentials_folder(nats_dir), build_nats_members(role, names)
     members = folder.list_members()
     for member in unwanted:
         if member not in members:
             roles = [other.role for other in members if other.name == member.name]
             hint = f"; use --role {roles[0]}" if roles else ""
             click.echo(f"{role} {member.name}: no such member{hint}")
-    update_folder(folder, remove=unwanted)
+    update_credentials_folder(folder, remove=unwanted)
 
 
-def update_folder(folder: CredentialsFolder, *, is_running: bool = True, **changes: Any) -> None:
+def update_credentials_folder(
+    folder: CredentialsFolder, *, is_running: bool = True, **changes: Any
+) -> None:
     """Update the credentials folder, print the changes, and reload NATS if it is running."""
     change = folder.update(utc_now(), **changes)
     for member in change.issued:
@@ -42,14 +48,14 @@ def update_folder(folder: CredentialsFolder, *, is_running: bool = True, **chang
         _reload(folder, change)
 
 
-def _reload(folder: CredentialsFolder, change: FolderUpdate) -> None:
+def _reload(folder: CredentialsFolder, change: CredentialsUpdateSummary) -> None:
     """Make nats-server reload its configuration, or print the steps for a manual reload."""
-    from mcs.install.nats_reload import format_update_instructions, reload_nats
+    from mcs.install.nats_reload import format_nats_update_instructions, reload_nats
 
     if not (change.configuration or change.server_certificate or change.issued):
         click.echo("Nothing to change.")
     try:
-        if folder.context:
+        if folder.server_kube_context:
             _update_server(folder)
         else:
             asyncio.run(reload_nats(folder))
@@ -58,28 +64,28 @@ def _reload(folder: CredentialsFolder, change: FolderUpdate) -> None:
             f"nats-server has not loaded this change yet: {error}. Until it does, new members are "
             "rejected, and removed members can still connect."
         )
-        if folder.context:
+        if folder.server_kube_context:
             raise NotReady(f"{text}\nRun `mcs nats renew` to try again.") from error
-        click.echo(f"{text}\n{format_update_instructions(folder)}")
+        click.echo(f"{text}\n{format_nats_update_instructions(folder)}")
     else:
         click.echo(f"nats-server at {folder.url} has loaded the current list of members.")
 
 
 def _update_server(folder: CredentialsFolder) -> None:
     """Restart the NATS server that `mcs install` created, if its configuration changed."""
-    from mcs.commands.cli_support.progress import StepDisplay
-    from mcs.install.nats import update_server
+    from mcs.commands.cli_support.progress import InstallProgressDisplay
+    from mcs.install.nats import update_nats_server
 
-    with StepDisplay() as steps:
-        asyncio.run(update_server(folder, steps))
+    with InstallProgressDisplay() as steps:
+        asyncio.run(update_nats_server(folder, steps))
 
 
-def to_members(role: str, names: Sequence[str]) -> list[NatsMember]:
+def build_nats_members(role: str, names: Sequence[str]) -> list[NatsMember]:
     """Return one `NatsMember` with the given role for each name."""
     return [NatsMember(NatsRole(role), name) for name in names]
 
 
-def resolve_folder(nats_dir: str) -> CredentialsFolder:
+def resolve_credentials_folder(nats_dir: str) -> CredentialsFolder:
     """Return the credentials folder that `--nats-dir` names, even if it does not exist yet.
 
     Raises:
@@ -87,7 +93,7 @@ def resolve_folder(nats_dir: str) -> CredentialsFolder:
     """
     folder = CredentialsFolder(Path(nats_dir).absolute() if nats_dir else get_default_folder())
     certificate = folder.path / CERTIFICATE
-    if certificate.exists() and (member := read_member(str(certificate))):
+    if certificate.exists() and (member := read_certificate_member(str(certificate))):
         raise BadSettings(
             f"{folder.path} has the credentials of {member.role} {member.name} only: use the "
             "folder that `mcs nats init` created, such as ~/.config/mcs/nats"
@@ -95,9 +101,9 @@ def resolve_folder(nats_dir: str) -> CredentialsFolder:
     return folder
 
 
-def open_existing_folder(nats_dir: str) -> CredentialsFolder:
+def open_existing_credentials_folder(nats_dir: str) -> CredentialsFolder:
     """Return the credentials folder that `--nats-dir` names, and fail if it is not initialized."""
-    folder = resolve_folder(nats_dir)
+    folder = resolve_credentials_folder(nats_dir)
     if not folder.exists():
         raise BadSettings(f"{folder.path} has no certificate authority: run `mcs nats init` first")
     return folder

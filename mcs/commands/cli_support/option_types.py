@@ -13,7 +13,7 @@ from typing import Final
 import click
 
 
-class PatternType(click.ParamType):  # type: ignore[type-arg]  # not generic in click 8.2
+class RegexOptionType(click.ParamType):  # type: ignore[type-arg]  # not generic in click 8.2
     """An option type for text that must match a regular expression.
 
     Attributes:
@@ -36,7 +36,7 @@ class PatternType(click.ParamType):  # type: ignore[type-arg]  # not generic in 
         return value
 
 
-class _NetworkType(PatternType):
+class _NetworkType(RegexOptionType):
     """An option type for a CIDR range, which also accepts a single IP address."""
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
@@ -48,16 +48,16 @@ class _NetworkType(PatternType):
 
 
 _NAME: Final = "[a-z0-9]([-a-z0-9]*[a-z0-9])?"
-NAMESPACE: Final = PatternType(
+NAMESPACE: Final = RegexOptionType(
     f"^{_NAME}$", "a namespace: use lower-case letters, digits and '-', such as ml-prod", 63
 )
-DOMAIN: Final = PatternType(
+DOMAIN: Final = RegexOptionType(
     rf"^{_NAME}(\.{_NAME})+$", "a domain: use lower-case letters, such as mcs.example.com", 200
 )
-SECRET: Final = PatternType(
+SECRET: Final = RegexOptionType(
     rf"^({_NAME}(\.{_NAME})*)?$", "a Secret name: use lower-case letters, digits, '-' and '.'"
 )
-IMAGE: Final = PatternType(
+IMAGE: Final = RegexOptionType(
     r"^([a-zA-Z0-9.-]+(:[0-9]+)?/)?[a-z0-9]+([._/-]+[a-z0-9]+)*"
     r"(:[a-zA-Z0-9_][a-zA-Z0-9_.-]{0,127})?(@[a-z0-9]+:[0-9a-f]{32,128})?$",
     "an image: use NAME:TAG, optionally with a registry, such as registry.example.com/mcs:1",
@@ -67,6 +67,6 @@ NETWORK: Final = _NetworkType(
     r"^[0-9a-fA-F.:]+/[0-9]{1,3}$", "a range of IP addresses, such as 10.0.0.0/28"
 )
 _WORD: Final = "([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)"
-LABEL: Final = PatternType(
+LABEL: Final = RegexOptionType(
     rf"^({_NAME}(\.{_NAME})*/)?{_WORD}={_WORD}?$", "a label: use KEY=VALUE, such as price=3", 380
 )

@@ -169,11 +169,11 @@ def pop_log_source(options: dict[str, Any], role: str = "operator", name: str = 
     Raises:
         click.UsageError: More than one location of the log is on the command line.
     """
-    from mcs.adapters.nats.credentials import Credentials
+    from mcs.adapters.nats.credentials import NatsCredentials
     from mcs.app.log_source import LogSource
     from mcs.deployment.nats_accounts import NatsMember, NatsRole
 
-    credentials = Credentials(**{name: options.pop(name) for name in _LOGIN_OPTIONS})
+    credentials = NatsCredentials(**{name: options.pop(name) for name in _LOGIN_OPTIONS})
     locations = {"nats": "--nats", "demo_dir": "--demo-dir", "folder": "--log"}
     given = [name for name in locations if is_on_command_line(name)]
     if len(given) > 1:
@@ -195,7 +195,7 @@ def pop_log_source(options: dict[str, Any], role: str = "operator", name: str = 
     )
 
 
-def format_epilog(*examples: tuple[str, str], notes: str = "") -> str:
+def format_help_epilog(*examples: tuple[str, str], notes: str = "") -> str:
     """Format the examples and notes that follow the options in a command's `--help`.
 
     Args:

@@ -114,7 +114,7 @@ class QueryProgressDisplay:
             self._display = None
 
 
-class StepDisplay:
+class InstallProgressDisplay:
     """A display that prints each completed installation step and what is still pending.
 
     A terminal shows the conditions at once. Otherwise, a condition is printed only after five

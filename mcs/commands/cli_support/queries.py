@@ -13,7 +13,7 @@ from mcs.app.history import connect_history
 from mcs.app.log_source import LogSource
 from mcs.commands.cli_support.progress import QueryProgressDisplay
 from mcs.log.points_in_time import parse_point_in_time
-from mcs.query.events import parse_pod
+from mcs.query.events import parse_namespaced_pod_name
 from mcs.query.history import History
 from mcs.text.amounts import parse_since_ns
 
@@ -39,16 +39,16 @@ def run_query(
         return asyncio.run(run(display))
 
 
-def check_points_in_time(*texts: str) -> None:
+def validate_point_in_time_options(*texts: str) -> None:
     """Reject invalid values of options such as `--at` before connecting to the log."""
     for text in texts:
         parse_point_in_time(text, 0.0)
 
 
-def check_event_filter(*, pod: str, since: str) -> None:
+def validate_event_filter_options(*, pod: str, since: str) -> None:
     """Reject invalid values of `--pod` and `--since` before connecting to the log."""
     if pod:
-        parse_pod(pod)
+        parse_namespaced_pod_name(pod)
     if since:
         parse_since_ns(since, time.time())
 

@@ -6,13 +6,13 @@ import numpy as np
 
 from mcs.decisions.capacity.shapes import PassFlags
 from mcs.decisions.reference_filter import (
-    check_default_class,
+    check_default_priority_class,
     find_unmet_reference,
     requires_source_cluster,
 )
 from mcs.events.decisions import Excluded, Exclusion, Fits, Verdict
 from mcs.events.object_values import ReportedPriorityClass, find_default_class_name
-from mcs.projections.backoff import TargetKey
+from mcs.projections.backoff import TargetBackoffKey
 from mcs.projections.equivalence import EquivalenceKey
 from mcs.projections.membership import ClusterMember
 from mcs.projections.state import State
@@ -57,7 +57,7 @@ class ClusterFilter:
         member = self._members.get(source)
         return member is not None and not (member.lost or member.removed or member.removing)
 
-    def passes(self, pods: EquivalenceKey) -> PassFlags:
+    def get_allowed_target_flags(self, pods: EquivalenceKey) -> PassFlags:
         """Return one flag per target that says whether an equivalence class may run there."""
         # The cache key must contain every property of the pods that can exclude a cluster.
         key = (
@@ -97,7 +97,7 @@ class ClusterFilter:
             ):
                 return Excluded(reason=Exclusion.BACKOFF, detail=backoff_reason)
         backoff = (
-            self._backoffs.get(TargetKey(name, pods.source, pods.namespace))
+            self._backoffs.get(TargetBackoffKey(name, pods.source, pods.namespace))
             if self._backoffs
             else None
         )
@@ -113,7 +113,11 @@ class ClusterFilter:
             name = find_default_class_name(classes)
             self._default_classes[target] = None if name is None else (name, classes[name])
         default = self._default_classes[target]
-        return check_default_class(pods, *default) if default and target != pods.source else None
+        return (
+            check_default_priority_class(pods, *default)
+            if default and target != pods.source
+            else None
+        )
 
     def get_non_target_verdicts(self, pods: EquivalenceKey) -> dict[str, Excluded]:
         """Return an exclusion for each cluster that these pods need but that is not a target.
@@ -127,7 +131,7 @@ class ClusterFilter:
             verdicts[pods.pin] = Excluded(reason=Exclusion.NO_SUCH_TARGET)
         return verdicts
 
-    def verdict(self, target_index: int, capacity_verdict: Verdict) -> Verdict:
+    def get_final_verdict(self, target_index: int, capacity_verdict: Verdict) -> Verdict:
         """Return the capacity verdict, but exclude a target that fits and is being removed."""
         # A cluster that is being removed must get no pods, because this same cycle decides its
         # removal.

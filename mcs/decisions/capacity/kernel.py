@@ -32,7 +32,7 @@ Matrix = npt.NDArray[np.int64]
 """A two-dimensional array of 64-bit integers, usually with one row per resource."""
 
 
-def load(path: str) -> ctypes.CDLL:
+def load_c_library(path: str) -> ctypes.CDLL:
     """Load the C library that counts fitting pods, and declare its function signatures.
 
     Raises:
@@ -55,7 +55,7 @@ def _load_installed() -> ctypes.CDLL | None:
     version = crc32((folder / "kernel.c").read_bytes())
     try:
         with as_file(folder / f"kernel-{version:08x}.bin") as path:
-            return load(str(path))
+            return load_c_library(str(path))
     except OSError:
         return None
 
@@ -99,7 +99,7 @@ class ReplicaCounter:
     def __init__(self, table: KernelTable) -> None:
         self._table = table
 
-    def follow(self, begin: int, end: int) -> None:
+    def apply_node_changes(self, begin: int, end: int) -> None:
         """Update the number of pods that fit in each cluster after nodes have changed.
 
         `begin` and `end` select a range in the list of changes to the nodes' free capacity.
@@ -114,16 +114,16 @@ class ReplicaCounter:
         after, _ = self._count_fitting(table.free, rows)
         np.add.at(table.rooms, table.place[rows], np.maximum(after, 0) - np.maximum(before, 0))
 
-    def keys(self, rows: slice) -> Column:
+    def compute_node_sort_keys(self, rows: slice) -> Column:
         """Return a sort key for each node in `rows`, which is higher if more pods fit there."""
         table = self._table
         count, limiting = self._count_fitting(table.free, rows)
         keys = np.where(count > 0, count << RANK_BITS | table.rank[rows], -1 - limiting)
         return keys * table.passes[rows]
 
-    def best(self, rows: slice) -> int:
+    def find_best_node_row(self, rows: slice) -> int:
         """Return the row of the node on which the most pods fit. At least one pod must fit."""
-        return int(rows.start) + int(self.keys(rows).argmax())
+        return int(rows.start) + int(self.compute_node_sort_keys(rows).argmax())
 
     def choose(self, begin: int, end: int, among: bytes, owed: bytes | None, score: Sum) -> int:
         """Return the row of the best node in the cluster with the highest score.
@@ -140,15 +140,15 @@ class ReplicaCounter:
         Returns:
             The row of the node to reserve, or -1 if the pod fits in no cluster.
         """
-        self.follow(begin, end)
-        counts = subtract_owed(self._table.rooms, owed) * np.frombuffer(among, np.bool_)
+        self.apply_node_changes(begin, end)
+        counts = subtract_overcommitment(self._table.rooms, owed) * np.frombuffer(among, np.bool_)
         replica_points = (
             MostReplicas().scale(counts) if score.scaled else np.minimum(counts, score.most)
         )
         if not counts.any():
             return -1
         scores = np.where(counts > 0, np.frombuffer(score.points, np.int64) + replica_points, -1)
-        return self.best(slice(*self._table.ranges[scores.argmax()].tolist()))
+        return self.find_best_node_row(slice(*self._table.ranges[scores.argmax()].tolist()))
 
     def _count_fitting(self, free: Matrix, at: Rows | slice) -> tuple[Column, Column]:
         """Return how many pods fit on each selected node, and which resource limits that number."""
@@ -167,17 +167,17 @@ class CompiledReplicaCounter(ReplicaCounter):
         self._address = ctypes.addressof(self._fields)
         self._library = library
 
-    def follow(self, begin: int, end: int) -> None:
+    def apply_node_changes(self, begin: int, end: int) -> None:
         """Update the number of pods that fit in each cluster after nodes have changed."""
         self._library.follow(self._address, begin, end)
 
-    def keys(self, rows: slice) -> Column:
+    def compute_node_sort_keys(self, rows: slice) -> Column:
         """Return a sort key for each node in `rows`, which is higher if more pods fit there."""
         keys = np.empty(rows.stop - rows.start, np.int64)
         self._library.keys(self._address, rows.start, rows.stop, keys.ctypes.data)
         return keys
 
-    def best(self, rows: slice) -> int:
+    def find_best_node_row(self, rows: slice) -> int:
         """Return the row of the node on which the most pods fit. At least one pod must fit."""
         row: int = self._library.best(self._address, rows.start, rows.stop)
         return row
@@ -193,7 +193,7 @@ def extract_replicas(keys: Column) -> Column:
     return np.maximum(keys, 0) >> RANK_BITS
 
 
-def subtract_owed(replicas: Column, owed: bytes | None) -> Column:
+def subtract_overcommitment(replicas: Column, owed: bytes | None) -> Column:
     """Return how many pods fit in each cluster after making up for its overcommitted nodes.
 
     `owed` holds one int64 per cluster, or is None if no cluster is overcommitted.
@@ -201,6 +201,6 @@ def subtract_owed(replicas: Column, owed: bytes | None) -> Column:
     return replicas if owed is None else np.maximum(replicas - np.frombuffer(owed, np.int64), 0)
 
 
-def create_counter(table: KernelTable) -> ReplicaCounter:
+def create_replica_counter(table: KernelTable) -> ReplicaCounter:
     """Create a counter of fitting pods, which uses the C library if available, or else numpy."""
     return ReplicaCounter(table) if library is None else CompiledReplicaCounter(table, library)

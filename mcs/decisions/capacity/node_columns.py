@@ -98,7 +98,7 @@ class CapacityColumns:
         for number, name in enumerate(self.clusters):
             usage = self._inventory.usage.get(name)
             if usage is None or (
-                usage.position == self._seen[number] and not self._reserved_rows[number]
+                usage.change_count == self._seen[number] and not self._reserved_rows[number]
             ):
                 continue
             changed.append((number, usage))
@@ -145,7 +145,7 @@ class CapacityColumns:
         taken = (self.offered[:, row] - self.free[:, row]).tolist()
         return {each: amount for each, amount in zip(self.resources, taken, strict=True) if amount}
 
-    def add_up(self) -> None:
+    def update_cluster_totals(self) -> None:
         """Recompute the total allocatable and free resources of each cluster that changed."""
         for number in np.flatnonzero(self._added != self.position).tolist():
             rows = self.rows[number]
@@ -160,7 +160,7 @@ class CapacityColumns:
         Returns:
             The cluster's first row, and the changed or reserved rows relative to it.
         """
-        seen, self._seen[number] = self._seen[number], usage.position
+        seen, self._seen[number] = self._seen[number], usage.change_count
         rows: Collection[int] = range(len(usage.names))
         if seen >= usage.since:
             rows = {*usage.changes[seen - usage.since :], *self._reserved_rows[number]}
@@ -276,7 +276,7 @@ class ClusterTotals(Mapping[str, Column]):
         self._select = select
 
     def __getitem__(self, resource: str) -> Column:
-        self._columns.add_up()
+        self._columns.update_cluster_totals()
         line: Column = self._select(self._columns)[self._columns.resources[resource]]
         return line
 

@@ -79,15 +79,15 @@ class NodeFilter:
         self._reasons: list[Excluded | None] = []
         self._open = np.zeros(0, np.bool_)
 
-    def reason(self, node: NodeState | None, kind: int) -> Excluded | None:
+    def find_exclusion(self, node: NodeState | None, kind: int) -> Excluded | None:
         """Return why the pod may not run on a node, or None if the node passes the filters."""
         if node is None:
             return _NO_NODE
         if self._by_name:
             return find_node_exclusion(self._constraints, node)
-        return self.reason_for_kind(kind)
+        return self.find_exclusion_for_node_kind(kind)
 
-    def reason_for_kind(self, kind: int) -> Excluded | None:
+    def find_exclusion_for_node_kind(self, kind: int) -> Excluded | None:
         """Return why the pod may not run on the identical nodes numbered `kind`, or None."""
         self._evaluate_new_kinds(kind)
         return self._reasons[kind]
@@ -108,7 +108,7 @@ class NodeFilter:
         # The constraints usually name a few hosts among thousands, so skip the others cheaply.
         if hosts := self._hosts:
             nodes = [each for each in nodes if each and each.labels.get(HOSTNAME) in hosts]
-        return any(not self.reason(each, NO_NODE) for each in nodes)
+        return any(not self.find_exclusion(each, NO_NODE) for each in nodes)
 
     def passes(
         self, nodes: list[NodeState | None], kinds: Column, rows: Rows | slice
@@ -134,7 +134,7 @@ class NodeFilter:
         self._open = np.array([not reason for reason in self._reasons], np.bool_)
 
 
-def require_term(constraints: Constraints, term: Term) -> Constraints:
+def add_required_affinity_term(constraints: Constraints, term: Term) -> Constraints:
     """Return the constraints with one more required node affinity term, and no preferred terms."""
     required = (
         (Term(),) if constraints.affinity is None else filter(_can_match, constraints.affinity)

@@ -14,7 +14,7 @@ import msgspec
 import numpy as np
 
 from mcs.decisions.capacity.node_columns import CapacityColumns, ClusterTotals
-from mcs.decisions.capacity.node_filter import NodeFilter, require_term
+from mcs.decisions.capacity.node_filter import NodeFilter, add_required_affinity_term
 from mcs.decisions.capacity.shapes import EligibleNodes, PassFlags, ShapeCapacity
 from mcs.decisions.policies.candidates import Candidates, Column, Scoring
 from mcs.decisions.policies.sums import Sum
@@ -54,7 +54,7 @@ class ClusterFit(NamedTuple):
     node: str
 
 
-class Ranking:
+class ClusterRanking:
     """The cached cluster verdicts and filter results for one kind of waiting pod.
 
     The pods have the same shape, source and cluster filter results.
@@ -132,7 +132,7 @@ class ClusterScores:
         self._columns = CapacityColumns(inventory, self.clusters)
         self._shapes: dict[bytes, ShapeCapacity] = {}
         self._eligible: dict[bytes, EligibleNodes] = {}
-        self._rankings: OrderedDict[object, Ranking] = OrderedDict()
+        self._rankings: OrderedDict[object, ClusterRanking] = OrderedDict()
         self._node_filter: dict[bytes, NodeFilter] = {}
         self._weights: dict[bytes, PreferenceWeights] = {}
         self._totals = ClusterTotals(self._columns, lambda columns: columns.totals)
@@ -174,7 +174,7 @@ class ClusterScores:
         """Reload changed nodes from the inventory, and drop earlier tentative reservations."""
         self._columns.refresh()
 
-    def shape(
+    def get_shape_capacity(
         self, requests: Resources, constraints: Constraints, key: bytes = b""
     ) -> ShapeCapacity:
         """Return the capacity tracker for pods with these requests and constraints.
@@ -206,26 +206,31 @@ class ClusterScores:
             node_filter = self._node_filter[rules] = NodeFilter(constraints, self._columns.kinds)
         return node_filter
 
-    def weights(self, constraints: Constraints) -> PreferenceWeights:
+    def get_affinity_weights(self, constraints: Constraints) -> PreferenceWeights:
         """Return each cluster's summed weights for the pod's preferred node affinity terms."""
         rules = _encoder.encode(constraints)
         weights = self._weights.get(rules)
         if weights is None or weights.layouts != self._columns.layouts:
             preferences = [
-                (each.weight, self._get_node_filter(require_term(constraints, each.term)))
+                (
+                    each.weight,
+                    self._get_node_filter(add_required_affinity_term(constraints, each.term)),
+                )
                 for each in constraints.preferred
             ]
             weights = self._weights[rules] = PreferenceWeights(self._columns, preferences)
         return weights
 
-    def ranking(self, key: object, shape: ShapeCapacity, source: str, where: PassFlags) -> Ranking:
+    def get_ranking(
+        self, key: object, shape: ShapeCapacity, source: str, where: PassFlags
+    ) -> ClusterRanking:
         """Return the cached scoring data for `key`, limited to the clusters flagged in `where`.
 
         The key must include the source cluster.
         """
         ranking = self._rankings.get(key)
         if ranking is None or ranking.shape is not shape:
-            ranking = self._rankings[key] = Ranking(shape, source, len(self.clusters))
+            ranking = self._rankings[key] = ClusterRanking(shape, source, len(self.clusters))
             if len(self._rankings) > MAX_RANKINGS:
                 self._rankings.popitem(last=False)
         if ranking.open is not where and not np.array_equal(ranking.open, where):
@@ -233,7 +238,9 @@ class ClusterScores:
         ranking.open, ranking.among = where, where.tobytes()
         return ranking
 
-    def best(self, ranking: Ranking, policy: Scoring, score: Sum | None) -> tuple[str, str] | None:
+    def find_best_cluster_and_node(
+        self, ranking: ClusterRanking, policy: Scoring, score: Sum | None
+    ) -> tuple[str, str] | None:
         """Return the cluster with the highest score and its best node, or None if nothing fits.
 
         Ties go to the first name. If the policy can be expressed as the sum `score`, the kernel
@@ -248,16 +255,16 @@ class ClusterScores:
         if not (scores >= 0).any():
             return None
         best = int(scores.argmax())
-        return self.clusters[best], shape.best(best)
+        return self.clusters[best], shape.find_best_node(best)
 
-    def compute_scores(self, ranking: Ranking, policy: Scoring) -> Column:
+    def compute_scores(self, ranking: ClusterRanking, policy: Scoring) -> Column:
         """Return the score of each cluster, which is `EXCLUDED` where the pod cannot run."""
-        replicas = self.replicas(ranking)
-        candidates = self.candidates(ranking.source, replicas)
+        replicas = self.count_replicas(ranking)
+        candidates = self.build_policy_input(ranking.source, replicas)
         scores = policy.score(candidates, ranking.shape.requests)
         return np.where(replicas > 0, scores, EXCLUDED)
 
-    def candidates(self, source: str = "", replicas: Column | None = None) -> Candidates:
+    def build_policy_input(self, source: str = "", replicas: Column | None = None) -> Candidates:
         """Return the input for a scoring policy. Without `replicas`, no pod fits in any cluster."""
         return Candidates(
             names=self.clusters,
@@ -268,19 +275,21 @@ class ClusterScores:
             price=self._columns.prices.__getitem__,
         )
 
-    def verdict(self, shape: ShapeCapacity, cluster: int) -> Verdict:
+    def get_verdict(self, shape: ShapeCapacity, cluster: int) -> Verdict:
         """Return the verdict on whether one more pod fits in the cluster with this index."""
         shape.update((cluster,))
-        return shape.verdict(cluster)
+        return shape.get_verdict(cluster)
 
     def fit(self, requests: Resources, constraints: Constraints, cluster: str) -> ClusterFit:
         """Return how many such pods fit in a cluster after this cycle's reservations, and where."""
         number = self._columns.numbers.get(cluster)
         if number is None:
             return ClusterFit(0, Excluded(reason=Exclusion.NO_NODES), "")
-        shape = self.shape(requests, constraints)
-        verdict, total = self.verdict(shape, number), int(shape.replicas[number])
-        return ClusterFit(total, verdict, shape.best(number) if isinstance(verdict, Fits) else "")
+        shape = self.get_shape_capacity(requests, constraints)
+        verdict, total = self.get_verdict(shape, number), int(shape.replicas[number])
+        return ClusterFit(
+            total, verdict, shape.find_best_node(number) if isinstance(verdict, Fits) else ""
+        )
 
     def reserve(self, cluster: str, node: str, requests: Resources, sign: int = 1) -> None:
         """Reserve a pod's requests on a node until `refresh`, or free them if `sign` is -1."""
@@ -290,7 +299,7 @@ class ClusterScores:
         """Return the resources in use on a node, including this cycle's reservations."""
         return self._columns.get_used(cluster, node)
 
-    def replicas(self, ranking: Ranking) -> Column:
+    def count_replicas(self, ranking: ClusterRanking) -> Column:
         """Return the number of pods that fit in each cluster, with 0 for excluded clusters."""
         if ranking.layouts != self._columns.layouts:
             ranking.shape.update(np.flatnonzero(ranking.open).tolist())

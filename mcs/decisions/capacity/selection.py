@@ -20,8 +20,8 @@ from mcs.decisions.capacity.scores import (
     MAX_RANKINGS,
     NEVER_COMPUTED,
     ClusterFit,
+    ClusterRanking,
     ClusterScores,
-    Ranking,
 )
 from mcs.decisions.node_fit import fits_empty_node
 from mcs.decisions.policies.candidates import Scoring
@@ -70,10 +70,10 @@ class ClusterSelector:
         if filter_key == self.filter.key and len(passing) <= MAX_RANKINGS:
             self.filter.passing = passing
         self.scores.passing = self.filter.key, self.filter.passing
-        self.prepared: dict[EquivalenceClass, tuple[Ranking, Scoring, Sum | None]] = {}
+        self.prepared: dict[EquivalenceClass, tuple[ClusterRanking, Scoring, Sum | None]] = {}
         self._policy_text = state.policy.score
         self._policy = recorded(state.policy.score)
-        self._sum = as_sum(self._policy, self.scores.candidates())
+        self._sum = as_sum(self._policy, self.scores.build_policy_input())
 
     @cached_property
     def scale_up_selector(self) -> ClusterSelector | None:
@@ -95,7 +95,7 @@ class ClusterSelector:
             # Time alone can end a pool's back-off, or make a pod old enough for a scale-up.
             growing and (*state.rests.get_active_pools(state.elapsed_ms),),
             growing and state.policy.grow_after_s > 0 and get_unix_seconds(state),
-            growing and [usage.position for usage in state.inventory.usage.values()],
+            growing and [usage.change_count for usage in state.inventory.usage.values()],
         )
 
     def choose(
@@ -108,7 +108,7 @@ class ClusterSelector:
         prepared = self.prepared.get(pods) if among is None else self._prepare_scoring(pods, among)
         if prepared is None:
             prepared = self.prepared[pods] = self._prepare_scoring(pods)
-        best = self.scores.best(*prepared)
+        best = self.scores.find_best_cluster_and_node(*prepared)
         return NodeChoice(*best) if best is not None else None
 
     def count_replicas(self, pods: EquivalenceClass, cluster: str) -> int:
@@ -117,7 +117,7 @@ class ClusterSelector:
 
     def list_allowed_clusters(self, pods: EquivalenceClass) -> tuple[str, ...]:
         """Return the names of the clusters that pass the filters for an equivalence class."""
-        flags = self.filter.passes(pods.key).tolist()
+        flags = self.filter.get_allowed_target_flags(pods.key).tolist()
         return tuple(n for n, flag in zip(self.filter.clusters, flags, strict=True) if flag)
 
     def reserve(self, choice: NodeChoice, requests: Resources) -> None:
@@ -136,13 +136,13 @@ class ClusterSelector:
         # capacity may make it fit in more clusters, so drop the cached weights.
         selector.prepared.clear()
 
-    def ranking(self, pods: EquivalenceClass) -> dict[str, int]:
+    def score_clusters(self, pods: EquivalenceClass) -> dict[str, int]:
         """Return the score of each cluster that can run one more pod of an equivalence class."""
         scores = self.scores.compute_scores(*self._prepare_scoring(pods)[:2])
         pairs = zip(self.filter.clusters, scores.tolist(), strict=True)
         return {name: score for name, score in pairs if score >= 0}
 
-    def reasons(self, pods: EquivalenceClass) -> VerdictsByCluster:
+    def get_verdicts(self, pods: EquivalenceClass) -> VerdictsByCluster:
         """Return each cluster's verdict on the pods of an equivalence class."""
         reasons = self._get_real_node_verdicts(pods)
         backed_off = self._get_pool_backoff_verdicts(pods) if self._state.rests.known else {}
@@ -163,8 +163,8 @@ class ClusterSelector:
             if why := self.filter.find_exclusion(key, number):
                 ranking.verdicts[number] = why
             else:
-                capacity_verdict = self.scores.verdict(ranking.shape, number)
-                ranking.verdicts[number] = self.filter.verdict(number, capacity_verdict)
+                capacity_verdict = self.scores.get_verdict(ranking.shape, number)
+                ranking.verdicts[number] = self.filter.get_final_verdict(number, capacity_verdict)
         ranking.judged[:] = self.scores.position
         reasons = dict(zip(self.filter.clusters, ranking.verdicts, strict=True))
         reasons |= self.filter.get_non_target_verdicts(key)
@@ -192,7 +192,7 @@ class ClusterSelector:
 
     def _prepare_scoring(
         self, pods: EquivalenceClass, among: Sequence[str] | None = None
-    ) -> tuple[Ranking, Scoring, Sum | None]:
+    ) -> tuple[ClusterRanking, Scoring, Sum | None]:
         """Return the cached data and the policy that are needed to score clusters for these pods.
 
         The policy includes the pods' preferred node affinity. The third value is the same policy as
@@ -201,14 +201,18 @@ class ClusterSelector:
         ranking = self._get_ranking(pods, among)
         if not pods.constraints.preferred:
             return ranking, self._policy, self._sum
-        weights = self.scores.weights(pods.constraints).get_weights(self.scores.replicas(ranking))
+        weights = self.scores.get_affinity_weights(pods.constraints).get_weights(
+            self.scores.count_replicas(ranking)
+        )
         policy = Preferring(self._policy, POINTS * weights)
-        return ranking, policy, as_sum(policy, self.scores.candidates(ranking.source))
+        return ranking, policy, as_sum(policy, self.scores.build_policy_input(ranking.source))
 
-    def _get_ranking(self, pods: EquivalenceClass, among: Sequence[str] | None = None) -> Ranking:
-        shape = self.scores.shape(pods.requests, pods.constraints, pods.key.shape)
-        where = self.filter.passes(pods.key)
+    def _get_ranking(
+        self, pods: EquivalenceClass, among: Sequence[str] | None = None
+    ) -> ClusterRanking:
+        shape = self.scores.get_shape_capacity(pods.requests, pods.constraints, pods.key.shape)
+        where = self.filter.get_allowed_target_flags(pods.key)
         if among is not None:
             where = where & np.isin(self.filter.clusters, among)
-        key = (self._policy_text, pods.key.without_group, among is not None)
-        return self.scores.ranking(key, shape, pods.key.source, where)
+        key = (self._policy_text, pods.key.key_without_group_name, among is not None)
+        return self.scores.get_ranking(key, shape, pods.key.source, where)

@@ -11,9 +11,9 @@ import numpy.typing as npt
 
 from mcs.decisions.capacity.kernel import (
     KernelTable,
-    create_counter,
+    create_replica_counter,
     extract_replicas,
-    subtract_owed,
+    subtract_overcommitment,
 )
 from mcs.decisions.capacity.node_columns import UNKNOWN_RESOURCE, CapacityColumns
 from mcs.decisions.capacity.node_filter import NO_NODE, NodeFilter
@@ -80,22 +80,22 @@ class ShapeCapacity:
         if self._changes is not columns.changes:
             self._begin()
         elif self._end < columns.end:
-            self._counter.follow(self._end, columns.end)
+            self._counter.apply_node_changes(self._end, columns.end)
         self._end = columns.end
         if clusters:
             self._eligible.update(clusters)
             for number in _take_stale(self._layout, columns.layout, clusters):
                 self.rooms[number] = extract_replicas(
-                    self._counter.keys(columns.rows[number])
+                    self._counter.compute_node_sort_keys(columns.rows[number])
                 ).sum()
 
     @property
     def replicas(self) -> Column:
         """The number of pods that fit in each cluster after making up for overcommitted nodes."""
-        return subtract_owed(self.rooms, self.owed)
+        return subtract_overcommitment(self.rooms, self.overcommitted_replicas)
 
     @property
-    def owed(self) -> bytes | None:
+    def overcommitted_replicas(self) -> bytes | None:
         """The number of pods by which overcommitted nodes reduce each cluster's capacity.
 
         The bytes hold one int64 per cluster. The value is None if no cluster is overcommitted.
@@ -116,9 +116,9 @@ class ShapeCapacity:
         `among` has one flag per cluster. All flagged clusters must have been counted by `update`.
         """
         begin, self._end = self._end, self._columns.end
-        return self._counter.choose(begin, self._end, among, self.owed, score)
+        return self._counter.choose(begin, self._end, among, self.overcommitted_replicas, score)
 
-    def best(self, cluster: int) -> str:
+    def find_best_node(self, cluster: int) -> str:
         """Return the name of the node to reserve in a cluster where the pod fits.
 
         This is the node with the most replicas, and ties go to the first name. The default strategy
@@ -127,16 +127,16 @@ class ShapeCapacity:
         """
         rows = self._columns.rows[cluster]
         if self._columns.packs:
-            keys = self._counter.keys(rows)
+            keys = self._counter.compute_node_sort_keys(rows)
             rooms = np.where(keys > 0, extract_replicas(keys), MAX_REPLICAS + 1)
             best = rows.start + int(np.where(rooms == rooms.min(), keys, 0).argmax())
         else:
-            best = self._counter.best(rows)
+            best = self._counter.find_best_node_row(rows)
         node = self._columns.nodes[best]
         assert node is not None, "the caller must choose a cluster in which the pod fits"
         return node.name
 
-    def verdict(self, cluster: int) -> Verdict:
+    def get_verdict(self, cluster: int) -> Verdict:
         """Return the verdict on whether one more pod fits in a cluster."""
         if self.replicas[cluster] > 0:
             return Fits()
@@ -154,7 +154,7 @@ class ShapeCapacity:
         nowhere = columns.resources[UNKNOWN_RESOURCE]
         resources = [columns.resources.get(name, nowhere) for name, _ in self._requested]
         amounts = [amount for _, amount in self._requested]
-        self._counter = create_counter(
+        self._counter = create_replica_counter(
             KernelTable(
                 changes=columns.changes,
                 previous=columns.previous,
@@ -173,7 +173,7 @@ class ShapeCapacity:
     def _count_lacking(self, cluster: int) -> Counter[str]:
         """Count, for each resource, the nodes where it is the main reason the pod does not fit."""
         rows = self._columns.rows[cluster]
-        keys = self._counter.keys(rows)
+        keys = self._counter.compute_node_sort_keys(rows)
         counts = np.bincount(-1 - keys[keys < 0], minlength=len(self._requested)).tolist()
         return Counter({name: n for (name, _), n in zip(self._requested, counts, strict=True) if n})
 
@@ -182,11 +182,13 @@ class ShapeCapacity:
         rows, reasons = self._columns.rows[cluster], Counter[Excluded]()
         nodes, kinds = self._columns.nodes[rows], self._columns.kind[rows]
         if self._eligible.node_filter.by_kind is None:
-            each = (self._eligible.node_filter.reason(node, NO_NODE) for node in nodes if node)
+            each = (
+                self._eligible.node_filter.find_exclusion(node, NO_NODE) for node in nodes if node
+            )
             reasons.update(reason for reason in each if reason is not None)
         else:
             for kind, count in enumerate(np.bincount(kinds[kinds != NO_NODE]).tolist()):
-                reason = self._eligible.node_filter.reason_for_kind(kind)
+                reason = self._eligible.node_filter.find_exclusion_for_node_kind(kind)
                 if count and reason is not None:
                     reasons[reason] += count
         return _find_most_common(reasons) if reasons else Excluded(reason=Exclusion.NO_NODES)

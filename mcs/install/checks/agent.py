@@ -8,7 +8,7 @@ from typing import Final
 
 from mcs.deployment.manifests import UI_APP
 from mcs.install.checks.api_server import REACHABILITY_CHECK
-from mcs.install.checks.check import Check, Problem, format_command, format_kubectl
+from mcs.install.checks.check import Check, Problem, format_kubectl_command, format_shell_command
 from mcs.install.checks.cluster_facts import SERVICE_ACCOUNT, ClusterFacts
 from mcs.names import DEFAULT_DOMAIN
 
@@ -26,21 +26,23 @@ def format_reinstall_command(facts: ClusterFacts, *, name: str = "", domain: str
     words += [f"--{role}" for role in roles if len(roles) == 1]
     if (domain := domain or facts.domain) not in {"", DEFAULT_DOMAIN}:
         words += ["--domain", domain]
-    apply = format_kubectl(facts.kubectl_context, "apply", "-f", "-")
-    generate = format_command("mcs", "manifests", "agent", *words)
+    apply = format_kubectl_command(facts.kubectl_context, "apply", "-f", "-")
+    generate = format_shell_command("mcs", "manifests", "agent", *words)
     return f"{generate} | {apply}    # and your other options"
 
 
-def format_namespaced_kubectl(facts: ClusterFacts, *words: str) -> str:
+def format_kubectl_for_mcs_namespace(facts: ClusterFacts, *words: str) -> str:
     """Return the start of a kubectl command that selects the cluster and the mcs namespace."""
-    return format_kubectl(facts.kubectl_context, "--namespace", facts.namespace, *words)
+    return format_kubectl_command(facts.kubectl_context, "--namespace", facts.namespace, *words)
 
 
 def format_logs_command(facts: ClusterFacts) -> str:
     """Return the command or the instruction that shows the agent's logs."""
     if facts.is_started_manually:
-        return f"check the output of {format_command('mcs', 'agent', '--cluster', facts.name)}"
-    return format_namespaced_kubectl(facts, "logs", "deployment/mcs-agent")
+        return (
+            f"check the output of {format_shell_command('mcs', 'agent', '--cluster', facts.name)}"
+        )
+    return format_kubectl_for_mcs_namespace(facts, "logs", "deployment/mcs-agent")
 
 
 def _make_object_check(*kinds: str) -> Callable[[ClusterFacts], Iterator[Problem]]:
@@ -103,7 +105,7 @@ def _make_readiness_check(*, web_ui: bool) -> Callable[[ClusterFacts], Iterator[
                 yield Problem(
                     f"{deployment.ready} of {deployment.wanted} pods of {deployment.name} "
                     f"are ready{reason}",
-                    format_namespaced_kubectl(facts, *pods),
+                    format_kubectl_for_mcs_namespace(facts, *pods),
                     warning=web_ui or deployment.ready > 0,
                 )
 
@@ -162,7 +164,7 @@ def _check_heartbeat(facts: ClusterFacts) -> Iterator[Problem]:
     member = facts.member
     if member is not None and (member.lost or member.left):
         reason = "its agent sends no heartbeats" if member.lost else "its agent was stopped"
-        remove = format_command("mcs", "cluster", "remove", facts.name)
+        remove = format_shell_command("mcs", "cluster", "remove", facts.name)
         caution = "only if the cluster is permanently gone, or its pods would run twice"
         yield Problem(
             f"no pods are placed in {facts.name}: {reason}",

@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from mcs.install.checks.check import Check, Problem, format_kubectl
+from mcs.install.checks.check import Check, Problem, format_kubectl_command
 
 # mcs needs ValidatingAdmissionPolicy and webhook matchConditions, which are stable since 1.30.
 MIN_KUBERNETES: Final = (1, 30)
@@ -37,7 +37,9 @@ class ApiServerFacts(msgspec.Struct, frozen=True, kw_only=True):
 
 def _check_responds(facts: ApiServerFacts) -> Iterator[Problem]:
     if facts.error:
-        yield Problem(facts.error, format_kubectl(facts.context, "get", "--raw", "/readyz?verbose"))
+        yield Problem(
+            facts.error, format_kubectl_command(facts.context, "get", "--raw", "/readyz?verbose")
+        )
 
 
 def _check_version(facts: ApiServerFacts) -> Iterator[Problem]:

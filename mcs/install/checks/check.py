@@ -97,7 +97,7 @@ def run_checks(
     return tuple(results)
 
 
-def format_command(*words: str) -> str:
+def format_shell_command(*words: str) -> str:
     """Join words into a shell command that is safe to copy and paste.
 
     The words are quoted because they may contain names that other users have chosen.
@@ -105,9 +105,9 @@ def format_command(*words: str) -> str:
     return shlex.join(words)
 
 
-def format_kubectl(context: str, *words: str) -> str:
+def format_kubectl_command(context: str, *words: str) -> str:
     """Return a kubectl command for a context, or for the current context if it is empty."""
-    return format_command("kubectl", *(["--context", context] if context else []), *words)
+    return format_shell_command("kubectl", *(["--context", context] if context else []), *words)
 
 
 def format_context_placeholder(cluster: str) -> str:

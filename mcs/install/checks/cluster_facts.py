@@ -27,7 +27,7 @@ class ObjectDifference(msgspec.Struct, frozen=True):
     missing: bool = False
 
 
-class InstalledWorkload(msgspec.Struct, frozen=True, kw_only=True):
+class InstalledDeployment(msgspec.Struct, frozen=True, kw_only=True):
     """The status of one of the Deployments of mcs.
 
     Attributes:
@@ -119,7 +119,7 @@ class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
     domain: str = ""
     domains: Mapping[str, str] = {}
     differences: tuple[ObjectDifference, ...] = ()
-    workloads: tuple[InstalledWorkload, ...] = ()
+    workloads: tuple[InstalledDeployment, ...] = ()
     lease_age_s: float | None = None
     webhook: WebhookFacts | None = None
     election_problem: str = ""
@@ -168,7 +168,7 @@ class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
             if self.labels[name].get(NAMESPACE_LABEL) == NAMESPACE_ENABLED
         )
 
-    def find_enabled_targets(self, namespace: str) -> dict[str, str]:
+    def find_targets_with_enabled_namespace(self, namespace: str) -> dict[str, str]:
         """Find the targets, other than this cluster, in which `namespace` is enabled for mcs.
 
         Returns:

@@ -11,9 +11,9 @@ from mcs.events.frames import SCHEMA
 from mcs.install.checks.check import (
     Check,
     Problem,
-    format_command,
     format_context_placeholder,
-    format_kubectl,
+    format_kubectl_command,
+    format_shell_command,
 )
 from mcs.projections.placement import REJECTED
 from mcs.projections.state import State
@@ -62,7 +62,7 @@ def _check_version(facts: LogFacts) -> Iterator[Problem]:
         yield Problem(
             f"the active scheduler supports event schema {facts.state.schema}, but this version of "
             f"mcs uses schema {facts.schema}: the additional data from newer agents is ignored",
-            f"mcs manifests scheduler | {format_kubectl(facts.context, 'apply', '-f', '-')}",
+            f"mcs manifests scheduler | {format_kubectl_command(facts.context, 'apply', '-f', '-')}",
             warning=True,
         )
 
@@ -78,7 +78,7 @@ def _check_rejected_pods(facts: LogFacts) -> Iterator[Problem]:
         pod = f"{proxy.namespace}/{proxy.name}"
         yield Problem(
             f"{last.target} rejected pod {pod} from {proxy.source}: {last.message or last.reason}",
-            format_command("mcs", "why", pod, "--cluster", proxy.source),
+            format_shell_command("mcs", "why", pod, "--cluster", proxy.source),
             warning=True,
         )
 
@@ -90,7 +90,7 @@ def _check_stuck_pods(facts: LogFacts) -> Iterator[Problem]:
 
 
 def _format_scheduler_remedy(facts: LogFacts) -> str:
-    pods = format_kubectl(facts.context, "--namespace", "mcs-system", "get", "pods")
+    pods = format_kubectl_command(facts.context, "--namespace", "mcs-system", "get", "pods")
     return f"{pods}    # or start `mcs scheduler`"
 
 

@@ -8,14 +8,19 @@ from typing import Final
 
 import msgspec
 
-from mcs.install.checks.check import Check, Problem, format_context_placeholder, format_kubectl
+from mcs.install.checks.check import (
+    Check,
+    Problem,
+    format_context_placeholder,
+    format_kubectl_command,
+)
 
 EXPIRY_WARNING_DAYS: Final = 30.0
 STORAGE_ERROR_RATIO: Final = 0.95
 STORAGE_WARNING_RATIO: Final = 0.8
 
 
-class StreamStorage(msgspec.Struct, frozen=True):
+class JetStreamStorageUsage(msgspec.Struct, frozen=True):
     """The used and the maximum JetStream storage of a server or an account, in bytes."""
 
     name: str
@@ -43,7 +48,7 @@ class NatsFacts(msgspec.Struct, frozen=True, kw_only=True):
     is_open: bool = False
     unsuitable: str = ""
     certificates: Mapping[str, float] = {}
-    disks: tuple[StreamStorage, ...] = ()
+    disks: tuple[JetStreamStorageUsage, ...] = ()
     missing: tuple[str, ...] = ()
     different: tuple[str, ...] = ()
     context: str = format_context_placeholder("NATS")
@@ -51,7 +56,7 @@ class NatsFacts(msgspec.Struct, frozen=True, kw_only=True):
 
 def _check_responds(facts: NatsFacts) -> Iterator[Problem]:
     if facts.error and not facts.refused:
-        pods = format_kubectl(facts.context, "--namespace", "mcs-nats", "get", "pods")
+        pods = format_kubectl_command(facts.context, "--namespace", "mcs-nats", "get", "pods")
         yield Problem(facts.error, f"{pods}    # if NATS runs in that cluster")
 
 

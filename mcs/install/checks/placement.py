@@ -14,13 +14,13 @@ from mcs.install.checks.agent import (
 from mcs.install.checks.check import (
     Check,
     Problem,
-    format_command,
     format_context_placeholder,
-    format_kubectl,
+    format_kubectl_command,
+    format_shell_command,
 )
 from mcs.install.checks.cluster_facts import ClusterFacts
 from mcs.kubernetes.kinds import ROLES
-from mcs.kubernetes.objects.referenced_objects import is_open_to
+from mcs.kubernetes.objects.referenced_objects import may_use_object
 from mcs.kubernetes.objects.task_results import RESULTS_ROLE
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS, format_virtual_node_name
 
@@ -29,7 +29,7 @@ _ENABLED: Final = f"{NAMESPACE_LABEL}={NAMESPACE_ENABLED}"
 
 def _format_label_command(facts: ClusterFacts, cluster: str, namespace: str, label: str) -> str:
     context = facts.contexts.get(cluster) or format_context_placeholder(cluster)
-    return format_kubectl(context, "label", "namespace", namespace, label)
+    return format_kubectl_command(context, "label", "namespace", namespace, label)
 
 
 def _check_namespace_labels(facts: ClusterFacts) -> Iterator[Problem]:
@@ -38,7 +38,7 @@ def _check_namespace_labels(facts: ClusterFacts) -> Iterator[Problem]:
     if not facts.is_source or not others:
         return
     for namespace in facts.list_enabled_namespaces():
-        if not facts.find_enabled_targets(namespace):
+        if not facts.find_targets_with_enabled_namespace(namespace):
             yield Problem(
                 f"namespace {namespace} has the label {_ENABLED} only in this cluster, so its pods "
                 "cannot run in other clusters",
@@ -46,7 +46,7 @@ def _check_namespace_labels(facts: ClusterFacts) -> Iterator[Problem]:
                 warning=True,
             )
     for namespace in sorted({*facts.labels} - {*facts.list_enabled_namespaces()}):
-        for target, value in facts.find_enabled_targets(namespace).items():
+        for target, value in facts.find_targets_with_enabled_namespace(namespace).items():
             if facts.name in value.partition(";")[0].split(","):
                 yield Problem(
                     f"{target} accepts pods from {facts.name} in namespace {namespace}, but the "
@@ -61,8 +61,8 @@ def _check_allowed_sources(facts: ClusterFacts) -> Iterator[Problem]:
     if not facts.is_source:
         return
     for namespace in facts.list_enabled_namespaces():
-        targets = facts.find_enabled_targets(namespace)
-        if targets and not any(is_open_to(facts.name, value) for value in targets.values()):
+        targets = facts.find_targets_with_enabled_namespace(namespace)
+        if targets and not any(may_use_object(facts.name, value) for value in targets.values()):
             label = f"{SOURCE_LABELS}{facts.name}={NAMESPACE_ENABLED}"
             yield Problem(
                 f"no other cluster accepts pods from {facts.name} in namespace {namespace}",
@@ -75,7 +75,7 @@ def _check_pods_accepted(facts: ClusterFacts) -> Iterator[Problem]:
     for namespace, refusal in sorted(facts.refusals.items()):
         yield Problem(
             f"namespace {namespace} rejects a minimal test pod: {refusal.text}",
-            format_kubectl(facts.kubectl_context, "describe", "namespace", namespace),
+            format_kubectl_command(facts.kubectl_context, "describe", "namespace", namespace),
             warning=refusal.is_partial,
         )
 
@@ -121,11 +121,11 @@ def _check_argo_results(facts: ClusterFacts) -> Iterator[Problem]:
         role = facts.state.objects.get(facts.name, ROLES.name, RESULTS_ROLE, namespace)
         missing = [*facts.missing_argo_objects, *([f"Role {RESULTS_ROLE}"] if role is None else [])]
         if missing:
-            apply = format_kubectl(facts.kubectl_context, "apply", "-f", "-")
+            apply = format_kubectl_command(facts.kubectl_context, "apply", "-f", "-")
             yield Problem(
                 f"steps of Argo Workflows in namespace {namespace} cannot run in this cluster, "
                 f"which lacks {', '.join(missing)}",
-                f"{format_command('mcs', 'manifests', 'argo', '--namespace', namespace)} | {apply}",
+                f"{format_shell_command('mcs', 'manifests', 'argo', '--namespace', namespace)} | {apply}",
                 warning=True,
             )
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from mcs.install.checks.api_server import API_SERVER_CHECKS, REACHABILITY_CHECK, ApiServerFacts
-from mcs.install.checks.check import Check, Problem, format_kubectl
+from mcs.install.checks.check import Check, Problem, format_kubectl_command
 
 _MAX_LISTED: Final = 5
 
@@ -32,7 +32,9 @@ def _check_permissions(facts: PreflightFacts) -> Iterator[Problem]:
         role = ("--clusterrole=cluster-admin", f"--user={facts.user}")
         yield Problem(
             f"{facts.user} may not {listed}; ask an administrator for these permissions",
-            format_kubectl(facts.context, "create", "clusterrolebinding", "mcs-installer", *role),
+            format_kubectl_command(
+                facts.context, "create", "clusterrolebinding", "mcs-installer", *role
+            ),
         )
 
 
@@ -40,7 +42,7 @@ def _check_namespaces(facts: PreflightFacts) -> Iterator[Problem]:
     for name in facts.terminating:
         yield Problem(
             f"namespace {name} is being deleted, so no objects can be created in it",
-            format_kubectl(
+            format_kubectl_command(
                 facts.context, "wait", "--for=delete", f"namespace/{name}", "--timeout=5m"
             ),
         )

@@ -9,8 +9,8 @@ from mcs.install.checks.agent import (
     NEEDS_HEARTBEAT,
     NEEDS_INSTALLATION,
     WEBHOOK_OUTAGE_EFFECT,
+    format_kubectl_for_mcs_namespace,
     format_logs_command,
-    format_namespaced_kubectl,
     format_reinstall_command,
 )
 from mcs.install.checks.check import Check, Problem
@@ -61,7 +61,7 @@ def _check_endpoints(facts: ClusterFacts) -> Iterator[Problem]:
     if facts.webhook is not None and facts.webhook.service and not facts.webhook.endpoints:
         yield Problem(
             f"Service {facts.webhook.service} has no ready pod: {WEBHOOK_OUTAGE_EFFECT}",
-            format_namespaced_kubectl(facts, "rollout", "status", "deployment/mcs-agent"),
+            format_kubectl_for_mcs_namespace(facts, "rollout", "status", "deployment/mcs-agent"),
         )
 
 
@@ -75,7 +75,9 @@ def _check_election(facts: ClusterFacts) -> Iterator[Problem]:
 
 
 def _format_renew_command(facts: ClusterFacts) -> str:
-    return format_namespaced_kubectl(facts, "rollout", "restart", "deployment/mcs-cert-controller")
+    return format_kubectl_for_mcs_namespace(
+        facts, "rollout", "restart", "deployment/mcs-cert-controller"
+    )
 
 
 _NEEDS_REGISTRATION: Final = (*NEEDS_INSTALLATION, "webhook")

@@ -15,8 +15,8 @@ from mcs.kubernetes.admission.policies import (
     NOT_OPTED_IN_SELECTOR,
     build_policy,
     build_policy_binding,
-    build_refusal,
-    build_rule,
+    build_refusing_validation,
+    build_resource_rule,
     cel_is_gated,
     cel_label,
     quote_cel,
@@ -61,7 +61,10 @@ def build_agent_policies(namespace: str, user: str, keys: Keys) -> list[Json]:
         *_build_restriction(
             "mcs-agent-pods",
             user,
-            [build_rule(_WRITE_OPERATIONS, ["pods"]), build_rule(["UPDATE"], ["pods/status"])],
+            [
+                build_resource_rule(_WRITE_OPERATIONS, ["pods"]),
+                build_resource_rule(["UPDATE"], ["pods/status"]),
+            ],
             _cel_allows_pod_write(namespace, keys),
             "create only delegates, in namespaces that opted in, and may change only elected pods, "
             "delegates and pods on virtual nodes",
@@ -69,7 +72,7 @@ def build_agent_policies(namespace: str, user: str, keys: Keys) -> list[Json]:
         *_build_restriction(
             "mcs-agent-bindings",
             user,
-            [build_rule(["CREATE"], ["pods/binding"])],
+            [build_resource_rule(["CREATE"], ["pods/binding"])],
             f"object.target.name.startsWith({_PREFIX}) && "
             f"({_OPTED_IN} || {cel_label('object', VIRTUAL_NODE_TAINT)} == {quote_cel(PROVIDER)})",
             "bind pods only to virtual nodes, in namespaces that opted in",
@@ -78,21 +81,21 @@ def build_agent_policies(namespace: str, user: str, keys: Keys) -> list[Json]:
         *_build_restriction(
             "mcs-agent-evictions",
             user,
-            [build_rule(["CREATE"], ["pods/eviction"])],
+            [build_resource_rule(["CREATE"], ["pods/eviction"])],
             _OPTED_IN,
             f"evict pods only in namespaces with the label {NAMESPACE_LABEL}={NAMESPACE_ENABLED}",
         ),
         *_build_restriction(
             "mcs-agent-events",
             user,
-            [build_rule(["CREATE", "UPDATE"], ["events"])],
+            [build_resource_rule(["CREATE", "UPDATE"], ["events"])],
             f"{_OPTED_IN} || object.reason == {quote_cel(NOT_ELECTED)}",
             "write only NotElected Events in namespaces that did not opt in",
         ),
         *_build_restriction(
             "mcs-agent-nodes",
             user,
-            [build_rule(_WRITE_OPERATIONS, ["nodes", "nodes/status"], scope="Cluster")],
+            [build_resource_rule(_WRITE_OPERATIONS, ["nodes", "nodes/status"], scope="Cluster")],
             _cel_allows_node_write(),
             "write only virtual nodes, which must keep their taint and have no allocatable pods",
         ),
@@ -100,7 +103,11 @@ def build_agent_policies(namespace: str, user: str, keys: Keys) -> list[Json]:
         *_build_restriction(
             "mcs-agent-endpoints",
             user,
-            [build_rule(_WRITE_OPERATIONS, [ENDPOINT_SLICES.plural], group=ENDPOINT_SLICES.group)],
+            [
+                build_resource_rule(
+                    _WRITE_OPERATIONS, [ENDPOINT_SLICES.plural], group=ENDPOINT_SLICES.group
+                )
+            ],
             f"({_CREATED} || {_cel_is_gateway_slice('oldObject')}) && "
             f"({_DELETED} || {_cel_is_gateway_slice('object')})",
             "write only the EndpointSlices of its gateway",
@@ -108,7 +115,7 @@ def build_agent_policies(namespace: str, user: str, keys: Keys) -> list[Json]:
         *_build_restriction(
             "mcs-agent-leases",
             user,
-            [build_rule(_WRITE_OPERATIONS, ["leases"], group="coordination.k8s.io")],
+            [build_resource_rule(_WRITE_OPERATIONS, ["leases"], group="coordination.k8s.io")],
             _cel_is_virtual_node(),
             "write only the Leases of virtual nodes in this namespace",
             namespaces={"matchLabels": {"kubernetes.io/metadata.name": LEASE_NAMESPACE}},
@@ -135,7 +142,7 @@ def _build_restriction(
         name,
         rules=rules,
         conditions={"by-the-agent": f"request.userInfo.username == {quote_cel(user)}"},
-        validations=[build_refusal(f"the agent of mcs may {message}", unless=allowed)],
+        validations=[build_refusing_validation(f"the agent of mcs may {message}", unless=allowed)],
         namespaces=namespaces,
         objects=objects,
     )
@@ -183,7 +190,7 @@ def _build_role_binding_policy(namespace: str, user: str) -> list[Json]:
     return _build_restriction(
         "mcs-agent-roles",
         user,
-        [build_rule(["CREATE", "UPDATE"], ["rolebindings"], group=_RBAC)],
+        [build_resource_rule(["CREATE", "UPDATE"], ["rolebindings"], group=_RBAC)],
         f"{_OPTED_IN} && request.namespace != {quote_cel(namespace)} && "
         f"object.roleRef.name == {quote_cel(COPIES_ROLE)} && "
         f"object.subjects.all(s, s.kind == 'User' && s.name == {quote_cel(user)})",
@@ -207,7 +214,7 @@ def _build_service_policy(user: str, keys: Keys) -> list[Json]:
     return _build_restriction(
         "mcs-agent-services",
         user,
-        [build_rule(_WRITE_OPERATIONS, ["services"])],
+        [build_resource_rule(_WRITE_OPERATIONS, ["services"])],
         f"({_CREATED} || {cel_label('oldObject', keys.source)} != '') && "
         f"({_DELETED} || ({is_copy}))",
         "write only its copies of Services, which must select the delegates of one source cluster",
@@ -246,7 +253,7 @@ def _build_daemon_pod_policy(user: str) -> list[Json]:
     restriction, binding = _build_restriction(
         "mcs-agent-daemon-pods",
         user,
-        [build_rule(["CREATE"], ["pods/binding"])],
+        [build_resource_rule(["CREATE"], ["pods/binding"])],
         "params.metadata.name != object.metadata.name",
         "bind only DaemonSet pods in namespaces that did not opt in",
         namespaces=NOT_OPTED_IN_SELECTOR,

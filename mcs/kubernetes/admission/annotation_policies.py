@@ -12,8 +12,8 @@ from typing import Final
 
 from mcs.kubernetes.admission.policies import (
     build_policy,
-    build_refusal,
-    build_rule,
+    build_refusing_validation,
+    build_resource_rule,
     cel_annotation,
     cel_annotation_changed,
     quote_cel,
@@ -45,7 +45,7 @@ def build_annotations_policy(agent_user: str, keys: Keys) -> Json:
     changed = " || ".join(map(cel_annotation_changed, protected))
     return build_policy(
         ANNOTATIONS_POLICY,
-        rules=[build_rule(["CREATE", "UPDATE"], ["pods", "pods/status"])],
+        rules=[build_resource_rule(["CREATE", "UPDATE"], ["pods", "pods/status"])],
         conditions={
             "not-by-mcs": (
                 f"request.userInfo.username != {quote_cel(agent_user)} && "
@@ -53,7 +53,7 @@ def build_annotations_policy(agent_user: str, keys: Keys) -> Json:
             )
         },
         validations=[
-            build_refusal(
+            build_refusing_validation(
                 f"only mcs writes the annotations {', '.join(protected)}. Leave them unchanged on "
                 f"an existing pod, and remove them from the manifest of a new pod"
             )
@@ -79,11 +79,13 @@ def build_bindings_policy(agent_user: str, keys: Keys) -> Json:
     listed = " and ".join(f"the {field} {', '.join(names)}" for field, names in protected.items())
     return build_policy(
         BINDINGS_POLICY,
-        rules=[build_rule(["CREATE"], ["pods/binding", "bindings"])],
+        rules=[build_resource_rule(["CREATE"], ["pods/binding", "bindings"])],
         conditions={
             "not-by-mcs": (
                 f"request.userInfo.username != {quote_cel(agent_user)} && ({has_protected_key})"
             )
         },
-        validations=[build_refusal(f"only mcs writes {listed}. Remove them from the Binding")],
+        validations=[
+            build_refusing_validation(f"only mcs writes {listed}. Remove them from the Binding")
+        ],
     )

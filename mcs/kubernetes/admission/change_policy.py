@@ -6,8 +6,8 @@ from typing import Final
 
 from mcs.kubernetes.admission.policies import (
     build_policy,
-    build_refusal,
-    build_rule,
+    build_refusing_validation,
+    build_resource_rule,
     cel_is_gated,
     cel_is_ungated_proxy,
     quote_cel,
@@ -36,7 +36,7 @@ _MESSAGES: Final = {
 """The refusal message for each subresource. The empty key stands for the pod itself."""
 
 
-def build_changes_policy(keys: Keys) -> Json:
+def build_unsupported_changes_policy(keys: Keys) -> Json:
     """Build the policy that refuses the changes to a pod that mcs cannot support.
 
     The policy refuses ephemeral containers and resizing for proxies, changes to the election
@@ -56,7 +56,7 @@ def build_changes_policy(keys: Keys) -> Json:
     )
     return build_policy(
         CHANGES_POLICY,
-        rules=[build_rule(["UPDATE"], ["pods", f"pods/{_DEBUG}", f"pods/{_RESIZE}"])],
+        rules=[build_resource_rule(["UPDATE"], ["pods", f"pods/{_DEBUG}", f"pods/{_RESIZE}"])],
         variables={"change": f"({was_proxy}) ? {_SUBRESOURCE} : {quote_cel(_ELECTION)}"},
         conditions={
             "cannot-be-carried-over": (
@@ -64,7 +64,7 @@ def build_changes_policy(keys: Keys) -> Json:
             )
         },
         validations=[
-            build_refusal(message, unless=f"variables.change != {quote_cel(change)}")
+            build_refusing_validation(message, unless=f"variables.change != {quote_cel(change)}")
             for change, message in _MESSAGES.items()
         ],
     )

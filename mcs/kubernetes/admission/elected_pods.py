@@ -16,14 +16,14 @@ import msgspec
 
 from mcs.errors import BadGroup, BadManifest
 from mcs.events.constraints import Group
-from mcs.kubernetes.admission.hints import MAX_HINTS, find_hints
+from mcs.kubernetes.admission.hints import MAX_HINTS, find_annotation_warnings
 from mcs.kubernetes.admission.not_elected import has_elect_annotation
-from mcs.kubernetes.admission.review_response import Creator
+from mcs.kubernetes.admission.review_response import RequestingUser
 from mcs.kubernetes.cluster_labels import requires_any_label
 from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.objects.dependencies import list_dependencies
-from mcs.kubernetes.observations import check_log_size, measure_log_bytes
+from mcs.kubernetes.observations import check_observation_size, measure_log_bytes
 from mcs.kubernetes.pods.constraints import extract_constraints
 from mcs.kubernetes.pods.pod_groups import find_native_group_name, parse_group
 from mcs.kubernetes.pods.proxy import (
@@ -78,7 +78,7 @@ def admit_pod(
     *,
     namespace: str = "",
     old: Mapping[str, object] | None = None,
-    creator: Creator | None = None,
+    creator: RequestingUser | None = None,
     home: str = "",
     labels: Mapping[str, str] = {},
     away: str = "",
@@ -118,14 +118,14 @@ def admit_pod(
         return PodAdmission(operations=patch, warnings=(f"pod {name} is not elected: {reason}",))
     user_pod = _decode_with_spec(pod, user_spec)
     description = extract_constraints(user_pod.spec), list_dependencies(user_spec)
-    if problem := check_log_size(description):
+    if problem := check_observation_size(description):
         return PodRefusal(message=f"pod {name}: {problem}", code=_TOO_LARGE)
     try:
         group = parse_group(user_pod, keys)
     except BadGroup as error:
         return PodRefusal(message=f"pod {name}: {error}", code=_INVALID)
     wanted, aside = (add_gate(user_spec), {}) if may_stay else build_proxy_spec(user_spec)
-    trusted = (creator or Creator()).to_annotations(keys)
+    trusted = (creator or RequestingUser()).to_annotations(keys)
     unsized_group = find_native_group_name(user_pod) if group is None else ""
     return PodAdmission(
         operations=(
@@ -146,7 +146,7 @@ def admit_pod(
 
 def _list_hints(pod: Mapping[str, object], keys: Keys) -> Iterator[str]:
     """Return a limited number of warnings about misspelled or misplaced annotations."""
-    return islice(find_hints("Pod", pod, keys), MAX_HINTS)
+    return islice(find_annotation_warnings("Pod", pod, keys), MAX_HINTS)
 
 
 def _decode_with_spec(pod: Mapping[str, object], user_spec: Json) -> Pod:
@@ -198,7 +198,9 @@ def _admit_update(
             code=_INVALID,
         )
     decoded_spec = _decode_with_spec(pod, user_spec).spec
-    if problem := check_log_size((extract_constraints(decoded_spec), list_dependencies(user_spec))):
+    if problem := check_observation_size(
+        (extract_constraints(decoded_spec), list_dependencies(user_spec))
+    ):
         return PodRefusal(
             message=f"pod {_format_pod_name(metadata, namespace)}: {problem}", code=_TOO_LARGE
         )

@@ -14,8 +14,8 @@ from mcs.kubernetes.admission.policies import (
     OPTED_IN_SELECTOR,
     build_policy,
     build_policy_binding,
-    build_refusal,
-    build_rule,
+    build_refusing_validation,
+    build_resource_rule,
     cel_annotation,
     cel_is_elected,
     cel_is_gated,
@@ -43,12 +43,12 @@ def build_fallback_policy(keys: Keys) -> list[Json]:
     labels = f"(',' + {cel_annotation('params', keys.cluster_labels)} + ',')"
     fallback = build_policy(
         FALLBACK_POLICY,
-        rules=[build_rule(["CREATE"], ["pods"])],
+        rules=[build_resource_rule(["CREATE"], ["pods"])],
         conditions={
             "has-cluster-rule": f"{falls_back} && ({cel_depends_on_cluster_labels(labels)})"
         },
         validations=[
-            build_refusal(
+            build_refusing_validation(
                 "the node selector or node affinity of this pod uses a cluster label, so only mcs "
                 "can place the pod, but the mcs webhook did not admit it. Create the pod again "
                 "when the mcs agent of this cluster is running"

@@ -14,8 +14,8 @@ from typing import Final
 
 from mcs.kubernetes.admission.policies import (
     build_policy,
-    build_refusal,
-    build_rule,
+    build_refusing_validation,
+    build_resource_rule,
     cel_annotation,
     cel_has_annotation,
     cel_is_gated,
@@ -46,7 +46,7 @@ def build_gate_policy(agent_user: str, keys: Keys) -> Json:
     finalizer_removed = _cel_removes_finalizer(keys)
     return build_policy(
         GATE_POLICY,
-        rules=[build_rule(["UPDATE"], ["pods"])],
+        rules=[build_resource_rule(["UPDATE"], ["pods"])],
         conditions={
             "not-by-mcs": (
                 f"request.userInfo.username != {quote_cel(agent_user)} && "
@@ -55,7 +55,7 @@ def build_gate_policy(agent_user: str, keys: Keys) -> Json:
         },
         variables={"forced": f"{_cel_forces_local(keys)} && {_IS_ADMINISTRATOR}"},
         validations=[
-            build_refusal(
+            build_refusing_validation(
                 f"this update removes the scheduling gate {GATE}, so the pod could run twice: here "
                 f"and in another cluster. Remove only your own gates and keep this gate, or try "
                 f"again when the mcs agent is running. To start the pod here without mcs, a "
@@ -63,7 +63,7 @@ def build_gate_policy(agent_user: str, keys: Keys) -> Json:
                 f"same update",
                 unless=f"!({_GATE_REMOVED}) || variables.forced",
             ),
-            build_refusal(
+            build_refusing_validation(
                 f"this update removes the finalizer {keys.finalizer} from a pod that may be "
                 f"starting in another cluster. Keep the finalizer, or delete the pod first",
                 unless=f"!({finalizer_removed}) || variables.forced",
@@ -76,10 +76,10 @@ def build_gate_warning_policy(keys: Keys) -> Json:
     """Build the policy that warns an administrator who removes the mcs scheduling gate by force."""
     return build_policy(
         GATE_WARNING_POLICY,
-        rules=[build_rule(["UPDATE"], ["pods"])],
+        rules=[build_resource_rule(["UPDATE"], ["pods"])],
         conditions={"forced": f"{_cel_forces_local(keys)} && {_GATE_REMOVED}"},
         validations=[
-            build_refusal(
+            build_refusing_validation(
                 f"this pod may also be running in another cluster until the mcs agent of this "
                 f"cluster is back. In the other clusters, delete the pod whose label "
                 f"{keys.proxy_uid} is the UID of this pod"

@@ -51,11 +51,11 @@ _OK: Final = 200
 _BAD_REQUEST: Final = 400
 
 
-def review_hints(body: bytes, keys: Keys) -> tuple[int, bytes]:
+def review_annotation_mistakes(body: bytes, keys: Keys) -> tuple[int, bytes]:
     """Return the HTTP status and body that allow an AdmissionReview (v1), with any warnings."""
     try:
         request = decode_review_request(body)
-        messages = find_hints(request.kind.kind, request.object or {}, keys)
+        messages = find_annotation_warnings(request.kind.kind, request.object or {}, keys)
         warnings = [*dict.fromkeys(islice(messages, MAX_HINTS))]
     except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
         message = f"the body is not a valid AdmissionReview: {error}"
@@ -63,7 +63,9 @@ def review_hints(body: bytes, keys: Keys) -> tuple[int, bytes]:
     return _OK, encode_review_response(request.uid, warnings=warnings)
 
 
-def find_hints(kind: str, manifest: Mapping[str, object], keys: Keys) -> Iterator[str]:
+def find_annotation_warnings(
+    kind: str, manifest: Mapping[str, object], keys: Keys
+) -> Iterator[str]:
     """Yield warnings about misspelled or misplaced mcs annotations in a pod or a workload."""
     metadata = _get_mapping(manifest, "metadata")
     pod_metadata = [metadata] if kind == "Pod" else [*_find_nested_metadata(manifest.get("spec"))]
@@ -88,7 +90,7 @@ def find_hints(kind: str, manifest: Mapping[str, object], keys: Keys) -> Iterato
             yield f"{meant} does nothing on a {kind}: annotate its pods, in {location}"
 
 
-def cel_has_similar_key(keys: Keys) -> str:
+def cel_has_mcs_like_key(keys: Keys) -> str:
     """Return CEL that matches user-created objects with an mcs-like label or annotation key.
 
     Elected pods do not match, because the pod webhook checks them.

@@ -45,16 +45,16 @@ NOT_OPTED_IN_SELECTOR: Final[Json] = {
 }
 
 
-def build_proxies_policy() -> Json:
+def build_proxy_namespace_policy() -> Json:
     """Build the policy that refuses proxy-like pods in namespaces where mcs is not enabled."""
     return build_policy(
         PROXIES_POLICY,
-        rules=[build_rule(["CREATE"], ["pods"])],
+        rules=[build_resource_rule(["CREATE"], ["pods"])],
         conditions={
             "is-a-proxy": f"{cel_is_gated('object')} || ({cel_is_ungated_proxy('object')})"
         },
         validations=[
-            build_refusal(
+            build_refusing_validation(
                 f"this pod looks like a proxy, but mcs is not enabled in its namespace. Label the "
                 f"namespace with {NAMESPACE_LABEL}={NAMESPACE_ENABLED}, or remove "
                 f"spec.schedulerName, the scheduling gate {GATE} and the toleration of "
@@ -65,7 +65,7 @@ def build_proxies_policy() -> Json:
     )
 
 
-def build_delegates_policy(user: str, keys: Keys) -> Json:
+def build_delegate_labels_policy(user: str, keys: Keys) -> Json:
     """Build the policy that lets only the agent's `user` write the labels that mark delegates."""
     labels = [keys.proxy_uid, keys.attempt, keys.source]
     changed = " || ".join(
@@ -73,7 +73,7 @@ def build_delegates_policy(user: str, keys: Keys) -> Json:
     )
     return build_policy(
         DELEGATES_POLICY,
-        rules=[build_rule(["CREATE", "UPDATE"], ["pods", "pods/status"])],
+        rules=[build_resource_rule(["CREATE", "UPDATE"], ["pods", "pods/status"])],
         conditions={
             "not-by-mcs": (
                 f"request.userInfo.username != {quote_cel(user)} && "
@@ -81,7 +81,7 @@ def build_delegates_policy(user: str, keys: Keys) -> Json:
             )
         },
         validations=[
-            build_refusal(
+            build_refusing_validation(
                 f"only mcs writes the labels {', '.join(labels)}, which link a delegate to its "
                 f"proxy. Leave them unchanged on an existing pod, and remove them from the "
                 f"manifest of a new pod"
@@ -91,7 +91,7 @@ def build_delegates_policy(user: str, keys: Keys) -> Json:
     )
 
 
-def build_nodes_policy() -> Json:
+def build_virtual_node_deletion_policy() -> Json:
     """Build the policy that refuses to delete a NotReady virtual node without `--force`.
 
     Kubernetes deletes the pods of a missing node, and mcs then deletes their delegates. Cloud
@@ -104,10 +104,10 @@ def build_nodes_policy() -> Json:
     forced = "request.options.?gracePeriodSeconds.orValue(-1) == 0"
     return build_policy(
         NODES_POLICY,
-        rules=[build_rule(["DELETE"], ["nodes"], scope="Cluster")],
+        rules=[build_resource_rule(["DELETE"], ["nodes"], scope="Cluster")],
         conditions={"not-forced": f"{lost} && !({forced})"},
         validations=[
-            build_refusal(
+            build_refusing_validation(
                 "deleting this virtual node would delete its pods, which may still be running in "
                 "the target cluster. The node becomes ready again when the agent of mcs is running "
                 "and receives heartbeats from that cluster. To delete the node anyway, add --force"
@@ -131,9 +131,9 @@ def build_policy(
 
     Args:
         name: The name of the policy.
-        rules: The resource rules, from `build_rule`.
+        rules: The resource rules, from `build_resource_rule`.
         conditions: The match conditions, as CEL expressions by name.
-        validations: The validations, from `build_refusal`.
+        validations: The validations, from `build_refusing_validation`.
         variables: The variables, as CEL expressions by name.
         namespaces: A label selector for namespaces.
         objects: A label selector for objects.
@@ -167,7 +167,7 @@ def build_policy_binding(name: str, action: str = "Deny") -> Json:
     }
 
 
-def build_refusal(message: str, *, unless: str = "false") -> Json:
+def build_refusing_validation(message: str, *, unless: str = "false") -> Json:
     """Build a validation that refuses a request with status 403 if the CEL `unless` is false."""
     return {"expression": unless, "message": message, "reason": "Forbidden"}
 
@@ -177,7 +177,7 @@ def build_named_expressions(expressions: Mapping[str, str]) -> list[Json]:
     return [{"name": name, "expression": text} for name, text in expressions.items()]
 
 
-def build_rule(
+def build_resource_rule(
     operations: Sequence[str],
     resources: Sequence[str],
     *,

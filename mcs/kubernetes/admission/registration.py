@@ -30,12 +30,12 @@ import msgspec
 
 from mcs.kubernetes.admission.fallback_policy import cel_depends_on_cluster_labels
 from mcs.kubernetes.admission.gate_policies import cel_drops_gate_or_finalizer
-from mcs.kubernetes.admission.hints import WORKLOAD_API_GROUPS, cel_has_similar_key
+from mcs.kubernetes.admission.hints import WORKLOAD_API_GROUPS, cel_has_mcs_like_key
 from mcs.kubernetes.admission.policies import (
     ADMISSION_API,
     OPTED_IN_SELECTOR,
     build_named_expressions,
-    build_rule,
+    build_resource_rule,
     cel_annotation_changed,
     cel_has_annotation,
     cel_is_elected,
@@ -118,28 +118,28 @@ def build_webhook_configuration(
     suffix = f"/{word}" if word else ""
     workloads: Json = {
         **_build_webhook("workloads", at, ca_bundle, keys, WORKLOADS_PATH + suffix),
-        "rules": [build_rule(["CREATE", "UPDATE"], WORKLOAD_RESOURCES, group="apps")],
+        "rules": [build_resource_rule(["CREATE", "UPDATE"], WORKLOAD_RESOURCES, group="apps")],
         "matchConditions": build_named_expressions({"newly-elected": _cel_is_newly_elected(keys)}),
     }
     hints: Json = {
         **_build_webhook("hints", at, ca_bundle, keys, HINTS_PATH + suffix),
         "rules": [
-            build_rule(["CREATE", "UPDATE"], ["pods", "replicationcontrollers"]),
-            build_rule(["CREATE", "UPDATE"], ["*"])
+            build_resource_rule(["CREATE", "UPDATE"], ["pods", "replicationcontrollers"]),
+            build_resource_rule(["CREATE", "UPDATE"], ["*"])
             | {"apiGroups": [*WORKLOAD_API_GROUPS], "apiVersions": ["*"]},
         ],
-        "matchConditions": build_named_expressions({"nearly-right": cel_has_similar_key(keys)}),
+        "matchConditions": build_named_expressions({"nearly-right": cel_has_mcs_like_key(keys)}),
         "timeoutSeconds": HINT_TIMEOUT_S,
     }
     evictions: Json = {
         **_build_webhook("eviction", at, ca_bundle, keys, EVICTION_PATH + suffix),
-        "rules": [build_rule(["CREATE"], ["pods/eviction"])],
+        "rules": [build_resource_rule(["CREATE"], ["pods/eviction"])],
         "sideEffects": "NoneOnDryRun",
     }
     results: Json = {
         **_build_webhook("results", at, ca_bundle, keys, RESULTS_PATH + suffix),
         "rules": [
-            build_rule(["CREATE"], [TASK_RESULTS.plural], group=TASK_RESULTS.group)
+            build_resource_rule(["CREATE"], [TASK_RESULTS.plural], group=TASK_RESULTS.group)
             | {"apiVersions": ["*"]}
         ],
         "matchConditions": build_named_expressions({"of-a-delegate": _WRITTEN_BY_DELEGATE}),
@@ -175,7 +175,7 @@ def _build_election_webhooks(
     """
     required: Json = {
         **_build_webhook("proxypod", at, ca_bundle, keys, path),
-        "rules": [build_rule(["CREATE", "UPDATE"], ["pods"])],
+        "rules": [build_resource_rule(["CREATE", "UPDATE"], ["pods"])],
         "matchConditions": build_named_expressions({"elected": _cel_needs_election(keys)}),
         "failurePolicy": "Fail",
         "reinvocationPolicy": "IfNeeded",
@@ -190,7 +190,7 @@ def _build_election_webhooks(
     optional = {
         **required,
         **_build_webhook("here", at, ca_bundle, keys, path),
-        "rules": [build_rule(["CREATE"], ["pods"])],
+        "rules": [build_resource_rule(["CREATE"], ["pods"])],
         "matchConditions": build_named_expressions({"may-run-here": may_run_locally}),
         "failurePolicy": "Ignore",
         "reinvocationPolicy": "IfNeeded",
@@ -209,7 +209,7 @@ def _build_restore_webhook(
     """
     return {
         **_build_webhook("restore", at, ca_bundle, keys, path),
-        "rules": [build_rule(["UPDATE"], ["pods"])],
+        "rules": [build_resource_rule(["UPDATE"], ["pods"])],
         "objectSelector": {
             "matchExpressions": [{"key": keys.proxy_uid, "operator": "DoesNotExist"}]
         },
@@ -259,7 +259,7 @@ def list_registered_paths(configuration: Mapping[str, object]) -> frozenset[str]
     )
 
 
-def find_path_secret(configuration: Mapping[str, object]) -> str:
+def find_webhook_path_secret(configuration: Mapping[str, object]) -> str:
     """Return the secret token that ends every webhook's URL path, or "" if the tokens differ."""
     secrets = {path[1:].partition("/")[2] for path in list_registered_paths(configuration)}
     return secrets.pop() if len(secrets) == 1 else ""

@@ -15,7 +15,7 @@ from mcs.names import Keys
 _encode: Final = msgspec.json.Encoder().encode
 
 
-class Creator(Camel, frozen=True, kw_only=True):
+class RequestingUser(Camel, frozen=True, kw_only=True):
     """The user who sent an admission request, as the API server authenticated that user."""
 
     username: str = ""
@@ -49,7 +49,7 @@ class AdmissionRequest(Camel, frozen=True, kw_only=True):
     operation: str = ""
     sub_resource: str = ""
     dry_run: bool | None = None
-    user_info: Creator = Creator()
+    user_info: RequestingUser = RequestingUser()
     object: Json | None = None
     old: Json | None = msgspec.field(name="oldObject", default=None)
 

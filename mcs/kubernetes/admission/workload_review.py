@@ -10,7 +10,7 @@ import msgspec
 from mcs.kubernetes.admission.review_response import decode_review_request, encode_review_response
 from mcs.kubernetes.kinds import Camel, Metadata, Object, Service
 from mcs.kubernetes.objects.gateway_slices import list_forwardable_ports
-from mcs.kubernetes.status.reachability import depends_on_readiness, is_network_joined
+from mcs.kubernetes.status.reachability import is_network_joined, routes_traffic_by_readiness
 from mcs.names import Keys
 
 _NO_TRAFFIC: Final = "no traffic from this cluster and are not ready"
@@ -95,7 +95,7 @@ def list_service_warnings(
         + (_SLOW_TRAFFIC if list_forwardable_ports(service.spec) else _NO_TRAFFIC)
         + ", unless the pod networks are joined (mcs agent --joined-network)"
         for service in services
-        if depends_on_readiness(
+        if routes_traffic_by_readiness(
             service.spec, labels, peers=service.metadata.name == review.subdomain
         )
     ]

@@ -109,7 +109,7 @@ def select_upgrade_headers(headers: Headers) -> Headers:
     )
 
 
-def find_node_subresource(path: str) -> str:
+def find_required_node_subresource(path: str) -> str:
     """Return the RBAC subresource of `nodes`, such as `stats`, that guards a kubelet API path.
 
     The mapping is the same as in pkg/kubelet/server/auth.go.

@@ -26,7 +26,7 @@ _FIN_FLAG: Final = b"\x01"
 """The flag that marks the last frame of a stream."""
 
 
-def ends_with_status(headers: Headers) -> bool:
+def protocol_sends_exit_status(headers: Headers) -> bool:
     """Return whether the response headers select a protocol that ends with an exit status."""
     return ("x-stream-protocol-version", _PROTOCOL) in [(k.lower(), v) for k, v in headers]
 

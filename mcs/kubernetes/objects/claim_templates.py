@@ -57,7 +57,7 @@ CLAIM_TEMPLATES: Final = Kind(
 )
 
 
-def add_claim_requests(
+def add_device_claim_requests(
     proxy: ProxyObserved, templates: Mapping[str, ClaimTemplate]
 ) -> ProxyObserved:
     """Return a proxy observation with the devices of its claim templates added to its requests.

@@ -22,7 +22,7 @@ CLUSTER_PROFILES: Final = Kind(
 )
 
 
-def build_profile(name: str) -> Json:
+def build_cluster_profile(name: str) -> Json:
     """Build the ClusterProfile of a member cluster, without its status."""
     return {
         "apiVersion": CLUSTER_PROFILES.api,
@@ -32,7 +32,9 @@ def build_profile(name: str) -> Json:
     }
 
 
-def build_profile_status(name: str, heartbeat: ClusterHeartbeat, *, lost: bool, since: str) -> Json:
+def build_cluster_profile_status(
+    name: str, heartbeat: ClusterHeartbeat, *, lost: bool, since: str
+) -> Json:
     """Build the status of a ClusterProfile, with the cluster's allocatable and free capacity.
 
     Args:

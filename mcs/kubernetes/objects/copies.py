@@ -29,7 +29,7 @@ from mcs.kubernetes.objects.dependencies import (
     list_dependencies,
 )
 from mcs.kubernetes.objects.devices import DEVICE_API
-from mcs.kubernetes.objects.takeover import find_other_writers, is_adopted
+from mcs.kubernetes.objects.takeover import find_other_field_managers, is_adopted_by_other_owner
 from mcs.names import MAX_POD_NAME, Keys
 
 COPY_KINDS_BY_NAME: Final[Mapping[str, Kind[Unread]]] = {
@@ -146,6 +146,6 @@ def is_copy(metadata: ManagedMetadata, keys: Keys, *, source: str, name: str) ->
         (metadata.labels or {}).get(keys.source) == source
         and annotations.get(keys.copy_of) == name
         and LAST_APPLIED not in annotations
-        and not is_adopted(metadata)
-        and not any(writer.operation == "Apply" for writer in find_other_writers(metadata))
+        and not is_adopted_by_other_owner(metadata)
+        and not any(writer.operation == "Apply" for writer in find_other_field_managers(metadata))
     )

@@ -138,7 +138,9 @@ def list_dependencies(spec: Json) -> tuple[Dependency, ...]:
     return tuple(by_key[key] for key in sorted(by_key))
 
 
-def select_required_in_target(candidates: Iterable[Dependency]) -> tuple[Dependency, ...]:
+def select_dependencies_required_in_target(
+    candidates: Iterable[Dependency],
+) -> tuple[Dependency, ...]:
     """Return the dependencies that must already exist in a target.
 
     These exclude optional objects, and ConfigMaps and Secrets, which are copied. Agents report a

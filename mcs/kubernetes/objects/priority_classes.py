@@ -50,12 +50,12 @@ def _format_sources(item: PriorityClass) -> str:
     return f";only={','.join(accepted[:MAX_SOURCES])}"
 
 
-def is_class_open_to(source: str, value: str) -> bool:
+def may_use_priority_class(source: str, value: str) -> bool:
     """Return whether pods of `source` may use the PriorityClass that is encoded in `value`."""
     return parse_priority_class(value).is_open_to(source)
 
 
-def find_default_class(classes: Iterable[tuple[str, str]]) -> tuple[str, str] | None:
+def find_default_priority_class(classes: Iterable[tuple[str, str]]) -> tuple[str, str] | None:
     """Return the name and encoded value of a cluster's default PriorityClass, or None.
 
     If several classes are the default, Kubernetes uses the one with the lowest priority.

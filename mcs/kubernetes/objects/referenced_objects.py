@@ -100,12 +100,12 @@ def list_allowed_sources(labels: Mapping[str, str]) -> list[str]:
     return [ALL_SOURCES] if ALL_SOURCES in allowed else allowed[:MAX_SOURCES]
 
 
-def is_open_to(source: str, value: str) -> bool:
+def may_use_object(source: str, value: str) -> bool:
     """Return whether pods of `source` may use an object, given the `value` in its observation."""
     return parse_allowed_sources(value).is_open_to(source)
 
 
-def format_label_command(kind: str, name: str, namespace: str, source: str) -> str:
+def format_grant_access_command(kind: str, name: str, namespace: str, source: str) -> str:
     """Return the kubectl command that lets the pods of `source` use an object."""
     label = f"{SOURCE_LABELS}{source}={NAMESPACE_ENABLED}"
     if kind == PRIORITY_CLASSES.name:

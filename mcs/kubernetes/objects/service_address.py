@@ -29,7 +29,7 @@ def find_load_balancer_address(service: Json) -> ServiceAddress | None:
     return None
 
 
-def is_load_balancer_coming(service: Json) -> bool:
+def is_load_balancer_provisioning(service: Json) -> bool:
     """Return whether a controller is creating a load balancer for a Service.
 
     Cloud providers first add a finalizer, so that they can delete the load balancer later. Without

@@ -19,7 +19,7 @@ import msgspec
 
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import LAST_APPLIED, Service, ServiceSpec
-from mcs.kubernetes.objects.takeover import find_other_writers, is_adopted
+from mcs.kubernetes.objects.takeover import find_other_field_managers, is_adopted_by_other_owner
 from mcs.names import Keys
 
 HEADLESS: Final = "None"
@@ -33,12 +33,12 @@ _RESERVED_NAME: Final = re.compile(
 )
 
 
-def is_reserved_name(name: str) -> bool:
+def is_reserved_service_name(name: str) -> bool:
     """Return whether a Service with this name could redirect clients of the API server."""
     return _RESERVED_NAME.fullmatch(name) is not None
 
 
-def make_portable_spec(spec: ServiceSpec) -> ServiceSpec | None:
+def make_portable_service_spec(spec: ServiceSpec) -> ServiceSpec | None:
     """Return a Service spec without its cluster IP and type, or None if it selects no pods."""
     if spec.type == "ExternalName" or not spec.selector:
         return None
@@ -50,13 +50,13 @@ def make_portable_spec(spec: ServiceSpec) -> ServiceSpec | None:
     )
 
 
-def restrict_to_source(spec: ServiceSpec, source: str, keys: Keys) -> ServiceSpec:
+def restrict_selector_to_source(spec: ServiceSpec, source: str, keys: Keys) -> ServiceSpec:
     """Return the Service spec with a selector that matches only the delegates of one source."""
     return msgspec.structs.replace(spec, selector={**(spec.selector or {}), keys.source: source})
 
 
 def build_service_copy(name: str, spec: ServiceSpec, source: str, keys: Keys) -> Json:
-    """Build the manifest for the copy of a Service, with a `spec` from `restrict_to_source`."""
+    """Build the manifest for the copy of a Service, with a `spec` from `restrict_selector_to_source`."""
     annotations = {keys.copy_of: name}
     metadata = {"name": name, "labels": {keys.source: source}, "annotations": annotations}
     manifest: Json = {"metadata": metadata, "spec": msgspec.to_builtins(spec)}
@@ -97,8 +97,8 @@ def find_copy_source(service: Service, keys: Keys) -> str:
     is_copy = (
         annotations.get(keys.copy_of) == metadata.name
         and (service.spec.selector or {}).get(keys.source) == source
-        and not is_adopted(metadata)
-        and not find_other_writers(metadata)
+        and not is_adopted_by_other_owner(metadata)
+        and not find_other_field_managers(metadata)
         # Services that earlier versions of mcs copied have no last-applied annotation.
         and (
             LAST_APPLIED not in annotations or _is_intact(service, annotations[LAST_APPLIED], keys)

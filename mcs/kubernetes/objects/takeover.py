@@ -16,13 +16,13 @@ _HELM_RELEASE: Final = "meta.helm.sh/release-name"
 _NOT_CONTENT: Final = frozenset({"f:metadata", "f:status"})
 
 
-def is_adopted(metadata: ManagedMetadata) -> bool:
+def is_adopted_by_other_owner(metadata: ManagedMetadata) -> bool:
     """Return whether a Helm release or a controller has declared itself the owner of an object."""
     has_controller = any(owner.controller for owner in metadata.owner_references or ())
     return has_controller or _HELM_RELEASE in (metadata.annotations or {})
 
 
-def find_other_writers(metadata: ManagedMetadata) -> list[ManagedFields]:
+def find_other_field_managers(metadata: ManagedMetadata) -> list[ManagedFields]:
     """Return the field managers, except mcs, that wrote more than metadata and status."""
     return [
         entry

@@ -54,9 +54,9 @@ class TaskResult(msgspec.Struct, frozen=True, array_like=True):
     fields: dict[str, object]
 
 
-def list_result_dependencies(pod: Pod) -> tuple[Dependency, ...]:
+def list_task_result_dependencies(pod: Pod) -> tuple[Dependency, ...]:
     """Return the objects that a target must have so that the pod can write its task result."""
-    return (Dependency(kind=ROLES.name, name=RESULTS_ROLE),) if get_result_name(pod) else ()
+    return (Dependency(kind=ROLES.name, name=RESULTS_ROLE),) if get_task_result_name(pod) else ()
 
 
 def isolate_task_result(delegate: Json) -> Json:
@@ -86,7 +86,7 @@ def extract_task_result(manifest: Json) -> TaskResult:
     return TaskResult(labels=cast(dict[str, str], labels), fields=fields)
 
 
-def build_source_result(task_result: TaskResult, proxy: Pod) -> Json:
+def build_source_task_result(task_result: TaskResult, proxy: Pod) -> Json:
     """Build the WorkflowTaskResult to write in the source cluster.
 
     The name, the owners and any labels that the proxy also has are taken from the proxy, so a
@@ -111,7 +111,7 @@ def build_source_result(task_result: TaskResult, proxy: Pod) -> Json:
         "apiVersion": TASK_RESULTS.api,
         "kind": TASK_RESULTS.name,
         "metadata": {
-            "name": get_result_name(proxy),
+            "name": get_task_result_name(proxy),
             "namespace": meta.namespace,
             "labels": labels,
             "ownerReferences": owners,
@@ -130,7 +130,7 @@ def has_same_owner(existing: Metadata, wanted: Json) -> bool:
     return any(owner.uid in uids for owner in existing.owner_references or ())
 
 
-def get_result_name(pod: Pod) -> str:
+def get_task_result_name(pod: Pod) -> str:
     """Return the name of a pod's Argo task result in the source, or "" if the pod writes none."""
     return (pod.metadata.annotations or {}).get(NODE_ID_ANNOTATION, "")
 

@@ -58,7 +58,7 @@ def extract_constraints(spec: PodSpec, admitted: Sequence[TolerationSpec] = ()) 
     )
 
 
-def list_foreign_gates(spec: PodSpec) -> tuple[str, ...]:
+def list_non_mcs_scheduling_gates(spec: PodSpec) -> tuple[str, ...]:
     """Return the names of a pod's scheduling gates, except the gate of mcs."""
     return tuple(gate.name for gate in spec.scheduling_gates or () if gate.name != GATE)
 

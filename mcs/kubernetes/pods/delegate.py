@@ -33,7 +33,7 @@ from mcs.kubernetes.pods.downward_api import (
     set_spark_driver_pod_name,
 )
 from mcs.kubernetes.pods.match_label_keys import expand_match_label_keys
-from mcs.kubernetes.pods.mirror_record import build_delegate_record
+from mcs.kubernetes.pods.mirror_record import encode_initial_copied_values
 from mcs.kubernetes.pods.source_only_keys import is_source_only_key
 from mcs.names import Keys, PodKey
 
@@ -179,7 +179,7 @@ def _add_sync_annotations(delegate: Json, digest: str, keys: Keys) -> Json:
     the delegate is created. A delegate without the digest counts as not yet up to date.
     """
     marks = {
-        keys.mirrored: build_delegate_record(delegate, keys),
+        keys.mirrored: encode_initial_copied_values(delegate, keys),
         **({keys.updated: digest} if digest else {}),
     }
     cast(Json, cast(Json, delegate["metadata"])["annotations"]).update(marks)

@@ -2,7 +2,7 @@
 
 Kubernetes allows few changes to an existing pod (`ValidatePodUpdate` in
 k8s.io/kubernetes/pkg/apis/core/validation): metadata, images, additional tolerations,
-`activeDeadlineSeconds` and the status. The delegate has a `MirrorRecord` of the values that it has
+`activeDeadlineSeconds` and the status. The delegate has a `CopiedValueDigests` of the values that it has
 received. Each value is therefore copied only once, and later changes by clients in the target are
 preserved.
 
@@ -24,7 +24,7 @@ from mcs.kubernetes.pods.mirror_record import (
     DEADLINE_KEY,
     IMAGE_PREFIX,
     LABEL_PREFIX,
-    MirrorRecord,
+    CopiedValueDigests,
     list_images,
     make_condition_key,
     make_condition_value,
@@ -37,7 +37,7 @@ def build_spec_patch(pod: Pod, wanted: Json, keys: Keys) -> Json | None:
 
     Return None if the spec is up to date.
     """
-    copied, spec = MirrorRecord(pod.metadata.annotations, keys), cast(Json, wanted["spec"])
+    copied, spec = CopiedValueDigests(pod.metadata.annotations, keys), cast(Json, wanted["spec"])
     patch: dict[str, object] = {}
     for kind, name, image in list_images(spec):
         if not copied.was_copied(IMAGE_PREFIX + name, image):
@@ -74,7 +74,7 @@ def build_conditions_patch(
     Returns:
         The patch, or None if the conditions are up to date.
     """
-    copied = MirrorRecord(pod.metadata.annotations, keys)
+    copied = CopiedValueDigests(pod.metadata.annotations, keys)
     conditions: list[Json] = []
     for item in wanted:
         key, value = make_condition_key(item.type), make_condition_value(item)
@@ -102,11 +102,11 @@ def build_metadata_patch(pod: Pod, wanted: Json, keys: Keys, *, digest: str) -> 
     The patch also stores `digest`, the digest of the user's pod. It does not remove values that a
     client in the target has overwritten.
     """
-    metadata, copied = _get_metadata(wanted), MirrorRecord(pod.metadata.annotations, keys)
+    metadata, copied = _get_metadata(wanted), CopiedValueDigests(pod.metadata.annotations, keys)
     annotations = _diff_values(pod.metadata.annotations or {}, metadata["annotations"], copied, "")
     current_labels = pod.metadata.labels or {}
     labels = _diff_values(current_labels, metadata["labels"], copied, LABEL_PREFIX)
-    record = MirrorRecord(metadata["annotations"], keys)
+    record = CopiedValueDigests(metadata["annotations"], keys)
     for item in pod.status.conditions or ():
         if copied.was_copied(make_condition_key(item.type), make_condition_value(item)):
             record.set(make_condition_key(item.type), make_condition_value(item))
@@ -116,7 +116,10 @@ def build_metadata_patch(pod: Pod, wanted: Json, keys: Keys, *, digest: str) -> 
 
 
 def _diff_values(
-    current: Mapping[str, str], wanted: Mapping[str, str], copied: MirrorRecord, key_prefix: str
+    current: Mapping[str, str],
+    wanted: Mapping[str, str],
+    copied: CopiedValueDigests,
+    key_prefix: str,
 ) -> dict[str, str | None]:
     """Return the labels or annotations to patch on a delegate, with None for each key to remove.
 

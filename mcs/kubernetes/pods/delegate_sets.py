@@ -49,7 +49,7 @@ class SourceWorkload(NamedTuple):
     name: str = ""
 
     @property
-    def may_have_scale(self) -> bool:
+    def may_have_scale_subresource(self) -> bool:
         """Whether the kind of the workload may have a scale subresource."""
         return self.kind not in KINDS_WITHOUT_SCALE
 

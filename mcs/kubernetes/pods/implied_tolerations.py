@@ -23,19 +23,19 @@ from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Pod, PodSpec, TolerationSpec
 
 ADMITTED_TOLERATIONS: Final = "admittedTolerations"
-"""The JSON key of `SentPod.admitted_tolerations`."""
+"""The JSON key of `TransferredUserPod.admitted_tolerations`."""
 
 
-class SentPod(Pod, frozen=True, kw_only=True):
+class TransferredUserPod(Pod, frozen=True, kw_only=True):
     """The user's pod as sent to a target, with the tolerations from admission in the source."""
 
     admitted_tolerations: tuple[TolerationSpec, ...] = ()
 
 
-_sent_pods: Final = msgspec.json.Decoder(SentPod)
+_sent_pods: Final = msgspec.json.Decoder(TransferredUserPod)
 
 
-def decode_sent_pod(text: str) -> SentPod:
+def decode_transferred_user_pod(text: str) -> TransferredUserPod:
     """Decode the pod that a source has sent.
 
     Raises:
@@ -47,7 +47,7 @@ def decode_sent_pod(text: str) -> SentPod:
         raise BadManifest(f"unreadable manifest: {error}") from error
 
 
-def is_portable(toleration: Json) -> bool:
+def is_portable_toleration(toleration: Json) -> bool:
     """Return whether a toleration that the source's admission plugins added applies in targets.
 
     Each cluster decides for itself which node conditions its pods tolerate, and for how long.

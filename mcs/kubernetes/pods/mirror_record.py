@@ -33,7 +33,7 @@ RECORD_ENTRY_BYTES: Final = 2 * _DIGEST_WIDTH + 1
 """The number of bytes that each copied value adds to the record's annotation."""
 
 
-class MirrorRecord:
+class CopiedValueDigests:
     """Digests of the values that mcs copied between a proxy and its delegate, kept on the receiver.
 
     Changes affect only this object. The caller stores `text` in the pod's annotation.
@@ -67,9 +67,9 @@ class MirrorRecord:
         self._values = {key: self._values[key] for key in self._values if key in kept}
 
 
-def build_delegate_record(delegate: Json, keys: Keys) -> str:
+def encode_initial_copied_values(delegate: Json, keys: Keys) -> str:
     """Return the annotation value that marks all mutable fields of a new delegate as copied."""
-    record, spec = MirrorRecord({}, keys), cast(Json, delegate["spec"])
+    record, spec = CopiedValueDigests({}, keys), cast(Json, delegate["spec"])
     metadata = cast(dict[str, dict[str, str]], delegate["metadata"])
     for key, value in metadata["annotations"].items():
         record.set(key, value)
@@ -102,7 +102,7 @@ def remove_mirrored_conditions(pod: Pod, keys: Keys) -> Pod:
     """Return a proxy or delegate without the conditions that mcs copied from its counterpart."""
     if keys.mirrored not in (pod.metadata.annotations or {}):
         return pod
-    record = MirrorRecord(pod.metadata.annotations, keys)
+    record = CopiedValueDigests(pod.metadata.annotations, keys)
     own = tuple(
         item
         for item in pod.status.conditions or ()
@@ -114,7 +114,7 @@ def remove_mirrored_conditions(pod: Pod, keys: Keys) -> Pod:
 def get_unmirrored_annotations(pod: Pod, keys: Keys) -> dict[str, str]:
     """Return a pod's annotations, sorted, except those that mcs owns or has copied to the pod."""
     annotations = pod.metadata.annotations or {}
-    record = MirrorRecord(annotations, keys)
+    record = CopiedValueDigests(annotations, keys)
     return {
         key: annotations[key]
         for key in sorted(annotations)

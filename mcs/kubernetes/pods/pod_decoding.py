@@ -36,18 +36,18 @@ def decode_pod(data: bytes | Raw) -> Pod:
     Raises:
         msgspec.DecodeError: The data is not a valid pod.
     """
-    return attach_origin(_pods.decode(data), data)
+    return attach_raw_spec(_pods.decode(data), data)
 
 
-def needs_origin(pod: Pod) -> bool:
+def needs_raw_spec(pod: Pod) -> bool:
     """Return whether a pod's raw JSON must be kept because mcs may build a delegate from it."""
     annotations = () if pod.spec.node_name else pod.metadata.annotations or ()
     return is_proxy(pod) or any(key.endswith(f"/{PLACEMENT}") for key in annotations)
 
 
-def attach_origin(pod: P, data: bytes | Raw) -> P:
+def attach_raw_spec(pod: P, data: bytes | Raw) -> P:
     """Return the pod with its raw JSON spec attached, if mcs may build a delegate from the pod."""
-    if not needs_origin(pod):
+    if not needs_raw_spec(pod):
         return pod
     raw = _raw_pods.decode(data)
     origin = Origin(spec=raw.spec.copy(), managed_fields=raw.metadata.managed_fields.copy())

@@ -73,8 +73,10 @@ def add_proxy_tolerations(declared: Sequence[Json]) -> tuple[list[Json], Json]:
     Returns:
         The new tolerations, and the fields to set aside.
     """
-    hidden = tolerations.select_set_aside(declared)
-    return tolerations.lift_unreachable_limits(declared), {"tolerations": hidden} if hidden else {}
+    hidden = tolerations.select_tolerations_to_save(declared)
+    return tolerations.remove_unreachable_time_limits(declared), {
+        "tolerations": hidden
+    } if hidden else {}
 
 
 def restore_toleration_limits(lifted: Sequence[Json], set_aside: str) -> list[Json]:
@@ -85,7 +87,7 @@ def restore_toleration_limits(lifted: Sequence[Json], set_aside: str) -> list[Js
         # The annotation with the original tolerations is invalid because a user changed it, so the
         # original time limits are unknown.
         aside = []
-    return tolerations.restore_unreachable_limit(lifted, aside)
+    return tolerations.restore_unreachable_time_limit(lifted, aside)
 
 
 def has_gate(spec: Mapping[str, object]) -> bool:
@@ -101,7 +103,7 @@ def build_proxy_spec(spec: Mapping[str, object]) -> tuple[Json, Json]:
         aside["schedulerName"] = spec["schedulerName"]
     result["schedulerName"] = SCHEDULER_NAME
     declared = get_list(spec, "tolerations")
-    if hidden := tolerations.select_set_aside(declared):
+    if hidden := tolerations.select_tolerations_to_save(declared):
         aside["tolerations"] = hidden
     result["tolerations"] = tolerations.to_proxy_tolerations(declared)
     if ephemeral := [item for item in get_list(spec, "volumes") if "ephemeral" in item]:

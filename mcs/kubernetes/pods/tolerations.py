@@ -55,7 +55,7 @@ def to_proxy_tolerations(declared: Sequence[Toleration]) -> list[dict[str, objec
     return [*kept.values(), *map(dict, PROXY_TOLERATIONS)]
 
 
-def lift_unreachable_limits(declared: Sequence[Toleration]) -> list[dict[str, object]]:
+def remove_unreachable_time_limits(declared: Sequence[Toleration]) -> list[dict[str, object]]:
     """Return `declared` without time limits on unreachable nodes, plus the tolerations of a proxy.
 
     Unlike `to_proxy_tolerations`, this only adds tolerations and lifts time limits, because the API
@@ -75,10 +75,10 @@ def lift_unreachable_limits(declared: Sequence[Toleration]) -> list[dict[str, ob
     ]
 
 
-def restore_unreachable_limit(
+def restore_unreachable_time_limit(
     lifted: Sequence[Toleration], originals: Sequence[Toleration]
 ) -> list[dict[str, object]]:
-    """Restore the time limit that `lift_unreachable_limits` removed, for a pod that stays local.
+    """Restore the time limit that `remove_unreachable_time_limits` removed, for a pod that stays local.
 
     The shortest limit of all matching tolerations applies, so it is enough to set that limit on the
     toleration of `unreachable`.
@@ -95,7 +95,7 @@ def restore_unreachable_limit(
     return [{**item, **limit} if item == PROXY_TOLERATIONS[1] else dict(item) for item in lifted]
 
 
-def select_set_aside(declared: Sequence[Toleration]) -> list[dict[str, object]]:
+def select_tolerations_to_save(declared: Sequence[Toleration]) -> list[dict[str, object]]:
     """Return the user's tolerations that must be saved because a proxy replaces or repeats them."""
     return [
         dict(item)
@@ -117,7 +117,7 @@ def to_user_tolerations(
     Args:
         on_proxy: The tolerations of the proxy.
         originals: The tolerations in the set-aside annotation.
-        lifted: Whether `lift_unreachable_limits` produced the proxy's tolerations.
+        lifted: Whether `remove_unreachable_time_limits` produced the proxy's tolerations.
     """
     trusted = [item for item in originals if _may_be_set_aside(item)]
     stand_ins = [{**item, "key": NOT_READY_TAINT} for item in trusted if not item.get("key")]

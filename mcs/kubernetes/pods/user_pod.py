@@ -28,7 +28,11 @@ from mcs.kubernetes.json_data import Json, get_list
 from mcs.kubernetes.kinds import LAST_APPLIED, Origin, OwnerReference, Pod
 from mcs.kubernetes.pods.delegate import compute_manifest_digest
 from mcs.kubernetes.pods.delegate_sets import find_controller
-from mcs.kubernetes.pods.implied_tolerations import ADMITTED_TOLERATIONS, SentPod, is_portable
+from mcs.kubernetes.pods.implied_tolerations import (
+    ADMITTED_TOLERATIONS,
+    TransferredUserPod,
+    is_portable_toleration,
+)
 from mcs.kubernetes.pods.mirror_record import get_unmirrored_annotations, remove_mirrored_conditions
 from mcs.kubernetes.pods.proxy import restore_user_spec
 from mcs.names import Keys
@@ -60,7 +64,7 @@ class UserPod(NamedTuple):
     """
 
     text: str
-    pod: SentPod
+    pod: TransferredUserPod
     spec: Json
 
     @property
@@ -77,7 +81,7 @@ class _Managed(msgspec.Struct):
     fields: _Fields = msgspec.field(name="fieldsV1", default_factory=_Fields)
 
 
-_pods: Final = msgspec.json.Decoder(SentPod)
+_pods: Final = msgspec.json.Decoder(TransferredUserPod)
 _specs: Final = msgspec.json.Decoder(Json)
 _managed: Final = msgspec.json.Decoder(list[_Managed] | None)
 _encoder: Final = msgspec.json.Encoder(order="deterministic")
@@ -116,7 +120,7 @@ def reconstruct_user_pod(proxy: Pod, keys: Keys) -> UserPod:
         if kept:
             metadata["annotations"] = kept
         manifest: Json = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
-        if "tolerations" not in spec and (admitted := [*filter(is_portable, stored)]):
+        if "tolerations" not in spec and (admitted := [*filter(is_portable_toleration, stored)]):
             manifest[ADMITTED_TOLERATIONS] = admitted
         if conditions := _get_readiness_conditions(proxy, keys):
             manifest["status"] = {"conditions": conditions}

@@ -59,7 +59,7 @@ def sanitize_event(event: CoreEvent) -> KubernetesEvent:
     )
 
 
-def describe_event_problem(event: KubernetesEvent) -> str:
+def describe_start_failure_event(event: KubernetesEvent) -> str:
     """Return why the delegate cannot start according to an Event, or else an empty string."""
     if not event.warning or event.reason not in _START_FAILURE_REASONS:
         return ""

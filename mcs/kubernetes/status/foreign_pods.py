@@ -29,12 +29,12 @@ _CONDITIONS: Final = (
 )
 
 
-class ForeignPodStep(Enum):
+class NonProxyPodAction(Enum):
     """The agent's next action for a pod that is on a virtual node but is not a proxy.
 
     Attributes:
         BIND: Bind the pod to its virtual node.
-        WRITE_STATUS: Write the status from `build_foreign_status_patch`.
+        WRITE_STATUS: Write the status from `build_non_proxy_status_patch`.
         REMOVE: Finish the deletion of the pod, as a kubelet does once the containers have stopped.
     """
 
@@ -43,25 +43,25 @@ class ForeignPodStep(Enum):
     REMOVE = "remove"
 
 
-def choose_next_step(pod: Pod) -> ForeignPodStep | None:
+def choose_non_proxy_pod_action(pod: Pod) -> NonProxyPodAction | None:
     """Return the next action for a non-proxy pod on a virtual node, or None if there is none."""
     if pod.metadata.deletion_timestamp:
         # If the grace period is already zero, only finalizers keep the pod, and another delete
         # request would have no effect.
-        return ForeignPodStep.REMOVE if pod.metadata.deletion_grace_period_seconds else None
+        return NonProxyPodAction.REMOVE if pod.metadata.deletion_grace_period_seconds else None
     if not pod.spec.node_name:
         waits = pod.spec.scheduling_gates or pod.spec.scheduler_name == SCHEDULER_NAME
         # If the pod has the toleration of proxies, a Binding would turn it into a proxy that
         # bypassed admission.
-        return None if waits or has_proxy_toleration(pod) else ForeignPodStep.BIND
+        return None if waits or has_proxy_toleration(pod) else NonProxyPodAction.BIND
     return (
         None
         if get_phase(pod).ended or (is_ready(pod) and is_daemon_set_pod(pod))
-        else ForeignPodStep.WRITE_STATUS
+        else NonProxyPodAction.WRITE_STATUS
     )
 
 
-def build_foreign_status_patch(pod: Pod, *, at: str) -> Json | None:
+def build_non_proxy_status_patch(pod: Pod, *, at: str) -> Json | None:
     """Return the status patch that marks a DaemonSet pod as running and any other pod as failed.
 
     `at` is the current time in RFC 3339 format.

@@ -8,7 +8,7 @@ from mcs.events.observations import DelegateObserved
 from mcs.kubernetes.kinds import LAST_APPLIED, Condition, Pod
 from mcs.kubernetes.pods.mirror_record import (
     RECORD_ENTRY_BYTES,
-    MirrorRecord,
+    CopiedValueDigests,
     make_condition_key,
     make_condition_value,
 )
@@ -21,7 +21,7 @@ MAX_ANNOTATION_BYTES: Final = 262_144
 
 
 def select_mirrored_conditions(
-    proxy: Pod, observed: DelegateStatus, record: MirrorRecord
+    proxy: Pod, observed: DelegateStatus, record: CopiedValueDigests
 ) -> tuple[Condition, ...]:
     """Return the delegate's conditions to show on the proxy, and mark copied values in `record`.
 
@@ -44,7 +44,7 @@ def build_annotations_patch(
     proxy: Pod,
     delegate: DelegateObserved,
     observed: DelegateStatus,
-    record: MirrorRecord,
+    record: CopiedValueDigests,
     keys: Keys,
 ) -> dict[str, str | None]:
     """Return the annotations to patch on a proxy, and mark the copied values in `record`.

@@ -22,7 +22,7 @@ from mcs.events.observations import DelegateObserved, End, Phase
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Condition, Pod
 from mcs.kubernetes.pod_phase import get_phase
-from mcs.kubernetes.pods.mirror_record import MirrorRecord
+from mcs.kubernetes.pods.mirror_record import CopiedValueDigests
 from mcs.kubernetes.status import delegate_status, scheduled_condition
 from mcs.kubernetes.status.container_statuses import diff_container_statuses
 from mcs.kubernetes.status.delegate_start import POD_SCHEDULED
@@ -40,7 +40,7 @@ _PHASE_RANK: Final = {Phase.PENDING: 0, Phase.UNKNOWN: 0, Phase.RUNNING: 1}
 _TERMINAL_RANK: Final = 2
 
 
-def build_mirror_patch(
+def build_proxy_status_patch(
     proxy: Pod,
     delegate: DelegateObserved,
     keys: Keys,
@@ -69,7 +69,7 @@ def build_mirror_patch(
         msgspec.DecodeError: The status in the observation is invalid.
     """
     observed = delegate_status.decode_status(delegate.status)
-    record = MirrorRecord(proxy.metadata.annotations, keys)
+    record = CopiedValueDigests(proxy.metadata.annotations, keys)
     changes: Json = {}
     if _may_take_phase(proxy, delegate.phase):
         conditions = select_mirrored_conditions(proxy, observed, record)
@@ -110,7 +110,7 @@ def build_release_patch(
     changes: Json = {}
     if delegate is not None and delegate.phase.ended:
         observed = delegate_status.decode_status(delegate.status)
-        record = MirrorRecord(proxy.metadata.annotations, keys)
+        record = CopiedValueDigests(proxy.metadata.annotations, keys)
         annotations = build_annotations_patch(proxy, delegate, observed, record, keys)
         if _may_take_phase(proxy, delegate.phase):
             changes = _diff_status(proxy, observed, delegate.phase, at=at)
@@ -132,7 +132,7 @@ def build_release_patch(
     )
 
 
-def build_finish_patch(
+def build_terminal_phase_patch(
     proxy: Pod, phase: Phase, *, reason: str = "", message: str = "", at: str
 ) -> Json | None:
     """Return the patch that gives a proxy a terminal phase but keeps its finalizer.

@@ -32,7 +32,9 @@ def is_network_joined(target: str, joined_networks: Sequence[str]) -> bool:
     return any(fnmatchcase(target, pattern) for pattern in joined_networks)
 
 
-def depends_on_readiness(service: ServiceSpec, labels: Mapping[str, str], *, peers: bool) -> bool:
+def routes_traffic_by_readiness(
+    service: ServiceSpec, labels: Mapping[str, str], *, peers: bool
+) -> bool:
     """Return whether a Service routes client traffic to a pod based on the pod's readiness.
 
     That is not the case if the Service also publishes pods that are not ready. It is also not the
@@ -67,7 +69,7 @@ def selects_labels(selector: Mapping[str, str], labels: Mapping[str, str]) -> bo
     return selector.items() <= labels.items()
 
 
-def format_join_advice(target: str) -> str:
+def format_network_join_advice(target: str) -> str:
     """Return advice on joining pod networks, for a remote pod that is reachable only by its IP."""
     return (
         f"if the pod networks of both clusters are joined, start this cluster's agent with "
@@ -119,7 +121,7 @@ def is_delegate_ready(proxy: Pod) -> bool:
     )
 
 
-def build_lost_condition(target: str) -> Condition:
+def build_target_lost_condition(target: str) -> Condition:
     """Build the `Ready=False` condition for a pod whose target is lost.
 
     A pod on an unresponsive node would not be ready either.

@@ -13,7 +13,7 @@ from typing import Final
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Condition, Pod
 from mcs.kubernetes.pod_phase import get_phase
-from mcs.kubernetes.pods.constraints import list_foreign_gates
+from mcs.kubernetes.pods.constraints import list_non_mcs_scheduling_gates
 from mcs.kubernetes.status import delegate_status
 from mcs.kubernetes.status.container_statuses import diff_container_statuses
 from mcs.kubernetes.status.delegate_start import POD_SCHEDULED
@@ -39,7 +39,7 @@ def build_waiting_patch(proxy: Pod, *, reason: str, message: str, at: str) -> Js
     Return None if the proxy is up to date or has finished. Also return None if another controller
     gates the proxy, because Kubernetes reports that itself.
     """
-    if list_foreign_gates(proxy.spec) or get_phase(proxy).ended:
+    if list_non_mcs_scheduling_gates(proxy.spec) or get_phase(proxy).ended:
         return None
     changes = diff_container_statuses(
         proxy, delegate_status.extract_status(proxy), DelegateStatus()

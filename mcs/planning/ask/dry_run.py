@@ -28,9 +28,9 @@ from mcs.events.forecasts import Forecast
 from mcs.events.observations import ObjectObserved, ProxyObserved
 from mcs.kubernetes.objects.dependencies import SERVICE_ACCOUNT
 from mcs.kubernetes.pod_templates import PodTemplate, find_objects_of_kind
-from mcs.names import Keys, get_prospective_pool
+from mcs.names import Keys, get_pool_of_prospective_node
 from mcs.planning.engine import decide_until_stable
-from mcs.planning.forecast import forecast_if_quick
+from mcs.planning.forecast import forecast_if_federation_is_small
 from mcs.projections.prospective_nodes import build_prospective_node
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
@@ -114,7 +114,7 @@ def dry_run_pods(
         if pods
     ]
     last_uids = [_find_last_waiting_pod(state, answer, pods) for answer, pods in answers]
-    forecasts = forecast_if_quick(state, [uid for uid in last_uids if uid])
+    forecasts = forecast_if_federation_is_small(state, [uid for uid in last_uids if uid])
     return [
         msgspec.structs.replace(answer, forecast=forecasts.get(uid))
         for (answer, _), uid in zip(answers, last_uids, strict=True)
@@ -164,10 +164,14 @@ def _build_result(
     answer = DryRunResult(
         template=template,
         requests=pods[0].requests,
-        starts=Counter(event.target for event in started if not get_prospective_pool(event.node)),
+        starts=Counter(
+            event.target for event in started if not get_pool_of_prospective_node(event.node)
+        ),
         preempts=Counter(cluster for cluster, _ in victims),
         scale_ups=Counter(
-            (event.target, pool) for event in started if (pool := get_prospective_pool(event.node))
+            (event.target, pool)
+            for event in started
+            if (pool := get_pool_of_prospective_node(event.node))
         ),
     )
     first_waiting = next((pod for pod in pods if pod.uid not in placed), None)
@@ -207,7 +211,7 @@ def _find_last_waiting_pod(
     waiting = [proxy for pod in pods if (proxy := state.backlog.proxies[pod.uid]).waits]
     if not waiting or not answer.could_ever_run or answer.group is not None:
         return ""
-    return max(waiting, key=lambda proxy: proxy.order).uid
+    return max(waiting, key=lambda proxy: proxy.queue_sort_key).uid
 
 
 def _is_temporarily_excluded(row: ClusterVerdict) -> bool:

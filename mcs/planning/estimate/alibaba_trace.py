@@ -28,8 +28,8 @@ from mcs.planning.workload import (
     Node,
     SimulatedWorkload,
     WorkloadPod,
+    create_pod_shape,
     create_random,
-    create_shape,
 )
 from mcs.quantities import CPU, MEMORY, PODS
 
@@ -147,7 +147,7 @@ class _PodRecord:
         if share > _MILLI_PER_GPU:
             raise line.build_error(f"gpu_milli: {share} is more than one GPU (1000)")
         models = tuple(model for model in line.cells["gpu_spec"].split("|") if model)
-        self._shape = create_shape(
+        self._shape = create_pod_shape(
             {
                 CPU: line.get_number("cpu_milli"),
                 MEMORY: line.get_number("memory_mib") << _MIB_BITS,

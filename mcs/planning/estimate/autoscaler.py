@@ -14,8 +14,8 @@ import msgspec
 
 from mcs.events import subjects
 from mcs.events.observations import NodeGone, NodePoolObserved
-from mcs.names import get_prospective_pool
-from mcs.planning.engine import Engine, observe
+from mcs.names import get_pool_of_prospective_node
+from mcs.planning.engine import SimulationEngine, fold_simulated_observations
 from mcs.planning.workload import MAX_PODS_PER_NODE, Node
 from mcs.quantities import PODS
 
@@ -57,7 +57,7 @@ class SimulatedAutoscaler:
     """
 
     def __init__(
-        self, engine: Engine[int], clusters: Iterable[str], settings: AutoscalerSettings
+        self, engine: SimulationEngine[int], clusters: Iterable[str], settings: AutoscalerSettings
     ) -> None:
         self.provisioned: list[ProvisionedNode] = []
         self._engine = engine
@@ -93,7 +93,7 @@ class SimulatedAutoscaler:
             self._engine.call_at(now + self._settings.idle_s, remove_node)
 
     def _add_node(self, cluster: str, prospective: str, requested_s: int) -> None:
-        pool = self._pools[get_prospective_pool(prospective)]
+        pool = self._pools[get_pool_of_prospective_node(prospective)]
         # The slash keeps the name distinct from the names of the workload's own nodes.
         node = Node(
             name=f"{pool.name}/{len(self.provisioned) + 1}",
@@ -114,7 +114,7 @@ class SimulatedAutoscaler:
         # Like a real agent, report the node only after the pods that waited for it are bound.
         for on_ready in self._ready_callbacks.pop((cluster, prospective)):
             on_ready(node.name)
-        observe(self._engine.state, cluster, subjects.CAPACITY, node)
+        fold_simulated_observations(self._engine.state, cluster, subjects.CAPACITY, node)
         self._resize_pool(cluster, pool.name, 1)
 
     def _remove_node(self, cluster: str, node: str, idle_since_s: int) -> None:
@@ -125,13 +125,13 @@ class SimulatedAutoscaler:
         del self._idle_since[key]
         provisioned = self._live_nodes.pop(key)
         provisioned.removed_s = self._engine.now
-        observe(state, cluster, subjects.CAPACITY, NodeGone(name=node))
+        fold_simulated_observations(state, cluster, subjects.CAPACITY, NodeGone(name=node))
         self._resize_pool(cluster, provisioned.pool, -1)
 
     def _resize_pool(self, cluster: str, name: str, change: int) -> None:
         self._pool_sizes[cluster, name] += change
         event = msgspec.structs.replace(self._pools[name], nodes=self._pool_sizes[cluster, name])
-        observe(self._engine.state, cluster, subjects.CAPACITY, event)
+        fold_simulated_observations(self._engine.state, cluster, subjects.CAPACITY, event)
 
 
 def _add_pod_limit(pool: NodePoolObserved) -> NodePoolObserved:

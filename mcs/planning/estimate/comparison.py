@@ -63,7 +63,7 @@ class EstimateReport(msgspec.Struct, frozen=True, kw_only=True):
     nodes_needed: list[NodesNeeded]
 
 
-def compare_setups(
+def compare_simulations(
     workload: SimulatedWorkload,
     policies: Sequence[str],
     autoscaler_settings: AutoscalerSettings,

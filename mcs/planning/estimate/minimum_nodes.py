@@ -22,7 +22,7 @@ import msgspec
 from msgspec import structs
 
 from mcs.events.decisions import PodPlaced
-from mcs.planning.engine import create_state, decide_until_stable
+from mcs.planning.engine import create_empty_federation, decide_until_stable
 from mcs.planning.estimate.workload_simulation import create_simulation_policy, submit_pods
 from mcs.planning.statistics import compute_percentile
 from mcs.planning.workload import (
@@ -193,7 +193,7 @@ def _can_place_all(
     for candidate in candidates:
         nodes[candidate.cluster].append(candidate.node)
     clusters = [ClusterDefinition(name=name, nodes=tuple(nodes[name])) for name in nodes]
-    state = create_state(clusters, create_simulation_policy(policy))
+    state = create_empty_federation(clusters, create_simulation_policy(policy))
     submit_pods(state, pods)
     return sum(isinstance(event, PodPlaced) for event in decide_until_stable(state)) == len(pods)
 

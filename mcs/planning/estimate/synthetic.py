@@ -19,8 +19,8 @@ from mcs.planning.workload import (
     PodShape,
     SimulatedWorkload,
     WorkloadPod,
+    create_pod_shape,
     create_random,
-    create_shape,
 )
 from mcs.quantities import CPU, MEMORY, PODS
 
@@ -139,7 +139,7 @@ def _generate_heavy_tail(random: Random, size: WorkloadSize) -> _Arrivals:
         duration_s = int(
             min(_MEAN_DURATION_S / 4 * random.paretovariate(1.3), 6 * _MEAN_DURATION_S)
         )
-        templates.append(_PodTemplate(create_shape({CPU: cpu, MEMORY: memory}), duration_s))
+        templates.append(_PodTemplate(create_pod_shape({CPU: cpu, MEMORY: memory}), duration_s))
     span_s = _compute_arrival_span(templates, size)
     return [
         (random.uniform(0, span_s), random.randrange(size.clusters), template)
@@ -181,7 +181,7 @@ def _draw_template(random: Random) -> _PodTemplate:
     ((_, cpu, memory),) = random.choices(
         _POD_SIZES, weights=[weight for weight, _, _ in _POD_SIZES]
     )
-    return _PodTemplate(create_shape({CPU: cpu, MEMORY: memory}), _draw_duration(random))
+    return _PodTemplate(create_pod_shape({CPU: cpu, MEMORY: memory}), _draw_duration(random))
 
 
 def _draw_duration(random: Random) -> int:

@@ -19,14 +19,14 @@ import msgspec
 from mcs.decisions.policies.registry import scoring
 from mcs.events import subjects
 from mcs.events.decisions import PodPlaced, Policy, Verdict
-from mcs.names import get_prospective_pool
+from mcs.names import get_pool_of_prospective_node
 from mcs.planning.engine import (
-    Engine,
     ProgressCallback,
     SimulatedRun,
-    create_state,
-    observe,
-    remove_limits,
+    SimulationEngine,
+    create_empty_federation,
+    fold_simulated_observations,
+    remove_policy_limits,
 )
 from mcs.planning.estimate.autoscaler import (
     AutoscalerSettings,
@@ -83,7 +83,7 @@ def create_simulation_policy(score: str) -> Policy:
         BadSettings: The placement policy is unknown.
     """
     scoring(score)
-    return remove_limits(Policy(score=score))
+    return remove_policy_limits(Policy(score=score))
 
 
 def simulate_workload(
@@ -107,10 +107,12 @@ def submit_pods(
 ) -> None:
     """Add new pods to the state. With `pinned`, each pod can run only in its source cluster."""
     for pod in pods:
-        observe(state, pod.source, subjects.PROXY, pod.to_observation(created_s, pinned=pinned))
+        fold_simulated_observations(
+            state, pod.source, subjects.PROXY, pod.to_observation(created_s, pinned=pinned)
+        )
 
 
-class WorkloadSimulation(Engine[int]):
+class WorkloadSimulation(SimulationEngine[int]):
     """Simulation that takes arrivals and durations from a workload, with an optional autoscaler."""
 
     ms_per_time_unit = 1000
@@ -126,7 +128,7 @@ class WorkloadSimulation(Engine[int]):
         policy = msgspec.structs.replace(
             create_simulation_policy(score), grow_after_s=autoscaling.after_s
         )
-        super().__init__(create_state(workload.clusters, policy))
+        super().__init__(create_empty_federation(workload.clusters, policy))
         self._workload = workload
         self._separate = separate
         self._arrived: dict[str, WorkloadPod] = {}
@@ -153,7 +155,7 @@ class WorkloadSimulation(Engine[int]):
 
     def on_placed(self, event: PodPlaced) -> None:
         """Start the pod, or provision its node first if the node is prospective."""
-        if get_prospective_pool(event.node):
+        if get_pool_of_prospective_node(event.node):
             self._autoscaler.provision(event.target, event.node, partial(self._start, event))
         else:
             self._start(event, event.node)

@@ -36,7 +36,12 @@ from mcs.events.observations import (
     VirtualNodeObserved,
 )
 from mcs.planning.what_if.outcome import NodeLifetime, RecordedPod, RunInterval, SchedulingOutcome
-from mcs.planning.what_if.recording import RecordableEvent, RecordedBinding, RecordedFact, Recording
+from mcs.planning.what_if.recording import (
+    RecordableEvent,
+    RecordedBinding,
+    RecordedExternalEvent,
+    WhatIfRecording,
+)
 from mcs.planning.workload import Node
 from mcs.projections.listeners import PlacementListener
 from mcs.projections.membership import FrameAdmission
@@ -65,7 +70,7 @@ class WhatIfRecorder(PlacementListener):
         self._base = b""
         self._begin_ms = begin_ms
         self._runs = RunTracker()
-        self._facts: list[RecordedFact] = []
+        self._facts: list[RecordedExternalEvent] = []
         self._arrivals: dict[str, _Arrival] = {}
         self._deleted_at_ms: dict[str, int] = {}
         # The uids of the pods that were deleted while their target cluster was lost.
@@ -104,7 +109,7 @@ class WhatIfRecorder(PlacementListener):
             self._update_nodes(cluster)
         self._record_trigger()
 
-    def build_recording(self, end_ms: int) -> Recording:
+    def build_recording(self, end_ms: int) -> WhatIfRecording:
         """Build the recording up to the Unix time `end_ms`, at or after the last event."""
         length_ms = max(self._elapsed_ms, end_ms - self._begin_ms)
         for lifetime in self._live_nodes.values():
@@ -132,7 +137,7 @@ class WhatIfRecorder(PlacementListener):
             },
         )
         lags = sorted(self._lags.items())
-        return Recording(
+        return WhatIfRecording(
             initial_state=self._base,
             facts=self._facts,
             deleted_at_ms=deleted,
@@ -254,7 +259,9 @@ class WhatIfRecorder(PlacementListener):
         return max(0, self._now_ms - self._begin_ms)
 
     def _record_fact(self, event: RecordableEvent) -> None:
-        self._facts.append(RecordedFact(self._elapsed_ms, self._state.observed.sequence, event))
+        self._facts.append(
+            RecordedExternalEvent(self._elapsed_ms, self._state.observed.sequence, event)
+        )
 
     def _record_trigger(self) -> None:
         """Note that something just happened that may allow a waiting pod to be placed.

@@ -14,7 +14,7 @@ import msgspec
 from mcs.events import ObservationFrame, subjects
 from mcs.events.decisions import ClusterLost, ClusterRecovered, Policy, PolicyActivated
 from mcs.events.observations import OperatorCommanded
-from mcs.planning.engine import create_state
+from mcs.planning.engine import create_empty_federation
 from mcs.planning.what_if.outcome import NodeLifetime, RecordedPod, SchedulingOutcome
 from mcs.planning.workload import SimulatedWorkload
 from mcs.projections.serialization import dump
@@ -50,7 +50,7 @@ RecordableEvent = (
 """The types of event that a recording can contain."""
 
 
-class RecordedFact(NamedTuple):
+class RecordedExternalEvent(NamedTuple):
     """An external event that a what-if simulation replays, with the time at which it occurred.
 
     Attributes:
@@ -64,7 +64,7 @@ class RecordedFact(NamedTuple):
     event: RecordableEvent
 
 
-class Recording(msgspec.Struct, frozen=True, kw_only=True):
+class WhatIfRecording(msgspec.Struct, frozen=True, kw_only=True):
     """The initial state, external events and outcome of a period in the log.
 
     Attributes:
@@ -78,20 +78,20 @@ class Recording(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     initial_state: bytes
-    facts: list[RecordedFact]
+    facts: list[RecordedExternalEvent]
     deleted_at_ms: dict[str, int]
     scheduler_lags: list[tuple[int, int]]
     outcome: SchedulingOutcome
 
 
-def speed_up_recording(recording: Recording, factor: float) -> Recording:
+def speed_up_recording(recording: WhatIfRecording, factor: float) -> WhatIfRecording:
     """Return a recording in which events occur `factor` times as fast, with unchanged durations."""
 
     def scale(at_ms: int) -> int:
         return round(at_ms / factor)
 
     replace, recorded = msgspec.structs.replace, recording.outcome
-    return Recording(
+    return WhatIfRecording(
         initial_state=recording.initial_state,
         facts=[
             fact._replace(at_ms=scale(fact.at_ms))
@@ -119,15 +119,15 @@ def speed_up_recording(recording: Recording, factor: float) -> Recording:
     )
 
 
-def create_recording(workload: SimulatedWorkload) -> Recording:
+def create_recording(workload: SimulatedWorkload) -> WhatIfRecording:
     """Convert a workload to a recording that lasts until its last pod has finished."""
     facts = []
     for (second, source), pods in groupby(workload.pods, lambda p: (p.arrival_s, p.source)):
         events = tuple(pod.to_observation(second) for pod in pods)
         frame = ObservationFrame(cluster=source, channel=subjects.PROXY, events=events)
-        facts.append(RecordedFact(second * 1000, 1, frame))
-    return Recording(
-        initial_state=dump(create_state(workload.clusters, Policy())),
+        facts.append(RecordedExternalEvent(second * 1000, 1, frame))
+    return WhatIfRecording(
+        initial_state=dump(create_empty_federation(workload.clusters, Policy())),
         facts=facts,
         deleted_at_ms={},
         scheduler_lags=[],

@@ -19,10 +19,15 @@ from mcs.events.decisions import ClusterLost, ClusterRecovered, Policy, PolicyAc
 from mcs.events.event import LogPosition
 from mcs.events.frames import ObservationFrame
 from mcs.events.observations import ClusterJoined, End, NodeObserved, OperatorCommanded
-from mcs.names import get_prospective_pool
-from mcs.planning.engine import UNLIMITED, Engine, ProgressCallback, remove_limits
+from mcs.names import get_pool_of_prospective_node
+from mcs.planning.engine import UNLIMITED, ProgressCallback, SimulationEngine, remove_policy_limits
 from mcs.planning.what_if.outcome import NodeLifetime, RunInterval, SchedulingOutcome
-from mcs.planning.what_if.recording import UNTIL_DONE, RecordedBinding, RecordedFact, Recording
+from mcs.planning.what_if.recording import (
+    UNTIL_DONE,
+    RecordedBinding,
+    RecordedExternalEvent,
+    WhatIfRecording,
+)
 from mcs.projections.membership import ChannelProgress, ClusterMember
 from mcs.projections.observation_folds import OBSERVATION_FOLDS
 from mcs.projections.serialization import restore
@@ -30,7 +35,7 @@ from mcs.projections.serialization import restore
 _AFTER_ALL_RESYNCS: Final = 1 << 62
 """Resync number for added nodes. It is so high that no recorded resync removes them as stale."""
 
-_Input = RecordedFact | str | None
+_Input = RecordedExternalEvent | str | None
 """A recorded fact, the uid of a pod that was deleted, or None to only run the scheduler."""
 
 
@@ -49,7 +54,7 @@ class WhatIfChange(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def simulate_recording(
-    recording: Recording, change: WhatIfChange, progress: ProgressCallback | None = None
+    recording: WhatIfRecording, change: WhatIfChange, progress: ProgressCallback | None = None
 ) -> SchedulingOutcome:
     """Simulate a recording with a change, and return where and when its pods ran."""
     simulation = _RecordingSimulation(recording, change)
@@ -74,7 +79,7 @@ def _clone_nodes(nodes: list[NodeLifetime], counts: Mapping[str, int]) -> list[N
     return clones
 
 
-def _list_inputs(recording: Recording) -> list[tuple[int, _Input]]:
+def _list_inputs(recording: WhatIfRecording) -> list[tuple[int, _Input]]:
     """Return the inputs of a simulation with their times, in the order in which they apply."""
     inputs: list[tuple[int, _Input]] = [(0, None)]
     inputs += ((fact.at_ms, fact) for fact in recording.facts)
@@ -84,13 +89,13 @@ def _list_inputs(recording: Recording) -> list[tuple[int, _Input]]:
     return inputs
 
 
-class _RecordingSimulation(Engine[int]):
+class _RecordingSimulation(SimulationEngine[int]):
     """Simulation that takes arrivals, durations and changes of the clusters from a recording."""
 
     ms_per_time_unit = 1
     reports_delegates = False
 
-    def __init__(self, recording: Recording, change: WhatIfChange) -> None:
+    def __init__(self, recording: WhatIfRecording, change: WhatIfChange) -> None:
         super().__init__(restore(recording.initial_state))
         self._recorded = recording.outcome
         self._change = change
@@ -165,7 +170,11 @@ class _RecordingSimulation(Engine[int]):
             if placement.uid not in self._recorded.pods:
                 # The pod was already finished or being deleted when the recording began.
                 self.end_pod(placement.uid, End.DELETED)
-            elif charge is None or get_prospective_pool(charge.node) or placement.target in without:
+            elif (
+                charge is None
+                or get_pool_of_prospective_node(charge.node)
+                or placement.target in without
+            ):
                 # The pod's node does not exist in this simulation, so the pod waits again.
                 self.remove_delegate(placement, End.NEVER_CREATED)
             else:
@@ -185,11 +194,11 @@ class _RecordingSimulation(Engine[int]):
             case RecordedBinding() as binding:
                 self._apply_binding(binding)
             case OperatorCommanded() as command:
-                membership.command(command)
+                membership.apply_command(command)
             case PolicyActivated() as activated:
                 self._activate_policy(activated.policy)
             case ClusterLost() | ClusterRecovered() as decision:
-                membership.decide(decision)
+                membership.apply_decision(decision)
                 member = membership.members[decision.cluster]
                 self._set_last_heartbeat(member, lost=isinstance(decision, ClusterLost))
 
@@ -206,7 +215,7 @@ class _RecordingSimulation(Engine[int]):
 
     def _activate_policy(self, recorded: Policy) -> None:
         score = self._change.policy or recorded.score
-        self.state.policy = remove_limits(msgspec.structs.replace(recorded, score=score))
+        self.state.policy = remove_policy_limits(msgspec.structs.replace(recorded, score=score))
 
     def _set_last_heartbeat(self, member: ClusterMember, *, lost: bool) -> None:
         """Fake a cluster's last heartbeat so that the scheduler sees it as lost or as alive."""
@@ -221,4 +230,4 @@ class _RecordingSimulation(Engine[int]):
             return
         if (run.begin, run.target, run.node) == binding.reservation:
             run.node = binding.node
-            self.state.inventory.charge(placement.id, run.target, run.node, binding.requests)
+            self.state.inventory.allocate(placement.id, run.target, run.node, binding.requests)

@@ -21,7 +21,7 @@ _WAIT_TITLES: Final = ("no wait", "mean wait", "p50", "p90", "p99", "max")
 _EMPTY_CLUSTER: Final = ClusterStatistics(pods=0, nodes=0, unused=0)
 
 
-class OutcomeColumn(msgspec.Struct, frozen=True, kw_only=True):
+class WhatIfReportColumn(msgspec.Struct, frozen=True, kw_only=True):
     """A column in the report of `mcs what-if`, which shows the recorded run or one simulation.
 
     Attributes:
@@ -45,7 +45,7 @@ class WhatIfReport(msgspec.Struct, frozen=True, kw_only=True):
     end: str
     pods: int
     notes: list[str]
-    outcomes: list[OutcomeColumn]
+    outcomes: list[WhatIfReportColumn]
 
 
 def render_what_if_report(report: WhatIfReport) -> RenderableType:
@@ -62,7 +62,7 @@ def render_what_if_report(report: WhatIfReport) -> RenderableType:
     )
 
 
-def _build_statistics_table(columns: Sequence[OutcomeColumn]) -> Table:
+def _build_statistics_table(columns: Sequence[WhatIfReportColumn]) -> Table:
     statistics = [column.figures for column in columns]
     names = [column.name for column in columns]
     table = create_table("pods", *names, right=names)
@@ -84,7 +84,7 @@ def _build_statistics_table(columns: Sequence[OutcomeColumn]) -> Table:
     return table
 
 
-def _build_cluster_table(columns: Sequence[OutcomeColumn]) -> Table:
+def _build_cluster_table(columns: Sequence[WhatIfReportColumn]) -> Table:
     """Build the table of how many pods ran in each cluster and how many nodes ran no pod."""
     names = [column.name for column in columns]
     table = create_table("cluster", *names, right=names)

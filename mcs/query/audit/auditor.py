@@ -13,10 +13,10 @@ from typing import Final
 import msgspec
 
 from mcs.decisions.recomputation import (
-    Reproducibility,
-    find_claim_problem,
+    CycleReproducibility,
+    find_leadership_claim_error,
+    get_cycle_reproducibility,
     get_cycle_versions,
-    get_reproducibility,
     recompute_cycle,
 )
 from mcs.errors import BadFrame, BadSubject
@@ -30,12 +30,12 @@ from mcs.ports import Stored, Stream
 from mcs.projections.frame_origins import FrameOrigin, FrameOriginChecker
 from mcs.projections.state import DecodedObservation, Listener, State
 from mcs.query.audit.findings import (
-    CheckpointCheck,
-    DifferenceKind,
+    CheckpointComparison,
     LogDifference,
+    LogDifferenceKind,
     VerificationFindings,
 )
-from mcs.query.audit.frame_chain import FrameChain, FrameError
+from mcs.query.audit.frame_chain import DecisionDigestChain, FrameCheckError
 
 # The auditor lists at most this many differences, and only counts any further ones.
 _MAX_LISTED_DIFFERENCES: Final = 20
@@ -55,7 +55,7 @@ class VerificationFailed(Exception):
 class _FrameForwarder(Listener):
     """A listener that passes agents' frames to the auditor, so that each is decoded only once."""
 
-    def __init__(self, auditor: Auditor) -> None:
+    def __init__(self, auditor: LogAuditor) -> None:
         self._auditor = auditor
 
     def before_observation(self, _state: State, message: DecodedObservation) -> None:
@@ -64,10 +64,10 @@ class _FrameForwarder(Listener):
         Frames with clock ticks or operator commands are not passed on.
         """
         if message.frame.cluster not in {CLOCK, OPERATOR}:
-            self._auditor.check_origin(message.frame, message.sequence, message.digest)
+            self._auditor.check_written_by_agent(message.frame, message.sequence, message.digest)
 
 
-class Auditor:
+class LogAuditor:
     """A verifier of the log, which is fed each message in the order that schedulers fold.
 
     Attributes:
@@ -95,9 +95,9 @@ class Auditor:
             start: The state of a snapshot. It allows the cycles after it to be recomputed even
                 though earlier observations were trimmed.
         """
-        check = CheckpointCheck.NOT_ASKED if expected is None else CheckpointCheck.AGREES
+        check = CheckpointComparison.NOT_ASKED if expected is None else CheckpointComparison.AGREES
         self.findings = VerificationFindings(checkpoint_check=check)
-        self.chain = FrameChain(heads[0])
+        self.chain = DecisionDigestChain(heads[0])
         self.observed = LogPosition(sequence=heads[1] - 1)
         self.reported_ahead: dict[int, tuple[str, Stored]] = {}
         self._heads = heads
@@ -116,7 +116,7 @@ class Auditor:
         # The recomputed messages of the cycle that is being verified, and whether this version of
         # mcs can recompute that cycle.
         self._recomputed: tuple[tuple[str, bytes], ...] | None = None
-        self._reproducibility = Reproducibility.FOREIGN_RULES
+        self._reproducibility = CycleReproducibility.FOREIGN_RULES
         # After a frame with decisions that this version cannot read, the folded state may differ
         # from the scheduler's state, so later cycles are not recomputed.
         self._has_unknown_events = False
@@ -128,7 +128,7 @@ class Auditor:
         """The checkpoint of everything that was verified so far."""
         return Checkpoint(decided=self.chain.decided, observed=self.observed)
 
-    def observe(self, stored: Stored) -> None:
+    def verify_observation(self, stored: Stored) -> None:
         """Check and fold the next message of OBSERVATIONS.
 
         Raises:
@@ -148,7 +148,7 @@ class Auditor:
         if sequence == self._expected.observed.sequence:
             self._compare_checkpoint(Stream.OBSERVATIONS, self.observed, self._expected.observed)
 
-    def open(self, stored: Stored) -> DecisionFrame | None:
+    def read_decision(self, stored: Stored) -> DecisionFrame | None:
         """Decode the next message of DECISIONS, and check its digests of earlier frames.
 
         Afterwards, call `verify_observation` up to the frame's `based_on`, and then call
@@ -173,10 +173,10 @@ class Auditor:
                 frame, unknown = codec.decode_decision(stored.subject, stored.data)
             except (BadFrame, BadSubject) as error:
                 message = f"decision frame {sequence} cannot be read: {error}"
-                raise FrameError(DifferenceKind.UNREADABLE, message) from error
+                raise FrameCheckError(LogDifferenceKind.UNREADABLE, message) from error
             self.chain.check(stored, frame, end=self._end)
-        except FrameError as error:
-            if error.flaw not in {DifferenceKind.UNREADABLE, DifferenceKind.CHAIN}:
+        except FrameCheckError as error:
+            if error.flaw not in {LogDifferenceKind.UNREADABLE, LogDifferenceKind.CHAIN}:
                 raise self._build_failure(error) from error
             self._add_suspect(stored, frame, self._build_difference(error))
             return None
@@ -187,15 +187,15 @@ class Auditor:
             message += "and has no effect: "
             message += difference.message
             self.add_difference(
-                msgspec.structs.replace(difference, flaw=DifferenceKind.FOREIGN, message=message)
+                msgspec.structs.replace(difference, flaw=LogDifferenceKind.FOREIGN, message=message)
             )
         self._suspects.clear()
         if self._state is not None and unknown:
-            self._state.open(stored.sequence, stored.subject, stored.data)
+            self._state.verify_next_decision(stored.sequence, stored.subject, stored.data)
         self._has_unknown_events = bool(unknown)
         return frame
 
-    def decide(self, stored: Stored, frame: DecisionFrame) -> None:
+    def verify_decision(self, stored: Stored, frame: DecisionFrame) -> None:
         """Compare a stored decision frame with the recomputed frame, and then fold it.
 
         `frame` is the result of `read_decision` for the message `stored`.
@@ -209,7 +209,7 @@ class Auditor:
                 self._begin_cycle(frame)
             if self._recomputed is not None:
                 self._compare(stored, frame, self._recomputed)
-        except FrameError as error:
+        except FrameCheckError as error:
             raise self._build_failure(error) from error
         if self._state is not None:
             self._state.decide(stored.sequence, stored.subject, stored.data, frame)
@@ -229,7 +229,9 @@ class Auditor:
             raise VerificationFailed(self._suspects[0])
         if problem := self.chain.describe_incomplete_cycle():
             message = f"DECISIONS ends inside a cycle: {problem}; its end is missing"
-            raise self._build_failure_at_end(DifferenceKind.INCOMPLETE, Stream.DECISIONS, message)
+            raise self._build_failure_at_end(
+                LogDifferenceKind.INCOMPLETE, Stream.DECISIONS, message
+            )
         self._check_checkpoint_range(
             Stream.DECISIONS, self.chain.decided, self._expected.decided, self._heads[0]
         )
@@ -247,11 +249,13 @@ class Auditor:
         findings.cycle = self.chain.last_complete_cycle
         reached = self.observed.sequence >= expected.observed.sequence
         reached = reached and self.chain.decided.sequence >= expected.decided.sequence
-        if findings.checkpoint_check is CheckpointCheck.AGREES and not reached:
-            findings.checkpoint_check = CheckpointCheck.NOT_REACHED
+        if findings.checkpoint_check is CheckpointComparison.AGREES and not reached:
+            findings.checkpoint_check = CheckpointComparison.NOT_REACHED
         return findings
 
-    def check_origin(self, frame: ObservationFrame, sequence: int, frame_digest: str) -> None:
+    def check_written_by_agent(
+        self, frame: ObservationFrame, sequence: int, frame_digest: str
+    ) -> None:
         """Check that an observation frame came from an agent, and count retries and gaps."""
         judgement, counts = (
             self._origins.classify(frame, sequence, frame_digest),
@@ -270,7 +274,7 @@ class Auditor:
                 message = (
                     f"observation {sequence} was not written by an agent: it {judgement.problem}"
                 )
-                self._report(DifferenceKind.FOREIGN, message)
+                self._report(LogDifferenceKind.FOREIGN, message)
         if frame.channel == subjects.CLUSTER:
             for event in frame.events:
                 if isinstance(event, ClusterHeartbeat) and event.decision.sequence:
@@ -298,7 +302,7 @@ class Auditor:
             raise VerificationFailed(self._suspects[0])
         self._suspects.append(difference)
         if self._state is not None:
-            self._state.open(stored.sequence, stored.subject, stored.data)
+            self._state.verify_next_decision(stored.sequence, stored.subject, stored.data)
         self.chain.skip(stored)
         self._check_references(stored)
 
@@ -329,7 +333,7 @@ class Auditor:
         except BadFrame:
             return
         if frame.cluster not in {CLOCK, OPERATOR}:
-            self.check_origin(frame, stored.sequence, digest(stored.subject, stored.data))
+            self.check_written_by_agent(frame, stored.sequence, digest(stored.subject, stored.data))
 
     def _begin_cycle(self, frame: DecisionFrame) -> None:
         """Recompute the cycle that begins with this frame, if that is possible."""
@@ -342,21 +346,21 @@ class Auditor:
         if self._state is None:
             counts.chain_only += 1
             return
-        self._reproducibility = get_reproducibility(self._state, frame)
+        self._reproducibility = get_cycle_reproducibility(self._state, frame)
         if self._is_state_unreliable:
-            self._reproducibility = Reproducibility.FOREIGN_RULES
+            self._reproducibility = CycleReproducibility.FOREIGN_RULES
         match self._reproducibility:
-            case Reproducibility.FOREIGN_RULES:
+            case CycleReproducibility.FOREIGN_RULES:
                 rules, _ = get_cycle_versions(self._state, frame)
                 counts.other_rules[rules] = counts.other_rules.get(rules, 0) + 1
                 return
-            case Reproducibility.CLAIMED:
-                if problem := find_claim_problem(self._state, frame):
-                    raise FrameError(
-                        DifferenceKind.CLAIM,
+            case CycleReproducibility.CLAIMED:
+                if problem := find_leadership_claim_error(self._state, frame):
+                    raise FrameCheckError(
+                        LogDifferenceKind.CLAIM,
                         f"cycle {frame.cycle} is not a valid first cycle of a term: {problem}",
                     )
-            case Reproducibility.DECIDED:
+            case CycleReproducibility.DECIDED:
                 pass
         self._recomputed = recompute_cycle(self._state, frame).messages
 
@@ -375,7 +379,7 @@ class Auditor:
                 "one was removed, changed, swapped or added"
             )
             expected = msgspec.structs.replace(frame, observations_digest=self.observed.digest)
-            raise FrameError(DifferenceKind.OBSERVED, message, codec.encode(expected))
+            raise FrameCheckError(LogDifferenceKind.OBSERVED, message, codec.encode(expected))
 
     def _adopt_snapshot(self, frame: DecisionFrame) -> None:
         """Start folding from the snapshot if the frame's cycle was decided in its state."""
@@ -393,26 +397,26 @@ class Auditor:
     def _compare(
         self, stored: Stored, frame: DecisionFrame, recomputed: tuple[tuple[str, bytes], ...]
     ) -> None:
-        """Raise `FrameError` unless a stored frame equals the recomputed one byte for byte."""
+        """Raise `FrameCheckError` unless a stored frame equals the recomputed one byte for byte."""
         subject, data = recomputed[frame.index] if frame.index < len(recomputed) else ("", None)
         if (subject, data) == (stored.subject, stored.data):
             return
         expected = None if data is None else codec.decode_decision(subject, data)[0]
         if expected is not None and _only_state_differs(expected, frame):
             flaw, message = (
-                DifferenceKind.STATE,
+                LogDifferenceKind.STATE,
                 "was decided in a state that differs from the replayed state",
             )
-        elif self._reproducibility is Reproducibility.DECIDED:
+        elif self._reproducibility is CycleReproducibility.DECIDED:
             flaw, message = (
-                DifferenceKind.DECISION,
+                LogDifferenceKind.DECISION,
                 "has decisions that differ from the recomputed ones",
             )
         else:
-            flaw, message = DifferenceKind.CLAIM, "is not a valid first cycle of a term"
+            flaw, message = LogDifferenceKind.CLAIM, "is not a valid first cycle of a term"
         if data is not None and subject != stored.subject:
             message += f" (expected on {subject}, found on {stored.subject})"
-        raise FrameError(flaw, f"cycle {frame.cycle} {message}", data)
+        raise FrameCheckError(flaw, f"cycle {frame.cycle} {message}", data)
 
     def _check_heartbeat(self, source: str, decision: LogPosition) -> None:
         """Check that the log contains the decision that a heartbeat reports as read."""
@@ -423,7 +427,7 @@ class Auditor:
         if known is not None and known != decision.digest:
             message = f"the agent of {source} read decision {decision.sequence} with the digest "
             self._report(
-                DifferenceKind.LOST, f"{message}{decision.digest}, but the log has {known}"
+                LogDifferenceKind.LOST, f"{message}{decision.digest}, but the log has {known}"
             )
 
     def _record_digest(self) -> None:
@@ -437,7 +441,7 @@ class Auditor:
                 f"observation {reported[1].sequence} reports decision {sequence} with the digest "
             )
             self._report(
-                DifferenceKind.LOST, f"{message}{reported[0]}, but the log has {stored_digest}"
+                LogDifferenceKind.LOST, f"{message}{reported[0]}, but the log has {stored_digest}"
             )
 
     def _count(self, frame: DecisionFrame) -> None:
@@ -448,7 +452,7 @@ class Auditor:
         if self._recomputed is None:
             return
         is_last_frame = frame.index + 1 == frame.count
-        if self._reproducibility is Reproducibility.DECIDED:
+        if self._reproducibility is CycleReproducibility.DECIDED:
             counts.derived_decisions += len(frame.events)
             counts.derived += is_last_frame
         else:
@@ -461,39 +465,42 @@ class Auditor:
         if position == wanted:
             return
         if not position.digest:
-            self.findings.checkpoint_check = CheckpointCheck.OUT_OF_REACH
+            self.findings.checkpoint_check = CheckpointComparison.OUT_OF_REACH
             return
-        self.findings.checkpoint_check = CheckpointCheck.DIFFERS
+        self.findings.checkpoint_check = CheckpointComparison.DIFFERS
         message = (
             f"{stream} differs from the expected checkpoint at or before {position.sequence}: "
         )
         message += f"expected digest {wanted.digest}, found {position.digest}"
-        raise self._build_failure(FrameError(DifferenceKind.CHECKPOINT, message))
+        raise self._build_failure(FrameCheckError(LogDifferenceKind.CHECKPOINT, message))
 
     def _check_checkpoint_range(
         self, stream: Stream, position: LogPosition, wanted: LogPosition, head: int
     ) -> None:
         """Check that the expected checkpoint lies between a stream's first and last message."""
         if wanted.sequence > position.sequence:
-            self.findings.checkpoint_check = CheckpointCheck.DIFFERS
+            self.findings.checkpoint_check = CheckpointComparison.DIFFERS
             message = f"{stream} ends at {position.sequence}, before the expected checkpoint at "
             message += f"{wanted.sequence}: its end is missing"
-            raise self._build_failure_at_end(DifferenceKind.CHECKPOINT, stream, message)
-        if 0 < wanted.sequence < head and self.findings.checkpoint_check is CheckpointCheck.AGREES:
-            self.findings.checkpoint_check = CheckpointCheck.OUT_OF_REACH
+            raise self._build_failure_at_end(LogDifferenceKind.CHECKPOINT, stream, message)
+        if (
+            0 < wanted.sequence < head
+            and self.findings.checkpoint_check is CheckpointComparison.AGREES
+        ):
+            self.findings.checkpoint_check = CheckpointComparison.OUT_OF_REACH
 
-    def _report(self, flaw: DifferenceKind, message: str) -> None:
-        self.add_difference(self._build_difference(FrameError(flaw, message)))
+    def _report(self, flaw: LogDifferenceKind, message: str) -> None:
+        self.add_difference(self._build_difference(FrameCheckError(flaw, message)))
 
-    def _build_failure(self, error: FrameError) -> VerificationFailed:
+    def _build_failure(self, error: FrameCheckError) -> VerificationFailed:
         return VerificationFailed(self._build_difference(error))
 
-    def _build_difference(self, error: FrameError) -> LogDifference:
+    def _build_difference(self, error: FrameCheckError) -> LogDifference:
         stored = self._current
         stream = Stream.of(stored.subject)
         is_decision = stream is Stream.DECISIONS
         sequence = stored.sequence
-        if error.flaw is DifferenceKind.MISSING:
+        if error.flaw is LogDifferenceKind.MISSING:
             sequence = (self.chain.decided if is_decision else self.observed).sequence + 1
         return LogDifference(
             flaw=error.flaw,
@@ -509,7 +516,7 @@ class Auditor:
         )
 
     def _build_failure_at_end(
-        self, flaw: DifferenceKind, stream: Stream, message: str
+        self, flaw: LogDifferenceKind, stream: Stream, message: str
     ) -> VerificationFailed:
         position = self.chain.decided if stream is Stream.DECISIONS else self.observed
         return VerificationFailed(
@@ -543,8 +550,8 @@ def _format_range(since: int, until: int) -> str:
             return f"{since + 1} to {until}"
 
 
-def _build_gap_error(stream: Stream, sequence: int, stored: Stored) -> FrameError:
-    return FrameError(
-        DifferenceKind.MISSING,
+def _build_gap_error(stream: Stream, sequence: int, stored: Stored) -> FrameCheckError:
+    return FrameCheckError(
+        LogDifferenceKind.MISSING,
         f"{stream} {sequence} is missing: the next message is {stored.sequence}",
     )

@@ -55,7 +55,7 @@ class ExportProgress(msgspec.Struct, frozen=True):
     last: int
 
 
-async def export(
+async def copy_log_to_archive(
     log: EventLog,
     archive: Archive,
     progress: Callable[[ExportProgress], None] = lambda _: None,

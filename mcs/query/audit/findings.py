@@ -10,7 +10,7 @@ from mcs.events.checkpoints import Checkpoint
 from mcs.ports import Stream
 
 
-class DifferenceKind(StrEnum):
+class LogDifferenceKind(StrEnum):
     """The type of a problem that `mcs verify` found in a log, such as a missing message.
 
     Attributes:
@@ -60,7 +60,7 @@ class LogDifference(msgspec.Struct, frozen=True, kw_only=True):
         until: The last observation that led to the difference.
     """
 
-    flaw: DifferenceKind
+    flaw: LogDifferenceKind
     stream: Stream
     sequence: int
     subject: str = ""
@@ -72,7 +72,7 @@ class LogDifference(msgspec.Struct, frozen=True, kw_only=True):
     until: int = 0
 
 
-class CheckpointCheck(StrEnum):
+class CheckpointComparison(StrEnum):
     """The result of comparing the log with an expected checkpoint.
 
     Attributes:
@@ -146,7 +146,7 @@ class VerificationFindings(msgspec.Struct, kw_only=True):
     counts: VerificationCounts = msgspec.field(default_factory=VerificationCounts)
     differences: list[LogDifference] = []
     more: int = 0
-    checkpoint_check: CheckpointCheck = CheckpointCheck.NOT_ASKED
+    checkpoint_check: CheckpointComparison = CheckpointComparison.NOT_ASKED
     checkpoint: Checkpoint = Checkpoint()
     cycle: int = 0
     newest_s: float | None = None
@@ -168,7 +168,7 @@ class VerificationFindings(msgspec.Struct, kw_only=True):
         expected checkpoint.
         """
         counts = self.counts
-        out_of_reach = self.checkpoint_check is CheckpointCheck.OUT_OF_REACH
+        out_of_reach = self.checkpoint_check is CheckpointComparison.OUT_OF_REACH
         return self.has_no_differences and not (
             counts.other_rules or counts.chain_only or out_of_reach
         )

@@ -15,27 +15,29 @@ from mcs.events.decisions import SchedulerClaimed
 from mcs.events.event import LogPosition
 from mcs.events.frames import DecisionFrame, digest
 from mcs.ports import Stored
-from mcs.query.audit.findings import DifferenceKind
+from mcs.query.audit.findings import LogDifferenceKind
 
 # All frames of one cycle must have the same values in these fields.
 _CYCLE_FIELDS = ("term", "cycle", "count", "based_on", "observations_digest", "state_digest")
 
 
-class FrameError(Exception):
+class FrameCheckError(Exception):
     """A message of the log failed one of the checks of `mcs verify`.
 
     Attributes:
         expected: The encoded frame that should be in its place, if that is known.
     """
 
-    def __init__(self, flaw: DifferenceKind, message: str, expected: bytes | None = None) -> None:
+    def __init__(
+        self, flaw: LogDifferenceKind, message: str, expected: bytes | None = None
+    ) -> None:
         super().__init__(message)
         self.flaw = flaw
         self.message = message
         self.expected = expected
 
 
-class FrameChain:
+class DecisionDigestChain:
     """The digest chain of the decision frames that were checked so far.
 
     Attributes:
@@ -63,14 +65,14 @@ class FrameChain:
         return self.frame.cycle if self.frame else 0
 
     @property
-    def is_in_cycle(self) -> bool:
+    def is_last_cycle_incomplete(self) -> bool:
         """Whether the last cycle is incomplete, because some of its frames were not added yet."""
         return self.frame is not None and self.frame.index + 1 < self.frame.count
 
     @property
     def last_complete_cycle(self) -> int:
         """The number of the last cycle whose frames were all added."""
-        return self.cycle - self.is_in_cycle
+        return self.cycle - self.is_last_cycle_incomplete
 
     def check(self, stored: Stored, frame: DecisionFrame, *, end: int) -> None:
         """Check that a decision frame is a valid successor of the frames added so far.
@@ -102,7 +104,7 @@ class FrameChain:
     def describe_incomplete_cycle(self) -> str:
         """Describe the last cycle if it lacks frames, and return an empty string otherwise."""
         frame = self.frame
-        if frame is None or not self.is_in_cycle:
+        if frame is None or not self.is_last_cycle_incomplete:
             return ""
         return f"cycle {frame.cycle} has {frame.index + 1} of its {frame.count} frames"
 
@@ -116,8 +118,8 @@ class FrameChain:
                 f"{frame.previous or 'none'}, but the digest of that frame is "
                 f"{tip.digest or 'none'}"
             )
-            raise FrameError(
-                DifferenceKind.CHAIN, message, _encode_with(frame, previous=tip.digest)
+            raise FrameCheckError(
+                LogDifferenceKind.CHAIN, message, _encode_with(frame, previous=tip.digest)
             )
         trimmed = self._head > 1 and frame.previous_on_subject.sequence < self._head
         first = frame.previous_on_subject if trimmed else LogPosition()
@@ -128,14 +130,14 @@ class FrameChain:
                 f"{_format_position(frame.previous_on_subject)}, "
                 f"but the log has {_format_position(last)}"
             )
-            raise FrameError(
-                DifferenceKind.SUBJECT, message, _encode_with(frame, previous_on_subject=last)
+            raise FrameCheckError(
+                LogDifferenceKind.SUBJECT, message, _encode_with(frame, previous_on_subject=last)
             )
 
     def _check_begin(self, frame: DecisionFrame, end: int) -> None:
         if problem := self.describe_incomplete_cycle():
-            raise FrameError(
-                DifferenceKind.INCOMPLETE,
+            raise FrameCheckError(
+                LogDifferenceKind.INCOMPLETE,
                 f"a cycle in the log is incomplete: {problem}, then cycle {frame.cycle} begins",
             )
         if self.frame is not None or self._head == 1:
@@ -145,16 +147,16 @@ class FrameChain:
             if (frame.cycle, frame.term) != (cycle, term) or frame.count < 1:
                 message = f"cycle {frame.cycle} of term {frame.term} is in the place of cycle "
                 message += f"{cycle} of term {term}"
-                raise FrameError(
-                    DifferenceKind.CYCLE, message, _encode_with(frame, cycle=cycle, term=term)
+                raise FrameCheckError(
+                    LogDifferenceKind.CYCLE, message, _encode_with(frame, cycle=cycle, term=term)
                 )
         based = f"cycle {frame.cycle} is based on observation {frame.based_on}"
         if frame.based_on < self.based_on:
             message = f"{based}, but the previous cycle was already based on {self.based_on}"
-            raise FrameError(DifferenceKind.BASED_ON, message)
+            raise FrameCheckError(LogDifferenceKind.BASED_ON, message)
         if frame.based_on > end:
             message = f"{based}, but OBSERVATIONS ends at {end}: its end is missing"
-            raise FrameError(DifferenceKind.BASED_ON, message)
+            raise FrameCheckError(LogDifferenceKind.BASED_ON, message)
 
     def _check_continuation(self, frame: DecisionFrame) -> None:
         before, first = self.frame, self._first_of_cycle
@@ -162,7 +164,7 @@ class FrameChain:
             # The earlier frames of this cycle were trimmed from the stream, so this frame cannot be
             # compared with them.
             return
-        if before is not None and self.is_in_cycle:
+        if before is not None and self.is_last_cycle_incomplete:
             wanted = {name: getattr(first or before, name) for name in _CYCLE_FIELDS}
             wanted["index"] = before.index + 1
             if all(getattr(frame, name) == wanted[name] for name in wanted):
@@ -172,7 +174,7 @@ class FrameChain:
             expected = None
         message = f"a frame of cycle {frame.cycle} (index {frame.index} of {frame.count}) follows "
         message += f"cycle {self.cycle}, but does not continue it"
-        raise FrameError(DifferenceKind.CYCLE, message, expected)
+        raise FrameCheckError(LogDifferenceKind.CYCLE, message, expected)
 
 
 def _encode_with(frame: DecisionFrame, **fields: object) -> bytes:

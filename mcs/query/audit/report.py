@@ -13,7 +13,7 @@ from rich.text import Text
 
 from mcs.projections.state import RULES
 from mcs.query.audit.findings import (
-    CheckpointCheck,
+    CheckpointComparison,
     LogDifference,
     VerificationCounts,
     VerificationFindings,
@@ -48,24 +48,24 @@ EXIT_CODES: Final = {
 }
 
 
-_CHECKPOINT_REMARKS: Final[dict[CheckpointCheck, tuple[StyledText, ...]]] = {
-    CheckpointCheck.AGREES: (build_text("The log contains the expected checkpoint."),),
-    CheckpointCheck.MANIFEST: (
+_CHECKPOINT_REMARKS: Final[dict[CheckpointComparison, tuple[StyledText, ...]]] = {
+    CheckpointComparison.AGREES: (build_text("The log contains the expected checkpoint."),),
+    CheckpointComparison.MANIFEST: (
         build_text("The log contains its manifest's checkpoint."),
         build_text(quiet("To check that the export is complete, pass a newer one with --expect.")),
     ),
-    CheckpointCheck.DIFFERS: (
+    CheckpointComparison.DIFFERS: (
         build_text(bad("The log does not contain the expected checkpoint.")),
     ),
-    CheckpointCheck.NOT_REACHED: (
+    CheckpointComparison.NOT_REACHED: (
         build_text(
             wait("The expected checkpoint comes after the difference and was not compared.")
         ),
     ),
-    CheckpointCheck.OUT_OF_REACH: (
+    CheckpointComparison.OUT_OF_REACH: (
         build_text(wait("The expected checkpoint was trimmed from the log. Pass a newer one.")),
     ),
-    CheckpointCheck.NOT_ASKED: (
+    CheckpointComparison.NOT_ASKED: (
         build_text(
             quiet(
                 "To check that the end of the log is not missing, pass a checkpoint with --expect."
@@ -106,7 +106,7 @@ class VerificationReport(msgspec.Struct, frozen=True, kw_only=True):
     counts: VerificationCounts
     differences: tuple[ReportedDifference, ...]
     more: int
-    expected: CheckpointCheck
+    expected: CheckpointComparison
     heads: tuple[int, int]
     checkpoint: str
     cycle: int

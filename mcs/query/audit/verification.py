@@ -14,12 +14,12 @@ from mcs.events.checkpoints import Checkpoint
 from mcs.log.reader import StreamPositions, read_chronologically
 from mcs.ports import EventLog, Stream
 from mcs.query.audit.findings import (
-    CheckpointCheck,
-    DifferenceKind,
+    CheckpointComparison,
     LogDifference,
+    LogDifferenceKind,
     VerificationFindings,
 )
-from mcs.query.audit.verify import load_earliest_snapshot, verify
+from mcs.query.audit.verify import load_earliest_snapshot, verify_streams
 from mcs.query.progress import QueryProgress
 from mcs.query.reader import StateReader
 from mcs.text.log_lines import LogFormatter, LogLine
@@ -28,7 +28,7 @@ _MAX_OBSERVATIONS: Final = 20
 _MAX_DECISIONS: Final = 5
 
 
-class Verification(msgspec.Struct, frozen=True, kw_only=True):
+class VerificationResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of verifying a log.
 
     Attributes:
@@ -51,7 +51,7 @@ class Verification(msgspec.Struct, frozen=True, kw_only=True):
         return self.is_complete and self.findings.is_fully_verified
 
 
-async def verify_log(reader: StateReader, expected: Checkpoint | None) -> Verification:
+async def verify_log(reader: StateReader, expected: Checkpoint | None) -> VerificationResult:
     """Verify a log, and check that it contains the `expected` checkpoint.
 
     If `expected` is None, an exported log is checked against the checkpoint in its manifest file.
@@ -63,7 +63,7 @@ async def verify_log(reader: StateReader, expected: Checkpoint | None) -> Verifi
     log, export, began_s = reader.log, reader.export, reader.clock.monotonic()
     start = await load_earliest_snapshot(reader.snapshots, log)
     checkpoint = expected or (export.read_checkpoint() if export else None)
-    findings = await verify(
+    findings = await verify_streams(
         log, now_s=reader.clock.now(), expected=checkpoint, start=start, progress=report
     )
     is_complete = export is None or export.is_complete
@@ -71,12 +71,12 @@ async def verify_log(reader: StateReader, expected: Checkpoint | None) -> Verifi
         # In an unfinished export, heartbeats can refer to decisions that are not exported yet. Do
         # not report those decisions as lost.
         findings.differences = [
-            each for each in findings.differences if each.flaw is not DifferenceKind.LOST
+            each for each in findings.differences if each.flaw is not LogDifferenceKind.LOST
         ]
-    if expected is None and findings.checkpoint_check is CheckpointCheck.AGREES:
-        findings.checkpoint_check = CheckpointCheck.MANIFEST
+    if expected is None and findings.checkpoint_check is CheckpointComparison.AGREES:
+        findings.checkpoint_check = CheckpointComparison.MANIFEST
     seconds = reader.clock.monotonic() - began_s
-    return Verification(
+    return VerificationResult(
         findings=findings,
         preceding_events=[await read_preceding_events(log, each) for each in findings.differences],
         seconds=seconds,

@@ -1,4 +1,4 @@
-"""Reads a whole log in one pass and feeds it to an `Auditor`, for `mcs verify`.
+"""Reads a whole log in one pass and feeds it to an `LogAuditor`, for `mcs verify`.
 
 Each cycle contains the digest of its scheduler's state, and the replayed state must have the same
 digest. This also verifies the state of the active scheduler, which appends a cycle every few
@@ -20,8 +20,8 @@ from mcs.log.reader import StreamPositions, read_timestamp_ns
 from mcs.log.snapshot_format import decode_snapshot
 from mcs.ports import EventLog, Snapshots, Stored, Stream
 from mcs.projections.state import RULES, State
-from mcs.query.audit.auditor import Auditor, VerificationFailed
-from mcs.query.audit.findings import DifferenceKind, LogDifference, VerificationFindings
+from mcs.query.audit.auditor import LogAuditor, VerificationFailed
+from mcs.query.audit.findings import LogDifference, LogDifferenceKind, VerificationFindings
 
 _MESSAGES_PER_REPORT: Final = 1000
 
@@ -29,7 +29,7 @@ VerificationProgress = Callable[[int, int, VerificationFindings], None]
 """A callback that receives the number of verified messages, the total, and the findings."""
 
 
-async def verify(
+async def verify_streams(
     log: EventLog,
     *,
     now_s: float,
@@ -53,7 +53,7 @@ async def verify(
     heads = (await log.info(Stream.DECISIONS)).first, (await log.info(Stream.OBSERVATIONS)).first
     ends = await StreamPositions.from_log(log)
     newest_ns = await read_timestamp_ns(log, Stream.DECISIONS, ends.decisions)
-    auditor = Auditor(heads=heads, end=ends.observations, expected=expected, start=start)
+    auditor = LogAuditor(heads=heads, end=ends.observations, expected=expected, start=start)
     try:
         await _AuditReader(log, auditor, heads, ends, progress).run()
         await _check_reported_decisions(log, auditor)
@@ -99,7 +99,7 @@ class _AuditReader:
     def __init__(
         self,
         log: EventLog,
-        auditor: Auditor,
+        auditor: LogAuditor,
         heads: tuple[int, int],
         ends: StreamPositions,
         progress: VerificationProgress | None,
@@ -137,20 +137,20 @@ class _AuditReader:
 
     async def _decide(self, stored: Stored, observations: AsyncGenerator[Stored, None]) -> None:
         self._count()
-        frame = self._auditor.open(stored)
+        frame = self._auditor.read_decision(stored)
         if frame is None:
             return
         while self._auditor.observed.sequence < frame.based_on:
             self._observe(await anext(observations))
-        self._auditor.decide(stored, frame)
+        self._auditor.verify_decision(stored, frame)
 
     def _observe(self, stored: Stored) -> None:
-        self._auditor.observe(stored)
+        self._auditor.verify_observation(stored)
         self._count()
 
     async def _finish_cycle(self, observations: AsyncGenerator[Stored, None]) -> None:
         """Read the rest of a cycle that was still being appended when verification began."""
-        while self._auditor.chain.is_in_cycle:
+        while self._auditor.chain.is_last_cycle_incomplete:
             following = self._auditor.chain.decided.sequence + 1
             stored = await self._log.get(Stream.DECISIONS, following)
             if stored is None:
@@ -167,7 +167,7 @@ class _AuditReader:
             self._progress(self._done, self._total, self._auditor.findings)
 
 
-async def _check_reported_decisions(log: EventLog, auditor: Auditor) -> None:
+async def _check_reported_decisions(log: EventLog, auditor: LogAuditor) -> None:
     """Check that the log contains each decision that a heartbeat reports as read.
 
     This covers the decisions after the position at which the auditor stopped reading.
@@ -182,7 +182,7 @@ async def _check_reported_decisions(log: EventLog, auditor: Auditor) -> None:
         problem = "is missing: DECISIONS lost its end" if stored is None else "differs"
         auditor.add_difference(
             LogDifference(
-                flaw=DifferenceKind.LOST,
+                flaw=LogDifferenceKind.LOST,
                 stream=Stream.DECISIONS,
                 sequence=sequence,
                 message=f"an agent has read decision {sequence} "

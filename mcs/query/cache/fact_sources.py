@@ -45,7 +45,7 @@ class MessageRef(NamedTuple):
     sequence: int
 
 
-class FactSources:
+class VerdictEvidenceIndex:
     """An index from each fact, such as a node's capacity, to the messages that changed it."""
 
     def __init__(self) -> None:
@@ -56,14 +56,14 @@ class FactSources:
         """Index one event. The events of each stream must be added in order."""
         if isinstance(line.event, PodPlaced):
             self._placed[line.event.placement] = line.sequence
-        for fact in get_line_facts(line):
+        for fact in get_facts_changed_by_line(line):
             self._sequences.setdefault(fact, (line.stream, []))[1].append(line.sequence)
 
     def get_placement_sequence(self, placement: str) -> int:
         """Return the sequence of the decision that created a placement, or 0 if it is unknown."""
         return self._placed.get(placement, 0)
 
-    def find_source(self, fact: Fact, position: StreamPositions) -> MessageRef | None:
+    def find_last_change(self, fact: Fact, position: StreamPositions) -> MessageRef | None:
         """Return the last message up to `position` that changed a fact behind a verdict.
 
         The result is None if no such message was indexed.
@@ -76,14 +76,18 @@ class FactSources:
         return MessageRef(stream, sequences[count - 1]) if count else None
 
 
-def get_line_facts(line: LogLine) -> tuple[Fact, ...]:
+def get_facts_changed_by_line(line: LogLine) -> tuple[Fact, ...]:
     """Return the facts, such as a node's capacity, that a log line's event changes."""
     if line.event is None:
         return ()
-    return get_event_facts(line.event, line.clusters[0] if line.clusters else "", line.subject)
+    return get_facts_changed_by_event(
+        line.event, line.clusters[0] if line.clusters else "", line.subject
+    )
 
 
-def get_event_facts(event: Observation | Decision, source: str, subject: str) -> tuple[Fact, ...]:
+def get_facts_changed_by_event(
+    event: Observation | Decision, source: str, subject: str
+) -> tuple[Fact, ...]:
     """Return the facts, such as a node's capacity, that an event changes.
 
     `source` is the cluster that observed the event.

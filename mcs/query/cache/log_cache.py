@@ -27,13 +27,13 @@ from mcs.projections.state import State
 from mcs.projections.timeline import MAX_MARKS, MAX_SAMPLES, Timeline, downsample
 from mcs.projections.usage import UsageTotals, add_usage_totals
 from mcs.query.cache.fact_sources import MessageRef
-from mcs.query.cache.message_index import build_fact_key
+from mcs.query.cache.message_index import build_index_key_for_fact
 from mcs.query.cache.segment import (
-    CacheSegment,
-    CacheSpacing,
-    MeteredState,
-    PackedState,
-    SegmentIndexer,
+    CachedLogSegment,
+    CacheSamplingIntervals,
+    CompressedState,
+    LogSegmentIndexer,
+    StateWithResourceUsage,
 )
 
 MAX_PACKED_STATE_BYTES: Final = 128 * 2**20
@@ -90,13 +90,13 @@ class LogCache:
         # The messages up to this position were trimmed from the log.
         self._head = StreamPositions(0, 0)
         self._begins_ms = 0
-        self._spacing = CacheSpacing(_MIN_SAMPLE_GAP_MS, _MESSAGES_PER_STATE)
+        self._spacing = CacheSamplingIntervals(_MIN_SAMPLE_GAP_MS, _MESSAGES_PER_STATE)
         # Each segment caches one contiguous part of the log. The list is ordered oldest first,
         # although the segments are read newest first.
-        self._segments: list[CacheSegment] = []
+        self._segments: list[CachedLogSegment] = []
         self._is_complete = False
-        self._present: SegmentIndexer | None = None
-        self._recent: MeteredState | None = None
+        self._present: LogSegmentIndexer | None = None
+        self._recent: StateWithResourceUsage | None = None
         self._fold_lock = asyncio.Lock()
 
     @property
@@ -206,10 +206,12 @@ class LogCache:
         if kept is None or end.ends.total - kept[0].ends.total > _MAX_REREAD_MESSAGES:
             return line
         gap_ms = max(1, (to_ms - from_ms) // MAX_SAMPLES)
-        segment = CacheSegment(CacheSpacing(gap_ms, _MAX_REREAD_MESSAGES + 1), self._fork)
-        indexer = SegmentIndexer(MeteredState.unpack(kept[0], segment))
+        segment = CachedLogSegment(
+            CacheSamplingIntervals(gap_ms, _MAX_REREAD_MESSAGES + 1), self._fork
+        )
+        indexer = LogSegmentIndexer(StateWithResourceUsage.unpack(kept[0], segment))
         await fold(self._log, indexer.state, end.ends)
-        indexer.record_if_due(exact=False)
+        indexer.sample_state_if_due(exact=False)
         samples = downsample(segment.samples.get_between(from_ms, to_ms))
         return msgspec.structs.replace(line, samples=samples, gap_ms=gap_ms)
 
@@ -220,12 +222,14 @@ class LogCache:
         """
         return [message for segment in self._segments for message in segment.index.find(key)]
 
-    def find_source(self, fact: Fact, position: StreamPositions) -> MessageRef | None:
+    def find_last_change(self, fact: Fact, position: StreamPositions) -> MessageRef | None:
         """Return the last message up to `position` that changed a fact behind a verdict.
 
         The result is None if no such message was indexed.
         """
-        places = [MessageRef(*message) for message in self.find_messages(build_fact_key(fact))]
+        places = [
+            MessageRef(*message) for message in self.find_messages(build_index_key_for_fact(fact))
+        ]
         upto = StreamPositions(*position)
         return max(
             (
@@ -236,7 +240,7 @@ class LogCache:
             default=None,
         )
 
-    async def _fold_to(self, position: StreamPositions) -> MeteredState:
+    async def _fold_to(self, position: StreamPositions) -> StateWithResourceUsage:
         """Return the state at a position, by folding from the nearest earlier cached state."""
         while not (self._is_complete or any(each.covers(position) for each in self._segments)):
             await self.changed.wait()
@@ -248,24 +252,26 @@ class LogCache:
             metered, self._recent = self._find_nearest(position), None
             if metered is None:
                 state = await load_starting_state(self._log, self._snapshots, position, whole=True)
-                metered = MeteredState(state, CacheSegment(self._spacing, self._fork))
+                metered = StateWithResourceUsage(state, CachedLogSegment(self._spacing, self._fork))
             await fold(self._log, metered.state, position)
             self._recent = metered
             return metered
 
-    async def _begin_segment(self, position: StreamPositions) -> SegmentIndexer:
+    async def _begin_segment(self, position: StreamPositions) -> LogSegmentIndexer:
         """Start caching a part of the log, from the newest snapshot before `position`.
 
         Without such a snapshot, the new segment begins at the start of the log.
         """
-        segment = CacheSegment(self._spacing, self._fork)
+        segment = CachedLogSegment(self._spacing, self._fork)
         state = await load_starting_state(self._log, self._snapshots, position, whole=False)
-        indexer = SegmentIndexer(MeteredState(state, segment))
-        indexer.begin()
+        indexer = LogSegmentIndexer(StateWithResourceUsage(state, segment))
+        indexer.record_segment_start()
         self._segments.insert(0, segment)
         return indexer
 
-    async def _follow(self, indexer: SegmentIndexer, ends: StreamPositions, *, live: bool) -> None:
+    async def _follow(
+        self, indexer: LogSegmentIndexer, ends: StreamPositions, *, live: bool
+    ) -> None:
         """Read the newest part of the log. With `live`, continue to fold new messages."""
         streams = MergedStreams(self._log, indexer.state)
         await streams.open()
@@ -273,7 +279,7 @@ class LogCache:
             await self._read(streams, ends)
             if not live:
                 await streams.fold_observations_up_to(ends.observations)
-            indexer.record_if_due()
+            indexer.sample_state_if_due()
             self.is_current = True
             self._notify()
             while live:
@@ -282,7 +288,7 @@ class LogCache:
                 if await streams.fold_next_decisions(
                     timeout_s=_POLL_S
                 ) or await streams.fold_next_observations(timeout_s=0.0, limit=_MESSAGES_PER_STATE):
-                    indexer.record_if_due(exact=False)
+                    indexer.sample_state_if_due(exact=False)
                     self._notify()
         finally:
             await streams.close()
@@ -321,7 +327,7 @@ class LogCache:
         try:
             await self._read(streams, position)
             await streams.fold_observations_up_to(position.observations)
-            indexer.end()
+            indexer.record_segment_end()
         except BaseException:
             # Discard the partly read segment of the log, because the next attempt reads the whole
             # segment again.
@@ -365,23 +371,23 @@ class LogCache:
             ]
             self._begins_ms = min(filter(None, times), default=0) // 1_000_000
             for each in self._segments:
-                each.forget(head, self._begins_ms)
+                each.drop_trimmed_data(head, self._begins_ms)
         return ends
 
-    def _find_nearest(self, position: StreamPositions) -> MeteredState | None:
+    def _find_nearest(self, position: StreamPositions) -> StateWithResourceUsage | None:
         """Return the cached state that is closest before `position`, if there is one.
 
         The candidates are the compressed states and the state from the previous query.
         """
         kept, recent = self._find_packed_before(position), self._recent
         if recent is None or not StreamPositions.from_state(recent.state).is_at_or_before(position):
-            return kept and MeteredState.unpack(*kept)
+            return kept and StateWithResourceUsage.unpack(*kept)
         is_near = kept is None or recent.state.position >= kept[0].ends.total
-        return recent if is_near else kept and MeteredState.unpack(*kept)
+        return recent if is_near else kept and StateWithResourceUsage.unpack(*kept)
 
     def _find_packed_before(
         self, position: StreamPositions
-    ) -> tuple[PackedState, CacheSegment] | None:
+    ) -> tuple[CompressedState, CachedLogSegment] | None:
         """Return the last compressed state before `position`, and the segment that holds it."""
         for segment in reversed(self._segments):
             for kept in reversed(segment.kept):
@@ -408,9 +414,9 @@ class LogCache:
             self._spacing.messages *= 2
         if sum(segment.samples.size for segment in self._segments) > MAX_TIMELINE_BYTES:
             for segment in self._segments:
-                segment.samples.thin()
+                segment.samples.drop_every_second_sample()
             self._spacing.gap_ms *= 2
         surplus = sum(len(segment.index) for segment in self._segments) - self._max_index_entries
         if surplus > 0:
             oldest = next(segment for segment in self._segments if len(segment.index))
-            oldest.index.forget(surplus + self._max_index_entries // 10)
+            oldest.index.drop_oldest_entries(surplus + self._max_index_entries // 10)

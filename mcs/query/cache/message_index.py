@@ -37,7 +37,7 @@ from mcs.events.observations import (
     ProxyObserved,
 )
 from mcs.ports import Stream
-from mcs.query.cache.fact_sources import get_event_facts
+from mcs.query.cache.fact_sources import get_facts_changed_by_event
 
 _PROXY: Final = ProxyObserved | ProxyDeleting | ProxyGone
 _DELEGATE: Final = (
@@ -50,17 +50,17 @@ _DELEGATE: Final = (
 )
 
 
-def build_fact_key(fact: Fact) -> str:
+def build_index_key_for_fact(fact: Fact) -> str:
     """Return the index key of the events that change a fact, such as a node's capacity."""
     return "/".join(fact)
 
 
-def build_scope_key(name: str) -> str:
+def build_cluster_or_namespace_key(name: str) -> str:
     """Return the index key of the decisions about a cluster or a `SOURCE/NAMESPACE`."""
     return f"@{name}"
 
 
-def get_scopes(event: Observation | Decision) -> set[str]:
+def get_clusters_and_namespace(event: Observation | Decision) -> set[str]:
     """Return the clusters and the `SOURCE/NAMESPACE` that a decision concerns."""
     if isinstance(event, PodPlaced | PlacementWithdrawn | ProxyDecision):
         target = getattr(event, "target", event.source)
@@ -74,7 +74,7 @@ class MessageIndex:
     """An index from keys, such as a pod's uid, to the messages in one cached part of the log.
 
     The keys of an elected pod are its `NAMESPACE/NAME` and its uid. Other keys come from
-    `build_fact_key` and `build_scope_key`.
+    `build_index_key_for_fact` and `build_cluster_or_namespace_key`.
     """
 
     def __init__(self) -> None:
@@ -107,7 +107,7 @@ class MessageIndex:
         streams = Stream.OBSERVATIONS, Stream.DECISIONS
         return [(streams[position % 2], position // 2) for position in positions]
 
-    def forget(self, count: int) -> None:
+    def drop_oldest_entries(self, count: int) -> None:
         """Remove the `count` oldest entries from the index."""
         del self._keys[:count], self._positions[:count]
 
@@ -123,6 +123,6 @@ def _list_keys(event: Observation | Decision, source: str, subject: str) -> Iter
         yield event.placement.rpartition(".")[0]
     elif isinstance(event, OperatorCommanded):
         yield f"{event.namespace}/{event.name}"
-    yield from map(build_scope_key, get_scopes(event))
-    for fact in get_event_facts(event, source, subject):
-        yield build_fact_key(fact)
+    yield from map(build_cluster_or_namespace_key, get_clusters_and_namespace(event))
+    for fact in get_facts_changed_by_event(event, source, subject):
+        yield build_index_key_for_fact(fact)

@@ -1,6 +1,6 @@
 """The cached data of a segment, which is a contiguous part of the log read in one pass.
 
-`SegmentIndexer` is the listener that fills a segment. It samples the timeline, indexes the messages
+`LogSegmentIndexer` is the listener that fills a segment. It samples the timeline, indexes the messages
 and packs the state at intervals, so that a later position can be folded from there.
 """
 
@@ -22,17 +22,17 @@ from mcs.ports import Fork
 from mcs.projections.membership import ClusterMember, FrameAdmission
 from mcs.projections.serialization import dump, restore
 from mcs.projections.state import DecodedDecision, DecodedObservation, Listener, State
-from mcs.projections.timeline import ClusterMark, SampleSeries, TimelineSample
+from mcs.projections.timeline import ClusterTimelineMarker, SampleSeries, TimelineSample
 from mcs.projections.usage import UsageKey, UsageMeter, UsageTotals
 from mcs.quantities import Resources
 from mcs.query.cache.message_index import MessageIndex
-from mcs.query.status.model import count_deferred
+from mcs.query.status.model import count_deferred_pods
 
 _MESSAGES_PER_DIGEST: Final = 100_000
 _sums = msgspec.json.Decoder(list[tuple[UsageKey, Resources]])
 
 
-class CacheSpacing(msgspec.Struct):
+class CacheSamplingIntervals(msgspec.Struct):
     """The intervals at which the cache saves timeline samples and compressed states.
 
     Attributes:
@@ -44,14 +44,14 @@ class CacheSpacing(msgspec.Struct):
     messages: int
 
 
-class PackedState(msgspec.Struct, frozen=True):
+class CompressedState(msgspec.Struct, frozen=True):
     """A compressed copy of the state between two cycles, with its position in the log."""
 
     ends: StreamPositions
     data: bytes
 
 
-class CacheSegment:
+class CachedLogSegment:
     """The cached data of one contiguous part of the log.
 
     Attributes:
@@ -65,7 +65,7 @@ class CacheSegment:
         used: The resource usage of pods in the segment. It is set when the segment is complete.
     """
 
-    def __init__(self, spacing: CacheSpacing, fork: Fork) -> None:
+    def __init__(self, spacing: CacheSamplingIntervals, fork: Fork) -> None:
         """Create the empty cache for one contiguous part of the log.
 
         `fork` packs states in a child process, because a large state would block this process for
@@ -75,14 +75,14 @@ class CacheSegment:
         self.reached = 0
         self.spacing = spacing
         self.samples = SampleSeries()
-        self.marks: list[ClusterMark] = []
+        self.marks: list[ClusterTimelineMarker] = []
         self.index = MessageIndex()
-        self.kept: list[PackedState] = []
+        self.kept: list[CompressedState] = []
         self.packing: asyncio.Task[None] | None = None
         self.used: UsageTotals = {}
         self._fork = fork
 
-    def keep(self, metered_state: MeteredState) -> None:
+    def store_compressed_state(self, metered_state: StateWithResourceUsage) -> None:
         """Compress a state in the background, and then store the result in this segment."""
         data = self._fork.start(metered_state.pack)
         self.packing = asyncio.create_task(
@@ -93,7 +93,7 @@ class CacheSegment:
         # If the child process fails to compress the state, go on without that state. Some queries
         # are then slower, because they fold from an earlier state.
         with contextlib.suppress(Unavailable):
-            self.kept.append(PackedState(ends, await packed))
+            self.kept.append(CompressedState(ends, await packed))
         self.packing = None
 
     def covers(self, position: StreamPositions) -> bool:
@@ -103,7 +103,7 @@ class CacheSegment:
         """
         return self.begin.total <= position.total <= self.reached
 
-    def forget(self, head: StreamPositions, begins_ms: int) -> None:
+    def drop_trimmed_data(self, head: StreamPositions, begins_ms: int) -> None:
         """Drop the cached data about messages that were trimmed from the log.
 
         `head` is the position of the last trimmed message, and `begins_ms` is the Unix time of the
@@ -114,11 +114,11 @@ class CacheSegment:
         self.marks = [each for each in self.marks if each.time_ms >= begins_ms]
 
 
-class MeteredState:
+class StateWithResourceUsage:
     """A state with the resources that its pods have used in one cached segment of the log."""
 
     def __init__(
-        self, state: State, segment: CacheSegment, sums: UsageTotals | None = None
+        self, state: State, segment: CachedLogSegment, sums: UsageTotals | None = None
     ) -> None:
         """Start measuring the resource usage of pods in `state`, from the totals `sums`."""
         self.state = state
@@ -127,7 +127,7 @@ class MeteredState:
         state.add_listener(self.usage)
 
     @classmethod
-    def unpack(cls, packed: PackedState, segment: CacheSegment) -> Self:
+    def unpack(cls, packed: CompressedState, segment: CachedLogSegment) -> Self:
         """Restore a state and its resource usage totals from the result of `pack`."""
         sums, _, data = zlib.decompress(packed.data).partition(b"\n")
         return cls(restore(data), segment, dict(_sums.decode(sums)))
@@ -138,13 +138,13 @@ class MeteredState:
         return zlib.compress(msgspec.json.encode(list(sums.items())) + b"\n" + dump(self.state), 1)
 
 
-class SegmentIndexer(Listener):
+class LogSegmentIndexer(Listener):
     """A listener that fills the cache for one segment of the log while it is folded.
 
     It records timeline samples, the message index and compressed states.
     """
 
-    def __init__(self, metered: MeteredState) -> None:
+    def __init__(self, metered: StateWithResourceUsage) -> None:
         """Register the indexer as a listener of the state that is being folded."""
         self._metered = metered
         self.state = metered.state
@@ -154,7 +154,7 @@ class SegmentIndexer(Listener):
         self._packed_position = self._digested_position = 0
         self.state.add_listener(self)
 
-    def begin(self) -> None:
+    def record_segment_start(self) -> None:
         """Record the current state as the starting point of the cached part of the log.
 
         The state may come from a snapshot.
@@ -167,9 +167,9 @@ class SegmentIndexer(Listener):
         }
         self._keep_state()
 
-    def end(self) -> None:
+    def record_segment_end(self) -> None:
         """Record the final resource usage totals, after the segment's last message is folded."""
-        self.record_if_due()
+        self.sample_state_if_due()
         self.segment.used = self._metered.usage.get_totals(self.state.now_ns // 1_000_000)
 
     def after_observation(
@@ -185,7 +185,7 @@ class SegmentIndexer(Listener):
     def before_decision(self, state: State, message: DecodedDecision) -> None:
         """At the first frame of a cycle, save a timeline sample or the state if one is due."""
         if message.frame.index == 0:
-            self.record_if_due(exact=state.observed.sequence <= message.frame.based_on)
+            self.sample_state_if_due(exact=state.observed.sequence <= message.frame.based_on)
 
     def after_decision(self, state: State, message: DecodedDecision) -> None:
         """Index a decision, and note cluster changes, such as a loss, on the timeline."""
@@ -194,7 +194,7 @@ class SegmentIndexer(Listener):
             for name in state.membership.members:
                 self._mark(name)
 
-    def record_if_due(self, *, exact: bool = True) -> None:
+    def sample_state_if_due(self, *, exact: bool = True) -> None:
         """Save a timeline sample and a compressed state, each if its interval has passed.
 
         Args:
@@ -205,7 +205,7 @@ class SegmentIndexer(Listener):
         segment.reached = state.position
         if now_ms and (not times or now_ms - times[-1] >= segment.spacing.gap_ms):
             segment.samples.add(
-                TimelineSample(now_ms, count_deferred(state), self._metered.usage.running)
+                TimelineSample(now_ms, count_deferred_pods(state), self._metered.usage.running)
             )
         is_due = state.position - self._packed_position >= segment.spacing.messages
         if exact and is_due and segment.packing is None:
@@ -218,7 +218,7 @@ class SegmentIndexer(Listener):
 
     def _keep_state(self) -> None:
         self._packed_position = self.state.position
-        self.segment.keep(self._metered)
+        self.segment.store_compressed_state(self._metered)
 
     def _mark(self, cluster: str) -> None:
         """Note on the timeline if a cluster joined, left, or was lost, cordoned or removed.
@@ -232,7 +232,9 @@ class SegmentIndexer(Listener):
         if now != before:
             what = now or ("joined" if before is None else "is back")
             self._conditions[cluster] = now
-            self.segment.marks.append(ClusterMark(self.state.now_ns // 1_000_000, cluster, what))
+            self.segment.marks.append(
+                ClusterTimelineMarker(self.state.now_ns // 1_000_000, cluster, what)
+            )
 
 
 def _describe_condition(member: ClusterMember) -> str:

@@ -9,7 +9,7 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from mcs.query.pods.pod_history import PodHistory, PodStage, PodStep
+from mcs.query.pods.pod_history import PodHistory, PodHistoryEvent, PodStage
 from mcs.text.amounts import format_clock_time, format_duration, format_iso_time
 from mcs.text.log_lines import format_log_columns, log_line_to_dict
 from mcs.text.rich_text import to_rich_text
@@ -63,7 +63,7 @@ def history_to_json(history: PodHistory) -> dict[str, object]:
     }
 
 
-def _step_to_json(step: PodStep) -> dict[str, object]:
+def _step_to_json(step: PodHistoryEvent) -> dict[str, object]:
     created = {"time": format_iso_time(step.time_ns), "text": CREATED}
     own = log_line_to_dict(step.line) if step.line is not None else created
     timing = {"after_s": step.after_s, "attempt": step.attempt, "stage": str(step.stage)}
@@ -106,7 +106,7 @@ def _format_steps(history: PodHistory) -> Table:
     return table
 
 
-def _format_cells(step: PodStep, *, date: bool) -> tuple[Text, Text, Text, Text]:
+def _format_cells(step: PodHistoryEvent, *, date: bool) -> tuple[Text, Text, Text, Text]:
     if step.line is not None:
         time, place, concerned, words = format_log_columns(step.line, date=date)
         return to_rich_text(time), to_rich_text(place), to_rich_text(concerned), to_rich_text(words)

@@ -12,7 +12,7 @@ from mcs.text.pod_names import PodNameIndex
 _MAX_SUGGESTIONS: Final = 10
 
 
-def find_uids(names: PodNameIndex, key: PodKey, cluster: str, at: str) -> list[str]:
+def find_pod_uids_by_name(names: PodNameIndex, key: PodKey, cluster: str, at: str) -> list[str]:
     """Return the uids of all elected pods that have had the name `key`, oldest first.
 
     Args:

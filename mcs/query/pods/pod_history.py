@@ -36,11 +36,11 @@ from mcs.events.observations import (
 )
 from mcs.log.reader import read_chronologically
 from mcs.names import PodKey
-from mcs.query.pods.lookup import find_uids
+from mcs.query.pods.lookup import find_pod_uids_by_name
 from mcs.query.progress import QueryProgress
 from mcs.query.reader import StateReader
 from mcs.text.log_lines import LogFormatter, LogLine
-from mcs.text.pod_names import ProxyName, split_placement_leniently
+from mcs.text.pod_names import ProxyName, split_placement_id_leniently
 
 _MESSAGES_PER_REPORT: Final = 1000
 
@@ -69,7 +69,7 @@ class PodStage(StrEnum):
     OVER = "over"
 
 
-class PodStep(msgspec.Struct, frozen=True, kw_only=True):
+class PodHistoryEvent(msgspec.Struct, frozen=True, kw_only=True):
     """One event in the history of a pod.
 
     Attributes:
@@ -101,7 +101,7 @@ class PodHistory(msgspec.Struct, frozen=True, kw_only=True):
 
     pod: ProxyName
     uid: str
-    steps: tuple[PodStep, ...]
+    steps: tuple[PodHistoryEvent, ...]
     stages: dict[PodStage, float]
     until_ns: int
     skew_s: float = 0.0
@@ -149,7 +149,7 @@ async def read_pod_histories(
                 reader.on_progress(QueryProgress("reading", done, moment.ends.total))
     return [
         build_pod_history(uid, formatter.names.proxies[uid], lines, moment.time_ns)
-        for uid in find_uids(formatter.names, key, cluster, at)
+        for uid in find_pod_uids_by_name(formatter.names, key, cluster, at)
     ]
 
 
@@ -162,19 +162,25 @@ def build_pod_history(
     """
     pod_lines = [line for line in lines if line.uid == uid]
     first_ns = pod_lines[0].time_ns if pod_lines else until_ns
-    created_ns = get_creation_ns(pod_lines)
-    tracker = StageTracker()
-    steps: list[PodStep] = []
+    created_ns = get_pod_creation_time_ns(pod_lines)
+    tracker = PodStageTracker()
+    steps: list[PodHistoryEvent] = []
     if created_ns:
-        steps.append(PodStep(time_ns=created_ns, after_s=0.0, attempt=0, stage=PodStage.WAITING))
+        steps.append(
+            PodHistoryEvent(time_ns=created_ns, after_s=0.0, attempt=0, stage=PodStage.WAITING)
+        )
     stages: dict[PodStage, float] = {}
     stage, last_ns = PodStage.WAITING, min(created_ns or first_ns, first_ns)
     for line in pod_lines:
         after_s = max(0.0, (line.time_ns - last_ns) / 1e9)
         stages[stage] = stages.get(stage, 0.0) + after_s
         stage, last_ns = tracker.apply(line), max(last_ns, line.time_ns)
-        step = PodStep(
-            time_ns=line.time_ns, after_s=after_s, attempt=get_attempt(line), stage=stage, line=line
+        step = PodHistoryEvent(
+            time_ns=line.time_ns,
+            after_s=after_s,
+            attempt=get_placement_attempt(line),
+            stage=stage,
+            line=line,
         )
         steps.append(step)
     if stage is not PodStage.OVER:
@@ -189,7 +195,7 @@ def build_pod_history(
     )
 
 
-class StageTracker:
+class PodStageTracker:
     """A state machine that derives a pod's stage from its events.
 
     Attributes:
@@ -212,14 +218,14 @@ class StageTracker:
                 self._apply_proxy(event)
             case PodPlaced():
                 self.stage = PodStage.PLACING
-                self.attempt = get_attempt(line)
+                self.attempt = get_placement_attempt(line)
                 self._is_relocating = False
             case PlacementWithdrawn(unstarted_only=True):
                 self._is_relocating = True
             case PlacementWithdrawn() | ProxyDeleting() | ProxyEvicted() | ProxyReleased():
                 self.stage = PodStage.ENDING
             case DelegateObserved() | DelegateRejected() | DelegateGone():
-                if get_attempt(line) == self.attempt:
+                if get_placement_attempt(line) == self.attempt:
                     self._apply_delegate(event)
             case ProxyGone():
                 self.stage = PodStage.OVER
@@ -252,12 +258,12 @@ class StageTracker:
                 self.stage = PodStage.RUNNING if running else PodStage.STARTING
 
 
-def get_attempt(line: LogLine) -> int:
+def get_placement_attempt(line: LogLine) -> int:
     """Return the attempt number of the placement that an event is about, or 0 if none."""
-    return split_placement_leniently(getattr(line.event, "placement", ""))[1]
+    return split_placement_id_leniently(getattr(line.event, "placement", ""))[1]
 
 
-def get_creation_ns(lines: Sequence[LogLine]) -> int:
+def get_pod_creation_time_ns(lines: Sequence[LogLine]) -> int:
     """Return the pod's creationTimestamp as Unix time in nanoseconds, or 0 if it is unknown."""
     for line in lines:
         if isinstance(line.event, ProxyObserved) and line.event.created:

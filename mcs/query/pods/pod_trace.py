@@ -26,8 +26,8 @@ from mcs.events.decisions import PodPlaced
 from mcs.events.observations import DelegateObserved, DelegateRejected, Phase, ProxyObserved
 from mcs.log.reader import StreamPositions, read_chronologically
 from mcs.names import format_placement_id
-from mcs.query.events import build_filter
-from mcs.query.pods.pod_history import PodStage, StageTracker, get_creation_ns
+from mcs.query.events import build_event_filter
+from mcs.query.pods.pod_history import PodStage, PodStageTracker, get_pod_creation_time_ns
 from mcs.query.reader import StateReader
 from mcs.text.log_lines import LogFormatter, LogLine
 from mcs.text.styled_text import to_plain_text
@@ -60,8 +60,8 @@ async def read_spans(
     scheduler appends a message every few seconds.
     """
     ends = await StreamPositions.from_log(reader.log)
-    wanted = await build_filter(reader, ends, pod=pod, since=since, follow=follow)
-    formatter, traces = LogFormatter(), PodTraces((await reader.first_state()).backlog.proxies)
+    wanted = await build_event_filter(reader, ends, pod=pod, since=since, follow=follow)
+    formatter, traces = LogFormatter(), PodSpanBuilder((await reader.first_state()).backlog.proxies)
     batch: list[PodSpan] = []
     yielded_s = reader.clock.monotonic()
     async with aclosing(read_chronologically(reader.log, ends, follow=follow)) as messages:
@@ -76,7 +76,7 @@ async def read_spans(
         yield batch
 
 
-class PodTraces:
+class PodSpanBuilder:
     """A converter from the events of all pods to trace spans."""
 
     def __init__(self, trimmed_uids: Container[str] = ()) -> None:
@@ -106,12 +106,12 @@ class _PodTrace:
     def __init__(self, first: LogLine) -> None:
         assert first.proxy is not None, "the observation of a proxy must include its name"
         self._uid, self._pod = first.uid, first.proxy
-        self._created_ns = min(get_creation_ns([first]) or first.time_ns, first.time_ns)
+        self._created_ns = min(get_pod_creation_time_ns([first]) or first.time_ns, first.time_ns)
         self._stage_begun_ns = self._created_ns
         self._target = self._node = ""
         self._has_started = False
         self._events = deque([_build_span_event(first)], maxlen=_MAX_EVENTS)
-        self._tracker = StageTracker()
+        self._tracker = PodStageTracker()
         self._tracker.apply(first)
 
     @property

@@ -12,8 +12,8 @@ from rich.panel import Panel
 from rich.table import Table
 from rich.text import Text
 
-from mcs.query.status.live_scene import ClusterPanel, LiveScene, PodRow
-from mcs.query.status.nodes import NodeGroup
+from mcs.query.status.live_scene import ClusterPanel, LiveViewContent, PodRow
+from mcs.query.status.nodes import NodeGroupCpuUsage
 from mcs.text.rich_text import to_rich_text
 
 _MIN_BAR_WIDTH: Final = 6
@@ -38,7 +38,7 @@ _PHASES: Final = {
 }
 
 
-def draw(scene: LiveScene, width: int, height: int) -> RenderableType:
+def draw_live_view(scene: LiveViewContent, width: int, height: int) -> RenderableType:
     """Lay out the live view for a terminal with `width` columns and `height` lines."""
     colours = {
         cluster.cluster: _PALETTE[number % len(_PALETTE)]
@@ -73,7 +73,11 @@ def draw(scene: LiveScene, width: int, height: int) -> RenderableType:
 
 
 def _draw_cluster(
-    cluster: ClusterPanel, scene: LiveScene, max_rows: int, bar_width: int, colours: dict[str, str]
+    cluster: ClusterPanel,
+    scene: LiveViewContent,
+    max_rows: int,
+    bar_width: int,
+    colours: dict[str, str],
 ) -> Panel:
     """Draw a cluster's panel with one row per node, in at most `max_rows` rows.
 
@@ -93,9 +97,9 @@ def _draw_cluster(
     return Panel(grid, title=title, border_style=colours[cluster.cluster], box=box.ROUNDED)
 
 
-def _combine_nodes(gauges: list[NodeGroup]) -> NodeGroup:
+def _combine_nodes(gauges: list[NodeGroupCpuUsage]) -> NodeGroupCpuUsage:
     """Combine several nodes into one row."""
-    return NodeGroup(
+    return NodeGroupCpuUsage(
         node=f"+{len(gauges)}",
         nodes=len(gauges),
         whole=sum(gauge.whole for gauge in gauges),
@@ -107,7 +111,7 @@ def _combine_nodes(gauges: list[NodeGroup]) -> NodeGroup:
     )
 
 
-def _draw_bar(width: int, gauge: NodeGroup, colour: str) -> Text:
+def _draw_bar(width: int, gauge: NodeGroupCpuUsage, colour: str) -> Text:
     """Draw a node's CPU as a bar, split into other pods, delegates, reserved and free."""
     bar, drawn, amount = Text(), 0, 0
     bound = max(0, sum(gauge.used.values()) - gauge.reserved)
@@ -121,7 +125,7 @@ def _draw_bar(width: int, gauge: NodeGroup, colour: str) -> Text:
     return bar
 
 
-def _draw_pods(scene: LiveScene, rows: int, colours: dict[str, str]) -> Table:
+def _draw_pods(scene: LiveViewContent, rows: int, colours: dict[str, str]) -> Table:
     table = Table(box=None, header_style="bright_black", padding=(0, 2, 0, 1))
     for head in (scene.heads[0], "phase", "", scene.heads[1], "node", "phase"):
         table.add_column(head, min_width=9 if head == "phase" else 0, no_wrap=True)
@@ -146,7 +150,7 @@ def _summarize_hidden(pairs: tuple[PodRow, ...]) -> str:
     return f"and {len(pairs)} more: {each}"
 
 
-def _draw_events(scene: LiveScene, lines: int) -> Panel:
+def _draw_events(scene: LiveViewContent, lines: int) -> Panel:
     table = Table.grid()
     table.add_column(no_wrap=True, overflow="ellipsis")
     for words in scene.tail[-lines:]:

@@ -13,7 +13,7 @@ from mcs.projections.placement import Placement, PlacementStage
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.query.status.model import summarize_clusters
-from mcs.query.status.nodes import NodeGroup, find_elected_usage, read_nodes
+from mcs.query.status.nodes import NodeGroupCpuUsage, find_elected_pod_cpu_usage, read_nodes
 from mcs.text.styled_text import StyledText
 
 
@@ -26,7 +26,7 @@ class ClusterPanel(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     cluster: str
-    gauges: tuple[NodeGroup, ...]
+    gauges: tuple[NodeGroupCpuUsage, ...]
     note: str = ""
 
 
@@ -48,7 +48,7 @@ class PodRow(msgspec.Struct, frozen=True, kw_only=True):
     delegate: str = ""
 
 
-class LiveScene(msgspec.Struct, frozen=True, kw_only=True):
+class LiveViewContent(msgspec.Struct, frozen=True, kw_only=True):
     """Everything that a live view shows in one redraw.
 
     Attributes:
@@ -76,7 +76,7 @@ class LiveScene(msgspec.Struct, frozen=True, kw_only=True):
 
 def build_cluster_panels(state: State) -> tuple[ClusterPanel, ...]:
     """Return the clusters of a state with the CPU usage of their nodes."""
-    elected = find_elected_usage(state)
+    elected = find_elected_pod_cpu_usage(state)
     return tuple(
         ClusterPanel(
             cluster=cluster.name,

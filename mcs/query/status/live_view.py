@@ -14,8 +14,8 @@ from rich.constrain import Constrain
 from rich.live import Live
 from rich.text import Text
 
-from mcs.query.status.live_panels import draw
-from mcs.query.status.live_scene import LiveScene
+from mcs.query.status.live_panels import draw_live_view
+from mcs.query.status.live_scene import LiveViewContent
 
 _REDRAW_INTERVAL_S: Final = 1 / 8
 # Two columns stay free. Otherwise the terminal's echo of "^C" would wrap and shift the view.
@@ -25,7 +25,7 @@ _ECHO_COLUMNS: Final = 2
 class LiveView:
     """A terminal view that is redrawn eight times a second, and erased when its context exits."""
 
-    def __init__(self, console: Console, get_scene: Callable[[], LiveScene | None]) -> None:
+    def __init__(self, console: Console, get_scene: Callable[[], LiveViewContent | None]) -> None:
         """Create a view that draws what `get_scene` returns. A result of None draws nothing."""
         self._console = console
         self._get_scene = get_scene
@@ -67,4 +67,6 @@ class LiveView:
         scene = self._get_scene()
         size = self._console.size
         width = max(1, size.width - _ECHO_COLUMNS)
-        return Text() if scene is None else Constrain(draw(scene, width, size.height), width)
+        return (
+            Text() if scene is None else Constrain(draw_live_view(scene, width, size.height), width)
+        )

@@ -2,7 +2,7 @@
 
 `FederationStatus` is what `mcs status` prints as tables or as JSON. The web UI and the live view
 redraw many times a second, so they call only the functions for the parts that they show. To add a
-column to the status of clusters, add a field to `MemberStatus` and compute it in
+column to the status of clusters, add a field to `MemberClusterStatus` and compute it in
 `_summarize_cluster`.
 
 The field names of the structs are JSON keys.
@@ -42,7 +42,7 @@ MAX_EXPLAINED: Final = 1000
 _REMOVED: Final = ("removed",)
 
 
-class MemberStatus(msgspec.Struct, frozen=True, kw_only=True):
+class MemberClusterStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The status of one cluster.
 
     Attributes:
@@ -140,7 +140,7 @@ class FederationStatus(msgspec.Struct, frozen=True, kw_only=True):
         behind_s: The age of the state in seconds.
     """
 
-    clusters: tuple[MemberStatus, ...]
+    clusters: tuple[MemberClusterStatus, ...]
     waiting: tuple[WaitingPod, ...]
     running: tuple[RunningPods, ...]
     stuck: tuple[StuckItem, ...]
@@ -172,7 +172,7 @@ def build_status(
     return FederationStatus(
         clusters=summarize_clusters(state, behind_s=behind_s),
         waiting=_build_waiting_pods(state, forecasts),
-        running=count_running(state),
+        running=count_running_pods(state),
         stuck=find_stuck_items(state),
         skipped=dict(sorted(state.skipped.items())),
         scheduler=SchedulerStatus(
@@ -190,7 +190,7 @@ def build_status(
     )
 
 
-def summarize_clusters(state: State, *, behind_s: float = 0.0) -> tuple[MemberStatus, ...]:
+def summarize_clusters(state: State, *, behind_s: float = 0.0) -> tuple[MemberClusterStatus, ...]:
     """Return the status of each cluster, sorted by name.
 
     `behind_s` is the age of the state, which is added to the time since each cluster was last seen.
@@ -199,9 +199,9 @@ def summarize_clusters(state: State, *, behind_s: float = 0.0) -> tuple[MemberSt
     return tuple(_summarize_cluster(state, members[name], behind_s) for name in sorted(members))
 
 
-def _summarize_cluster(state: State, member: ClusterMember, behind_s: float) -> MemberStatus:
+def _summarize_cluster(state: State, member: ClusterMember, behind_s: float) -> MemberClusterStatus:
     nodes = read_nodes(state, member.name)
-    return MemberStatus(
+    return MemberClusterStatus(
         name=member.name,
         roles=member.roles,
         states=describe_cluster_states(state, member),
@@ -246,10 +246,10 @@ def list_waiting_proxies(state: State) -> list[Proxy]:
     """Return the waiting proxies in queue order, then the proxies with scheduling gates."""
     queue = [state.backlog.proxies[uid] for _, _, uid in state.backlog.queue.waiting]
     gated = [proxy for proxy in state.backlog.proxies.values() if proxy.gated]
-    return [*queue, *sorted(gated, key=lambda proxy: proxy.order)]
+    return [*queue, *sorted(gated, key=lambda proxy: proxy.queue_sort_key)]
 
 
-def count_deferred(state: State) -> int:
+def count_deferred_pods(state: State) -> int:
     """Count the waiting pods that the scheduler has tried to place.
 
     The timeline shows this number. It leaves out new pods, because most of them are placed at once.
@@ -299,7 +299,7 @@ def _build_waiting_pod(
     )
 
 
-def count_running(state: State) -> tuple[RunningPods, ...]:
+def count_running_pods(state: State) -> tuple[RunningPods, ...]:
     """Count the pods that are placed and have not ended, by source and target."""
     phases: dict[tuple[str, str], dict[str, int]] = {}
     for placement in state.ledger.placements.values():

@@ -22,7 +22,7 @@ from mcs.quantities import CPU, MAX_AMOUNT, MEMORY, Resources
 SHOWN_RESOURCES: Final = (CPU, MEMORY)
 
 
-class NodeGroup(msgspec.Struct, kw_only=True):
+class NodeGroupCpuUsage(msgspec.Struct, kw_only=True):
     """The CPU capacity and usage of one node, or the sums for several nodes, in millicores.
 
     The nodes of one group are consecutive in name order. The field names are JSON keys of the web
@@ -108,7 +108,7 @@ class ClusterNodes:
 
     def group(
         self, elected_pods: Iterable[ElectedPodUsage], size: int = 1
-    ) -> tuple[NodeGroup, ...]:
+    ) -> tuple[NodeGroupCpuUsage, ...]:
         """Return the CPU capacity and usage, summed over each `size` consecutive nodes."""
         starts = np.arange(0, len(self.names), size)
         sums = (
@@ -117,7 +117,9 @@ class ClusterNodes:
         )
         counts = np.diff(starts, append=len(self.names)).tolist()
         groups = [
-            NodeGroup(node=self.names[start], nodes=count, whole=whole, free=free, others=used)
+            NodeGroupCpuUsage(
+                node=self.names[start], nodes=count, whole=whole, free=free, others=used
+            )
             for start, count, whole, free, used in zip(starts.tolist(), counts, *sums, strict=True)
         ]
         for pod in elected_pods:
@@ -145,7 +147,7 @@ def read_nodes(state: State, cluster: str) -> ClusterNodes:
     return reader.result
 
 
-def find_elected_usage(state: State) -> dict[str, list[ElectedPodUsage]]:
+def find_elected_pod_cpu_usage(state: State) -> dict[str, list[ElectedPodUsage]]:
     """Return the CPU that each elected pod uses or has reserved, by target cluster."""
     by_cluster: dict[str, list[ElectedPodUsage]] = {}
     for id, charge in state.inventory.placed.items():
@@ -173,7 +175,7 @@ class _NodeReader:
         self._cordoned = np.array([node.cordoned for node in ordered], np.bool_)
         self._index = {name: index for index, name in enumerate(self._names)}
         self._rows = np.array([usage.rows[name] for name in self._names], np.intp)
-        self._position = usage.position
+        self._position = usage.change_count
         self.result = self._build(usage)
 
     def update(self, usage: NodeUsageTable, nodes: Mapping[str, NodeState]) -> bool:
@@ -185,7 +187,7 @@ class _NodeReader:
         """
         if self._position < usage.since or len(nodes) != len(self._names):
             return False
-        if self._position == usage.position:
+        if self._position == usage.change_count:
             return True
         for row in set(usage.changes[self._position - usage.since :]):
             node = nodes.get(usage.names[row])
@@ -197,7 +199,7 @@ class _NodeReader:
             self._ready[index], self._cordoned[index] = node.ready, node.cordoned
             for resource, column in self._allocatable.items():
                 column[index] = node.allocatable.get(resource, 0)
-        self._position = usage.position
+        self._position = usage.change_count
         self.result = self._build(usage)
         return True
 

@@ -9,7 +9,7 @@ from rich.console import Console
 
 from mcs.log.points_in_time import ResolvedPointInTime
 from mcs.query.playback import LogPlayer, PlaybackStep
-from mcs.query.status.live_scene import LiveScene, build_cluster_panels, build_pod_rows
+from mcs.query.status.live_scene import LiveViewContent, build_cluster_panels, build_pod_rows
 from mcs.query.status.live_view import LiveView
 from mcs.text.amounts import format_clock_time, format_duration
 from mcs.text.log_lines import format_log_line
@@ -34,16 +34,16 @@ class ReplayView(LiveView):
     def add_step(self, step: PlaybackStep) -> None:
         """Add the events of a played message to the view, which shows them at the next redraw."""
         self._events += len(step.lines)
-        self._tail.extend(format_step(step))
+        self._tail.extend(format_playback_step(step))
 
-    def _build_scene(self) -> LiveScene:
+    def _build_scene(self) -> LiveViewContent:
         state, now_ns = self._player.state, self._player.now_ns
         ends = self._end.ends
         decision = f"decision {state.decided.sequence} of {ends.decisions}"
         observation = f"observation {state.observed.sequence} of {ends.observations}"
         speed = f"{self._speed:g}x speed"
         left = format_duration(max(0, self._end.time_ns - now_ns) / 1e9)
-        return LiveScene(
+        return LiveViewContent(
             title=build_text(verb(f"{format_clock_time(now_ns, date=True)} UTC"), f"   {speed}"),
             heading=build_text(quiet(f"{decision}, {observation}; {left} left")),
             places=build_cluster_panels(state),
@@ -53,7 +53,7 @@ class ReplayView(LiveView):
         )
 
 
-def format_step(step: PlaybackStep) -> list[StyledText]:
+def format_playback_step(step: PlaybackStep) -> list[StyledText]:
     """Format the events of a played message, omitting routine events such as heartbeats.
 
     If playback shortened the pause before the message, a note about the pause comes first.

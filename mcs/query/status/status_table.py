@@ -13,7 +13,7 @@ from mcs.decisions.reason_text import format_forecast
 from mcs.ports import Stream
 from mcs.quantities import CPU, MEMORY
 from mcs.query.status.log_size import LogSize
-from mcs.query.status.model import MAX_WAITING, FederationStatus, MemberStatus, WaitingPod
+from mcs.query.status.model import MAX_WAITING, FederationStatus, MemberClusterStatus, WaitingPod
 from mcs.text.amounts import format_amount, format_amounts, format_clock_time, format_duration
 from mcs.text.rich_text import to_rich_text
 from mcs.text.styled_text import (
@@ -92,7 +92,7 @@ def _format_scheduler(status: FederationStatus) -> Text:
     return to_rich_text(build_text("Scheduler ", state, quiet(more)))
 
 
-def _format_clusters(rows: Sequence[MemberStatus]) -> RenderableType:
+def _format_clusters(rows: Sequence[MemberClusterStatus]) -> RenderableType:
     if not rows:
         return to_rich_text(
             build_text(
@@ -116,7 +116,7 @@ def _format_clusters(rows: Sequence[MemberStatus]) -> RenderableType:
     return table
 
 
-def _format_capacity(row: MemberStatus, resource: str) -> Text:
+def _format_capacity(row: MemberClusterStatus, resource: str) -> Text:
     free, total = (
         format_amount(resource, row.free[resource]),
         format_amount(resource, row.total[resource]),

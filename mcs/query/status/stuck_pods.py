@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 
 from mcs.projections.membership import ClusterMember
-from mcs.projections.placement import Intent, Placement, PlacementStage
+from mcs.projections.placement import Placement, PlacementIntent, PlacementStage
 from mcs.projections.state import State
 
 
@@ -83,7 +83,7 @@ def _check_placement(state: State, placement: Placement) -> StuckItem | None:
     if not reason or not placement.live or reason == "removed":
         return None
     proxy = state.backlog.proxies.get(placement.uid)
-    if placement.intent >= Intent.WITHDRAWN or (proxy is not None and proxy.deleting):
+    if placement.intent >= PlacementIntent.WITHDRAWN or (proxy is not None and proxy.deleting):
         waits = f"{target} ({reason}) to delete its delegate"
         release = shlex.join(["mcs", "release", pod])
         costs = {release: f"the pod may keep running beside its replacement until {target} is back"}

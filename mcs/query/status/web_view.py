@@ -20,8 +20,8 @@ from mcs.projections.placement import Placement, PlacementStage
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import CPU, MEMORY
-from mcs.query.status.model import count_running, list_waiting_proxies, summarize_clusters
-from mcs.query.status.nodes import NodeGroup, find_elected_usage, read_nodes
+from mcs.query.status.model import count_running_pods, list_waiting_proxies, summarize_clusters
+from mcs.query.status.nodes import NodeGroupCpuUsage, find_elected_pod_cpu_usage, read_nodes
 from mcs.text.decision_text import describe_deferral_reasons
 from mcs.text.styled_text import to_plain_text
 
@@ -47,7 +47,7 @@ class PodIdentity(msgspec.Struct, frozen=True, order=True):
 
 
 class ClusterView(msgspec.Struct, frozen=True, kw_only=True):
-    """The parts of a `MemberStatus` that the web UI shows, and the cluster's nodes.
+    """The parts of a `MemberClusterStatus` that the web UI shows, and the cluster's nodes.
 
     It has no ages, because browsers receive a cluster again whenever one of its fields changes.
 
@@ -65,10 +65,10 @@ class ClusterView(msgspec.Struct, frozen=True, kw_only=True):
     whole: int
     free: int
     pods: dict[str, int]
-    cells: tuple[NodeGroup, ...]
+    cells: tuple[NodeGroupCpuUsage, ...]
 
 
-class WaitingGroup(msgspec.Struct, frozen=True, kw_only=True):
+class PodsWaitingForSameReason(msgspec.Struct, frozen=True, kw_only=True):
     """The pods that wait for the same reason.
 
     `count` counts all of these pods, but `pods` lists at most `_MAX_LISTED_PODS`.
@@ -120,7 +120,7 @@ class WebView(msgspec.Struct, frozen=True, kw_only=True):
     decision: int
     observation: int
     clusters: tuple[ClusterView, ...]
-    waiting: tuple[WaitingGroup, ...]
+    waiting: tuple[PodsWaitingForSameReason, ...]
     moving: tuple[StartingPod, ...]
     moving_count: int
     held: tuple[AllocationRow, ...]
@@ -158,10 +158,10 @@ def build_web_view(state: State, time_ns: int) -> WebView:
 def _build_clusters(state: State) -> tuple[ClusterView, ...]:
     clusters = [cluster for cluster in summarize_clusters(state) if not cluster.is_removed]
     pods: dict[str, dict[str, int]] = {}
-    for running in count_running(state):
+    for running in count_running_pods(state):
         pods.setdefault(running.target, {})[running.source] = running.count
     group_size = math.ceil(sum(cluster.nodes for cluster in clusters) / MAX_NODE_CELLS) or 1
-    elected = find_elected_usage(state)
+    elected = find_elected_pod_cpu_usage(state)
     return tuple(
         ClusterView(
             name=cluster.name,
@@ -177,7 +177,7 @@ def _build_clusters(state: State) -> tuple[ClusterView, ...]:
     )
 
 
-def _group_waiting(state: State) -> tuple[WaitingGroup, ...]:
+def _group_waiting(state: State) -> tuple[PodsWaitingForSameReason, ...]:
     reasons: dict[str, list[Proxy]] = {}
     cached, words = _reason_cache.get(state, {}), dict[str, _CachedReason]()
     for proxy in list_waiting_proxies(state):
@@ -190,7 +190,7 @@ def _group_waiting(state: State) -> tuple[WaitingGroup, ...]:
         reasons.setdefault(reason, []).append(proxy)
     _reason_cache[state] = words
     rows = [
-        WaitingGroup(
+        PodsWaitingForSameReason(
             reason=reason, count=len(pods), pods=tuple(map(_identify, pods[:_MAX_LISTED_PODS]))
         )
         for reason, pods in reasons.items()

@@ -41,7 +41,7 @@ class PlacementOptions(msgspec.Struct, frozen=True):
     placed: frozenset[str]
 
 
-class NodeHolder(msgspec.Struct, frozen=True, kw_only=True):
+class NamespaceOccupyingNodes(msgspec.Struct, frozen=True, kw_only=True):
     """A namespace whose pods have filled nodes on which a waiting pod would have fit earlier.
 
     The field names are JSON keys. `source` and `namespace` are empty for nodes that were filled by
@@ -60,7 +60,7 @@ class NodeHolder(msgspec.Struct, frozen=True, kw_only=True):
     since: str = ""
 
 
-class ClusterChange(msgspec.Struct, frozen=True, kw_only=True):
+class ClusterFitChange(msgspec.Struct, frozen=True, kw_only=True):
     """The change of a pod's placement options in one cluster. The field names are JSON keys.
 
     Attributes:
@@ -76,7 +76,7 @@ class ClusterChange(msgspec.Struct, frozen=True, kw_only=True):
     before: int
     now: int
     gone: int
-    holders: tuple[NodeHolder, ...]
+    holders: tuple[NamespaceOccupyingNodes, ...]
     verdict_before: Verdict | None
     verdict: Verdict | None
 
@@ -95,13 +95,13 @@ def find_placement_options(state: State, proxy: Proxy) -> PlacementOptions:
     verdicts: Mapping[str, Verdict] = {}
     if proxy.source in state.membership.members:
         pods = state.backlog.queue.classify(proxy)
-        verdicts = ClusterSelector(state, apart=True).reasons(pods)
+        verdicts = ClusterSelector(state, apart=True).get_verdicts(pods)
     return PlacementOptions(verdicts, fitting_nodes, frozenset(state.inventory.placed))
 
 
 def compare_placement_options(
     before: PlacementOptions, state: State, proxy: Proxy
-) -> list[ClusterChange]:
+) -> list[ClusterFitChange]:
     """Compare where a pod fit earlier with where it fits in `state`, for each cluster."""
     now, taken = (
         find_placement_options(state, proxy),
@@ -120,7 +120,7 @@ def compare_placement_options(
             for node in had - has
             if node in nodes and fits_empty_node(proxy.requests, proxy.constraints, nodes[node])
         }
-        change = ClusterChange(
+        change = ClusterFitChange(
             cluster=name,
             before=len(had),
             now=len(has),
@@ -134,8 +134,8 @@ def compare_placement_options(
 
 
 def add_decision_times(
-    changes: Sequence[ClusterChange], times: Mapping[int, int]
-) -> list[ClusterChange]:
+    changes: Sequence[ClusterFitChange], times: Mapping[int, int]
+) -> list[ClusterFitChange]:
     """Return the changes with the time at which each namespace began to fill the nodes.
 
     `times` maps the sequence of a decision to its Unix time in nanoseconds, or to 0 if it was
@@ -157,7 +157,7 @@ def add_decision_times(
     ]
 
 
-def format_comparison(changes: Sequence[ClusterChange], time_ns: int) -> RenderableType:
+def format_comparison(changes: Sequence[ClusterFitChange], time_ns: int) -> RenderableType:
     """Format a table of the changes in each cluster since the Unix time `time_ns`."""
     heading = build_text(f"Compared with {format_clock_time(time_ns, date=True)[:-4]} UTC:")
     if not changes:
@@ -174,7 +174,7 @@ def format_comparison(changes: Sequence[ClusterChange], time_ns: int) -> Rendera
     return Group(to_rich_text(heading), table)
 
 
-def _describe_change(change: ClusterChange) -> list[StyledText]:
+def _describe_change(change: ClusterFitChange) -> list[StyledText]:
     words = []
     before, now = change.verdict_before, change.verdict
     if before != now and isinstance(now, Excluded):
@@ -194,7 +194,7 @@ def _format_node_count(count: int) -> str:
     return "1 node" if count == 1 else f"{count} nodes"
 
 
-def _find_holders(nodes: Sequence[Sequence[Placement]]) -> tuple[NodeHolder, ...]:
+def _find_holders(nodes: Sequence[Sequence[Placement]]) -> tuple[NamespaceOccupyingNodes, ...]:
     """Count, for each namespace, the nodes on which it has the most newly placed pods."""
     counts: Counter[tuple[str, str]] = Counter()
     first: dict[tuple[str, str], int] = {}
@@ -205,7 +205,7 @@ def _find_holders(nodes: Sequence[Sequence[Placement]]) -> tuple[NodeHolder, ...
         decided = [each.decided for each in placements if (each.source, each.namespace) == owner]
         first[owner] = min([*decided, first.get(owner, 1 << 62)])
     return tuple(
-        NodeHolder(
+        NamespaceOccupyingNodes(
             source=owner[0],
             namespace=owner[1],
             nodes=count,

@@ -12,11 +12,11 @@ from mcs.log.reader import StreamPositions, get_chronological_key, read_timestam
 from mcs.names import PodKey
 from mcs.planning.forecast import forecast
 from mcs.ports import EventLog, Stored, Stream
-from mcs.query.cache.fact_sources import FactSources, get_line_facts
+from mcs.query.cache.fact_sources import VerdictEvidenceIndex, get_facts_changed_by_line
 from mcs.query.cache.log_cache import LogCache
-from mcs.query.pods.lookup import find_uids
+from mcs.query.pods.lookup import find_pod_uids_by_name
 from mcs.query.why.comparison import (
-    ClusterChange,
+    ClusterFitChange,
     add_decision_times,
     compare_placement_options,
     find_placement_options,
@@ -24,7 +24,7 @@ from mcs.query.why.comparison import (
 from mcs.query.why.explanation import (
     ExplanationBuilder,
     ProxyExplanation,
-    explain,
+    build_proxy_explanation,
     get_preempted_uids,
 )
 from mcs.query.why.why_json import VerdictEvidence, explanation_to_json
@@ -32,11 +32,11 @@ from mcs.text.amounts import format_iso_time
 from mcs.text.log_lines import LogFormatter, LogLine
 
 
-class PodComparison(msgspec.Struct, frozen=True, kw_only=True):
+class PodFitComparison(msgspec.Struct, frozen=True, kw_only=True):
     """The changes, since the Unix time `since_ns`, in where a pod fits in each cluster."""
 
     since_ns: int
-    clusters: list[ClusterChange]
+    clusters: list[ClusterFitChange]
 
 
 class PodExplanation(msgspec.Struct, frozen=True, kw_only=True):
@@ -50,7 +50,7 @@ class PodExplanation(msgspec.Struct, frozen=True, kw_only=True):
 
     explanation: ProxyExplanation
     evidence: VerdictEvidence
-    comparison: PodComparison | None = None
+    comparison: PodFitComparison | None = None
 
     def to_json(self) -> dict[str, object]:
         """Return the data that `mcs why --json` prints."""
@@ -76,7 +76,7 @@ class PodExplainer:
         self._moment = moment
         self._at = at
         self._formatter = LogFormatter()
-        self._sources = FactSources()
+        self._sources = VerdictEvidenceIndex()
 
     async def explain(
         self,
@@ -115,7 +115,9 @@ class PodExplainer:
     ) -> list[ProxyExplanation]:
         uids, lines = await self._read_pod_events(key, cluster)
         names = self._formatter.names
-        builders = [ExplanationBuilder.of(uid, names.proxies[uid], lines) for uid in uids]
+        builders = [
+            ExplanationBuilder.from_log_lines(uid, names.proxies[uid], lines) for uid in uids
+        ]
         for builder in builders:
             if builder.decisions:
                 await self._replay_last_decision(builder)
@@ -124,7 +126,7 @@ class PodExplainer:
         waiting = [uid for uid in uids if with_forecast and state.backlog.queue.get_class(uid)]
         forecasts = forecast(state, waiting)
         return [
-            explain(
+            build_proxy_explanation(
                 builder,
                 state,
                 self._moment.time_ns,
@@ -153,7 +155,7 @@ class PodExplainer:
             # No indexed message has the pod's name, possibly because the log was trimmed. Look for
             # the name in the state at the requested time.
             first_pass.names.record_state(await self._cache.at(self._moment.ends))
-        uids = find_uids(first_pass.names, key, cluster, self._at)
+        uids = find_pod_uids_by_name(first_pass.names, key, cluster, self._at)
         if not named.keys() >= set(uids):
             self._formatter.names = first_pass.names
 
@@ -191,21 +193,21 @@ class PodExplainer:
             if verdicts is not None
             for row in verdicts.verdicts
             for fact in row.basis.facts
-            if (message := self._cache.find_source(fact, verdicts.position)) is not None
+            if (message := self._cache.find_last_change(fact, verdicts.position)) is not None
         }
         evidence = {}
         for (fact, position), message in wanted.items():
             stored = await self._log.get(message.stream, message.sequence)
             for line in self._formatter.format_message(stored) if stored is not None else ():
-                if fact in get_line_facts(line):
+                if fact in get_facts_changed_by_line(line):
                     evidence[fact, position] = line
         return evidence
 
-    async def _compare(self, earlier: ResolvedPointInTime, uid: str) -> PodComparison:
+    async def _compare(self, earlier: ResolvedPointInTime, uid: str) -> PodFitComparison:
         """Find out what has changed for a pod in each cluster since an earlier point in time."""
         proxy = (await self._cache.at(self._moment.ends)).backlog.proxies.get(uid)
         if proxy is None:
-            return PodComparison(since_ns=earlier.time_ns, clusters=[])
+            return PodFitComparison(since_ns=earlier.time_ns, clusters=[])
         proxy = msgspec.structs.replace(proxy, backoff={})
         # The cache can reuse and modify the state that it returned last, so finish using the
         # earlier state before requesting the later one.
@@ -215,7 +217,9 @@ class PodExplainer:
         times = {
             each: await read_timestamp_ns(self._log, Stream.DECISIONS, each) for each in decisions
         }
-        return PodComparison(since_ns=earlier.time_ns, clusters=add_decision_times(clusters, times))
+        return PodFitComparison(
+            since_ns=earlier.time_ns, clusters=add_decision_times(clusters, times)
+        )
 
     def _find_messages(self, uids: Iterable[str]) -> list[tuple[Stream, int]]:
         return [message for uid in uids for message in self._cache.find_messages(uid)]

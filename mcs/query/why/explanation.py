@@ -16,17 +16,17 @@ from mcs.events.decisions import PodDeferred, PodPlaced
 from mcs.events.forecasts import Forecast
 from mcs.events.frames import DecisionFrame
 from mcs.log.reader import StreamPositions
-from mcs.names import get_prospective_pool
+from mcs.names import get_pool_of_prospective_node
 from mcs.projections.placement import Placement, PlacementStage
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
-from mcs.query.cache.fact_sources import FactSources
+from mcs.query.cache.fact_sources import VerdictEvidenceIndex
 from mcs.query.status.stuck_pods import get_unreachable_reason
 from mcs.text.amounts import format_duration
 from mcs.text.cluster_verdicts import ClusterVerdict, explain_verdicts_in_queue_order
 from mcs.text.log_lines import LogLine
 from mcs.text.observation_text import style_phase
-from mcs.text.pod_names import ProxyName, split_placement_leniently
+from mcs.text.pod_names import ProxyName, split_placement_id_leniently
 from mcs.text.styled_text import (
     StyledText,
     TextPiece,
@@ -74,7 +74,9 @@ class ExplanationBuilder:
         }
 
     @classmethod
-    def of(cls, uid: str, pod: ProxyName, lines: Sequence[LogLine]) -> ExplanationBuilder:
+    def from_log_lines(
+        cls, uid: str, pod: ProxyName, lines: Sequence[LogLine]
+    ) -> ExplanationBuilder:
         """Create a builder from the events in `lines` that concern or preempt the proxy `uid`."""
         return cls(
             uid, pod, [each for each in lines if uid in {each.uid, *get_preempted_uids(each)}]
@@ -99,7 +101,7 @@ def get_preempted_uids(line: LogLine) -> set[str]:
     """Return the uids of the proxies that the line's event preempts, if it is a placement."""
     event = line.event
     return (
-        {split_placement_leniently(id)[0] for id in event.victims}
+        {split_placement_id_leniently(id)[0] for id in event.victims}
         if isinstance(event, PodPlaced)
         else set()
     )
@@ -130,11 +132,11 @@ class ProxyExplanation(msgspec.Struct, frozen=True, kw_only=True):
     forecast: Forecast | None = None
 
 
-def explain(
+def build_proxy_explanation(
     builder: ExplanationBuilder,
     state: State,
     time_ns: int,
-    sources: FactSources,
+    sources: VerdictEvidenceIndex,
     *,
     past: bool = False,
     forecast: Forecast | None = None,
@@ -161,7 +163,7 @@ def explain(
 
 
 def _add_reservation_sequences(
-    decision: VerdictsAtPosition, sources: FactSources
+    decision: VerdictsAtPosition, sources: VerdictEvidenceIndex
 ) -> VerdictsAtPosition:
     """Link each reservation made earlier in the same cycle to the decision that made it."""
     replace = msgspec.structs.replace
@@ -209,7 +211,7 @@ def _describe_placement(state: State, proxy: Proxy, placement: Placement) -> Sty
     if proxy.deleting:
         return build_text(wait("it is being deleted"), ", with its delegate", *where, *tail)
     if placement.stage is PlacementStage.DECIDED:
-        pool = get_prospective_pool(placement.node)
+        pool = get_pool_of_prospective_node(placement.node)
         where += [
             " (reserved on ",
             f"a new node of pool {pool}" if pool else node(placement.node),

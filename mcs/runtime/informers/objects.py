@@ -28,7 +28,7 @@ It receives the old object (None if created) and the new object (None if deleted
 _OPTED_IN: Final = f"{NAMESPACE_LABEL}={NAMESPACE_ENABLED}"
 
 
-class ObjectInformer:
+class ReferencedObjectInformer:
     """A cache of the objects that delegates can depend on, such as ServiceAccounts and PVCs.
 
     All namespaces are watched, so that the objects of a namespace are already cached when mcs is
@@ -55,7 +55,7 @@ class ObjectInformer:
             for by_name in informer.objects.values():
                 yield from by_name.values()
 
-    def get_values(self, kind: Kind[Any]) -> dict[str, str] | None:
+    def get_placement_properties(self, kind: Kind[Any]) -> dict[str, str] | None:
         """Return the placement-relevant properties of each object of a cluster-scoped kind.
 
         The keys are the object names. The result is None until the kind has been listed.

@@ -7,10 +7,10 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from mcs.kubernetes.kinds import SERVICES, Pod, Service, ServiceSpec
-from mcs.kubernetes.objects.shared_services import make_portable_spec
+from mcs.kubernetes.objects.shared_services import make_portable_service_spec
 from mcs.kubernetes.status.reachability import (
-    depends_on_readiness,
     may_be_in_rolling_update,
+    routes_traffic_by_readiness,
     selects_labels,
 )
 from mcs.ports import Clock, Cluster
@@ -50,7 +50,7 @@ class ServiceInformer(Informer[Service, CachedService]):
         return sorted(
             name
             for name, cached in services
-            if depends_on_readiness(cached.spec, labels, peers=name == pod.spec.subdomain)
+            if routes_traffic_by_readiness(cached.spec, labels, peers=name == pod.spec.subdomain)
         )
 
     def find_services_for_labels(
@@ -78,5 +78,5 @@ class ServiceInformer(Informer[Service, CachedService]):
 
 
 def _transform(service: Service) -> CachedService | None:
-    meta, spec = service.metadata, make_portable_spec(service.spec)
+    meta, spec = service.metadata, make_portable_service_spec(service.spec)
     return None if spec is None else CachedService(meta.namespace, meta.name, meta.uid, spec)

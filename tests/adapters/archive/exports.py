@@ -1,10 +1,10 @@
 """Test helpers that build in-memory logs and export them."""
 
-from mcs.adapters.archive.reader import open_folder
+from mcs.adapters.archive.reader import open_exported_log
 from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.process.clock import SystemClock
 from mcs.ports import Stream
-from mcs.query.audit.export import export
+from mcs.query.audit.export import copy_log_to_archive
 from mcs.testing.event_log import MemoryBroker
 
 OBS, DEC = Stream.OBSERVATIONS, Stream.DECISIONS
@@ -34,14 +34,14 @@ async def export_to_folder(memory_log, folder, *, segment_messages=3, **limits):
         with open_archive(
             folder, SystemClock(), segment_messages=segment_messages, **limits
         ) as archive:
-            return await export(log, archive)
+            return await copy_log_to_archive(log, archive)
     finally:
         await log.close()
 
 
 async def read_all(folder):
     """Return all messages of an exported log, by stream."""
-    log = open_folder(folder)
+    log = open_exported_log(folder)
     try:
         return {stream: await all_of(log, stream) for stream in Stream}
     finally:

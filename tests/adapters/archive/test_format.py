@@ -12,10 +12,10 @@ from mcs.adapters.archive.format import (
     MANIFEST,
     VERSION,
     ExportedStream,
-    Manifest,
-    Segment,
-    decode_line,
-    encode_line,
+    ExportManifest,
+    ExportSegment,
+    decode_export_line,
+    encode_export_line,
     read_manifest,
 )
 from mcs.errors import BadSettings, LogLost
@@ -48,10 +48,10 @@ VALUES = st.recursive(
 def test_any_message_is_one_line_of_json_and_decodes_unchanged(data, sequence, time_ns, subject):
     message = Stored(sequence, subject, time_ns, data)
 
-    line = encode_line(message)
+    line = encode_export_line(message)
 
     assert line.endswith(b"\n") and len(line.splitlines()) == 1
-    assert decode_line(line[:-1]) == message
+    assert decode_export_line(line[:-1]) == message
     read = json.loads(line)
     assert (read["sequence"], read["time_ns"], read["subject"]) == (sequence, time_ns, subject)
 
@@ -61,14 +61,14 @@ def test_a_frame_is_embedded_as_json_with_a_readable_time():
     world.join("c1", node("n1"))
     world.cycle()
     for sequence, subject, time_ns, data in world.observations:
-        line = encode_line(Stored(sequence, subject, time_ns, data))
+        line = encode_export_line(Stored(sequence, subject, time_ns, data))
         assert json.loads(line)["frame"] == json.loads(data)
         assert data in line
         assert json.loads(line)["time"].startswith("2023-11-14T22:13:2")
 
 
 def test_a_message_that_is_not_json_is_encoded_as_base64():
-    line = encode_line(Stored(1, "mcs.obs.c1.cluster", 0, b"\xff\x00"))
+    line = encode_export_line(Stored(1, "mcs.obs.c1.cluster", 0, b"\xff\x00"))
 
     assert json.loads(line)["base64"] == "/wA="
 
@@ -86,7 +86,7 @@ def test_a_message_that_is_not_json_is_encoded_as_base64():
 )
 def test_a_malformed_line_is_rejected(line):
     with pytest.raises(MALFORMED_LINE_ERRORS):
-        decode_line(line)
+        decode_export_line(line)
 
 
 @pytest.mark.parametrize(
@@ -114,9 +114,9 @@ def test_an_unusable_manifest_is_rejected_with_the_reason(tmp_path, text, error,
 
 FIELDS = {
     2: {
-        Manifest: "format version mcs written checkpoint streams base ends",
+        ExportManifest: "format version mcs written checkpoint streams base ends",
         ExportedStream: "identity first last segments",
-        Segment: "file first last first_time_ns last_time_ns uncompressed_bytes file_bytes sha256 "
+        ExportSegment: "file first last first_time_ns last_time_ns uncompressed_bytes file_bytes sha256 "
         "last_digest running_digest",
     }
 }
@@ -132,7 +132,7 @@ def test_changing_the_manifest_fields_requires_a_new_version():
 def test_unknown_fields_of_a_manifest_are_ignored(tmp_path):
     (tmp_path / MANIFEST).write_text('{"format":"mcs-export","version":1,"colour":"blue"}')
 
-    assert read_manifest(tmp_path) == Manifest(version=1)
+    assert read_manifest(tmp_path) == ExportManifest(version=1)
 
 
 def test_a_missing_manifest_is_none_and_an_unreadable_one_is_an_error(tmp_path):

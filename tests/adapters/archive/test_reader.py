@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from mcs.adapters.archive import reader
 from mcs.adapters.archive.format import MANIFEST, compute_sha256
-from mcs.adapters.archive.reader import open_folder, read_segment
+from mcs.adapters.archive.reader import open_exported_log, read_segment
 from mcs.errors import BadSettings, LogLost, Unavailable
 from tests.adapters.archive.exports import (
     DEC,
@@ -38,19 +38,19 @@ async def test_a_reader_returns_what_was_exported(tmp_path):
 async def test_the_error_for_a_missing_export_suggests_mcs_export(tmp_path):
     for folder in (tmp_path, tmp_path / "nowhere"):
         with pytest.raises(BadSettings, match=f"mcs export {folder}"):
-            open_folder(folder)
+            open_exported_log(folder)
 
 
 async def test_an_append_is_rejected_and_the_error_names_the_live_log(tmp_path):
     await exported(tmp_path)
 
     with pytest.raises(Unavailable, match="--nats"):
-        await open_folder(tmp_path).append([("mcs.obs.c1.cluster", b"")])
+        await open_exported_log(tmp_path).append([("mcs.obs.c1.cluster", b"")])
 
 
 async def test_a_read_without_a_timeout_fails_at_the_end_of_an_exported_log(tmp_path):
     await exported(tmp_path)
-    reader = await open_folder(tmp_path).read(OBS, after=10)
+    reader = await open_exported_log(tmp_path).read(OBS, after=10)
 
     with pytest.raises(LogLost, match="gets no new messages"):
         await reader.next()
@@ -58,7 +58,7 @@ async def test_a_read_without_a_timeout_fails_at_the_end_of_an_exported_log(tmp_
 
 async def test_closing_a_reader_ends_a_pending_read(tmp_path):
     await exported(tmp_path)
-    log = open_folder(tmp_path)
+    log = open_exported_log(tmp_path)
     reader = await log.read(OBS, after=10)
     waiting = asyncio.create_task(reader.next(timeout_s=60))
     for _ in range(3):
@@ -74,7 +74,7 @@ async def test_closing_a_reader_ends_a_pending_read(tmp_path):
 
 async def test_only_a_few_segment_files_are_cached_in_memory(tmp_path):
     await exported(tmp_path, observations=60)
-    log = open_folder(tmp_path)
+    log = open_exported_log(tmp_path)
 
     assert len(await all_of(log, OBS)) == 60
     cached = log.messages.cache_info().currsize
@@ -83,7 +83,7 @@ async def test_only_a_few_segment_files_are_cached_in_memory(tmp_path):
 
 async def test_a_repeated_binary_search_is_served_from_the_segment_cache(tmp_path):
     await exported(tmp_path, observations=300)
-    log = open_folder(tmp_path)
+    log = open_exported_log(tmp_path)
     halved = [300 // 2**step for step in range(1, 8)]
     found = [await log.get(OBS, sequence) for sequence in halved]
     for file in tmp_path.glob("observations-*"):
@@ -94,10 +94,10 @@ async def test_a_repeated_binary_search_is_served_from_the_segment_cache(tmp_pat
 
 async def test_segments_are_read_on_demand(tmp_path):
     await exported(tmp_path)
-    segments = open_folder(tmp_path).manifest.streams[OBS].segments
+    segments = open_exported_log(tmp_path).manifest.streams[OBS].segments
     for segment in segments[:-1]:
         (tmp_path / segment.file).unlink()
-    log = open_folder(tmp_path)
+    log = open_exported_log(tmp_path)
 
     assert (await log.get(OBS, 10)).sequence == 10
     assert (await log.last(OBS, "mcs.obs.>")).sequence == 10
@@ -120,7 +120,7 @@ DAMAGES = {
 @pytest.mark.parametrize("damage", DAMAGES)
 async def test_an_error_names_the_damaged_segment(tmp_path, damage):
     await exported(tmp_path)
-    log = open_folder(tmp_path)
+    log = open_exported_log(tmp_path)
     second = log.manifest.streams[OBS].segments[1]
     DAMAGES[damage](tmp_path / second.file)
     reader = await log.read(OBS)
@@ -141,7 +141,7 @@ def intact_export(tmp_path_factory):
 
 @given(at=st.integers(0, 10_000), flip=st.integers(1, 255))
 def test_a_change_to_any_byte_of_an_export_is_detected(intact_export, at, flip):
-    segment = open_folder(intact_export).manifest.streams[OBS].segments[0]
+    segment = open_exported_log(intact_export).manifest.streams[OBS].segments[0]
     path = intact_export / segment.file
     content = path.read_bytes()
     changed = bytearray(content)
@@ -165,7 +165,7 @@ def test_a_change_to_any_byte_of_an_export_is_detected(intact_export, at, flip):
 )
 async def test_a_malformed_segment_with_a_matching_digest_is_detected(tmp_path, content):
     await exported(tmp_path)
-    segment = open_folder(tmp_path).manifest.streams[DEC].segments[0]
+    segment = open_exported_log(tmp_path).manifest.streams[DEC].segments[0]
     (tmp_path / segment.file).write_bytes(content)
     forged = msgspec.structs.replace(
         segment, sha256=compute_sha256(content), file_bytes=len(content)
@@ -177,7 +177,7 @@ async def test_a_malformed_segment_with_a_matching_digest_is_detected(tmp_path, 
 
 async def test_swapped_segments_are_detected(tmp_path):
     await exported(tmp_path)
-    first, second = open_folder(tmp_path).manifest.streams[OBS].segments[:2]
+    first, second = open_exported_log(tmp_path).manifest.streams[OBS].segments[:2]
     forged = msgspec.structs.replace(
         first, file=second.file, sha256=second.sha256, file_bytes=second.file_bytes
     )
@@ -188,9 +188,9 @@ async def test_swapped_segments_are_detected(tmp_path):
 
 async def test_the_error_for_a_stream_missing_from_the_manifest_suggests_a_new_export(tmp_path):
     await exported(tmp_path)
-    manifest = open_folder(tmp_path).manifest
+    manifest = open_exported_log(tmp_path).manifest
     del manifest.streams[DEC]
     (tmp_path / MANIFEST).write_bytes(msgspec.json.encode(manifest))
 
     with pytest.raises(LogLost, match="run `mcs export` again"):
-        await open_folder(tmp_path).info(DEC)
+        await open_exported_log(tmp_path).info(DEC)

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from mcs.adapters.archive import writer
 from mcs.adapters.archive.format import MANIFEST
-from mcs.adapters.archive.reader import open_folder
+from mcs.adapters.archive.reader import open_exported_log
 from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.process.clock import SystemClock
 from mcs.errors import BadSettings, LogLost
@@ -34,7 +34,7 @@ def files_of(folder):
 
 
 def named(folder):
-    streams = open_folder(folder).manifest.streams
+    streams = open_exported_log(folder).manifest.streams
     return {each.file for kept in streams.values() for each in kept.segments}
 
 
@@ -74,7 +74,7 @@ async def test_the_manifest_has_sequences_times_and_digests(tmp_path):
     made = create_broker(7, 2)
     await export_to_folder(made, tmp_path)
 
-    manifest = open_folder(tmp_path).manifest
+    manifest = open_exported_log(tmp_path).manifest
     for stream, kept in manifest.streams.items():
         messages = made.streams[stream].messages
         assert kept.identity == made.streams[stream].identity
@@ -102,7 +102,7 @@ async def test_the_checkpoint_of_a_trimmed_log_covers_no_observations(tmp_path):
     await export_to_folder(made, tmp_path)
 
     assert await read_all(tmp_path) == get_stored_messages(made)
-    assert Checkpoint.parse(open_folder(tmp_path).manifest.checkpoint).observed.sequence == 0
+    assert Checkpoint.parse(open_exported_log(tmp_path).manifest.checkpoint).observed.sequence == 0
 
 
 async def test_an_empty_log_can_be_exported(tmp_path):
@@ -140,7 +140,7 @@ async def test_many_small_exports_do_not_leave_many_files(tmp_path):
 async def test_a_reader_with_the_previous_manifest_still_works_after_the_next_export(tmp_path):
     made = create_broker(4, 1)
     await export_to_folder(made, tmp_path, segment_messages=20)
-    before, was = open_folder(tmp_path), get_stored_messages(made)
+    before, was = open_exported_log(tmp_path), get_stored_messages(made)
     fill(made, 4, 1)
     await export_to_folder(made, tmp_path, segment_messages=20)
 
@@ -161,7 +161,8 @@ async def test_segments_are_limited_in_bytes(tmp_path):
     await export_to_folder(made, tmp_path, segment_messages=1000, segment_bytes=500)
 
     sizes = [
-        each.uncompressed_bytes for each in open_folder(tmp_path).manifest.streams[OBS].segments
+        each.uncompressed_bytes
+        for each in open_exported_log(tmp_path).manifest.streams[OBS].segments
     ]
     assert len(sizes) > 3 and all(500 <= size < 700 for size in sizes[:-1])
 
@@ -196,7 +197,7 @@ def test_an_export_resumes_after_being_killed_at_any_write(tmp_path, monkeypatch
     # manifest.
     assert died == (at < 11)
     if (tmp_path / MANIFEST).exists():
-        assert bool(open_folder(tmp_path).manifest.missing_messages) == died
+        assert bool(open_exported_log(tmp_path).manifest.missing_messages) == died
         found = asyncio.run(read_all(tmp_path))
         for stream in Stream:
             assert found[stream] == made.streams[stream].messages[: len(found[stream])]
@@ -311,7 +312,7 @@ async def test_a_folder_that_cannot_be_created_is_reported(tmp_path):
 async def test_an_export_with_a_missing_or_truncated_file_is_not_continued(tmp_path, damage, words):
     made = create_broker(9)
     await export_to_folder(made, tmp_path)
-    first = open_folder(tmp_path).manifest.streams[OBS].segments[0]
+    first = open_exported_log(tmp_path).manifest.streams[OBS].segments[0]
     damage(tmp_path / first.file)
     before = files_of(tmp_path)
     fill(made, 9)

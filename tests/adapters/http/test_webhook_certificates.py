@@ -20,7 +20,7 @@ OWN = CertificateAuthority(HOSTS)
 
 
 def renewed(data, after=dt.timedelta(0), issuer=OWN):
-    return issuer.renewed(data, (NOW + after).timestamp())
+    return issuer.renew_if_due(data, (NOW + after).timestamp())
 
 
 def serving(data):

@@ -19,7 +19,7 @@ from mcs.names import Keys
 
 
 def material(hosts=("127.0.0.1", "localhost")):
-    return CertificateAuthority(hosts).renewed({}, time.time())
+    return CertificateAuthority(hosts).renew_if_due({}, time.time())
 
 
 def trusting(data):

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from mcs.adapters.kubernetes.errors import from_connection_error, from_response
+from mcs.adapters.kubernetes.errors import error_from_response, from_connection_error
 from mcs.errors import (
     AlreadyExists,
     Busy,
@@ -48,7 +48,7 @@ def answer(code, reason="", **more):
     ],
 )
 def test_the_status_code_and_reason_determine_the_exception_class(code, reason, expected):
-    error = from_response(code, {}, answer(code, reason), WHERE)
+    error = error_from_response(code, {}, answer(code, reason), WHERE)
 
     assert type(error) is expected
     assert error.message.startswith("words")
@@ -66,7 +66,7 @@ def test_the_status_code_and_reason_determine_the_exception_class(code, reason, 
     ],
 )
 def test_a_429_error_carries_the_retry_delay(code, headers, details, wait_s):
-    error = from_response(code, headers, answer(code, details=details), WHERE)
+    error = error_from_response(code, headers, answer(code, details=details), WHERE)
 
     assert type(error) is Busy
     assert error.retry_after_s == wait_s
@@ -74,14 +74,14 @@ def test_a_429_error_carries_the_retry_delay(code, headers, details, wait_s):
 
 def test_a_failed_uid_precondition_of_a_patch_is_a_conflict():
     details = {"causes": [{"reason": "FieldValueInvalid", "field": "metadata.uid"}]}
-    error = from_response(422, {}, answer(422, "Invalid", details=details), WHERE)
+    error = error_from_response(422, {}, answer(422, "Invalid", details=details), WHERE)
 
     assert type(error) is Conflict
 
 
 @pytest.mark.parametrize("body", [b"<html>Bad Gateway</html>", b"", b"\xff\xfe", b"[1]"])
 def test_an_error_response_without_a_status_object_still_has_a_message(body):
-    error = from_response(502, {}, body, WHERE)
+    error = error_from_response(502, {}, body, WHERE)
 
     assert type(error) is Unreachable
     assert error.code == 502
@@ -89,7 +89,7 @@ def test_an_error_response_without_a_status_object_still_has_a_message(body):
 
 
 def test_a_long_error_body_is_truncated():
-    assert len(from_response(502, {}, b"x" * 10_000, WHERE).message) <= 300
+    assert len(error_from_response(502, {}, b"x" * 10_000, WHERE).message) <= 300
 
 
 def test_a_connection_error_names_the_request_and_the_cause():

@@ -11,7 +11,7 @@ import pytest
 from aiohttp import web
 
 from mcs.adapters.kubernetes.configuration import open_client
-from mcs.adapters.kubernetes.oidc import renew
+from mcs.adapters.kubernetes.oidc import renew_oidc_tokens
 from mcs.errors import BadSettings
 from tools.cluster.certificates import Authority
 
@@ -77,7 +77,7 @@ class Issuer:
 
 async def test_a_valid_token_is_not_renewed():
     provider = {"id-token": jwt(600)}
-    assert not await renew(provider)
+    assert not await renew_oidc_tokens(provider)
     assert provider.keys() == {"id-token"}
 
 
@@ -91,8 +91,8 @@ async def test_oidc_renewal_works_with_header_or_form_credentials_and_with_rotat
     issuer.in_form, issuer.rotates = in_form, rotates
     async with issuer.serving():
         provider = {**issuer.settings, **old}
-        assert await renew(provider)
-        assert not await renew(provider)
+        assert await renew_oidc_tokens(provider)
+        assert not await renew_oidc_tokens(provider)
         assert provider["refresh-token"] == ("r1" if rotates else "r0")
 
 
@@ -100,9 +100,9 @@ async def test_no_request_is_sent_to_an_issuer_with_an_untrusted_certificate(tmp
     async with Issuer(tmp_path).serving() as issuer:
         del issuer.settings["idp-certificate-authority"]
         with pytest.raises(aiohttp.ClientConnectorCertificateError):
-            await renew(issuer.settings)
+            await renew_oidc_tokens(issuer.settings)
         data = base64.b64encode((tmp_path / "ca.crt").read_bytes()).decode()
-        assert await renew({**issuer.settings, "idp-certificate-authority-data": data})
+        assert await renew_oidc_tokens({**issuer.settings, "idp-certificate-authority-data": data})
 
 
 @pytest.mark.parametrize(
@@ -119,7 +119,7 @@ async def test_each_renewal_failure_has_a_specific_error_message(tmp_path, chang
         provider = {**issuer.settings, **change}
         provider = {name: value for name, value in provider.items() if value is not None}
         with pytest.raises(BadSettings, match=words):
-            await renew(provider)
+            await renew_oidc_tokens(provider)
 
 
 async def test_renewed_tokens_are_saved_to_the_kubeconfig(tmp_path):

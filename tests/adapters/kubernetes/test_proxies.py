@@ -5,8 +5,8 @@ import ssl
 import pytest
 from aiohttp import web
 
-from mcs.adapters.kubernetes.oidc import renew
-from mcs.adapters.kubernetes.proxies import find_proxy
+from mcs.adapters.kubernetes.oidc import renew_oidc_tokens
+from mcs.adapters.kubernetes.proxies import find_network_proxy
 from mcs.errors import BadSettings, Unreachable
 from mcs.kubernetes.kinds import LEASES
 from mcs.ports import HttpRequest
@@ -116,7 +116,7 @@ async def test_an_oidc_issuer_is_reached_through_a_proxy(tmp_path, monkeypatch):
     async with Issuer(tmp_path, "issuer.example").serving() as issuer, Proxy().http() as proxy:
         proxy.target = issuer.port
         monkeypatch.setenv("HTTPS_PROXY", f"127.0.0.1:{proxy.port}")
-        assert await renew(issuer.settings)
+        assert await renew_oidc_tokens(issuer.settings)
 
     assert proxy.asked == [f"issuer.example:{issuer.port}"] * 2
 
@@ -152,14 +152,14 @@ async def test_an_oidc_issuer_is_reached_through_a_proxy(tmp_path, monkeypatch):
 def test_the_no_proxy_variable_is_interpreted_as_in_go(monkeypatch, exceptions, host, direct):
     monkeypatch.setenv("HTTPS_PROXY", "proxy:3128")
     monkeypatch.setenv("no_proxy", exceptions)
-    found = find_proxy(f"https://{host}")
+    found = find_network_proxy(f"https://{host}")
 
     assert (found is None) is direct
     assert found is None or found.url == "http://proxy:3128"
-    assert find_proxy(f"http://{host}") is None
+    assert find_network_proxy(f"http://{host}") is None
 
 
 @pytest.mark.parametrize("url", ["ftp://proxy", "socks5://", "http://proxy:port"])
 def test_an_invalid_proxy_url_is_rejected(url):
     with pytest.raises(BadSettings, match=r"\(proxy-url of the kubeconfig\) is not a supported"):
-        find_proxy("https://api", url)
+        find_network_proxy("https://api", url)

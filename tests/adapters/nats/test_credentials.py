@@ -5,7 +5,7 @@ import base64
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
-from mcs.adapters.nats.credentials import Credentials, build_connect_options, redact_url
+from mcs.adapters.nats.credentials import NatsCredentials, build_connect_options, redact_url
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import apply_streams
 from mcs.errors import BadSettings
@@ -20,7 +20,7 @@ PUBLIC = "UDXU4RCSJNZOIQHZNWXHXORDPRTGNJAHAHFRGZNEEJCPQTT2M7NLCNF4"
 def test_the_public_key_derived_from_an_nkey_seed_matches_the_nats_documentation(tmp_path):
     file = tmp_path / "user.nk"
     file.write_text(SEED + "\n")
-    options, public = build_connect_options(Credentials(nkey_file=str(file)))
+    options, public = build_connect_options(NatsCredentials(nkey_file=str(file)))
     assert public == PUBLIC
     key = Ed25519PublicKey.from_public_bytes(base64.b32decode(PUBLIC)[1:33])
     key.verify(base64.b64decode(options["signature_cb"]("nonce")), b"nonce")
@@ -32,7 +32,7 @@ def test_a_creds_file_provides_the_jwt_and_the_signature(tmp_path):
         "-----BEGIN NATS USER JWT-----\neyJ0.abc-_.def\n------END NATS USER JWT------\n\n"
         f"-----BEGIN USER NKEY SEED-----\n{SEED}\n------END USER NKEY SEED------\n"
     )
-    options, public = build_connect_options(Credentials(creds_file=str(file)))
+    options, public = build_connect_options(NatsCredentials(creds_file=str(file)))
     assert bytes(options["user_jwt_cb"]()) == b"eyJ0.abc-_.def"
     assert len(base64.b64decode(options["signature_cb"]("nonce"))) == 64
     assert public == ""
@@ -45,17 +45,17 @@ def test_an_error_names_a_missing_or_malformed_file(tmp_path, field):
         if text is not None:
             file.write_text(text)
         with pytest.raises(BadSettings, match=name):
-            build_connect_options(Credentials(**{field: str(file)}))
+            build_connect_options(NatsCredentials(**{field: str(file)}))
 
 
 def test_combining_two_authentication_methods_is_rejected():
     with pytest.raises(BadSettings):
-        build_connect_options(Credentials(user="ann", nkey_file="x"))
+        build_connect_options(NatsCredentials(user="ann", nkey_file="x"))
 
 
 def test_empty_credentials_produce_no_connection_options():
-    assert build_connect_options(Credentials()) == ({}, "")
-    assert build_connect_options(Credentials(user="ann", password="p")) == (
+    assert build_connect_options(NatsCredentials()) == ({}, "")
+    assert build_connect_options(NatsCredentials(user="ann", password="p")) == (
         {"user": "ann", "password": "p"},
         "",
     )
@@ -77,8 +77,10 @@ async def test_a_server_certificate_must_be_signed_by_the_given_ca(tmp_path):
     )
     async with embedded_server(tmp_path / "store", config=conf) as server:
         url = server.url.replace("nats://", "tls://")
-        log = await connect(url, credentials=Credentials(tls_ca=str(authority.pair.certificate)))
-        assert (await apply_streams(log)).correct
+        log = await connect(
+            url, credentials=NatsCredentials(tls_ca=str(authority.pair.certificate))
+        )
+        assert (await apply_streams(log)).has_required_config
         await log.close()
         with pytest.raises(BadSettings, match="--nats-dir"):
             await connect(url)

@@ -243,7 +243,7 @@ def test_the_member_url_includes_the_configured_port(folder):
 
 def test_operators_use_the_local_url_and_agents_use_the_server_url(folder):
     folder.save_server_location("kind-c1", "kubernetes://kind-c1/mcs-nats/nats-0/4222")
-    assert folder.context == "kind-c1"
+    assert folder.server_kube_context == "kind-c1"
     assert folder.get_login(ANN).url == "kubernetes://kind-c1/mcs-nats/nats-0/4222"
     assert folder.get_login(C1).url == folder.url
 

@@ -8,7 +8,7 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from mcs.adapters.nats import consumer_api
-from mcs.adapters.nats.credentials import Credentials, build_connect_options
+from mcs.adapters.nats.credentials import NatsCredentials, build_connect_options
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import apply_streams
 from mcs.errors import AppendRejected, BadSettings, LogError, Unavailable, Uncertain
@@ -187,20 +187,20 @@ def nkey():
 async def test_a_client_authenticates_by_nkey_or_password(tmp_path):
     seed_file = tmp_path / "user.nk"
     seed_file.write_text(nkey() + "\n")
-    _, public = build_connect_options(Credentials(nkey_file=str(seed_file)))
+    _, public = build_connect_options(NatsCredentials(nkey_file=str(seed_file)))
     assert public.startswith("U")
     conf = tmp_path / "nats.conf"
     users = f"[{{nkey: {public}}}, {{user: ann, password: secret}}]"
     conf.write_text(f"authorization {{ users: {users} }}\n")
     async with embedded_server(tmp_path / "store", extra=["-c", str(conf)]) as server:
         for credentials in (
-            Credentials(nkey_file=str(seed_file)),
-            Credentials(user="ann", password="secret"),
+            NatsCredentials(nkey_file=str(seed_file)),
+            NatsCredentials(user="ann", password="secret"),
         ):
             log = await connect(server.url, credentials=credentials)
             assert not (await apply_streams(log)).streams[0].differences
             await log.close()
-        for credentials in (Credentials(), Credentials(user="ann", password="wrong")):
+        for credentials in (NatsCredentials(), NatsCredentials(user="ann", password="wrong")):
             with pytest.raises(BadSettings, match="credentials") as failure:
                 await connect(server.url, credentials=credentials)
             assert "wrong" not in str(failure.value)

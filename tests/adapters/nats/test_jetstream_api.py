@@ -7,12 +7,12 @@ from mcs.adapters.nats.jetstream_api import (
     ApiError,
     RaftGroup,
     RawMessage,
-    Replica,
+    ReplicaStatus,
     parse_last_sequence,
     parse_time_ns,
     to_append_error,
     to_read_error,
-    to_stored,
+    to_stored_message,
 )
 from mcs.errors import LogFull, NoStream, TooLarge, Unavailable, Uncertain
 from mcs.ports import Stream
@@ -70,7 +70,7 @@ def test_parsed_timestamps_keep_their_nanoseconds(text, expected):
 
 def test_a_raw_message_is_converted_to_a_stored_message():
     raw = RawMessage(subject="mcs.dec.a.b", seq=7, time="1970-01-01T00:00:00Z", data="AAE=")
-    assert (to_stored(raw).sequence, to_stored(raw).data) == (7, b"\x00\x01")
+    assert (to_stored_message(raw).sequence, to_stored_message(raw).data) == (7, b"\x00\x01")
 
 
 @pytest.mark.parametrize(
@@ -84,5 +84,5 @@ def test_a_raw_message_is_converted_to_a_stored_message():
     ],
 )
 def test_only_a_leader_in_contact_with_a_majority_has_a_quorum(leader, last_contact_s, has_quorum):
-    replicas = tuple(Replica(name="n", active=int(each * 1e9)) for each in last_contact_s)
+    replicas = tuple(ReplicaStatus(name="n", active=int(each * 1e9)) for each in last_contact_s)
     assert RaftGroup(leader=leader, replicas=replicas).has_quorum is has_quorum

@@ -1,10 +1,10 @@
 """Tests for counting the outstanding and confirmed messages of pull requests."""
 
-from mcs.adapters.nats.pull_requests import PullRequests
+from mcs.adapters.nats.pull_requests import PullRequestTracker
 
 
 def test_the_first_delivered_message_marks_the_oldest_pull_request_as_received_by_the_server():
-    pulls = PullRequests()
+    pulls = PullRequestTracker()
     pulls.add(3)
     pulls.add(2)
     assert (pulls.outstanding, pulls.confirmed) == (5, 0)
@@ -12,12 +12,12 @@ def test_the_first_delivered_message_marks_the_oldest_pull_request_as_received_b
     assert (pulls.outstanding, pulls.confirmed) == (4, 2)
     pulls.subtract(2)
     assert (pulls.outstanding, pulls.confirmed) == (2, 0)
-    pulls.confirm()
+    pulls.confirm_oldest_request()
     assert (pulls.outstanding, pulls.confirmed) == (2, 2)
 
 
 def test_undelivered_messages_of_an_ended_pull_request_are_no_longer_expected():
-    pulls = PullRequests()
+    pulls = PullRequestTracker()
     pulls.add(3)
     pulls.add(3)
     pulls.subtract()
@@ -27,7 +27,7 @@ def test_undelivered_messages_of_an_ended_pull_request_are_no_longer_expected():
 
 
 def test_unrequested_messages_do_not_change_the_outstanding_count():
-    pulls = PullRequests()
+    pulls = PullRequestTracker()
     pulls.subtract(2)
-    pulls.confirm()
+    pulls.confirm_oldest_request()
     assert (pulls.outstanding, pulls.confirmed) == (0, 0)

@@ -8,7 +8,7 @@ import pytest
 from mcs.adapters.certificates import get_days_until_expiry
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.server_stats import (
-    fetch_account_space,
+    fetch_account_storage_usage,
     fetch_server_stats,
     get_server_certificate,
 )
@@ -23,7 +23,7 @@ async def test_an_operator_can_read_the_time_and_disk_usage_of_each_nats_server(
     async with running_server(tmp_path) as federation:
         connection = (await federation.connect(OPERATOR)).connection
         (server,) = await fetch_server_stats(connection)
-        account = await fetch_account_space(connection)
+        account = await fetch_account_storage_usage(connection)
 
     assert abs(server.time_s - time.time()) < 60
     assert 0 <= server.used < server.limit

@@ -6,11 +6,11 @@ import pytest
 
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import (
-    AppliedStream,
-    AppliedStreams,
+    JetStreamSetupReport,
+    StreamSetupResult,
     apply_streams,
     build_required_config,
-    find_differences,
+    find_config_differences,
 )
 from mcs.errors import BadSettings, LogError
 from mcs.ports import Stream
@@ -29,8 +29,8 @@ async def test_missing_streams_are_created_correctly(tmp_path):
         found = await apply_streams(log, change=True)
         assert [s.created for s in made.streams] == [True, True]
         assert [s.created for s in found.streams] == [False, False]
-        assert made.correct
-        assert found.correct
+        assert made.has_required_config
+        assert found.has_required_config
         assert [s.identity for s in made.streams] == [s.identity for s in found.streams]
         assert len({s.identity for s in made.streams}) == 2
         assert (await log.info(OBS)).identity == made.streams[0].identity
@@ -50,7 +50,7 @@ async def test_apply_streams_creates_the_object_store_and_corrects_its_configura
 
         assert (made.stream, made.created) == ("mcs-snapshots", True)
         assert [(d.field, d.safe) for d in found.differences] == [("max_age", True)]
-        assert corrected.correct
+        assert corrected.has_required_config
         assert (again.created, again.differences) == (False, ())
         await log.close()
 
@@ -71,7 +71,7 @@ async def test_idle_consumers_are_deleted_after_an_hour(tmp_path):
         assert made.config.inactive_threshold == later.config.inactive_threshold == 3600
         assert earlier.streams[1].differences == ()
         assert [d.field for d in corrected.streams[1].differences] == ["consumer_limits"]
-        assert corrected.correct
+        assert corrected.has_required_config
         await log.close()
 
 
@@ -128,7 +128,7 @@ async def test_stream_configuration_differences_are_reported_but_not_corrected_b
         assert reported["max_age"] == (0, 3600 * 10**9, True, False)
         assert reported["metadata.mcs.identity"][1:] == ("", True, False)
         assert "subjects" not in reported
-        assert not decisions.correct
+        assert not decisions.has_required_config
         assert (await log.connection.client.jsm().stream_info("DECISIONS")).config == before
         await log.close()
 
@@ -201,7 +201,7 @@ async def test_apply_streams_fails_if_the_server_is_unresponsive(tmp_path):
 @pytest.mark.parametrize(("found", "safe"), [(1, True), (5, False)])
 def test_adding_stream_replicas_is_a_safe_change_and_removing_replicas_is_not(found, safe):
     config = build_required_config(DEC, 3) | {"metadata": {"mcs.identity": "x"}}
-    (difference,) = find_differences(config, config | {"num_replicas": found})
+    (difference,) = find_config_differences(config, config | {"num_replicas": found})
     assert (difference.field, difference.safe) == ("num_replicas", safe)
 
 
@@ -213,6 +213,6 @@ def test_streams_with_replicas_are_not_compressed(replicas, compression):
 def test_a_stream_setting_that_the_server_omits_counts_as_false():
     config = build_required_config(OBS, 1) | {"metadata": {"mcs.identity": "x"}}
     without = {field: value for field, value in config.items() if field != "allow_atomic"}
-    assert find_differences(config, without) == ()
-    store = AppliedStream(stream="mcs-snapshots", identity="y")
-    assert AppliedStreams(server_version="", streams=(), snapshots=store).correct
+    assert find_config_differences(config, without) == ()
+    store = StreamSetupResult(stream="mcs-snapshots", identity="y")
+    assert JetStreamSetupReport(server_version="", streams=(), snapshots=store).has_required_config

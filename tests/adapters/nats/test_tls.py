@@ -15,7 +15,7 @@ from mcs.adapters.certificates import (
     to_alternative_name,
 )
 from mcs.adapters.nats import event_log
-from mcs.adapters.nats.credentials import Credentials
+from mcs.adapters.nats.credentials import NatsCredentials
 from mcs.adapters.nats.credentials_folder import CERTIFICATE_LIFETIME, CredentialsFolder
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.tls import load_tls_context
@@ -65,11 +65,11 @@ def test_a_certificate_that_expires_soon_is_reported(tmp_path, caplog):
 async def test_the_error_for_each_kind_of_wrong_client_credential_says_how_to_fix_it(tmp_path):
     home, other = federation(tmp_path / "home", C1), federation(tmp_path / "other", C1)
     own, foreign = home.get_login(C1).credentials, other.get_login(C1).credentials
-    mixed = Credentials(tls_ca=own.tls_ca, tls_cert=foreign.tls_cert, tls_key=foreign.tls_key)
+    mixed = NatsCredentials(tls_ca=own.tls_ca, tls_cert=foreign.tls_cert, tls_key=foreign.tls_key)
     async with serve(home) as server:
         for credentials, remedy in [
             (foreign, "signed by an unknown CA.*--nats-dir"),
-            (Credentials(tls_ca=own.tls_ca), "requires a client certificate"),
+            (NatsCredentials(tls_ca=own.tls_ca), "requires a client certificate"),
             (mixed, "rejected the client certificate"),
         ]:
             with pytest.raises(BadSettings, match=remedy):

@@ -11,7 +11,7 @@ import pytest
 
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import apply_streams
-from mcs.adapters.nats.tolerant_client import TolerantClient
+from mcs.adapters.nats.tolerant_client import ResilientNatsClient
 from mcs.errors import LogError, TooLarge
 from mcs.ports import Stream
 from mcs.testing.nats_server import embedded_server
@@ -56,7 +56,7 @@ async def test_close_stops_a_reconnect_task_that_ignored_a_cancellation():
             await asyncio.Event().wait()
         await asyncio.Event().wait()
 
-    client = TolerantClient()
+    client = ResilientNatsClient()
     client._reconnection_task = asyncio.create_task(reconnect())
     await asyncio.sleep(0)
     await client.close()
@@ -87,7 +87,7 @@ async def test_a_client_reconnects_after_a_server_error(tmp_path):
 
 
 async def test_a_reconnect_that_fails_unexpectedly_is_repeated(monkeypatch):
-    client, attempts = TolerantClient(), []
+    client, attempts = ResilientNatsClient(), []
 
     async def fail(self):
         attempts.append(len(attempts))
@@ -98,7 +98,7 @@ async def test_a_reconnect_that_fails_unexpectedly_is_repeated(monkeypatch):
                 # nats-py returns early if it mistakes another task's cancellation for its own.
                 return
             case _:
-                self._status = TolerantClient.CONNECTED
+                self._status = ResilientNatsClient.CONNECTED
 
     monkeypatch.setattr("nats.aio.client.Client._attempt_reconnect", fail)
     monkeypatch.setattr("mcs.adapters.nats.tolerant_client._CLOSE_S", 0.0)
@@ -111,7 +111,7 @@ async def test_a_reconnect_that_fails_unexpectedly_is_repeated(monkeypatch):
 @pytest.mark.live
 async def test_close_succeeds_after_another_task_waiting_for_the_close_was_cancelled(tmp_path):
     async with embedded_server(tmp_path) as server:
-        client = TolerantClient()
+        client = ResilientNatsClient()
         await client.connect(server.url)
         waiting = asyncio.create_task(client._transport.wait_closed())
         await asyncio.sleep(0)

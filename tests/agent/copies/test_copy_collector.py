@@ -1,4 +1,4 @@
-from mcs.agent.copies.copy_collector import CopyCollector
+from mcs.agent.copies.copy_collector import CopyGarbageCollector
 from mcs.agent.copies.copy_table import CopyTable
 from mcs.agent.copies.copy_writer import CopyWriter
 from mcs.errors import Forbidden
@@ -21,7 +21,7 @@ async def test_a_namespace_that_the_collector_may_not_list_is_logged_only_once(c
     table = CopyTable()
     table.namespaces_to_collect.add("default")
     writer = CopyWriter(member.cluster, KEYS)
-    collector = CopyCollector(member.context(), writer, table, lambda _: None)
+    collector = CopyGarbageCollector(member.context(), writer, table, lambda _: None)
     async with running(member.namespaces, collector):
         await eventually(lambda: lists > 3)
 

@@ -8,7 +8,7 @@ import pytest
 
 from mcs.agent.copies import copy_controller
 from mcs.agent.copies.messages import TOPIC
-from mcs.agent.copies.originals import ObjectResponder
+from mcs.agent.copies.originals import CopyRequestHandler
 from mcs.agent.peers.manifests import MANIFESTS_TOPIC, ManifestResponder
 from mcs.agent.sealed.requests import SealedRequests
 from mcs.errors import Busy, Forbidden, NotFound
@@ -57,7 +57,7 @@ class Source(Member):
         super().__init__(log, name)
         self.sealed = sealed(log, name)
         self.ledger = PlacementLedger.for_source(self.connection, name)
-        self.originals = ObjectResponder(self.context(), self.ledger.ledger)
+        self.originals = CopyRequestHandler(self.context(), self.ledger.ledger)
         self.manifests = ManifestResponder(self.context(), self.ledger.ledger)
         self.questions = 0
 
@@ -498,7 +498,7 @@ async def test_a_copy_that_cannot_be_written_is_retried_only_after_a_pause(monke
     assert 2 <= len(attempts) <= 5
 
 
-async def test_a_refused_copy_is_explained_without_its_content_i10(caplog):
+async def test_the_error_for_a_refused_copy_does_not_reveal_the_copys_content_i10(caplog):
     pair = Pair()
 
     def refuse(request):

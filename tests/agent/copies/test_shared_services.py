@@ -6,7 +6,7 @@ import contextlib
 import msgspec
 import pytest
 
-from mcs.agent.copies.shared_services import TOPIC, ServiceController, ServiceResponder
+from mcs.agent.copies.shared_services import TOPIC, ServiceCopyController, ServiceRequestHandler
 from mcs.errors import Forbidden, NotFound
 from mcs.kubernetes.kinds import LAST_APPLIED, PODS, SERVICES
 from mcs.runtime.informers.services import ServiceInformer
@@ -27,7 +27,7 @@ class Cluster(Source):
         self.services = ServiceInformer(self.cluster, self.clock, lambda _: None)
         self.ready = asyncio.Event()
         self.ready.set()
-        self.shared = ServiceResponder(
+        self.shared = ServiceRequestHandler(
             self.context(), self.ledger.ledger, self.services, self.ready
         )
 
@@ -52,7 +52,7 @@ class Clusters(Pair):
         super().__init__()
         self.source = Cluster(self.log)
         context = self.target.context(sealed=sealed(self.log, "c2"))
-        self.controller = ServiceController(context)
+        self.controller = ServiceCopyController(context)
 
     @contextlib.asynccontextmanager
     async def running(self, *others):
@@ -261,7 +261,7 @@ async def test_a_restarted_agent_deletes_unused_service_copies():
     await pair.end(placed)
 
     again = Member(Log(), "c2", pair.target.cluster)
-    async with again.running(ServiceController(again.context())):
+    async with again.running(ServiceCopyController(again.context())):
         await pair.shows(None)
 
 

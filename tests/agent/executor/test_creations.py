@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.agent.executor.creations import CreateTracker
+from mcs.agent.executor.creations import CreateRequestTracker
 from mcs.decisions.delegate_reconciler import CreationState
 
 
@@ -21,7 +21,7 @@ class HandClock:
 
 def sent():
     clock = HandClock()
-    requests = CreateTracker(clock)
+    requests = CreateRequestTracker(clock)
     requests.mark_sent("p")
     return requests, clock
 
@@ -49,7 +49,7 @@ def test_a_refused_retry_leaves_the_outcome_of_an_unanswered_create_request_unkn
 
     assert requests.get_state("p") is CreationState.OPEN
     assert requests.is_unanswered("p")
-    assert requests.get_remaining_s("p") == 60.0
+    assert requests.get_remaining_timeout_s("p") == 60.0
 
 
 def test_a_delegate_that_the_watch_reported_counts_as_created_even_if_the_request_fails():
@@ -67,7 +67,7 @@ def test_an_unanswered_request_cannot_take_effect_after_the_timeout():
     requests.mark_unanswered("p")
     clock.seconds += 65
 
-    assert requests.get_remaining_s("p") == 0.0
+    assert requests.get_remaining_timeout_s("p") == 0.0
     assert requests.is_unanswered("p")
 
 
@@ -82,4 +82,4 @@ def test_an_unanswered_create_is_resolved_once_the_delegate_is_marked_created_or
 
         assert requests.get_state("p") is state
         assert not requests.is_unanswered("p")
-        assert requests.get_remaining_s("p") == 0.0
+        assert requests.get_remaining_timeout_s("p") == 0.0

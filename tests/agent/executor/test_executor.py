@@ -244,7 +244,7 @@ async def test_a_placement_withdrawn_before_its_creation_is_reported_never_creat
         assert target.creates == 0
 
 
-async def test_a_new_leader_waits_out_creates_that_may_be_in_flight_i1():
+async def test_a_new_leader_waits_until_create_requests_of_the_old_leader_have_timed_out_i1():
     target = Target()
     target.decide(placed())
     target.decide(withdrawn())

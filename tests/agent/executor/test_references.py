@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from mcs.agent.executor.references import check_references
+from mcs.agent.executor.references import check_referenced_objects
 
 PLACEMENT = SimpleNamespace(
     source="c1", target="c2", namespace="ns", id="u.1", delegate="d", name="web"
@@ -23,13 +23,15 @@ RULES = [{"action": "Restart", "exitCodes": {"operator": "In", "values": [42]}}]
 async def test_a_pod_without_references_to_target_objects_is_accepted(fields):
     manifest = {"spec": {"containers": [{"name": "main", **fields}], "initContainers": [fields]}}
 
-    assert await check_references(None, PLACEMENT, manifest) is None
+    assert await check_referenced_objects(None, PLACEMENT, manifest) is None
 
 
 async def test_a_reference_to_a_resource_claim_rejects_a_remote_delegate():
     claims = [{"name": "gpu", "resourceClaimName": "one"}]
 
-    rejection = await check_references(None, PLACEMENT, {"spec": {"resourceClaims": claims}})
+    rejection = await check_referenced_objects(
+        None, PLACEMENT, {"spec": {"resourceClaims": claims}}
+    )
 
     assert rejection is not None
     assert "one" in rejection.message

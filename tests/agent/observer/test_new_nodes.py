@@ -33,71 +33,71 @@ def new(clock, usage, published):
 
 
 def test_no_node_is_held_back_without_pending_pods(new):
-    assert not new.hold_if_awaited(None, node())
+    assert not new.hold_for_pending_pods(None, node())
 
 
 def test_a_new_node_is_held_back_until_its_pending_pod_is_bound(new, usage, published):
-    new.set_waiting("u", BIG)
-    assert new.hold_if_awaited(None, node())
+    new.set_pending_pod("u", BIG)
+    assert new.hold_for_pending_pods(None, node())
     usage.add_pod("n1", BIG)
-    new.set_waiting("u", None)
+    new.set_pending_pod("u", None)
 
     assert published == [node()]
-    assert not new.hold_if_awaited(node(), node())
+    assert not new.hold_for_pending_pods(node(), node())
 
 
 def test_a_node_is_held_back_until_all_pending_pods_that_fit_are_bound(new, usage, published):
     for uid in ("a", "b"):
-        new.set_waiting(uid, SMALL)
-    new.set_waiting("elsewhere", {"gpu": 1})
-    assert new.hold_if_awaited(None, node())
+        new.set_pending_pod(uid, SMALL)
+    new.set_pending_pod("elsewhere", {"gpu": 1})
+    assert new.hold_for_pending_pods(None, node())
     usage.add_pod("n1", SMALL)
-    new.set_waiting("a", None)
+    new.set_pending_pod("a", None)
     assert published == []
     usage.add_pod("n1", SMALL)
-    new.set_waiting("b", None)
+    new.set_pending_pod("b", None)
 
     assert published == [node()]
 
 
 def test_a_node_update_is_held_back_only_if_it_increases_capacity(new, published):
-    new.set_waiting("u", BIG)
+    new.set_pending_pod("u", BIG)
 
-    assert not new.hold_if_awaited(node(), node(labels={"a": "b"}))
-    assert not new.hold_if_awaited(node(), node(ready=False))
-    assert not new.hold_if_awaited(node(), node(cpu=900)), "it has less"
+    assert not new.hold_for_pending_pods(node(), node(labels={"a": "b"}))
+    assert not new.hold_for_pending_pods(node(), node(ready=False))
+    assert not new.hold_for_pending_pods(node(), node(cpu=900)), "it has less"
     leaves = Taint(key="ToBeDeletedByClusterAutoscaler", effect="NoSchedule")
-    assert not new.hold_if_awaited(node(), node(taints=(leaves,))), "it takes no more pods"
-    assert new.hold_if_awaited(node(taints=(leaves,)), node())
+    assert not new.hold_for_pending_pods(node(), node(taints=(leaves,))), "it takes no more pods"
+    assert new.hold_for_pending_pods(node(taints=(leaves,)), node())
     new.forget("n1")
-    assert new.hold_if_awaited(node(ready=False), node())
-    assert new.hold_if_awaited(node(), node(labels={"a": "b"})), "it is still awaited"
-    assert new.hold_if_awaited(node(), node(ready=False)), "and published at once"
+    assert new.hold_for_pending_pods(node(ready=False), node())
+    assert new.hold_for_pending_pods(node(), node(labels={"a": "b"})), "it is still awaited"
+    assert new.hold_for_pending_pods(node(), node(ready=False)), "and published at once"
     assert published == [node(ready=False)]
 
 
 def test_a_held_back_node_is_published_later_even_if_the_node_did_not_change(new, usage, published):
-    new.set_waiting("u", BIG)
-    new.hold_if_awaited(None, node())
+    new.set_pending_pod("u", BIG)
+    new.hold_for_pending_pods(None, node())
     # Another pod takes the capacity.
     usage.add_pod("n1", BIG)
 
-    assert new.hold_if_awaited(node(), node())
+    assert new.hold_for_pending_pods(node(), node())
     assert published == [node()]
 
 
 def test_a_node_at_its_pod_limit_is_not_held_back(new, usage):
-    new.set_waiting("u", SMALL)
+    new.set_pending_pod("u", SMALL)
     usage.add_pod("n1", {})
 
-    assert not new.hold_if_awaited(None, node(pods=1))
+    assert not new.hold_for_pending_pods(None, node(pods=1))
 
 
 def test_a_node_that_is_gone_is_not_published(new, published):
-    new.set_waiting("u", BIG)
-    new.hold_if_awaited(None, node())
+    new.set_pending_pod("u", BIG)
+    new.hold_for_pending_pods(None, node())
     new.forget("n1")
-    new.set_waiting("u", None)
+    new.set_pending_pod("u", None)
 
     assert published == []
 
@@ -105,8 +105,8 @@ def test_a_node_that_is_gone_is_not_published(new, published):
 async def test_a_held_node_is_published_after_the_timeout(new, clock, published):
     async with running(new):
         await turns()
-        new.set_waiting("u", BIG)
-        new.hold_if_awaited(None, node())
+        new.set_pending_pod("u", BIG)
+        new.hold_for_pending_pods(None, node())
         await clock.advance(MAX_HOLD_S - 1)
         assert published == []
         await clock.advance(1)

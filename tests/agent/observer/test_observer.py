@@ -39,7 +39,7 @@ from mcs.ports import Patch, Stream
 from mcs.projections.membership import ClusterMember as FederationMember
 from mcs.projections.membership import FrameAdmission, Membership
 from mcs.runtime.informers.nodes import NodeInformer
-from mcs.runtime.informers.objects import ObjectInformer
+from mcs.runtime.informers.objects import ReferencedObjectInformer
 from mcs.runtime.informers.pods import PodInformer
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.event_log import Fate
@@ -79,7 +79,7 @@ class Target:
         self.ledger = None
         self.objects = None
         if "target" in roles:
-            self.objects = ObjectInformer(self.cluster, self.clock)
+            self.objects = ReferencedObjectInformer(self.cluster, self.clock)
             self.ledger = PlacementLedger.for_target(self.connection, "c2")
         self.observer = Observer(
             self.publisher,
@@ -332,17 +332,17 @@ async def test_a_resync_publishes_each_object_once():
     pod = await target.pod("a", nodeName="n1")
     async with target.running():
         capacity = target.observer.capacity
-        capacity.begin()
+        capacity.start_resync()
         node, used = target.nodes.real["n1"], target.pods.others[pod.metadata.uid]
         for _ in range(2):
             capacity.on_node(node, node)
-            capacity.on_usage(used, used)
+            capacity.on_unmanaged_pod(used, used)
         await target.settled()
 
         events = kinds(target.published("capacity"))
         assert events[-2:] == ["ResyncCompleted", "NodeObserved"]
 
-        capacity.complete()
+        capacity.finish_resync()
         await target.settled()
 
     events = kinds(target.published("capacity"))
@@ -354,10 +354,10 @@ async def test_a_pod_deleted_during_a_resync_is_published_as_existing_and_then_a
     pod = await target.pod("a", nodeName="n1")
     async with target.running():
         capacity = target.observer.capacity
-        capacity.begin()
+        capacity.start_resync()
         used = target.pods.others[pod.metadata.uid]
-        capacity.on_usage(used, used)
-        capacity.on_usage(used, None)
+        capacity.on_unmanaged_pod(used, used)
+        capacity.on_unmanaged_pod(used, None)
         await target.settled()
 
     assert kinds(target.published("capacity"))[-2:] == ["PodsObserved", "PodGone"]
@@ -397,7 +397,7 @@ async def test_the_start_and_the_completion_of_a_proxys_deletion_are_published()
     assert events[-1] == ProxyGone(uid=pod.metadata.uid, namespace="default", name="proxy")
 
 
-async def test_an_unreadable_proxy_is_published_with_its_problem():
+async def test_a_proxy_with_an_invalid_annotation_is_published_with_an_error_message():
     target = Target()
     await target.proxy("bad")
     await target.patch("bad", {"annotations": {KEYS.set_aside: "{not json"}})

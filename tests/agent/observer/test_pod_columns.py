@@ -4,7 +4,7 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from mcs.agent.observer.pod_columns import MAX_PODS, PodColumns
+from mcs.agent.observer.pod_columns import MAX_PODS, PodColumnBuffer
 from mcs.events.frames import FRAME_BYTES
 from mcs.events.observations import PodObserved
 
@@ -22,10 +22,10 @@ PODS = st.builds(
 
 @given(st.lists(PODS, max_size=20))
 def test_pods_are_taken_in_the_order_they_were_added(pods):
-    columns = PodColumns()
+    columns = PodColumnBuffer()
     for pod in pods:
         columns.add(pod)
-    event = columns.take()
+    event = columns.take_event()
 
     assert event.fits
     assert list(event.each()) == pods
@@ -33,16 +33,16 @@ def test_pods_are_taken_in_the_order_they_were_added(pods):
 
 
 def test_values_shared_by_pods_are_written_once():
-    columns = PodColumns()
+    columns = PodColumnBuffer()
     for uid in "xyz":
         columns.add(PodObserved(uid=uid, namespace="n", name=uid, node="m", requests={"cpu": 1}))
-    event = columns.take()
+    event = columns.take_event()
 
     assert (event.namespaces, event.nodes, event.requests) == (("n",), ("m",), ({"cpu": 1},))
 
 
 def test_the_pod_buffer_reports_full_before_its_event_exceeds_the_frame_size():
-    columns = PodColumns()
+    columns = PodColumnBuffer()
     while not columns.is_full:
         uid = f"{len(columns):036d}"
         requests = {f"example.com/{each}-{uid}": 2**63 - 1 for each in range(9)}
@@ -51,11 +51,11 @@ def test_the_pod_buffer_reports_full_before_its_event_exceeds_the_frame_size():
                 uid=uid, namespace=f"n-{uid}", name="p" * 253, node=f"m-{uid}", requests=requests
             )
         )
-    assert FRAME_BYTES / 3 < len(msgspec.json.encode(columns.take())) < FRAME_BYTES * 0.6
+    assert FRAME_BYTES / 3 < len(msgspec.json.encode(columns.take_event())) < FRAME_BYTES * 0.6
 
 
 def test_one_event_holds_a_thousand_ordinary_pods():
-    columns = PodColumns()
+    columns = PodColumnBuffer()
     while not columns.is_full:
         uid = f"{len(columns):036d}"
         columns.add(PodObserved(uid=uid, namespace="n", name="service-7c9d8b6f5-abcde", node="m"))

@@ -2,7 +2,7 @@
 
 import msgspec
 
-from mcs.agent.peers.evictions import EvictionReviewer, ProxyEvictor
+from mcs.agent.peers.evictions import EvictionAdmissionHandler, ProxyEvictor
 from mcs.errors import Busy
 from mcs.kubernetes.kinds import PODS
 from mcs.names import format_virtual_node_name
@@ -40,7 +40,9 @@ class Federation:
         self.source = Member(log, "c1", BudgetedCluster("c1", log.clock))
         self.target = Member(log, "c2")
         self.evictor = ProxyEvictor(self.source.context())
-        self.reviewer = EvictionReviewer("c2", self.target.cluster, KEYS, self.target.connection)
+        self.reviewer = EvictionAdmissionHandler(
+            "c2", self.target.cluster, KEYS, self.target.connection
+        )
 
     async def run_elsewhere(self, name):
         """Create a proxy on the target's virtual node, and return the name of its delegate."""
@@ -106,7 +108,7 @@ async def test_a_target_cannot_evict_proxies_of_another_target():
     federation = Federation()
     async with federation.source.running(federation.evictor):
         await federation.run_elsewhere("a")
-        stranger = EvictionReviewer(
+        stranger = EvictionAdmissionHandler(
             "c3", federation.target.cluster, KEYS, federation.target.connection
         )
         federation.reviewer = stranger

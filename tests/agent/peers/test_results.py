@@ -7,8 +7,13 @@ import msgspec
 import pytest
 
 from mcs.agent.peers import results
-from mcs.agent.peers.results import BATCH_SIZE, DelegateResults, ResultCollector, ResultResponder
-from mcs.decisions.proxy_reconciler import ResultsState
+from mcs.agent.peers.results import (
+    BATCH_SIZE,
+    DelegateTaskResults,
+    TaskResultCollector,
+    TaskResultResponder,
+)
+from mcs.decisions.proxy_reconciler import WorkflowResultsState
 from mcs.errors import Forbidden, Invalid
 from mcs.events.decisions import ClusterLost
 from mcs.kubernetes.kinds import PODS
@@ -37,12 +42,12 @@ class Federation:
         self.target.join()
         self.late = {}
         self.changed = []
-        self.collector = ResultCollector(
+        self.collector = TaskResultCollector(
             self.source.context(),
             changed=self.changed.append,
             late=lambda proxy, message: self.late.update({proxy.metadata.name: message}),
         )
-        self.reader = ResultResponder(self.target.context())
+        self.reader = TaskResultResponder(self.target.context())
 
     @contextlib.asynccontextmanager
     async def running(self, *services):
@@ -81,15 +86,15 @@ class Federation:
 async def test_a_task_result_is_stored_in_the_source_before_it_counts_as_collected():
     async with Federation().running() as federation:
         proxy, latest = await federation.step(result="42")
-        assert federation.collector.get_state(proxy, latest) == ResultsState(due=True)
+        assert federation.collector.get_state(proxy, latest) == WorkflowResultsState(due=True)
 
-        assert await federation.settle(proxy, latest) == ResultsState()
+        assert await federation.settle(proxy, latest) == WorkflowResultsState()
 
         assert federation.written() == {"w-a": {"result": "42"}}
         assert federation.changed == [proxy.metadata.uid]
 
 
-async def test_no_result_is_in_the_log_i10():
+async def test_task_results_never_appear_in_the_event_log_i10():
     async with Federation().running() as federation:
         await federation.settle(*await federation.step(result="hunter2"))
         streams = federation.source.log.broker.streams.values()
@@ -98,7 +103,7 @@ async def test_no_result_is_in_the_log_i10():
 
 async def test_the_source_does_not_keep_waiting_for_a_pod_that_wrote_no_task_result():
     async with Federation().running() as federation:
-        assert await federation.settle(*await federation.step()) == ResultsState()
+        assert await federation.settle(*await federation.step()) == WorkflowResultsState()
         assert federation.written() == {}
 
 
@@ -109,10 +114,10 @@ async def test_the_source_does_not_wait_for_local_pods_or_pods_without_task_resu
     elsewhere = Placement(id="u.1", uid="u", attempt=1, target="c2")
     here = Placement(id="u.1", uid="u", attempt=1, target="c1")
 
-    assert federation.collector.get_state(plain, elsewhere) == ResultsState()
-    assert federation.collector.get_state(step, here) == ResultsState()
-    assert federation.collector.get_state(step, None) == ResultsState()
-    assert federation.collector.get_state(step, elsewhere) == ResultsState(due=True)
+    assert federation.collector.get_state(plain, elsewhere) == WorkflowResultsState()
+    assert federation.collector.get_state(step, here) == WorkflowResultsState()
+    assert federation.collector.get_state(step, None) == WorkflowResultsState()
+    assert federation.collector.get_state(step, elsewhere) == WorkflowResultsState(due=True)
 
 
 async def test_all_task_results_arrive_even_if_they_need_several_batches():
@@ -132,7 +137,7 @@ async def test_a_restarted_source_overwrites_a_partial_task_result_of_the_same_p
         partial = {"metadata": metadata, "outputs": {"result": "", "exitCode": "0"}}
         await federation.source.cluster.create(TASK_RESULTS, partial, namespace="default")
 
-        assert await federation.settle(proxy, latest) == ResultsState()
+        assert await federation.settle(proxy, latest) == WorkflowResultsState()
 
         assert federation.written() == {"w-a": {"result": "42", "exitCode": "0"}}
 
@@ -169,7 +174,9 @@ async def test_the_source_stops_waiting_for_task_results_from_a_lost_cluster():
         proxy, latest = await federation.step(result="42")
         federation.source.log.decide(ClusterLost(cluster="c2"))
         await eventually(lambda: federation.source.cluster_status.lost)
-        assert await federation.settle(proxy, latest) == ResultsState(lost="the cluster is lost")
+        assert await federation.settle(proxy, latest) == WorkflowResultsState(
+            lost="the cluster is lost"
+        )
 
 
 async def test_task_results_of_a_deleted_delegate_are_reported_as_lost():
@@ -189,12 +196,12 @@ async def test_a_cluster_cannot_fetch_the_task_results_of_another_source():
         _, latest = await federation.step(result="hunter2")
         question = msgspec.msgpack.encode([latest.id])
         answer = await thief.sealed.ask("c2", "results", question)
-        assert msgspec.msgpack.decode(answer, type=list[DelegateResults]) == [
-            DelegateResults(gone=True)
+        assert msgspec.msgpack.decode(answer, type=list[DelegateTaskResults]) == [
+            DelegateTaskResults(gone=True)
         ]
 
 
-async def test_a_result_that_the_source_refuses_does_not_delay_others_i8():
+async def test_a_task_result_that_the_source_refuses_does_not_delay_other_results_i8():
     async with Federation().running() as federation:
         bad, good = await federation.step("bad", x=1), await federation.step("good", x=2)
         forbidden = await federation.step("forbidden", x=3)
@@ -209,7 +216,7 @@ async def test_a_result_that_the_source_refuses_does_not_delay_others_i8():
         federation.collector.request_results(*forbidden)
 
         assert "must be of type string" in (await federation.settle(*bad)).lost
-        assert await federation.settle(*good) == ResultsState()
+        assert await federation.settle(*good) == WorkflowResultsState()
         await eventually(lambda: "cannot create resource" in federation.late.get("forbidden", ""))
 
 

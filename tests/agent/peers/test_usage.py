@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from mcs.agent.peers.usage import UsageResponder
+from mcs.agent.peers.usage import PodMetricsResponder
 from mcs.errors import NotFound, Unreachable
 from mcs.kubernetes.kinds import Metadata, Pod
 
@@ -26,7 +26,7 @@ class Cluster:
 
 
 def _reporter(cluster):
-    return UsageResponder(SimpleNamespace(cluster=cluster, pods=cluster, sealed=None))
+    return PodMetricsResponder(SimpleNamespace(cluster=cluster, pods=cluster, sealed=None))
 
 
 async def test_a_cluster_without_the_metrics_api_reports_no_resource_usage():

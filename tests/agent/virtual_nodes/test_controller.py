@@ -246,7 +246,7 @@ async def test_a_removed_clusters_node_is_deleted_after_its_last_proxy():
         await source.is_gone()
 
 
-async def test_a_removed_clusters_node_waits_for_a_proxy_that_is_being_bound_to_it_i7(monkeypatch):
+async def test_a_removed_clusters_node_is_kept_while_a_proxy_is_being_bound_to_it_i7(monkeypatch):
     monkeypatch.setattr(controller, "DELETION_DELAY_S", 2.0)
     async with Source().acting() as source:
         epoch = source.join()

@@ -26,7 +26,7 @@ class Stamp:
         self.made = 0
         self.prefix = prefix
 
-    def renewed(self, data, now_s):
+    def renew_if_due(self, data, now_s):
         if data.get("tls.crt"):
             return None
         self.made += 1

@@ -2,7 +2,7 @@
 
 import json
 
-from mcs.agent.webhook.log_budget import HOUR_S, LogBudget
+from mcs.agent.webhook.log_budget import HOUR_S, EventLogRateLimiter
 from mcs.kubernetes.admission.pod_review import review_pod
 from mcs.names import Keys
 from tests.support.clocks import HandClock
@@ -32,7 +32,7 @@ def flood(budget, namespace):
 
 def test_a_namespace_over_its_log_budget_is_throttled_but_others_are_not():
     clock = HandClock()
-    budget = LogBudget(clock, MIB)
+    budget = EventLogRateLimiter(clock, MIB)
 
     assert 200 < flood(budget, "eve") < 400
     refused = create(budget, "eve")
@@ -46,7 +46,7 @@ def test_a_namespace_over_its_log_budget_is_throttled_but_others_are_not():
 
 
 def test_dry_run_requests_do_not_use_the_log_budget():
-    budget = LogBudget(HandClock(), 1)
+    budget = EventLogRateLimiter(HandClock(), 1)
     for _ in range(3):
         assert create(budget, "eve", dryRun=True) is None
     assert create(budget, "eve") is None
@@ -54,5 +54,5 @@ def test_dry_run_requests_do_not_use_the_log_budget():
 
 
 def test_no_pod_is_refused_if_the_log_budget_is_unlimited():
-    budget = LogBudget(HandClock(), 0)
+    budget = EventLogRateLimiter(HandClock(), 0)
     assert all(create(budget, "eve") is None for _ in range(1000))

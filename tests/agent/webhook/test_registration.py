@@ -9,7 +9,7 @@ from mcs.kubernetes.admission.registration import (
     SECRET_PATHS_ANNOTATION,
     WEBHOOK,
     WebhookUrl,
-    find_path_secret,
+    find_webhook_path_secret,
     list_registered_paths,
 )
 from mcs.kubernetes.kinds import WEBHOOKS
@@ -50,7 +50,8 @@ async def test_a_missing_webhook_configuration_is_created():
 
     hook, *_ = (await registered(at))["webhooks"]
     assert (
-        hook["clientConfig"]["url"] == f"https://a/mutate/{find_path_secret(await registered(at))}"
+        hook["clientConfig"]["url"]
+        == f"https://a/mutate/{find_webhook_path_secret(await registered(at))}"
     )
     assert not made.get_unready_reason()
 
@@ -79,7 +80,7 @@ async def test_the_webhook_configuration_is_updated_after_drift_or_a_ca_change()
     await registration(at).ensure_webhook(b"PEM")
 
     after = await at.read(WEBHOOKS, WEBHOOK)
-    new, old = map(find_path_secret, (after, before))
+    new, old = map(find_webhook_path_secret, (after, before))
     assert new != old
     assert json.loads(json.dumps(after["webhooks"]).replace(new, old)) == before["webhooks"]
     assert after["metadata"]["labels"] == {"mine": "x"}
@@ -137,7 +138,9 @@ async def reset(at):
     hooks = (await registered(at))["webhooks"]
     for hook in hooks:
         url = hook["clientConfig"]["url"]
-        hook["clientConfig"]["url"] = url.removesuffix("/" + find_path_secret(await registered(at)))
+        hook["clientConfig"]["url"] = url.removesuffix(
+            "/" + find_webhook_path_secret(await registered(at))
+        )
     await at.patch(WEBHOOKS, WEBHOOK, {"webhooks": hooks})
 
 
@@ -151,7 +154,7 @@ async def test_webhooks_are_served_only_on_unguessable_paths():
     assert {path.rpartition("/")[0] for path in paths} == {
         *("/mutate", "/workloads", "/hints", "/evict", "/results")
     }
-    assert len(find_path_secret(await registered(at))) == 32
+    assert len(find_webhook_path_secret(await registered(at))) == 32
     assert all([await served.is_registered(path) for path in paths])
     for guessed in ("/mutate", "/evict", "/evict/", "/evict/0", ""):
         assert not await served.is_registered(guessed)
@@ -236,4 +239,4 @@ async def test_webhook_urls_get_a_random_suffix_only_after_all_agents_are_upgrad
 
     await registration(at, agents=("default", "mcs-agent")).ensure_webhook(b"PEM")
 
-    assert bool(find_path_secret(await registered(at))) is has_word
+    assert bool(find_webhook_path_secret(await registered(at))) is has_word

@@ -59,7 +59,7 @@ async def run(webhook):
 async def test_the_webhook_serves_before_it_is_registered():
     webhook, deeds, _, _ = made()
 
-    await webhook.step()
+    await webhook.reconcile()
 
     assert deeds == [("serve", b"c", b"k"), ("register", b"ca")]
 
@@ -67,7 +67,7 @@ async def test_the_webhook_serves_before_it_is_registered():
 async def test_a_controller_without_a_server_only_registers_the_webhooks():
     deeds = Deeds()
 
-    await WebhookController(None, Source(), deeds, Clock(1)).step()
+    await WebhookController(None, Source(), deeds, Clock(1)).reconcile()
 
     assert deeds == [("register", b"ca")]
 
@@ -83,10 +83,10 @@ async def test_an_unchanged_certificate_is_loaded_once_but_the_registration_is_c
 
 async def test_a_renewed_certificate_is_served_after_the_next_check():
     webhook, deeds, source, _ = made()
-    await webhook.step()
+    await webhook.reconcile()
     source.material = ServingCertificate(certificate=b"c2", key=b"k2", ca_bundle=b"ca")
 
-    await webhook.step()
+    await webhook.reconcile()
 
     assert ("serve", b"c2", b"k2") in deeds
 
@@ -106,7 +106,7 @@ async def test_an_error_is_logged_and_retried(error, caplog):
 
 async def test_the_old_certificate_is_served_while_no_new_one_is_available(caplog):
     webhook, deeds, source, _ = made(waits=1)
-    await webhook.step()
+    await webhook.reconcile()
     source.material = Unreachable("away")
 
     await run(webhook)

@@ -2,7 +2,7 @@
 
 import json
 
-from mcs.agent.webhook.workloads import WorkloadReviewer
+from mcs.agent.webhook.workloads import WorkloadAdmissionHandler
 from mcs.errors import Forbidden
 from mcs.kubernetes.kinds import SERVICES
 from mcs.testing.api_server.cluster import MemoryCluster
@@ -14,7 +14,7 @@ REQUEST = {"uid": "u", "namespace": "default", "object": {"spec": {"template": P
 
 
 async def answer(cluster, body=None):
-    reviewer = WorkloadReviewer("c1", cluster, (), KEYS)
+    reviewer = WorkloadAdmissionHandler("c1", cluster, (), KEYS)
     body = json.dumps({"request": REQUEST}).encode() if body is None else body
     status, text = await reviewer.review(body)
     return status, json.loads(text)

@@ -5,7 +5,7 @@ import io
 import pytest
 
 from mcs.commands.cli_support import progress
-from mcs.commands.cli_support.progress import ProgressDisplay, StepDisplay
+from mcs.commands.cli_support.progress import InstallProgressDisplay, ProgressDisplay
 
 
 class Terminal(io.StringIO):
@@ -86,7 +86,7 @@ def test_the_progress_bar_appears_only_after_the_delay(clock, monkeypatch):
 
 
 def test_steps_are_printed_when_they_are_done(clock, capsys):
-    with StepDisplay() as steps:
+    with InstallProgressDisplay() as steps:
         steps.waiting("c1", "0 of 1 pods are ready")
         steps.done("mcs runs in c1\x1b[2J")
 
@@ -94,7 +94,7 @@ def test_steps_are_printed_when_they_are_done(clock, capsys):
 
 
 def test_a_wait_reason_is_printed_once_after_a_delay(clock, capsys):
-    with StepDisplay() as steps:
+    with InstallProgressDisplay() as steps:
         for _ in range(10):
             clock[0] += 2
             steps.waiting("c1", "0 of 1 pods are ready")

@@ -33,10 +33,10 @@ def test_targets_are_sorted_by_name():
 def test_only_the_named_cluster_passes_the_filters_for_a_pinned_pod():
     filter = ClusterFilter(world().state)
 
-    assert filter.passes(kind(pin="c2")).tolist() == [False, True, False]
+    assert filter.get_allowed_target_flags(kind(pin="c2")).tolist() == [False, True, False]
     assert reasons(filter, pin="c2")["c1"] == excluded("pinned-elsewhere", "c2")
     assert reasons(filter, pin="c2", led=True)["c1"] == excluded("group-runs-elsewhere", "c2")
-    assert not filter.passes(kind(pin="nowhere")).any()
+    assert not filter.get_allowed_target_flags(kind(pin="nowhere")).any()
 
 
 def test_a_back_off_excludes_a_cluster_only_for_the_pods_that_failed_there():
@@ -48,8 +48,8 @@ def test_a_back_off_excludes_a_cluster_only_for_the_pods_that_failed_there():
         "c2": None,
         "c3": excluded("backing-off", "full"),
     }
-    assert filter.passes(kind(blocked=blocked)).tolist() == [True, True, False]
-    assert filter.passes(kind()).tolist() == [True, True, True]
+    assert filter.get_allowed_target_flags(kind(blocked=blocked)).tolist() == [True, True, False]
+    assert filter.get_allowed_target_flags(kind()).tolist() == [True, True, True]
 
 
 def test_a_cluster_that_is_lost_cordoned_or_stopped_is_excluded_for_all_pods():
@@ -66,7 +66,7 @@ def test_a_cluster_that_is_lost_cordoned_or_stopped_is_excluded_for_all_pods():
         "c2": excluded("cluster-cordoned"),
         "c3": excluded("agent-stopped"),
     }
-    assert not filter.passes(kind()).any()
+    assert not filter.get_allowed_target_flags(kind()).any()
     assert filter.key != before
 
 
@@ -83,8 +83,8 @@ def test_a_cordoned_virtual_node_excludes_its_cluster_for_one_source():
     filter = ClusterFilter(made.state)
 
     assert reasons(filter)["c2"] == excluded("virtual-node-cordoned")
-    assert filter.passes(kind()).tolist() == [True, False, True]
-    assert filter.passes(kind(source="c3")).tolist() == [True, True, True]
+    assert filter.get_allowed_target_flags(kind()).tolist() == [True, False, True]
+    assert filter.get_allowed_target_flags(kind(source="c3")).tolist() == [True, True, True]
     assert filter.key != ClusterFilter(world().state).key
 
 
@@ -94,10 +94,10 @@ def test_a_cluster_that_is_removed_in_this_cycle_is_excluded():
     assert made.state.membership.members["c2"].removing
     filter = ClusterFilter(made.state)
 
-    assert filter.passes(kind()).tolist() == [True, False, True]
-    assert filter.verdict(1, Fits()) == excluded("cluster-removed")
-    assert filter.verdict(1, Insufficient(resource="cpu")) == Insufficient(resource="cpu")
-    assert filter.verdict(0, Fits()) == Fits()
+    assert filter.get_allowed_target_flags(kind()).tolist() == [True, False, True]
+    assert filter.get_final_verdict(1, Fits()) == excluded("cluster-removed")
+    assert filter.get_final_verdict(1, Insufficient(resource="cpu")) == Insufficient(resource="cpu")
+    assert filter.get_final_verdict(0, Fits()) == Fits()
     assert filter.key != ClusterFilter(world().state).key
 
 

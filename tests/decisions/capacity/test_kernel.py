@@ -51,7 +51,7 @@ def choice(rooms, points, among=None, owed=None, **worth):
     )
     score = Sum(np.array(points).tobytes(), **worth)
     among, owed = bytes(among or [1] * len(rooms)), owed and np.array(owed).tobytes()
-    return kernel.create_counter(table).choose(0, 0, among, owed, score)
+    return kernel.create_replica_counter(table).choose(0, 0, among, owed, score)
 
 
 @pytest.mark.parametrize("name", KERNELS)

@@ -89,7 +89,7 @@ def test_capacity_arrays_are_reloaded_if_the_inventory_dropped_unread_changes():
     stock.inventory.observe_pod("c1", "p", "n7", {"odd": 7}, 1)
     loads = stock.inventory.usage["c1"]
     for _ in range(20_000):
-        loads.touch(loads.rows["n8"])
+        loads.mark_changed(loads.rows["n8"])
     assert loads.since > 0
     subject.refresh()
 
@@ -133,7 +133,7 @@ def test_a_refresh_undoes_only_reservations_whose_decision_was_not_folded():
     subject = CapacityColumns(inventory, ["c1"])
     for name in ("n1", "n2"):
         subject.reserve("c1", name, {"cpu": 300})
-    inventory.charge("u1", "c1", "n1", {"cpu": 300}, booking=True)
+    inventory.allocate("u1", "c1", "n1", {"cpu": 300}, booking=True)
     end = subject.end
     subject.refresh()
 

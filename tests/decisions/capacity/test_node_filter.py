@@ -26,7 +26,9 @@ def test_filtering_one_example_node_gives_the_same_result_as_filtering_each_node
     numbers = np.array([kinds.get_number(node) for node in each], np.int64)
     bars = [NO_NODES if node is None else find_node_exclusion(constraints, node) for node in each]
 
-    assert [node_filter.reason(*pair) for pair in zip(each, numbers.tolist(), strict=True)] == bars
+    assert [
+        node_filter.find_exclusion(*pair) for pair in zip(each, numbers.tolist(), strict=True)
+    ] == bars
     assert node_filter.passes(each, numbers, ALL).tolist() == [not bar for bar in bars]
     if node_filter.by_kind is not None:
         assert node_filter.by_kind[numbers].tolist() == [not bar for bar in bars]
@@ -58,6 +60,6 @@ def test_an_unused_row_of_the_node_arrays_passes_no_filter():
     node_filter = NodeFilter(CONSTRAINTS[0], kinds)
 
     assert kinds.get_number(None) == NO_NODE
-    assert node_filter.reason(None, NO_NODE) == NO_NODES
+    assert node_filter.find_exclusion(None, NO_NODE) == NO_NODES
     assert node_filter.passes([None], np.array([NO_NODE]), ALL).tolist() == [False]
     assert node_filter.passes([], np.zeros(0, np.int64), ALL).tolist() == []

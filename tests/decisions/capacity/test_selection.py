@@ -111,38 +111,40 @@ def test_reservations_are_dropped_after_their_cycle():
 def test_the_chosen_cluster_has_the_best_score_among_those_where_the_pod_fits(score):
     made = world(score=score)
     choosing = ClusterSelector(made.state)
-    ranking = choosing.ranking(line(made))
+    ranking = choosing.score_clusters(line(made))
     assert set(ranking) == {"c1", "c2"}
     assert choosing.choose(line(made)).target == max(ranking, key=lambda n: (ranking[n], n == "c1"))
     places(choosing, line(made), 9)
 
-    assert choosing.ranking(line(made)) == {}
+    assert choosing.score_clusters(line(made)) == {}
 
 
 def test_verdicts_take_reservations_into_account():
     made = world()
     choosing = ClusterSelector(made.state)
-    assert choosing.reasons(line(made)) == {"c1": Fits(), "c2": Fits()}
+    assert choosing.get_verdicts(line(made)) == {"c1": Fits(), "c2": Fits()}
     places(choosing, line(made), 9)
-    reasons = choosing.reasons(line(made))
+    reasons = choosing.get_verdicts(line(made))
 
     assert reasons == {"c1": Insufficient(resource="cpu"), "c2": Insufficient(resource="cpu")}
-    assert choosing.reasons(line(made)) is reasons  # no change, so no cluster is evaluated
+    assert choosing.get_verdicts(line(made)) is reasons  # no change, so no cluster is evaluated
 
 
 def test_verdicts_reflect_changes_between_cycles():
     made = world(proxy(requests={"cpu": 5000}))
-    assert ClusterSelector(made.state).reasons(line(made))["c2"] == Insufficient(resource="cpu")
+    assert ClusterSelector(made.state).get_verdicts(line(made))["c2"] == Insufficient(
+        resource="cpu"
+    )
     made.capacity("c2", node(cpu=9000))
-    assert ClusterSelector(made.state).reasons(line(made))["c2"] == Fits()
+    assert ClusterSelector(made.state).get_verdicts(line(made))["c2"] == Fits()
     made.state.membership.members["c2"].lost = True
 
-    assert ClusterSelector(made.state).reasons(line(made))["c2"] == excluded("cluster-lost")
+    assert ClusterSelector(made.state).get_verdicts(line(made))["c2"] == excluded("cluster-lost")
 
 
 def test_a_pin_to_an_unknown_cluster_has_its_own_reason():
     made = world(proxy(requests=BIG, pinned_to="c9"))
-    reasons = ClusterSelector(made.state).reasons(line(made))
+    reasons = ClusterSelector(made.state).get_verdicts(line(made))
 
     assert reasons["c9"] == excluded("no-such-target-cluster")
     assert reasons["c1"] == excluded("pinned-elsewhere", "c9")
@@ -174,4 +176,4 @@ def test_without_target_clusters_no_pod_is_placed():
     alone.join("c1", roles=("source",))
 
     assert ClusterSelector(alone.state).choose(line(made)) is None
-    assert ClusterSelector(alone.state).reasons(line(made)) == {}
+    assert ClusterSelector(alone.state).get_verdicts(line(made)) == {}

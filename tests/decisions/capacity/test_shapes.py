@@ -142,7 +142,7 @@ def test_overcommitment_beyond_the_free_capacity_leaves_no_replicas():
     inventory = Inventory()
     inventory.observe_node("c1", node("n1", cpu=1000), 1)
     inventory.observe_node("c1", node("n2", cpu=300), 1)
-    inventory.charge("u1", "c1", "n1", {"cpu": 1000}, booking=True)
+    inventory.allocate("u1", "c1", "n1", {"cpu": 1000}, booking=True)
     inventory.observe_node("c1", node("n1", cpu=0), 1)
     (shape,) = Counted(inventory, [({"cpu": 100}, CONSTRAINTS[0])], ["c1"]).kept
     shape.update((0,))

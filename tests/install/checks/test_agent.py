@@ -12,7 +12,7 @@ from mcs.install.checks.catalogue import CLUSTER_CHECKS
 from mcs.install.checks.check import CheckSeverity, run_checks
 from mcs.install.checks.cluster_facts import (
     ClusterFacts,
-    InstalledWorkload,
+    InstalledDeployment,
     ObjectDifference,
     VirtualNodeFacts,
     WebhookFacts,
@@ -140,7 +140,7 @@ def test_commands_use_a_placeholder_context_for_a_cluster_missing_from_the_kubec
 
 
 def test_an_unready_web_ui_is_a_warning_and_hides_no_other_problem():
-    page = InstalledWorkload(name="mcs-ui", wanted=1, ready=0, problem="ImagePullBackOff")
+    page = InstalledDeployment(name="mcs-ui", wanted=1, ready=0, problem="ImagePullBackOff")
     found = problems(joined(), workloads=(page,), lease_age_s=60.0)
 
     assert list(found) == ["page", "lease"]

@@ -1,6 +1,12 @@
 """Tests that checks run in order and are skipped if a prerequisite fails."""
 
-from mcs.install.checks.check import Check, CheckSeverity, Problem, format_kubectl, run_checks
+from mcs.install.checks.check import (
+    Check,
+    CheckSeverity,
+    Problem,
+    format_kubectl_command,
+    run_checks,
+)
 
 
 def found(*problems):
@@ -39,6 +45,7 @@ def test_a_check_is_skipped_if_a_prerequisite_failed():
 
 def test_names_in_suggested_commands_are_shell_quoted():
     assert (
-        format_kubectl("a; reboot", "get", "$(id)") == "kubectl --context 'a; reboot' get '$(id)'"
+        format_kubectl_command("a; reboot", "get", "$(id)")
+        == "kubectl --context 'a; reboot' get '$(id)'"
     )
-    assert format_kubectl("", "get", "pods") == "kubectl get pods"
+    assert format_kubectl_command("", "get", "pods") == "kubectl get pods"

@@ -3,7 +3,7 @@
 import msgspec
 
 from mcs.install.checks.check import CheckSeverity, run_checks
-from mcs.install.checks.nats import NATS_CHECKS, NatsFacts, StreamStorage
+from mcs.install.checks.nats import NATS_CHECKS, JetStreamStorageUsage, NatsFacts
 
 
 def problems(**facts):
@@ -37,7 +37,9 @@ def test_a_command_in_the_remedy_can_be_copied():
 
 
 def test_an_expired_certificate_and_a_full_disk_are_errors():
-    found = problems(certificates={"cluster c1": -1.0}, disks=(StreamStorage("n1", 99, 100),))
+    found = problems(
+        certificates={"cluster c1": -1.0}, disks=(JetStreamStorageUsage("n1", 99, 100),)
+    )
 
     assert {name: each.level for name, each in found.items()} == {
         "nats-certificates": CheckSeverity.ERROR,
@@ -47,6 +49,11 @@ def test_an_expired_certificate_and_a_full_disk_are_errors():
 
 def test_a_disk_without_a_limit_is_never_full():
     assert (
-        problems(disks=(StreamStorage("account", 99, -1), StreamStorage("no JetStream", 0, 0)))
+        problems(
+            disks=(
+                JetStreamStorageUsage("account", 99, -1),
+                JetStreamStorageUsage("no JetStream", 0, 0),
+            )
+        )
         == {}
     )

@@ -2,14 +2,19 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from mcs.kubernetes.admission.elected_pods import Creator, PodAdmission, PodRefusal, admit_pod
+from mcs.kubernetes.admission.elected_pods import (
+    PodAdmission,
+    PodRefusal,
+    RequestingUser,
+    admit_pod,
+)
 from mcs.kubernetes.pods.proxy import restore_user_spec
 from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
 from mcs.kubernetes.pods.tolerations import is_default_toleration as default
 from mcs.names import Keys
 from tests.kubernetes.proxies import ELECTED, KEYS, admitted
 
-ANN = Creator(username="ann")
+ANN = RequestingUser(username="ann")
 GPU = {"key": "gpu", "operator": "Exists", "effect": "NoSchedule"}
 NOT_READY = {
     "key": "node.kubernetes.io/not-ready",

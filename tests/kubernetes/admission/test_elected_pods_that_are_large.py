@@ -7,7 +7,7 @@ import pytest
 from mcs.kubernetes.admission.elected_pods import PodRefusal, admit_pod
 from mcs.kubernetes.pods.match_label_keys import expand_match_label_keys
 from mcs.kubernetes.pods.tolerations import (
-    select_set_aside,
+    select_tolerations_to_save,
     to_proxy_tolerations,
     to_user_tolerations,
 )
@@ -34,7 +34,10 @@ def tolerate():
         {"key": Compared(f"k{each}"), "operator": "Exists", "effect": "NoExecute"}
         for each in range(MANY)
     ]
-    assert len(to_user_tolerations(to_proxy_tolerations(stated), select_set_aside(stated))) == MANY
+    assert (
+        len(to_user_tolerations(to_proxy_tolerations(stated), select_tolerations_to_save(stated)))
+        == MANY
+    )
 
 
 def state_labels():

@@ -5,7 +5,11 @@ import json
 import pytest
 
 from mcs.kubernetes.admission.elected_pods import admit_pod
-from mcs.kubernetes.admission.hints import MAX_HINTS, find_hints, review_hints
+from mcs.kubernetes.admission.hints import (
+    MAX_HINTS,
+    find_annotation_warnings,
+    review_annotation_mistakes,
+)
 from mcs.names import Keys
 
 KEYS = Keys()
@@ -60,7 +64,7 @@ def workflow(pods=None, **own):
     ],
 )
 def test_a_misspelled_or_misplaced_annotation_gets_a_warning_with_advice(kind, manifest, words):
-    (hint,) = find_hints(kind, manifest, KEYS)
+    (hint,) = find_annotation_warnings(kind, manifest, KEYS)
 
     assert words in hint
     # API servers truncate longer warnings.
@@ -81,18 +85,18 @@ def test_a_misspelled_or_misplaced_annotation_gets_a_warning_with_advice(kind, m
     ],
 )
 def test_correct_and_unrelated_annotations_get_no_warning(kind, manifest):
-    assert [*find_hints(kind, manifest, KEYS)] == []
+    assert [*find_annotation_warnings(kind, manifest, KEYS)] == []
 
 
 def test_the_hints_webhook_limits_its_warnings_and_never_refuses_an_object():
     many = {f"{KEYS.domain}/elect{number}": "" for number in range(1000)}
     request = {"uid": "u", "kind": {"kind": "Pod"}, "object": pod(many)}
 
-    status, body = review_hints(json.dumps({"request": request}).encode(), KEYS)
+    status, body = review_annotation_mistakes(json.dumps({"request": request}).encode(), KEYS)
 
     response = json.loads(body)["response"]
     assert (status, response["allowed"], len(response["warnings"])) == (200, True, MAX_HINTS)
-    assert review_hints(b"[" * 100_000, KEYS)[0] == 400
+    assert review_annotation_mistakes(b"[" * 100_000, KEYS)[0] == 400
 
 
 def test_an_elected_pod_gets_annotation_warnings_only_if_no_controller_created_it():

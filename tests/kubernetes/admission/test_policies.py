@@ -1,10 +1,10 @@
 from mcs.kubernetes.admission.agent_policies import build_agent_policies
-from mcs.kubernetes.admission.change_policy import build_changes_policy
+from mcs.kubernetes.admission.change_policy import build_unsupported_changes_policy
 from mcs.kubernetes.admission.policies import (
-    build_delegates_policy,
-    build_nodes_policy,
+    build_delegate_labels_policy,
     build_policy_binding,
-    build_proxies_policy,
+    build_proxy_namespace_policy,
+    build_virtual_node_deletion_policy,
     quote_cel,
 )
 from mcs.names import Keys
@@ -16,10 +16,10 @@ def policies():
     made = build_agent_policies("mcs-system", "me", KEYS)
     limits = [each for each in made if each["kind"] == "ValidatingAdmissionPolicy"]
     of_all = [
-        build_proxies_policy(),
-        build_delegates_policy("me", KEYS),
-        build_changes_policy(KEYS),
-        build_nodes_policy(),
+        build_proxy_namespace_policy(),
+        build_delegate_labels_policy("me", KEYS),
+        build_unsupported_changes_policy(KEYS),
+        build_virtual_node_deletion_policy(),
     ]
     return [*of_all, *limits]
 

@@ -4,7 +4,7 @@ import pytest
 
 from mcs.kubernetes.nodes.kubelet_api import (
     Subresource,
-    find_node_subresource,
+    find_required_node_subresource,
     parse_kubelet_request,
     select_upgrade_headers,
 )
@@ -68,5 +68,5 @@ def test_paths_require_the_same_node_subresources_as_on_a_kubelet():
     paths = {"/metrics/resource": "metrics", "/stats/summary": "stats", "/logs/a": "log"}
     paths |= {"/exec/a/b/c": "proxy", "/metricsx": "proxy", "/": "proxy"}
 
-    assert {path: find_node_subresource(path) for path in paths} == paths
+    assert {path: find_required_node_subresource(path) for path in paths} == paths
     assert Subresource("exec") is Subresource.EXEC

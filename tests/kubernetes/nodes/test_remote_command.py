@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from mcs.kubernetes.nodes.remote_command import ExitStatusTracker, ends_with_status
+from mcs.kubernetes.nodes.remote_command import ExitStatusTracker, protocol_sends_exit_status
 
 REPLY = b"\x80\x03\x00\x02\x00\x00\x00\x04\x00\x00\x00\x01"
 OUTPUT = b"\x00\x00\x00\x03\x00\x00\x00\x05hello"
@@ -36,6 +36,6 @@ def test_no_failure_frame_is_added_after_the_exit_status_was_sent():
 
 
 def test_only_spdy_commands_end_with_an_exit_status():
-    assert ends_with_status((("X-Stream-Protocol-Version", "v4.channel.k8s.io"),))
-    assert not ends_with_status((("x-stream-protocol-version", "portforward.k8s.io"),))
-    assert not ends_with_status((("sec-websocket-protocol", "v5.channel.k8s.io"),))
+    assert protocol_sends_exit_status((("X-Stream-Protocol-Version", "v4.channel.k8s.io"),))
+    assert not protocol_sends_exit_status((("x-stream-protocol-version", "portforward.k8s.io"),))
+    assert not protocol_sends_exit_status((("sec-websocket-protocol", "v5.channel.k8s.io"),))

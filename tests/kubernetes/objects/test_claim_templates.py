@@ -5,7 +5,7 @@ import pytest
 
 from mcs.events.constraints import Dependency
 from mcs.events.observations import ProxyObserved
-from mcs.kubernetes.objects.claim_templates import ClaimTemplate, add_claim_requests
+from mcs.kubernetes.objects.claim_templates import ClaimTemplate, add_device_claim_requests
 
 GPU = "deviceclass.resource.kubernetes.io/gpu"
 TEMPLATE = Dependency(kind="ResourceClaimTemplate", name="t")
@@ -30,7 +30,7 @@ def seen(found, *dependencies):
         requests={"cpu": 100},
         dependencies=dependencies,
     )
-    return add_claim_requests(proxy, {"t": found})
+    return add_device_claim_requests(proxy, {"t": found})
 
 
 @pytest.mark.parametrize(

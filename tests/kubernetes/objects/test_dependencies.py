@@ -1,7 +1,10 @@
 import pytest
 
 from mcs.events.constraints import Dependency
-from mcs.kubernetes.objects.dependencies import list_dependencies, select_required_in_target
+from mcs.kubernetes.objects.dependencies import (
+    list_dependencies,
+    select_dependencies_required_in_target,
+)
 
 CA = "kube-root-ca.crt"
 
@@ -103,7 +106,7 @@ def test_a_target_must_have_the_dependencies_that_are_neither_copied_nor_optiona
     each = [Dependency(kind=kind, name="x") for kind in ("ConfigMap", "Secret", "ServiceAccount")]
     spare = Dependency(kind="ClusterTrustBundle", name="x", optional=True)
 
-    assert select_required_in_target([*each, spare]) == (each[2],)
+    assert select_dependencies_required_in_target([*each, spare]) == (each[2],)
 
 
 def test_image_pull_secrets_are_dependencies():

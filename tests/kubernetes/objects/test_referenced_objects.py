@@ -13,8 +13,8 @@ from mcs.kubernetes.kinds import (
     Metadata,
 )
 from mcs.kubernetes.objects.referenced_objects import (
-    format_label_command,
-    is_open_to,
+    format_grant_access_command,
+    may_use_object,
     observe_object,
 )
 
@@ -82,13 +82,13 @@ def test_a_persistent_volume_claim_is_reported_only_if_another_cluster_may_use_i
     ],
 )
 def test_only_the_sources_listed_in_an_observation_may_use_the_object(value, source, expected):
-    assert is_open_to(source, value) is expected
+    assert may_use_object(source, value) is expected
 
 
 def test_the_suggested_command_labels_an_object_for_a_source():
-    assert format_label_command("Namespace", "ci", "ci", "c1") == (
+    assert format_grant_access_command("Namespace", "ci", "ci", "c1") == (
         "kubectl label namespace ci from.multicluster-scheduler/c1=enabled"
     )
-    assert format_label_command("ServiceAccount", "build", "ci", "c1") == (
+    assert format_grant_access_command("ServiceAccount", "build", "ci", "c1") == (
         "kubectl --namespace ci label serviceaccount build from.multicluster-scheduler/c1=enabled"
     )

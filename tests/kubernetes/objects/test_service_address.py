@@ -7,7 +7,7 @@ from mcs.kubernetes.objects.service_address import (
     ServiceAddress,
     find_load_balancer_address,
     find_node_port_address,
-    is_load_balancer_coming,
+    is_load_balancer_provisioning,
 )
 from mcs.names import PROVIDER, VIRTUAL_NODE_TAINT
 
@@ -34,10 +34,10 @@ def test_a_load_balancer_has_an_ip_address_or_a_name(ingress, host):
 
 
 def test_a_service_finalizer_shows_that_a_load_balancer_is_being_provisioned():
-    assert is_load_balancer_coming(
+    assert is_load_balancer_provisioning(
         service(finalizers=["service.kubernetes.io/load-balancer-cleanup"])
     )
-    assert not is_load_balancer_coming(service())
+    assert not is_load_balancer_provisioning(service())
 
 
 def test_a_node_is_reached_at_its_external_address_if_it_has_one():

@@ -8,10 +8,10 @@ import pytest
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.objects.task_results import (
     TaskResult,
-    build_source_result,
+    build_source_task_result,
     extract_task_result,
-    get_result_name,
-    list_result_dependencies,
+    get_task_result_name,
+    list_task_result_dependencies,
 )
 from mcs.kubernetes.pods.delegate import build_delegate_manifest
 from mcs.names import Keys, PodKey
@@ -96,7 +96,7 @@ def test_pods_that_write_no_results_are_not_changed():
     pod = step(annotations={})
     assert delegate(pod)["spec"]["containers"] == pod["spec"]["containers"]
     assert INSTANCE not in delegate(pod)["metadata"]["labels"]
-    assert get_result_name(msgspec.convert(pod, Pod)) == ""
+    assert get_task_result_name(msgspec.convert(pod, Pod)) == ""
 
 
 @pytest.mark.parametrize("env", [None, {}, "x", [1, None], [{"name": 3}], [{}]])
@@ -123,7 +123,7 @@ def test_an_argo_task_result_in_the_source_gets_its_name_owner_and_instance_id_f
         "outputs": {"result": "42"},
     }
 
-    assert build_source_result(extract_task_result(written), proxy) == {
+    assert build_source_task_result(extract_task_result(written), proxy) == {
         "apiVersion": "argoproj.io/v1alpha1",
         "kind": "WorkflowTaskResult",
         "metadata": {
@@ -142,14 +142,14 @@ def test_a_result_from_a_target_cannot_affect_another_workflow():
         labels={WORKFLOW: "other"}, fields={"kind": "Secret", "metadata": {"name": "x"}}
     )
 
-    made = build_source_result(forged, proxy)
+    made = build_source_task_result(forged, proxy)
 
     assert (made["kind"], made["metadata"]["name"]) == ("WorkflowTaskResult", "w-1")
     assert made["metadata"]["labels"] == {WORKFLOW: "w"}
 
 
 def test_an_argo_step_depends_on_the_results_role_in_its_target():
-    (needed,) = list_result_dependencies(msgspec.convert(step(), Pod))
+    (needed,) = list_task_result_dependencies(msgspec.convert(step(), Pod))
 
     assert (needed.kind, needed.name) == ("Role", "mcs-results")
-    assert list_result_dependencies(msgspec.convert(step(annotations={}), Pod)) == ()
+    assert list_task_result_dependencies(msgspec.convert(step(annotations={}), Pod)) == ()

@@ -2,7 +2,7 @@ import msgspec
 
 from mcs.events.constraints import Constraints, Preference, Requirement, Term, Toleration
 from mcs.kubernetes.kinds import PodSpec
-from mcs.kubernetes.pods.constraints import extract_constraints, list_foreign_gates
+from mcs.kubernetes.pods.constraints import extract_constraints, list_non_mcs_scheduling_gates
 
 
 def spec(**fields):
@@ -11,7 +11,7 @@ def spec(**fields):
 
 def test_an_empty_spec_has_no_constraints_and_no_gates():
     assert extract_constraints(spec()) == Constraints()
-    assert list_foreign_gates(spec()) == ()
+    assert list_non_mcs_scheduling_gates(spec()) == ()
 
 
 def test_the_node_selector_is_sorted_by_key():
@@ -88,7 +88,9 @@ def test_a_toleration_without_operator_means_equal():
 
 
 def test_scheduling_gates_are_read_by_name():
-    assert list_foreign_gates(spec(schedulingGates=[{"name": "kueue"}, {"name": "b"}])) == (
+    assert list_non_mcs_scheduling_gates(
+        spec(schedulingGates=[{"name": "kueue"}, {"name": "b"}])
+    ) == (
         "kueue",
         "b",
     )

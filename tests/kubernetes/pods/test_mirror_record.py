@@ -94,7 +94,7 @@ class Pair:
 
     def _back(self):
         seen = observe_delegate(_pod(self.delegate), "u1.1", KEYS)
-        wanted = proxy_status.build_mirror_patch(_pod(self.proxy), seen, KEYS, at=AT)
+        wanted = proxy_status.build_proxy_status_patch(_pod(self.proxy), seen, KEYS, at=AT)
         if wanted is not None:
             self.proxy = patched(self.proxy, wanted, Patch.STRATEGIC)
         return wanted is not None

@@ -7,7 +7,7 @@ from mcs.kubernetes.pods.tolerations import (
     PROXY_TOLERATIONS,
     UNREACHABLE_TAINT,
     is_default_toleration,
-    select_set_aside,
+    select_tolerations_to_save,
     to_proxy_tolerations,
     to_user_tolerations,
 )
@@ -102,7 +102,7 @@ def without_key(item):
 @given(st.lists(toleration, max_size=5))
 @example([ALL_FOR_10_S, {**ALL_FOR_10_S, "key": NOT_READY_TAINT}])
 def test_the_user_tolerations_can_be_restored_from_the_proxy_tolerations(stated):
-    found = to_user_tolerations(to_proxy_tolerations(stated), select_set_aside(stated))
+    found = to_user_tolerations(to_proxy_tolerations(stated), select_tolerations_to_save(stated))
 
     # A toleration of `not-ready` is redundant next to an equal toleration of all taints.
     blanket = [without_key(item) for item in found if not item.get("key")]
@@ -112,7 +112,7 @@ def test_the_user_tolerations_can_be_restored_from_the_proxy_tolerations(stated)
         if not is_default_toleration(item)
     )
     assert to_proxy_tolerations(found) == to_proxy_tolerations(
-        to_user_tolerations(to_proxy_tolerations(found), select_set_aside(found))
+        to_user_tolerations(to_proxy_tolerations(found), select_tolerations_to_save(found))
     )
 
 
@@ -123,4 +123,7 @@ def test_the_annotation_with_saved_fields_cannot_add_ordinary_tolerations():
 def test_a_toleration_that_the_user_listed_twice_is_restored_twice():
     stated = [{**BLANKET, "effect": "NoExecute", "tolerationSeconds": 0}] * 2
 
-    assert to_user_tolerations(to_proxy_tolerations(stated), select_set_aside(stated)) == stated
+    assert (
+        to_user_tolerations(to_proxy_tolerations(stated), select_tolerations_to_save(stated))
+        == stated
+    )

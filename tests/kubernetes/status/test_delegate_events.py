@@ -5,7 +5,7 @@ from mcs.events.observations import KubernetesEvent
 from mcs.kubernetes.kinds import CoreEvent
 from mcs.kubernetes.status.delegate_events import (
     MAX_MESSAGE_LENGTH,
-    describe_event_problem,
+    describe_start_failure_event,
     sanitize_event,
 )
 
@@ -61,6 +61,8 @@ def test_oversized_and_invalid_event_fields_are_limited():
 def test_only_warnings_about_mounts_sandboxes_and_devices_keep_a_pod_from_starting():
     mount = KubernetesEvent(reason="FailedMount", message="no x", warning=True)
 
-    assert describe_event_problem(mount) == "FailedMount: no x"
-    assert describe_event_problem(KubernetesEvent(reason="DNSConfigForming", warning=True)) == ""
-    assert describe_event_problem(KubernetesEvent(reason="FailedMount")) == ""
+    assert describe_start_failure_event(mount) == "FailedMount: no x"
+    assert (
+        describe_start_failure_event(KubernetesEvent(reason="DNSConfigForming", warning=True)) == ""
+    )
+    assert describe_start_failure_event(KubernetesEvent(reason="FailedMount")) == ""

@@ -5,9 +5,9 @@ from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
 from mcs.kubernetes.status.foreign_pods import (
     VIRTUAL_NODE_REASON,
-    ForeignPodStep,
-    build_foreign_status_patch,
-    choose_next_step,
+    NonProxyPodAction,
+    build_non_proxy_status_patch,
+    choose_non_proxy_pod_action,
 )
 from mcs.ports import Patch
 from mcs.testing.api_server.patches import patched
@@ -24,22 +24,25 @@ def decoded(manifest):
 
 def after(manifest, at=AT):
     """Return the pod with the agent's status patch applied."""
-    patch = build_foreign_status_patch(decoded(manifest), at=at)
+    patch = build_non_proxy_status_patch(decoded(manifest), at=at)
     return patched(manifest, patch, Patch.STRATEGIC)
 
 
 def test_a_daemon_sets_pod_is_bound_then_shown_as_running():
-    assert choose_next_step(daemon_pod(NODE)) is ForeignPodStep.BIND
-    assert choose_next_step(daemon_pod(NODE, nodeName=NODE)) is ForeignPodStep.WRITE_STATUS
+    assert choose_non_proxy_pod_action(daemon_pod(NODE)) is NonProxyPodAction.BIND
+    assert (
+        choose_non_proxy_pod_action(daemon_pod(NODE, nodeName=NODE))
+        is NonProxyPodAction.WRITE_STATUS
+    )
 
 
 @pytest.mark.parametrize("spec", [{"schedulingGates": [{"name": "x"}]}, {"schedulerName": "mcs"}])
 def test_a_gated_pod_or_a_pod_for_the_mcs_scheduler_is_not_bound(spec):
-    assert choose_next_step(daemon_pod(NODE, **spec)) is None
+    assert choose_non_proxy_pod_action(daemon_pod(NODE, **spec)) is None
 
 
 def test_a_pod_that_the_binding_would_turn_into_a_proxy_is_not_bound():
-    assert choose_next_step(daemon_pod(NODE, tolerations=[*PROXY_TOLERATIONS])) is None
+    assert choose_non_proxy_pod_action(daemon_pod(NODE, tolerations=[*PROXY_TOLERATIONS])) is None
 
 
 def test_a_daemon_set_pod_is_reported_as_running_and_needs_no_further_step():
@@ -55,7 +58,7 @@ def test_a_daemon_set_pod_is_reported_as_running_and_needs_no_further_step():
     states = [list(each["state"]) for each in status["initContainerStatuses"]]
     assert states == [["terminated"], ["running"]]
     assert "podIP" not in status
-    assert choose_next_step(decoded(made)) is None
+    assert choose_non_proxy_pod_action(decoded(made)) is None
 
 
 def test_a_pod_that_kubernetes_marked_as_not_ready_is_ready_again():
@@ -64,27 +67,28 @@ def test_a_pod_that_kubernetes_marked_as_not_ready_is_ready_again():
     ready = next(item for item in made["status"]["conditions"] if item["type"] == "Ready")
     ready["status"] = "False"
 
-    assert choose_next_step(decoded(made)) is ForeignPodStep.WRITE_STATUS
+    assert choose_non_proxy_pod_action(decoded(made)) is NonProxyPodAction.WRITE_STATUS
     again = after(made, at="2026-01-01T00:02:00Z")
-    assert choose_next_step(decoded(again)) is None
+    assert choose_non_proxy_pod_action(decoded(again)) is None
     assert again["status"]["startTime"] == AT
 
 
 def test_a_deleted_pod_is_removed_unless_only_finalizers_keep_it():
     assert (
-        choose_next_step(daemon_pod(NODE, nodeName=NODE, metadata=DELETED)) is ForeignPodStep.REMOVE
+        choose_non_proxy_pod_action(daemon_pod(NODE, nodeName=NODE, metadata=DELETED))
+        is NonProxyPodAction.REMOVE
     )
     only_held = DELETED | {"deletionGracePeriodSeconds": 0, "finalizers": ["x/y"]}
-    assert choose_next_step(daemon_pod(NODE, nodeName=NODE, metadata=only_held)) is None
+    assert choose_non_proxy_pod_action(daemon_pod(NODE, nodeName=NODE, metadata=only_held)) is None
 
 
 def test_a_pod_on_a_virtual_node_that_is_neither_a_proxy_nor_a_daemon_set_pod_is_rejected():
     pod = daemon_pod(NODE, nodeName=NODE, owner="ReplicaSet")
-    assert choose_next_step(pod) is ForeignPodStep.WRITE_STATUS
+    assert choose_non_proxy_pod_action(pod) is NonProxyPodAction.WRITE_STATUS
 
-    status = build_foreign_status_patch(pod, at=AT)["status"]
+    status = build_non_proxy_status_patch(pod, at=AT)["status"]
 
     assert (status["phase"], status["reason"]) == ("Failed", VIRTUAL_NODE_REASON)
     assert NODE in status["message"]
     failed = daemon_pod(NODE, nodeName=NODE, owner="ReplicaSet", status={"phase": "Failed"})
-    assert choose_next_step(failed) is None
+    assert choose_non_proxy_pod_action(failed) is None

@@ -58,12 +58,15 @@ def condition(type, status, *, reason=None, time=EARLIER):
 
 def show(document, seen, **options):
     """Return the proxy with the mirror patch applied, and assert that no second patch is needed."""
-    patch = proxy_status.build_mirror_patch(as_pod(document), seen, KEYS, at=AT, **options)
+    patch = proxy_status.build_proxy_status_patch(as_pod(document), seen, KEYS, at=AT, **options)
     if patch is None:
         return document
     assert patch["metadata"]["uid"] == "u-1"
     after = patched(document, patch, Patch.STRATEGIC)
-    assert proxy_status.build_mirror_patch(as_pod(after), seen, KEYS, at="later", **options) is None
+    assert (
+        proxy_status.build_proxy_status_patch(as_pod(after), seen, KEYS, at="later", **options)
+        is None
+    )
     return after
 
 
@@ -373,7 +376,7 @@ def test_a_released_proxy_needs_no_patch():
 def test_a_failed_proxy_keeps_its_finalizer_until_its_delegate_is_gone():
     document = proxy()
 
-    patch = proxy_status.build_finish_patch(
+    patch = proxy_status.build_terminal_phase_patch(
         as_pod(document), Phase.FAILED, reason="NodeMismatch", message="m", at=AT
     )
 
@@ -381,7 +384,7 @@ def test_a_failed_proxy_keeps_its_finalizer_until_its_delegate_is_gone():
     assert after["metadata"]["finalizers"] == ["other/one", KEYS.finalizer]
     assert (after["status"]["phase"], after["status"]["reason"]) == ("Failed", "NodeMismatch")
     assert (
-        proxy_status.build_finish_patch(
+        proxy_status.build_terminal_phase_patch(
             as_pod(after), Phase.FAILED, reason="NodeMismatch", message="m", at=AT
         )
         is None

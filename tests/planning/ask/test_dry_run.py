@@ -19,7 +19,7 @@ from mcs.planning.ask.dry_run import (
     resolve_source_cluster,
 )
 from mcs.planning.ask.report import convert_dry_run_to_json
-from mcs.planning.engine import create_state
+from mcs.planning.engine import create_empty_federation
 from mcs.planning.workload import ClusterDefinition
 from mcs.quantities import parse_all
 from tests.log_builder import pod
@@ -43,7 +43,7 @@ def node(name, **amounts):
 def federation(**clusters):
     """Create a state from lists of nodes, by cluster name."""
     joined = [ClusterDefinition(name=name, nodes=tuple(nodes)) for name, nodes in clusters.items()]
-    return create_state(joined, Policy())
+    return create_empty_federation(joined, Policy())
 
 
 def job(pods=1, annotations=None, **requests):
@@ -175,7 +175,7 @@ def test_templates_with_the_same_name_produce_different_pods():
 
 def test_a_pod_that_fits_a_delayed_or_exhausted_node_pool_could_run_later():
     joined = [ClusterDefinition(name="a", nodes=(POOL,))]
-    later = create_state(joined, Policy(grow_after_s=60))
+    later = create_empty_federation(joined, Policy(grow_after_s=60))
     answer = ask(later, job(1, cpu=3))
     assert (answer.waiting, answer.scale_ups, answer.could_ever_run) == (1, {}, True)
 
@@ -225,7 +225,7 @@ def priced(policy=None):
         machine = node("n", cpu=CORES[name])
         machine.labels.update({CLUSTER_NAME_LABEL: name, "price": str(price)})
         clusters.append(ClusterDefinition(name=name, nodes=(machine,)))
-    return create_state(clusters, policy or Policy())
+    return create_empty_federation(clusters, policy or Policy())
 
 
 def section(heading):

@@ -21,7 +21,7 @@ from mcs.planning.estimate.synthetic import MODELS, WorkloadSize, generate_workl
 from mcs.planning.estimate.workload_simulation import simulate_workload
 from mcs.planning.what_if.outcome import compare_outcomes, compute_statistics
 from mcs.planning.what_if.recorder import WhatIfRecorder
-from mcs.planning.what_if.recording import Recording, create_recording, speed_up_recording
+from mcs.planning.what_if.recording import WhatIfRecording, create_recording, speed_up_recording
 from mcs.planning.what_if.recording_simulation import WhatIfChange, simulate_recording
 from mcs.projections.state import State
 from tests.log_builder import World, delegate, deleted, node, proxy
@@ -30,7 +30,7 @@ from tests.random_histories import RandomWorld
 from tests.stored_log import StoredLog
 
 
-async def record(world, at="") -> Recording:
+async def record(world, at="") -> WhatIfRecording:
     """Create a recording of a log, from its first message or from the point in time `at`."""
     log, state = StoredLog.of(world), State()
     ends, begin_ms = await StreamPositions.from_log(log), world.observations[0][2] // 1_000_000

@@ -4,8 +4,8 @@ import pytest
 
 from mcs.events.checkpoints import Checkpoint
 from mcs.ports import Stored
-from mcs.query.audit.auditor import Auditor, VerificationFailed
-from mcs.query.audit.findings import DifferenceKind
+from mcs.query.audit.auditor import LogAuditor, VerificationFailed
+from mcs.query.audit.findings import LogDifferenceKind
 from tests.log_builder import World, node
 
 
@@ -16,23 +16,23 @@ def world():
     return made
 
 
-def audited(made) -> tuple[Auditor, Stored]:
+def audited(made) -> tuple[LogAuditor, Stored]:
     """Return an auditor that has checked everything except the last decision."""
-    auditor = Auditor(end=len(made.observations))
+    auditor = LogAuditor(end=len(made.observations))
     *before, last = [
         Stored(sequence, subject, 0, data) for sequence, subject, data, _ in made.decisions
     ]
     for stored in before:
-        auditor.decide(stored, auditor.open(stored))
+        auditor.verify_decision(stored, auditor.read_decision(stored))
     for message in made.observations:
-        auditor.observe(Stored(*message))
+        auditor.verify_observation(Stored(*message))
     return auditor, last
 
 
 def test_the_auditors_checkpoint_is_at_the_last_verified_message_of_each_stream():
     made = world()
     auditor, stored = audited(made)
-    auditor.decide(stored, auditor.open(stored))
+    auditor.verify_decision(stored, auditor.read_decision(stored))
 
     assert auditor.checkpoint == Checkpoint(made.state.decided, made.state.observed)
     assert auditor.collect_findings().checkpoint == auditor.checkpoint
@@ -42,7 +42,7 @@ def test_a_cycle_is_counted_only_after_it_was_verified():
     auditor, stored = audited(world())
     assert (auditor.findings.counts.claims, auditor.findings.counts.derived) == (1, 0)
 
-    auditor.decide(stored, auditor.open(stored))
+    auditor.verify_decision(stored, auditor.read_decision(stored))
 
     assert (auditor.findings.counts.claims, auditor.findings.counts.derived) == (1, 1)
 
@@ -51,12 +51,12 @@ def test_a_cycle_fails_verification_if_the_auditor_folded_an_extra_observation()
     made = world()
     auditor, stored = audited(made)
     message = (len(made.observations) + 1, "mcs.obs._clock", made.now_ns, b"{}")
-    auditor.observe(Stored(*message))
+    auditor.verify_observation(Stored(*message))
 
     with pytest.raises(VerificationFailed) as caught:
-        auditor.decide(stored, auditor.open(stored))
+        auditor.verify_decision(stored, auditor.read_decision(stored))
 
-    assert caught.value.difference.flaw is DifferenceKind.DECISION
+    assert caught.value.difference.flaw is LogDifferenceKind.DECISION
 
 
 def test_only_the_first_differences_are_listed_and_the_rest_counted():
@@ -64,9 +64,9 @@ def test_only_the_first_differences_are_listed_and_the_rest_counted():
     _, subject, _, data = made.observations[-1]
     for number in range(30):
         made.store(subject, data.replace(b'"events"', b'"at":"%d","events"' % number))
-    auditor = Auditor(end=len(made.observations))
+    auditor = LogAuditor(end=len(made.observations))
     for message in made.observations:
-        auditor.observe(Stored(*message))
+        auditor.verify_observation(Stored(*message))
 
     found = auditor.collect_findings()
 

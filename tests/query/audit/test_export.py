@@ -6,14 +6,14 @@ import msgspec
 import pytest
 
 from mcs.adapters.archive.format import MANIFEST
-from mcs.adapters.archive.reader import open_folder
+from mcs.adapters.archive.reader import open_exported_log
 from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.process.clock import SystemClock
 from mcs.errors import BadSnapshot, LogLost, Unavailable
 from mcs.log.reader import StreamPositions, fold
 from mcs.projections.state import State
-from mcs.query.audit.export import export
-from mcs.query.audit.verify import verify
+from mcs.query.audit.export import copy_log_to_archive
+from mcs.query.audit.verify import verify_streams
 from mcs.testing.snapshots import MemorySnapshots
 from tests.adapters.archive.exports import (
     DEC,
@@ -105,7 +105,7 @@ async def test_an_outage_keeps_the_messages_copied_so_far(tmp_path):
             log.cut()
 
         with pytest.raises(Unavailable):
-            await export(log, archive, cut)
+            await copy_log_to_archive(log, archive, cut)
     assert len((await read_all(tmp_path))[OBS]) == 9
     await export_to_folder(made, tmp_path)
     assert await read_all(tmp_path) == get_stored_messages(made)
@@ -116,7 +116,7 @@ async def test_progress_and_the_number_of_copied_messages_are_reported(tmp_path)
     reports = []
     log = made.connect()
     with open_archive(tmp_path, SystemClock()) as archive:
-        copied = await export(log, archive, reports.append)
+        copied = await copy_log_to_archive(log, archive, reports.append)
 
     steps = [(each.stream, each.messages, each.total, each.last) for each in reports]
     assert steps == [
@@ -134,7 +134,7 @@ async def test_messages_appended_during_an_export_are_left_for_the_next_export(t
     made = create_broker(5, 3)
     log = made.connect()
     with open_archive(tmp_path, SystemClock()) as archive:
-        await export(log, archive, lambda _: fill(made, 3, 3))
+        await copy_log_to_archive(log, archive, lambda _: fill(made, 3, 3))
         assert [archive.archived(stream).info.last for stream in (OBS, DEC)] == [5, 3]
     await export_to_folder(made, tmp_path)
     assert await read_all(tmp_path) == get_stored_messages(made)
@@ -159,9 +159,9 @@ async def test_a_decision_named_by_an_exported_heartbeat_is_exported_too(tmp_pat
     world.mark()
     world.heartbeat("c1", decision=world.state.decided)
     with open_archive(tmp_path, SystemClock()) as archive:
-        await export(Growing.of(world), archive)
+        await copy_log_to_archive(Growing.of(world), archive)
 
-    found = await verify(open_folder(tmp_path), now_s=0)
+    found = await verify_streams(open_exported_log(tmp_path), now_s=0)
 
     assert found.has_no_differences, found.differences
 
@@ -180,7 +180,7 @@ async def test_an_export_folds_to_the_same_state_as_the_original_log(tmp_path):
     live, read = State(), State()
     log = made.connect()
     await fold(log, live, await StreamPositions.from_log(log))
-    folder = open_folder(tmp_path)
+    folder = open_exported_log(tmp_path)
     await fold(folder, read, await StreamPositions.from_log(folder))
 
     assert read.digest() == live.digest()
@@ -203,14 +203,14 @@ async def test_a_second_export_adds_a_missing_base_snapshot(tmp_path, caplog, pr
 
     async def run(snapshots):
         with open_archive(tmp_path, SystemClock()) as archive:
-            await export(made.connect(), archive, snapshots=snapshots)
+            await copy_log_to_archive(made.connect(), archive, snapshots=snapshots)
 
     with contextlib.suppress(Killed):
         await run(Failing(bucket))
         assert "begins with decision 5, but the snapshot for that position" in caplog.text
     await run(MemorySnapshots(bucket))
 
-    log = open_folder(tmp_path)
+    log = open_exported_log(tmp_path)
     assert await log.snapshots.load("base-000000000004") == b"the state there"
     assert log.manifest.missing_messages == 0
     assert len((await read_all(tmp_path))[DEC]) == 5

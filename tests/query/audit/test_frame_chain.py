@@ -5,8 +5,8 @@ import pytest
 
 from mcs.events.event import LogPosition
 from mcs.ports import Stored
-from mcs.query.audit.findings import DifferenceKind
-from mcs.query.audit.frame_chain import FrameChain, FrameError
+from mcs.query.audit.findings import LogDifferenceKind
+from mcs.query.audit.frame_chain import DecisionDigestChain, FrameCheckError
 from tests.log_builder import World, node, proxy
 
 
@@ -28,7 +28,7 @@ END = GOOD[-1][1].based_on
 
 
 def chain_after(count, head=1):
-    chain = FrameChain(head)
+    chain = DecisionDigestChain(head)
     for stored, frame in GOOD[head - 1 : count]:
         chain.check(stored, frame, end=END)
         chain.add(stored, frame)
@@ -38,7 +38,7 @@ def chain_after(count, head=1):
 def broken(count, **fields):
     """Return the error for a frame with changed fields that follows `count` valid frames."""
     stored, frame = GOOD[count]
-    with pytest.raises(FrameError) as caught:
+    with pytest.raises(FrameCheckError) as caught:
         chain_after(count).check(stored, msgspec.structs.replace(frame, **fields), end=END)
     return caught.value
 
@@ -56,7 +56,7 @@ def test_a_digest_chain_stays_valid_after_a_trim_at_any_position():
 
 
 def test_an_incomplete_cycle_is_reported():
-    assert chain_after(2).is_in_cycle
+    assert chain_after(2).is_last_cycle_incomplete
     assert chain_after(2).describe_incomplete_cycle() == "cycle 2 has 1 of its 2 frames"
 
 
@@ -66,41 +66,46 @@ def test_an_incomplete_cycle_is_reported():
         (
             1,
             {"previous": "x"},
-            DifferenceKind.CHAIN,
+            LogDifferenceKind.CHAIN,
             "digest x, but the digest of that frame is",
         ),
-        (0, {"previous": "x"}, DifferenceKind.CHAIN, "the digest of that frame is none"),
+        (0, {"previous": "x"}, LogDifferenceKind.CHAIN, "the digest of that frame is none"),
         (
             3,
             {"previous_on_subject": LogPosition()},
-            DifferenceKind.SUBJECT,
+            LogDifferenceKind.SUBJECT,
             "before it on mcs.dec._._: it refers to none, but the log has 1 (",
         ),
         (
             1,
             {"cycle": 3},
-            DifferenceKind.CYCLE,
+            LogDifferenceKind.CYCLE,
             "cycle 3 of term 1 is in the place of cycle 2 of term 1",
         ),
         (
             1,
             {"term": 2},
-            DifferenceKind.CYCLE,
+            LogDifferenceKind.CYCLE,
             "cycle 2 of term 2 is in the place of cycle 2 of term 1",
         ),
-        (1, {"index": 1}, DifferenceKind.CYCLE, "follows cycle 1, but does not continue it"),
+        (1, {"index": 1}, LogDifferenceKind.CYCLE, "follows cycle 1, but does not continue it"),
         (
             2,
             {"index": 0},
-            DifferenceKind.INCOMPLETE,
+            LogDifferenceKind.INCOMPLETE,
             "cycle 2 has 1 of its 2 frames, then cycle 2 begins",
         ),
-        (2, {"state_digest": "x"}, DifferenceKind.CYCLE, "(index 1 of 2) follows cycle 2"),
-        (3, {"based_on": 1}, DifferenceKind.BASED_ON, f"previous cycle was already based on {END}"),
+        (2, {"state_digest": "x"}, LogDifferenceKind.CYCLE, "(index 1 of 2) follows cycle 2"),
+        (
+            3,
+            {"based_on": 1},
+            LogDifferenceKind.BASED_ON,
+            f"previous cycle was already based on {END}",
+        ),
         (
             3,
             {"based_on": 99},
-            DifferenceKind.BASED_ON,
+            LogDifferenceKind.BASED_ON,
             f"but OBSERVATIONS ends at {END}: its end is missing",
         ),
     ],

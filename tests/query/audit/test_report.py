@@ -9,9 +9,9 @@ from rich.console import Console
 from mcs.events.checkpoints import Checkpoint
 from mcs.ports import Stream
 from mcs.query.audit.findings import (
-    CheckpointCheck,
-    DifferenceKind,
+    CheckpointComparison,
     LogDifference,
+    LogDifferenceKind,
     VerificationCounts,
     VerificationFindings,
 )
@@ -24,7 +24,7 @@ from mcs.query.audit.report import (
 )
 
 DIFFERENCE = LogDifference(
-    flaw=DifferenceKind.DECISION,
+    flaw=LogDifferenceKind.DECISION,
     stream=Stream.DECISIONS,
     sequence=7,
     subject="mcs.dec._._",
@@ -89,14 +89,14 @@ def test_a_differing_field_is_shown_with_its_expected_and_stored_values():
 @pytest.mark.parametrize(
     ("held", "words"),
     [
-        (CheckpointCheck.AGREES, "The log contains the expected checkpoint."),
-        (CheckpointCheck.DIFFERS, "The log does not contain the expected checkpoint."),
-        (CheckpointCheck.MANIFEST, "The log contains its manifest's checkpoint."),
+        (CheckpointComparison.AGREES, "The log contains the expected checkpoint."),
+        (CheckpointComparison.DIFFERS, "The log does not contain the expected checkpoint."),
+        (CheckpointComparison.MANIFEST, "The log contains its manifest's checkpoint."),
         (
-            CheckpointCheck.NOT_REACHED,
+            CheckpointComparison.NOT_REACHED,
             "The expected checkpoint comes after the difference and was not compared.",
         ),
-        (CheckpointCheck.OUT_OF_REACH, "was trimmed from the log"),
+        (CheckpointComparison.OUT_OF_REACH, "was trimmed from the log"),
     ],
 )
 def test_the_report_says_whether_the_log_contains_the_expected_checkpoint(held, words):

@@ -15,8 +15,8 @@ from mcs.events.observations import Phase, Verb
 from mcs.log.snapshot_format import encode_snapshot
 from mcs.ports import Stored, Stream
 from mcs.projections.state import RULES
-from mcs.query.audit.findings import CheckpointCheck, DifferenceKind
-from mcs.query.audit.verify import load_earliest_snapshot, verify
+from mcs.query.audit.findings import CheckpointComparison, LogDifferenceKind
+from mcs.query.audit.verify import load_earliest_snapshot, verify_streams
 from mcs.testing.snapshots import MemorySnapshots
 from tests.log_builder import World, delegate, deleted, node, proxy
 from tests.stored_log import StoredLog
@@ -25,7 +25,7 @@ STREAMS = st.sampled_from(list(Stream))
 
 
 def verified(log, **options):
-    return asyncio.run(verify(log, now_s=0, **options))
+    return asyncio.run(verify_streams(log, now_s=0, **options))
 
 
 def step(world):
@@ -98,7 +98,7 @@ def test_an_unchanged_log_passes_verification(world):
     found = verified(StoredLog.of(world), expected=checkpoint)
 
     assert found.has_no_differences and found.is_fully_verified, found.differences
-    assert found.checkpoint_check is CheckpointCheck.AGREES
+    assert found.checkpoint_check is CheckpointComparison.AGREES
     assert found.checkpoint == checkpoint
     assert found.counts.decision_frames == len(world.decisions)
     assert found.counts.observations == len(world.observations)
@@ -252,7 +252,7 @@ def test_a_missing_frame_is_reported():
 
     found = first(log)
 
-    assert (found.flaw, found.sequence) == (DifferenceKind.MISSING, 3)
+    assert (found.flaw, found.sequence) == (LogDifferenceKind.MISSING, 3)
     assert found.message == "DECISIONS 3 is missing: the next message is 4"
 
 
@@ -263,7 +263,7 @@ def test_a_missing_observation_is_reported():
     found = first(log)
 
     assert (found.flaw, found.stream, found.sequence) == (
-        DifferenceKind.MISSING,
+        LogDifferenceKind.MISSING,
         Stream.OBSERVATIONS,
         5,
     )
@@ -276,14 +276,14 @@ def test_an_unreadable_decision_is_reported():
 
     found = first(log)
 
-    assert (found.flaw, found.sequence) == (DifferenceKind.UNREADABLE, 2)
+    assert (found.flaw, found.sequence) == (LogDifferenceKind.UNREADABLE, 2)
     assert "cannot be read" in found.message
 
 
 def test_a_wrong_digest_of_the_previous_frame_is_reported_with_the_expected_digest():
     found = first(changed_decision(2, previous="0" * 32))
 
-    assert (found.flaw, found.sequence) == (DifferenceKind.CHAIN, 3)
+    assert (found.flaw, found.sequence) == (LogDifferenceKind.CHAIN, 3)
     assert found.expected == LOG.streams[Stream.DECISIONS][2].data
     assert b'"previous":"0000' in found.found
 
@@ -299,7 +299,7 @@ def test_a_wrong_link_to_the_previous_frame_on_the_same_subject_is_reported():
         changed_decision(position, previous_on_subject=msgspec.structs.replace(CHECKPOINT.decided))
     )
 
-    assert found.flaw is DifferenceKind.SUBJECT
+    assert found.flaw is LogDifferenceKind.SUBJECT
     assert "on mcs.dec." in found.message
 
 
@@ -307,13 +307,13 @@ def test_a_wrong_link_to_the_previous_frame_on_the_same_subject_is_reported():
 def test_a_cycle_out_of_order_is_reported(fields):
     found = first(changed_decision(3, **fields))
 
-    assert found.flaw is DifferenceKind.CYCLE
+    assert found.flaw is LogDifferenceKind.CYCLE
 
 
 def test_a_cycle_based_on_fewer_observations_than_the_previous_cycle_is_reported():
     found = first(changed_decision(5, based_on=1))
 
-    assert (found.flaw, found.sequence) == (DifferenceKind.BASED_ON, 6)
+    assert (found.flaw, found.sequence) == (LogDifferenceKind.BASED_ON, 6)
     assert "previous cycle was already based on" in found.message
 
 
@@ -323,7 +323,7 @@ def test_a_cycle_based_on_missing_observations_is_reported():
 
     found = first(log)
 
-    assert found.flaw is DifferenceKind.BASED_ON
+    assert found.flaw is LogDifferenceKind.BASED_ON
     assert "OBSERVATIONS ends at 20: its end is missing" in found.message
 
 
@@ -336,7 +336,7 @@ def test_a_modified_observation_is_detected_by_the_digest_in_the_next_cycle():
 
     found = first(log)
 
-    assert (found.flaw, found.stream) == (DifferenceKind.OBSERVED, Stream.DECISIONS)
+    assert (found.flaw, found.stream) == (LogDifferenceKind.OBSERVED, Stream.DECISIONS)
     assert found.since < position + 1 <= found.until
 
 
@@ -346,9 +346,9 @@ def test_a_wrong_state_digest_and_a_wrong_decision_are_reported_as_distinct_prob
     state = first(changed_decision(position, state_digest="0" * 32))
     decision = first(changed_decision(position, events=WORLD.decisions[1][3].events))
 
-    assert state.flaw is DifferenceKind.STATE
+    assert state.flaw is LogDifferenceKind.STATE
     assert "differs from the replayed state" in state.message
-    assert decision.flaw is DifferenceKind.DECISION
+    assert decision.flaw is LogDifferenceKind.DECISION
     assert decision.expected == LOG.streams[Stream.DECISIONS][position].data
 
 
@@ -360,7 +360,7 @@ def test_an_incomplete_last_cycle_is_found_without_a_checkpoint():
 
     found = first(log)
 
-    assert found.flaw is DifferenceKind.INCOMPLETE
+    assert found.flaw is LogDifferenceKind.INCOMPLETE
     assert "has 1 of its 2 frames" in found.message
 
 
@@ -371,8 +371,8 @@ def test_the_expected_checkpoint_reveals_that_the_newest_messages_were_lost():
     # No observation names the lost decision, so the log alone shows no loss.
     assert verified(log).has_no_differences
     found = verified(log, expected=CHECKPOINT)
-    assert found.checkpoint_check is CheckpointCheck.DIFFERS
-    assert found.differences[0].flaw is DifferenceKind.CHECKPOINT
+    assert found.checkpoint_check is CheckpointComparison.DIFFERS
+    assert found.differences[0].flaw is LogDifferenceKind.CHECKPOINT
     assert (
         "ends at 5, before the expected checkpoint at 6: its end is missing"
         in found.differences[0].message
@@ -387,7 +387,7 @@ def test_agent_heartbeats_reveal_that_the_newest_decisions_were_lost():
 
     found = first(log)
 
-    assert (found.flaw, found.sequence) == (DifferenceKind.LOST, len(world.decisions))
+    assert (found.flaw, found.sequence) == (LogDifferenceKind.LOST, len(world.decisions))
     assert "DECISIONS lost its end" in found.message
 
 
@@ -397,7 +397,7 @@ def test_a_checkpoint_after_damage_in_the_log_is_reported_as_not_reached():
 
     found = verified(log, expected=CHECKPOINT)
 
-    assert found.checkpoint_check is CheckpointCheck.NOT_REACHED
+    assert found.checkpoint_check is CheckpointComparison.NOT_REACHED
 
 
 def test_a_checkpoint_from_before_damage_in_the_log_still_matches():
@@ -406,7 +406,7 @@ def test_a_checkpoint_from_before_damage_in_the_log_still_matches():
 
     found = verified(changed_decision(3, cycle=9), expected=early)
 
-    assert found.checkpoint_check is CheckpointCheck.AGREES
+    assert found.checkpoint_check is CheckpointComparison.AGREES
 
 
 def test_a_cycle_is_verified_only_if_all_of_its_frames_are():
@@ -424,8 +424,8 @@ def test_the_checkpoint_of_another_log_does_not_match():
 
     found = verified(LOG, expected=msgspec.structs.replace(CHECKPOINT, observed=other))
 
-    assert found.checkpoint_check is CheckpointCheck.DIFFERS
-    assert found.differences[0].flaw is DifferenceKind.CHECKPOINT
+    assert found.checkpoint_check is CheckpointComparison.DIFFERS
+    assert found.differences[0].flaw is LogDifferenceKind.CHECKPOINT
 
 
 def test_a_checkpoint_still_matches_after_the_log_has_grown():
@@ -437,7 +437,7 @@ def test_a_checkpoint_still_matches_after_the_log_has_grown():
     found = verified(StoredLog.of(world), expected=checkpoint)
 
     assert found.has_no_differences
-    assert found.checkpoint_check is CheckpointCheck.AGREES
+    assert found.checkpoint_check is CheckpointComparison.AGREES
 
 
 def test_resent_frames_and_gaps_in_a_channel_are_counted_but_pass_verification():
@@ -465,7 +465,7 @@ def test_an_observation_frame_that_no_agent_wrote_fails_verification():
 
     found = verified(StoredLog.of(world))
 
-    assert [each.flaw for each in found.differences] == [DifferenceKind.FOREIGN]
+    assert [each.flaw for each in found.differences] == [LogDifferenceKind.FOREIGN]
     assert "which another frame had" in found.differences[0].message
     assert found.counts.decision_frames == len(world.decisions)
 
@@ -516,7 +516,7 @@ def test_the_digest_chain_is_verified_for_cycles_of_a_newer_rules_version():
     messages = log.streams[Stream.DECISIONS]
     messages[-2] = msgspec.structs.replace(messages[-2], data=messages[-2].data + b" ")
 
-    assert first(log).flaw is DifferenceKind.CHAIN
+    assert first(log).flaw is LogDifferenceKind.CHAIN
 
 
 def test_with_trimmed_observations_only_the_digest_chain_is_verified():
@@ -528,7 +528,7 @@ def test_with_trimmed_observations_only_the_digest_chain_is_verified():
     assert found.has_no_differences, found.differences
     assert not found.is_fully_verified
     assert found.counts.chain_only == found.counts.cycles
-    assert found.checkpoint_check is CheckpointCheck.AGREES
+    assert found.checkpoint_check is CheckpointComparison.AGREES
 
 
 def test_a_modified_observation_is_detected_even_if_older_observations_were_trimmed():
@@ -540,8 +540,8 @@ def test_a_modified_observation_is_detected_even_if_older_observations_were_trim
     messages[position] = msgspec.structs.replace(messages[position], time_ns=later)
 
     assert first(log, expected=CHECKPOINT).flaw in {
-        DifferenceKind.OBSERVED,
-        DifferenceKind.CHECKPOINT,
+        LogDifferenceKind.OBSERVED,
+        LogDifferenceKind.CHECKPOINT,
     }
 
 
@@ -579,7 +579,7 @@ async def test_verification_uses_the_oldest_valid_snapshot_covering_all_trimmed_
     found = await load_earliest_snapshot(snapshots, log)
 
     assert found.digest() == states["oldest"].digest()
-    assert (await verify(log, now_s=0, start=found)).counts.derived == 2
+    assert (await verify_streams(log, now_s=0, start=found)).counts.derived == 2
 
 
 async def test_verification_ignores_a_snapshot_from_an_older_rules_version(monkeypatch):
@@ -608,7 +608,7 @@ async def test_a_snapshot_of_another_log_is_not_used():
     log = StoredLog.of(world)
     log.trim(Stream.OBSERVATIONS, snapshot.observed.sequence + 1)
 
-    found = await verify(log, now_s=0, start=snapshot)
+    found = await verify_streams(log, now_s=0, start=snapshot)
 
     assert found.counts.derived == 0
 
@@ -634,7 +634,7 @@ def test_progress_is_reported():
 def test_the_age_of_the_newest_cycle_is_reported():
     newest_s = LOG.streams[Stream.DECISIONS][-1].time_ns / 1e9
 
-    found = asyncio.run(verify(LOG, now_s=newest_s + 3))
+    found = asyncio.run(verify_streams(LOG, now_s=newest_s + 3))
 
     assert found.newest_s == pytest.approx(3, abs=0.01)
 
@@ -654,4 +654,4 @@ def test_an_extra_frame_after_a_complete_cycle_is_reported():
 
     found = first(log)
 
-    assert found.flaw in {DifferenceKind.CYCLE, DifferenceKind.SUBJECT}
+    assert found.flaw in {LogDifferenceKind.CYCLE, LogDifferenceKind.SUBJECT}

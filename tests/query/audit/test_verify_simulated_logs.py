@@ -8,8 +8,8 @@ import asyncio
 import pytest
 
 from mcs.ports import Stream
-from mcs.query.audit.findings import DifferenceKind
-from mcs.query.audit.verify import verify
+from mcs.query.audit.findings import LogDifferenceKind
+from mcs.query.audit.verify import verify_streams
 from simulator.plan import BadFrame
 from simulator.plan_generator import generate_plan
 from simulator.runner import run
@@ -34,9 +34,9 @@ def test_logs_of_simulated_failures_pass_verification(seed):
     plan = generate_plan(seed)
     result = run(plan, keep_trace=True)
 
-    found = asyncio.run(verify(log_of(result), now_s=0))
+    found = asyncio.run(verify_streams(log_of(result), now_s=0))
 
     forged = any(isinstance(each, BadFrame) for each in plan.faults)
     flaws = {each.flaw for each in found.differences}
-    assert flaws <= ({DifferenceKind.FOREIGN} if forged else set()), found.differences
+    assert flaws <= ({LogDifferenceKind.FOREIGN} if forged else set()), found.differences
     assert found.counts.derived + found.counts.claims == found.counts.cycles > 1

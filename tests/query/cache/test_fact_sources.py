@@ -1,10 +1,10 @@
-"""`FactSources` finds the last message that changed a fact before any position."""
+"""`VerdictEvidenceIndex` finds the last message that changed a fact before any position."""
 
 from mcs.events.decisions import ClusterLost, ClusterRecovered
 from mcs.events.observations import NodeGone, Verb
 from mcs.log.reader import StreamPositions
 from mcs.ports import Stream
-from mcs.query.cache.fact_sources import FactSources, MessageRef, get_line_facts
+from mcs.query.cache.fact_sources import MessageRef, VerdictEvidenceIndex, get_facts_changed_by_line
 from mcs.text.log_lines import LogFormatter
 from tests.log_builder import World, delegate, node, pod, proxy
 from tests.query.why.test_explanation import lines_of
@@ -13,7 +13,7 @@ EVERYTHING = StreamPositions(10**6, 10**6)
 
 
 def sources_of(world):
-    sources = FactSources()
+    sources = VerdictEvidenceIndex()
     for line in lines_of(world, LogFormatter()):
         sources.add(line)
     return sources
@@ -27,11 +27,11 @@ def test_the_evidence_for_a_fact_is_the_last_event_that_changed_the_fact():
     second = world.capacity("c1", NodeGone(name="n1"))
     sources, fact = sources_of(world), ("node", "c1", "n1")
 
-    assert sources.find_source(fact, EVERYTHING) == MessageRef(Stream.OBSERVATIONS, second)
-    assert sources.find_source(fact, StreamPositions(10**6, second - 1)).sequence == first
-    assert sources.find_source(fact, StreamPositions(0, first)).sequence == first
-    assert sources.find_source(fact, StreamPositions(10**6, 1)) is None
-    assert sources.find_source(("node", "c1", "n2"), EVERYTHING) is None
+    assert sources.find_last_change(fact, EVERYTHING) == MessageRef(Stream.OBSERVATIONS, second)
+    assert sources.find_last_change(fact, StreamPositions(10**6, second - 1)).sequence == first
+    assert sources.find_last_change(fact, StreamPositions(0, first)).sequence == first
+    assert sources.find_last_change(fact, StreamPositions(10**6, 1)) is None
+    assert sources.find_last_change(("node", "c1", "n2"), EVERYTHING) is None
 
 
 def test_the_evidence_for_a_verdict_can_be_a_decision():
@@ -41,10 +41,10 @@ def test_the_evidence_for_a_verdict_can_be_a_decision():
     world._append((ClusterRecovered(cluster="c1"),))
     sources = sources_of(world)
 
-    assert sources.find_source(("lost", "c1"), StreamPositions(2, 0)) == MessageRef(
+    assert sources.find_last_change(("lost", "c1"), StreamPositions(2, 0)) == MessageRef(
         Stream.DECISIONS, 2
     )
-    assert sources.find_source(("lost", "c1"), EVERYTHING).sequence == 3
+    assert sources.find_last_change(("lost", "c1"), EVERYTHING).sequence == 3
 
 
 def test_every_event_that_can_affect_a_verdict_is_indexed_as_evidence():
@@ -57,7 +57,7 @@ def test_every_event_that_can_affect_a_verdict_is_indexed_as_evidence():
     world.command(id="2", verb=Verb.RELEASE, cluster="c1", namespace="default", name="x")
 
     found = dict.fromkeys(
-        fact for line in lines_of(world, LogFormatter()) for fact in get_line_facts(line)
+        fact for line in lines_of(world, LogFormatter()) for fact in get_facts_changed_by_line(line)
     )
 
     assert list(found) == [

@@ -5,16 +5,16 @@ import io
 import pytest
 from rich.console import Console
 
-from mcs.query.status.live_panels import draw
-from mcs.query.status.live_scene import ClusterPanel, LiveScene, PodRow
-from mcs.query.status.nodes import NodeGroup
+from mcs.query.status.live_panels import draw_live_view
+from mcs.query.status.live_scene import ClusterPanel, LiveViewContent, PodRow
+from mcs.query.status.nodes import NodeGroupCpuUsage
 from mcs.text.styled_text import build_text
 
 
 def scene(clusters=2, nodes=3, pairs=5, **more):
     def gauge(number):
         usage = {"others": 250, "used": {"c1": 500}, "reserved": 250, "free": 250}
-        return NodeGroup(node=f"n{number}", whole=1000, pods=2, **usage)
+        return NodeGroupCpuUsage(node=f"n{number}", whole=1000, pods=2, **usage)
 
     places = [
         ClusterPanel(
@@ -23,7 +23,7 @@ def scene(clusters=2, nodes=3, pairs=5, **more):
         for number in range(1, clusters + 1)
     ]
     each = PodRow(proxy="p", shows="Running", target="c1", node="n1", delegate="Running")
-    return LiveScene(
+    return LiveViewContent(
         title=build_text("the title"),
         heading=build_text("the heading"),
         places=tuple(places),
@@ -36,7 +36,7 @@ def scene(clusters=2, nodes=3, pairs=5, **more):
 
 def drawn(what, width=100, height=34):
     console = Console(file=io.StringIO(), width=width, height=height, color_system=None)
-    console.print(draw(what, width, height))
+    console.print(draw_live_view(what, width, height))
     return [line.rstrip() for line in console.file.getvalue().splitlines()]
 
 
@@ -91,7 +91,7 @@ def test_a_lost_cluster_is_labeled_on_the_border_of_its_panel():
 
 
 def scene_with(places):
-    return LiveScene(
+    return LiveViewContent(
         title=(), heading=(), places=places, pairs=(), tail=(), tail_title="events: 0", rows=3
     )
 

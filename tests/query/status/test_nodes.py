@@ -15,7 +15,7 @@ def summed(state, cluster):
     found = {}
     for name, observed in sorted(state.inventory.nodes.get(cluster, {}).items()):
         others, used = 0, {}
-        for key, charge in state.inventory.charges.items():
+        for key, charge in state.inventory.allocations.items():
             if (charge.cluster, charge.node) != (cluster, name):
                 continue
             placement, milli = state.ledger.placements.get(key), charge.requests.get(CPU, 0)

@@ -3,7 +3,7 @@
 from mcs.events.observations import Phase
 from mcs.quantities import CPU
 from mcs.query.status import web_view as module
-from mcs.query.status.model import count_deferred
+from mcs.query.status.model import count_deferred_pods
 from mcs.query.status.web_view import build_web_view
 from tests.log_builder import World, delegate, node, pod, proxy
 
@@ -49,7 +49,7 @@ def test_waiting_pods_are_grouped_by_reason_largest_group_first():
         ("blocked by a scheduling gate", 1),
     ]
     assert seen.waiting[1].pods[0].name == "pod-gated"
-    assert count_deferred(world.state) == 3
+    assert count_deferred_pods(world.state) == 3
 
 
 def test_a_placed_pod_is_listed_as_starting_until_it_runs():

@@ -12,11 +12,11 @@ from mcs.names import PodKey
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
 from mcs.query.cache import log_cache as module
-from mcs.query.cache.fact_sources import FactSources, get_line_facts
+from mcs.query.cache.fact_sources import VerdictEvidenceIndex, get_facts_changed_by_line
 from mcs.query.cache.log_cache import LogCache
 from mcs.query.errors import NotInLog
 from mcs.query.why.explainer import PodExplainer
-from mcs.query.why.explanation import ExplanationBuilder, explain
+from mcs.query.why.explanation import ExplanationBuilder, build_proxy_explanation
 from mcs.query.why.why_json import explanation_to_json
 from mcs.testing.fork import InlineFork
 from mcs.text.log_lines import LogFormatter
@@ -28,7 +28,7 @@ from tests.support.logs import WorldLog
 
 async def explain_from_whole_log(log, moment, key, at):
     """Return the JSON of explanations from all messages, and from a state folded through them."""
-    formatter, sources, lines = LogFormatter(), FactSources(), []
+    formatter, sources, lines = LogFormatter(), VerdictEvidenceIndex(), []
     async with aclosing(read_chronologically(log, moment.ends)) as messages:
         async for stored in messages:
             lines += formatter.format_message(stored)
@@ -37,7 +37,7 @@ async def explain_from_whole_log(log, moment, key, at):
         sources.add(line)
         by_message.setdefault((line.stream, line.sequence), []).append(line)
     builders = [
-        ExplanationBuilder.of(uid, named, lines)
+        ExplanationBuilder.from_log_lines(uid, named, lines)
         for uid, named in formatter.names.proxies.items()
         if named[1:] == (key.namespace, key.name)
     ]
@@ -45,7 +45,9 @@ async def explain_from_whole_log(log, moment, key, at):
         CycleListener(lambda state, frame: [b.record_verdicts(state, frame) for b in builders])
     )
     await fold(log, state, moment.ends)
-    explanations = [explain(b, state, moment.time_ns, sources, past=bool(at)) for b in builders]
+    explanations = [
+        build_proxy_explanation(b, state, moment.time_ns, sources, past=bool(at)) for b in builders
+    ]
     facts = {
         (fact, verdicts.position)
         for explanation in explanations
@@ -56,8 +58,8 @@ async def explain_from_whole_log(log, moment, key, at):
     evidence = {
         (fact, position): line
         for fact, position in facts
-        for line in by_message.get(sources.find_source(fact, position), ())
-        if fact in get_line_facts(line)
+        for line in by_message.get(sources.find_last_change(fact, position), ())
+        if fact in get_facts_changed_by_line(line)
     }
     return [explanation_to_json(explanation, evidence) for explanation in explanations]
 

@@ -11,8 +11,12 @@ from mcs.log.reader import StreamPositions
 from mcs.ports import Stored
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
-from mcs.query.cache.fact_sources import FactSources, get_line_facts
-from mcs.query.why.explanation import ExplanationBuilder, describe_pod_state, explain
+from mcs.query.cache.fact_sources import VerdictEvidenceIndex, get_facts_changed_by_line
+from mcs.query.why.explanation import (
+    ExplanationBuilder,
+    build_proxy_explanation,
+    describe_pod_state,
+)
 from mcs.text.log_lines import LogFormatter
 from mcs.text.styled_text import to_plain_text
 from tests.log_builder import World, delegate, deleted, node, proxy
@@ -48,11 +52,11 @@ def lines_of(world, formatter):
 
 def explanation_of(world, uid):
     """The explanation of a proxy, as ``mcs why`` builds it from a log."""
-    formatter, sources = LogFormatter(), FactSources()
+    formatter, sources = LogFormatter(), VerdictEvidenceIndex()
     lines = list(lines_of(world, formatter))
     for line in lines:
         sources.add(line)
-    explanation = ExplanationBuilder.of(uid, *_named(uid, formatter, lines))
+    explanation = ExplanationBuilder.from_log_lines(uid, *_named(uid, formatter, lines))
     state = State(CycleListener(explanation.record_verdicts))
     for sequence, subject, data, frame in world.decisions:
         while state.observed.sequence < frame.based_on:
@@ -60,7 +64,7 @@ def explanation_of(world, uid):
         state.decide(sequence, subject, data, frame)
     while state.observed.sequence < len(world.observations):
         state.observe(*world.observations[state.observed.sequence])
-    return explain(explanation, state, world.now_ns, sources)
+    return build_proxy_explanation(explanation, state, world.now_ns, sources)
 
 
 def _named(uid, formatter, lines):
@@ -69,15 +73,17 @@ def _named(uid, formatter, lines):
 
 def behind(world, explanation):
     """The events that the verdicts are based on, as ``mcs why`` finds them."""
-    lines, sources = list(lines_of(world, LogFormatter())), FactSources()
+    lines, sources = list(lines_of(world, LogFormatter())), VerdictEvidenceIndex()
     for line in lines:
         sources.add(line)
     found = {}
     for moment in filter(None, (explanation.last_decision, explanation.now)):
         for fact in (fact for row in moment.verdicts for fact in row.basis.facts):
-            place = sources.find_source(fact, moment.position)
+            place = sources.find_last_change(fact, moment.position)
             for line in lines:
-                if (line.stream, line.sequence) == place and fact in get_line_facts(line):
+                if (line.stream, line.sequence) == place and fact in get_facts_changed_by_line(
+                    line
+                ):
                     found[fact, moment.position] = line
     return found
 

@@ -6,7 +6,7 @@ import pytest
 from mcs.events import subjects
 from mcs.events.observations import ResyncStarted
 from mcs.log.snapshot_format import encode_snapshot
-from mcs.projections.backlog import Backlog
+from mcs.projections.backlog import ProxyTable
 from mcs.projections.state import State
 from simulator.checkers.checkers import CHECKS_PER_DIGEST_CHECK
 from simulator.checkers.state_diff import copy_state, find_differences, find_digest_defects
@@ -82,7 +82,7 @@ def test_i3_digest_that_omits_a_proxy_field_is_detected(monkeypatch):
             lambda uid: (p := self.proxies.get(uid)) and msgspec.structs.replace(p, attempts=0)
         )
 
-    monkeypatch.setattr(Backlog, "digest", forgetful)
+    monkeypatch.setattr(ProxyTable, "digest", forgetful)
     state = populated_world().state
 
     assert "the digest does not cover attempts of proxies" in find_digest_defects(state)
@@ -150,7 +150,7 @@ def test_i3_wrong_or_corrupt_snapshot_is_a_violation():
 
 
 def test_i3_state_dump_that_loses_the_waiting_pods_is_a_violation(monkeypatch):
-    monkeypatch.setattr(Backlog, "restore", lambda *_: None)
+    monkeypatch.setattr(ProxyTable, "restore", lambda *_: None)
     world = CheckedWorld()
     world.join("c1", node(), proxies=(proxy(),))
     world.cycle()

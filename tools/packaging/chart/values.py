@@ -12,7 +12,7 @@ import click
 import yaml
 
 from mcs.commands import agent, manifests, scheduler, ui
-from mcs.commands.cli_support.option_types import PatternType
+from mcs.commands.cli_support.option_types import RegexOptionType
 from mcs.commands.cli_support.options import nats_options
 from mcs.deployment.manifests import build_agent_objects, build_scheduler_objects, build_ui_objects
 from mcs.deployment.nats_server import get_default_secret_name
@@ -188,7 +188,7 @@ def _convert_option(option: click.Option) -> HelmValue:
 def _build_option_schema(option: click.Option) -> dict[str, Any]:
     """Return the JSON schema for the type of an option."""
     text: dict[str, Any] = {"type": "string"}
-    if isinstance(option.type, PatternType):
+    if isinstance(option.type, RegexOptionType):
         text |= {"pattern": option.type.pattern, "maxLength": option.type.max_length}
     if option.multiple:
         return {"type": "array", "items": text}

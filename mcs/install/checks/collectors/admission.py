@@ -32,7 +32,7 @@ requests satisfy the minimum of a LimitRange.
 _NO_DRY_RUN: Final = "does not support dry run"
 
 
-async def read_registration(cluster: Cluster) -> Json | None:
+async def read_webhook_configuration(cluster: Cluster) -> Json | None:
     """Read the webhook configuration of mcs, or return None if it does not exist."""
     try:
         return await cluster.read(WEBHOOKS, WEBHOOK)
@@ -137,7 +137,7 @@ async def _find_pod_rejection(cluster: Cluster, namespace: str) -> PodRejection 
     return None
 
 
-async def find_election_problem(cluster: Cluster, namespace: str, keys: Keys) -> str:
+async def find_elected_pod_admission_problem(cluster: Cluster, namespace: str, keys: Keys) -> str:
     """Test with a dry run whether the webhook turns an elected pod into a proxy.
 
     The test pod is pinned to a cluster that does not exist. A pod that may run locally would be

@@ -11,12 +11,12 @@ import msgspec
 
 from mcs.deployment.manifests import build_agent_objects
 from mcs.deployment.rbac import SOURCE_AND_TARGET
-from mcs.deployment.task_results import build_result_objects
+from mcs.deployment.task_results import build_task_result_objects
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.errors import ClusterError
 from mcs.install.checks.cluster_facts import ClusterFacts
 from mcs.install.checks.collectors import admission, installation
-from mcs.install.checks.collectors.preflight import fetch_identity
+from mcs.install.checks.collectors.preflight import fetch_caller_identity
 from mcs.install.checks.collectors.virtual_nodes import read_virtual_nodes
 from mcs.kubernetes.admission.registration import find_fallback_cluster
 from mcs.kubernetes.json_data import Json
@@ -30,7 +30,7 @@ DaysLeft = Callable[[bytes], float]
 """A function that returns the number of days until a PEM certificate expires."""
 
 
-async def read_cluster(
+async def collect_cluster_facts(
     cluster: Cluster, clock: Clock, days_left: DaysLeft, known: ClusterFacts
 ) -> ClusterFacts:
     """Read a cluster's API server, and return a copy of `known` with the collected data added.
@@ -40,7 +40,9 @@ async def read_cluster(
     """
     try:
         registered, version, identity = await asyncio.gather(
-            admission.read_registration(cluster), cluster.version(), fetch_identity(cluster, clock)
+            admission.read_webhook_configuration(cluster),
+            cluster.version(),
+            fetch_caller_identity(cluster, clock),
         )
         known = msgspec.structs.replace(
             known,
@@ -83,8 +85,8 @@ async def _read_installation(
     cluster: Cluster, known: ClusterFacts, wanted: Sequence[Json], now_s: float
 ) -> dict[str, Any]:
     differences, (workloads, configured_name), renewed = await asyncio.gather(
-        installation.find_differences(cluster, wanted),
-        installation.read_workloads(cluster, known.namespace),
+        installation.find_missing_or_modified_objects(cluster, wanted),
+        installation.read_mcs_deployments(cluster, known.namespace),
         installation.read_lease_renew_time(cluster, known.namespace),
     )
     renewed_s = dt.datetime.fromisoformat(renewed).timestamp() if renewed else None
@@ -119,7 +121,7 @@ async def _read_admission(
     accepting = sorted({*enabled} - {*fields["refusals"]})
     if accepting and known.is_source:
         keys = Keys(known.domain or DEFAULT_DOMAIN)
-        fields["election_problem"] = await admission.find_election_problem(
+        fields["election_problem"] = await admission.find_elected_pod_admission_problem(
             cluster, accepting[0], keys
         )
     return fields
@@ -128,7 +130,7 @@ async def _read_admission(
 async def _read_placement(cluster: Cluster, known: ClusterFacts) -> dict[str, Any]:
     nodes, missing = await asyncio.gather(
         read_virtual_nodes(cluster, Keys(known.domain or DEFAULT_DOMAIN)),
-        installation.find_differences(cluster, build_result_objects([])),
+        installation.find_missing_or_modified_objects(cluster, build_task_result_objects([])),
     )
     # Report missing Argo objects but not modified ones, because Argo Workflows installs its own
     # version of the CRDs.

@@ -8,7 +8,7 @@ from typing import Final, cast
 
 from mcs.deployment.kinds import derive_kind
 from mcs.errors import NotFound
-from mcs.install.checks.cluster_facts import InstalledWorkload, ObjectDifference
+from mcs.install.checks.cluster_facts import InstalledDeployment, ObjectDifference
 from mcs.kubernetes.admission.registration import build_drift_patch
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import LEASES, PODS
@@ -23,7 +23,7 @@ _COMPARED_KINDS: Final = ("ServiceAccount", "Role", "Binding", "AdmissionPolicy"
 """Suffixes of the kinds that must match the manifests. Users may customize other kinds."""
 
 
-async def find_differences(
+async def find_missing_or_modified_objects(
     cluster: Cluster, wanted: Sequence[Json]
 ) -> tuple[ObjectDifference, ...]:
     """Compare the manifests in `wanted` with the cluster, and return missing or changed objects."""
@@ -43,9 +43,9 @@ async def _compare_object(cluster: Cluster, wanted: Json) -> ObjectDifference | 
     return ObjectDifference(kind.name, name) if build_drift_patch(wanted, actual) else None
 
 
-async def read_workloads(
+async def read_mcs_deployments(
     cluster: Cluster, namespace: str
-) -> tuple[tuple[InstalledWorkload, ...], str]:
+) -> tuple[tuple[InstalledDeployment, ...], str]:
     """Return the status of the Deployments of mcs, and the agent's configured cluster name."""
     deployments, pods = await asyncio.gather(
         cluster.list(rollout.DEPLOYMENTS, namespace=namespace, labels=_MCS_SELECTOR),
@@ -58,7 +58,7 @@ async def read_workloads(
         if not has_started(status, deleting=pod.metadata.deletion_timestamp is not None):
             problems[process] = describe_start_problem(status) or problems.get(process, "")
     statuses = tuple(
-        InstalledWorkload(
+        InstalledDeployment(
             name=deployment.metadata.name,
             wanted=deployment.spec.replicas,
             ready=deployment.status.ready_replicas,

@@ -7,7 +7,7 @@ from mcs.install.checks.federation import LogFacts
 from mcs.query.history import History
 
 
-async def read_log(history: History, now_s: float) -> LogFacts:
+async def collect_log_facts(history: History, now_s: float) -> LogFacts:
     """Read the current state of the federation, and the age of the last decision.
 
     Args:

@@ -57,7 +57,9 @@ async def run_preflight_checks(
     cluster's kubeconfig context, which appears in the suggested commands.
     """
     try:
-        version, identity = await asyncio.gather(cluster.version(), fetch_identity(cluster, clock))
+        version, identity = await asyncio.gather(
+            cluster.version(), fetch_caller_identity(cluster, clock)
+        )
         denied, terminating = await asyncio.gather(
             _find_denied_permissions(cluster, objects),
             _find_terminating_namespaces(cluster, objects),
@@ -76,7 +78,7 @@ async def run_preflight_checks(
     return run_checks(PREFLIGHT_CHECKS, facts, context)
 
 
-async def fetch_identity(cluster: Cluster, clock: Clock) -> CallerIdentity:
+async def fetch_caller_identity(cluster: Cluster, clock: Clock) -> CallerIdentity:
     """Request the caller's user name from the API server, and estimate its clock offset.
 
     Raises:

@@ -6,7 +6,10 @@ import pytest
 
 from mcs.errors import Forbidden, Invalid, Unreachable
 from mcs.install.checks.cluster_facts import PodRejection
-from mcs.install.checks.collectors.admission import find_election_problem, find_pod_rejections
+from mcs.install.checks.collectors.admission import (
+    find_elected_pod_admission_problem,
+    find_pod_rejections,
+)
 from mcs.kubernetes.kinds import Pod, PodSpec, TolerationSpec
 from mcs.names import PROVIDER, SCHEDULER_NAME, VIRTUAL_NODE_TAINT, Keys
 
@@ -92,6 +95,6 @@ async def test_a_namespace_is_reported_only_if_it_would_reject_real_pods(judge, 
 async def test_only_failures_of_the_mcs_webhook_are_reported_for_an_elected_test_pod(
     judge, webhook, problem
 ):
-    found = await find_election_problem(Namespace(judge, webhook=webhook), "n", Keys())
+    found = await find_elected_pod_admission_problem(Namespace(judge, webhook=webhook), "n", Keys())
 
     assert re.fullmatch(re.escape(problem), found)

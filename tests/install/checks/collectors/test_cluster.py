@@ -6,7 +6,7 @@ import pytest
 from mcs.deployment.manifests import build_agent_objects
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.install.checks.cluster_facts import ClusterFacts
-from mcs.install.checks.collectors.cluster import read_cluster
+from mcs.install.checks.collectors.cluster import collect_cluster_facts
 from mcs.install.checks.collectors.preflight import SELF_SUBJECT_REVIEWS
 from mcs.kubernetes.kinds import WEBHOOKS
 from mcs.testing.api_server.cluster import MemoryCluster
@@ -50,7 +50,7 @@ async def test_a_webhook_configuration_that_no_install_options_could_produce_is_
     await cluster.create(WEBHOOKS, hooks)
 
     known = ClusterFacts(name=name, state=world.state)
-    facts = await read_cluster(cluster, StillClock(), lambda _: 9.0, known)
+    facts = await collect_cluster_facts(cluster, StillClock(), lambda _: 9.0, known)
 
     assert not facts.error
     assert facts.webhook.differs is differs
