@@ -58,7 +58,8 @@ async def install(
 
     Raises:
         NotReady: A component cannot be installed or does not start. The message gives a remedy.
-        BadSettings, BadName: The options are invalid. See `connect_to_clusters` and `use_existing_nats_server`.
+        BadSettings, BadName: The options are invalid. See `connect_to_clusters` and
+            `use_existing_nats_server`.
         ClusterError, LogError: A request to an API server or to NATS failed.
     """
     async with connect_to_clusters(options.clusters) as sites:
@@ -107,7 +108,8 @@ async def render_install_manifests(options: InstallOptions, folder: CredentialsF
     """Return the manifests that `install` would apply as YAML, except for Secrets.
 
     Raises:
-        BadSettings, BadName, ClusterError: The clusters cannot be opened. See `connect_to_clusters`.
+        BadSettings, BadName, ClusterError: The clusters cannot be opened. See
+            `connect_to_clusters`.
     """
     async with connect_to_clusters(options.clusters) as sites:
         layout = await _choose_layout(sites, folder, options)

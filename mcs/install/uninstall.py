@@ -150,8 +150,8 @@ async def _remove(site: InstallationSite, progress: InstallProgress) -> None:
     await delete_and_wait(site, PODS, pods[PodRole.DELEGATE], progress)
     for kind, label in _list_agent_created_kinds(Keys(site.domain)):
         items = (await site.api.list(kind, labels=label)).items
-        # The API server may still enforce the policy from `build_virtual_node_deletion_policy`, which only allows
-        # deleting a NotReady virtual node with a grace period of zero.
+        # The API server may still enforce the policy from `build_virtual_node_deletion_policy`,
+        # which only allows deleting a NotReady virtual node with a grace period of zero.
         await delete_and_wait(site, kind, items, progress, grace_s=0)
     for kind, name in (
         (ROLE_BINDINGS, COPIES_ROLE),

@@ -95,7 +95,7 @@ class BackoffTable(msgspec.Struct):
         return {key: backoff for key, backoff in active if isinstance(key, NodePoolBackoffKey)}
 
     def get_active(self, now_ms: int) -> dict[tuple[str, ...], Backoff]:
-        """Return all back-offs that are in effect, by `TargetBackoffKey` or `NodePoolBackoffKey`."""
+        """Return all back-offs that are in effect, by target or by node pool."""
         return {
             _decode_key(stored_key): backoff
             for stored_key, backoff in self.known.items()

@@ -304,7 +304,8 @@ OF_THE_CORE = (
             Edit(
                 decision_folds.fold_decision,
                 "ClusterRecovered():\n",
-                "ClusterRecovered():\n            state.ledger.mark_target_removed(event.cluster)\n",
+                "ClusterRecovered():\n"
+                "            state.ledger.mark_target_removed(event.cluster)\n",
             ),
         ),
     ),

@@ -2,8 +2,8 @@
 
 Before a delegate is created, its source confirms that the copies are current. A new remote pod
 therefore never starts with older content than a local pod would. While the delegate runs, the
-source is polled every `POLL_S` seconds. `CopyGarbageCollector` deletes the copies that no running or
-pending delegate uses.
+source is polled every `POLL_S` seconds. `CopyGarbageCollector` deletes the copies that no running
+or pending delegate uses.
 
 Each source has its own worker, so an unresponsive source does not delay others (invariant I8).
 """

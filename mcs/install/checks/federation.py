@@ -62,7 +62,8 @@ def _check_version(facts: LogFacts) -> Iterator[Problem]:
         yield Problem(
             f"the active scheduler supports event schema {facts.state.schema}, but this version of "
             f"mcs uses schema {facts.schema}: the additional data from newer agents is ignored",
-            f"mcs manifests scheduler | {format_kubectl_command(facts.context, 'apply', '-f', '-')}",
+            "mcs manifests scheduler | "
+            + format_kubectl_command(facts.context, "apply", "-f", "-"),
             warning=True,
         )
 

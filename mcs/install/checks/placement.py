@@ -125,7 +125,8 @@ def _check_argo_results(facts: ClusterFacts) -> Iterator[Problem]:
             yield Problem(
                 f"steps of Argo Workflows in namespace {namespace} cannot run in this cluster, "
                 f"which lacks {', '.join(missing)}",
-                f"{format_shell_command('mcs', 'manifests', 'argo', '--namespace', namespace)} | {apply}",
+                format_shell_command("mcs", "manifests", "argo", "--namespace", namespace)
+                + f" | {apply}",
                 warning=True,
             )
 

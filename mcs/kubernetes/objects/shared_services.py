@@ -56,7 +56,10 @@ def restrict_selector_to_source(spec: ServiceSpec, source: str, keys: Keys) -> S
 
 
 def build_service_copy(name: str, spec: ServiceSpec, source: str, keys: Keys) -> Json:
-    """Build the manifest for the copy of a Service, with a `spec` from `restrict_selector_to_source`."""
+    """Build the manifest for the copy of a Service.
+
+    `spec` is the result of `restrict_selector_to_source`.
+    """
     annotations = {keys.copy_of: name}
     metadata = {"name": name, "labels": {keys.source: source}, "annotations": annotations}
     manifest: Json = {"metadata": metadata, "spec": msgspec.to_builtins(spec)}

@@ -2,9 +2,9 @@
 
 Kubernetes allows few changes to an existing pod (`ValidatePodUpdate` in
 k8s.io/kubernetes/pkg/apis/core/validation): metadata, images, additional tolerations,
-`activeDeadlineSeconds` and the status. The delegate has a `CopiedValueDigests` of the values that it has
-received. Each value is therefore copied only once, and later changes by clients in the target are
-preserved.
+`activeDeadlineSeconds` and the status. The delegate has a `CopiedValueDigests` of the values that
+it has received. Each value is therefore copied only once, and later changes by clients in the
+target are preserved.
 
 The spec and the status are patched first, and the metadata in a separate request. An admission
 policy that refuses a new image then does not block a new annotation. Each patch has the delegate's

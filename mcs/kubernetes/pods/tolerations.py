@@ -78,7 +78,7 @@ def remove_unreachable_time_limits(declared: Sequence[Toleration]) -> list[dict[
 def restore_unreachable_time_limit(
     lifted: Sequence[Toleration], originals: Sequence[Toleration]
 ) -> list[dict[str, object]]:
-    """Restore the time limit that `remove_unreachable_time_limits` removed, for a pod that stays local.
+    """Restore the time limit of a local pod's tolerations for unreachable nodes.
 
     The shortest limit of all matching tolerations applies, so it is enough to set that limit on the
     toleration of `unreachable`.

@@ -1,7 +1,7 @@
 """The cached data of a segment, which is a contiguous part of the log read in one pass.
 
-`LogSegmentIndexer` is the listener that fills a segment. It samples the timeline, indexes the messages
-and packs the state at intervals, so that a later position can be folded from there.
+`LogSegmentIndexer` is the listener that fills a segment. It samples the timeline, indexes the
+messages and packs the state at intervals, so that a later position can be folded from there.
 """
 
 from __future__ import annotations

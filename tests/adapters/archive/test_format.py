@@ -116,7 +116,8 @@ FIELDS = {
     2: {
         ExportManifest: "format version mcs written checkpoint streams base ends",
         ExportedStream: "identity first last segments",
-        ExportSegment: "file first last first_time_ns last_time_ns uncompressed_bytes file_bytes sha256 "
+        ExportSegment: "file first last first_time_ns last_time_ns "
+        "uncompressed_bytes file_bytes sha256 "
         "last_digest running_digest",
     }
 }
