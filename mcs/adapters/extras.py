@@ -28,7 +28,8 @@ def format_install_advice(extra: Extra) -> str:
             "Packages cannot be added to the Krew plug-in. "
             f"Run `pip install '.[{extra}]'` in a clone of the mcs repository, and use that mcs."
         )
-    # The virtual environments that uv creates have no pip.
+    # Suggest pip if it is installed. Otherwise suggest uv, because the virtual environments that uv
+    # creates have no pip.
     if find_spec("pip"):
         installer = [sys.executable, "-m", "pip", "install"]
     else:

@@ -47,9 +47,9 @@ class SpanSender:
     def __init__(self) -> None:
         self.retry_after_s = 0.0
         self._status = 0
-        # The exporter reports only success or failure, so a response hook on its session records
-        # the HTTP status. A credential provider creates its own session, which must not be
-        # replaced.
+        # The OTLP exporter reports only success or failure. To learn the HTTP status, pass it a
+        # session with a response hook. If an OpenTelemetry credential provider is configured, pass
+        # no session, because the exporter must use the provider's session.
         session = None if _CREDENTIAL_PROVIDER_VARIABLES & os.environ.keys() else requests.Session()
         if session is not None:
             session.hooks["response"].append(self._record_response)

@@ -172,8 +172,8 @@ class Agent:
             for error in dict.fromkeys(map(str, _flatten_errors(group))):
                 _logger.warning("%s is no longer the leader: %s", self._lease.identity, error)
         except* LogLost:
-            # Save the known event log positions in the Lease, so that the next leader also detects
-            # that the log has lost messages.
+            # The event log has lost messages. Save the log positions that this agent has seen in
+            # the Lease, so that the next leading agent also detects the loss.
             await self._lease.save_log_positions()
             raise
         finally:
@@ -181,14 +181,15 @@ class Agent:
         # Release the Lease so that a standby can take over at once. After a cancellation or a fatal
         # error, this line is not reached and the Lease expires instead.
         await self._lease.release()
-        # Reset the back-off if this attempt to lead lasted long. It grows only while attempts fail
-        # quickly.
+        # The back-off should grow only while attempts to become the leader fail quickly. Reset it
+        # if this attempt lasted longer than `retry_max_s`.
         if self._clock.monotonic() - started_s > settings.retry_max_s:
             self._backoff_s = settings.retry_s
         with contextlib.suppress(_StoppedError):
             await self._await_unless_stopped(self._clock.sleep(self._backoff_s))
-        # Keep the back-off short. The cluster sends no heartbeats while it has no leader, so the
-        # scheduler could declare it lost after a long pause.
+        # Only the leading agent sends the cluster's heartbeats. Limit the back-off to a few
+        # heartbeat intervals, so that the scheduler does not declare the cluster lost while the
+        # agent waits to lead again.
         longest_s = min(settings.retry_max_s, _MAX_BACKOFF_HEARTBEATS * settings.heartbeat_s)
         self._backoff_s = min(2 * self._backoff_s, max(settings.retry_s, longest_s))
 
@@ -246,8 +247,8 @@ class Agent:
             with contextlib.suppress(TimeoutError, Unavailable):
                 async with asyncio.timeout(self.settings.leave_s):
                     await leave_federation(publisher, "stopped")
-                    # Checking the log records the position of the agent's last event, which is
-                    # saved when the Lease is released.
+                    # As a side effect, `check` records the log position of the agent's last event.
+                    # That position is saved in the Lease when the agent releases it.
                     await checked_log.check()
             publishing.cancel()
             renewing.cancel()

@@ -157,8 +157,8 @@ def read_manifest(folder: Path) -> ExportManifest | None:
     except OSError as error:
         raise BadSettings(f"cannot read {path}: {error}") from error
     try:
-        # Check the format and the version first, because the other fields may have different types
-        # in other versions.
+        # Check the format and the version of the manifest first, because its other fields might
+        # have different types in other versions.
         head = msgspec.json.decode(data, type=_ManifestHeader)
         if head.format != FORMAT:
             raise BadSettings(f"{path} is not the manifest of an exported log")
@@ -183,8 +183,8 @@ class _ManifestHeader(msgspec.Struct):
     format: str = ""
     version: int = 0
     mcs: str = ""
-    # Only development versions of mcs before 0.1.0 wrote `token`. Their manifests also declare
-    # format version 1, but have different fields, so `token` is how to recognize them.
+    # The `token` field identifies an export from a development version of mcs before 0.1.0. Such an
+    # export also declares format version 1, but its manifest has different fields.
     token: str | None = None
 
 

@@ -34,8 +34,9 @@ from mcs.events.subjects import matches
 from mcs.ports import Stored, Stream, StreamInfo
 
 _logger = logging.getLogger(__name__)
-# Each segment file of an export takes about 5 MB when it is cached. The cache is large enough for
-# two readers per stream, plus the binary searches that find a message by time.
+# An export stores the log in segment files, and the cache holds this many of them, at about 5 MB
+# each. That is enough for two readers per stream, plus the binary searches that find a message by
+# its time.
 _CACHED_SEGMENTS: Final = 16
 
 

@@ -55,8 +55,9 @@ class SegmentBuffer(msgspec.Struct):
             expected_first + len(self.messages) - 1,
         )
         running = before.running_digest if before else ""
-        # A checkpoint's running digest is a hash over all observations from sequence 1, so it
-        # cannot be computed if the start of the stream was trimmed.
+        # A checkpoint includes a running digest, which is a hash of all observations from sequence
+        # 1 onward. Compute this digest only if the export starts at sequence 1. An export of a
+        # trimmed stream lacks the first observations.
         if stream is Stream.OBSERVATIONS and exported.first == 1:
             for message in self.messages:
                 running = running_digest(

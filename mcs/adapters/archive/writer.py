@@ -77,7 +77,7 @@ def open_archive(
                     "empty folder"
                 )
             stack.enter_context(lock_folder(folder))
-            # Read the manifest again, because another export may have changed it before this
+            # Read the manifest again, because another export might have changed it before this
             # process got the lock.
             manifest = read_manifest(folder) or ExportManifest()
             archive = FolderArchive(folder, clock, manifest, segment_bytes, segment_messages)

@@ -55,8 +55,8 @@ class TcpConnection:
         self._writer.close()
         with contextlib.suppress(OSError, TimeoutError):
             async with asyncio.timeout(_CLOSE_S):
-                # All callers of `close` wait on the same future, so shield it from this caller's
-                # timeout.
+                # `wait_closed` awaits one future that all callers of `close` share. Shield that
+                # future, so that one caller's timeout does not cancel it for the other callers.
                 await asyncio.shield(self._writer.wait_closed())
                 return
         self._writer.transport.abort()

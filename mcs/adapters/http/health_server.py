@@ -75,7 +75,7 @@ async def serve_health(
 async def _handle_placements(
     describe_placements: Callable[[], Mapping[str, object]], _request: web.Request
 ) -> web.Response:
-    # The default ASCII encoding escapes control characters, so a name cannot send escape sequences
-    # to a terminal.
+    # By default, `json.dumps` escapes control characters. This prevents a malicious name in the
+    # output from sending escape sequences to the user's terminal.
     text = json.dumps(describe_placements(), indent=2)
     return web.json_response(text=f"{text}\n")

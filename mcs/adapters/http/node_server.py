@@ -28,8 +28,9 @@ from mcs.kubernetes.nodes.remote_command import ExitStatusTracker, protocol_send
 from mcs.kubernetes.nodes.virtual_nodes import KUBELET_PORT_COUNT
 from mcs.ports import Connection, Exchange, HttpRequest, HttpResponse
 
-# This many ports at the start of the range are reserved for virtual nodes, so that users cannot
-# exhaust them by creating many Services.
+# Virtual nodes and the gateway's Services get their ports from the same range. This many ports at
+# the start of the range are reserved for virtual nodes, so that users cannot take all ports by
+# creating many Services.
 RESERVED_NODE_PORTS: Final = 200
 # This timeout applies to the TLS handshake, and separately to the request headers.
 HEADER_TIMEOUT_S: Final = 10.0
@@ -37,7 +38,7 @@ HEADER_TIMEOUT_S: Final = 10.0
 KEEPALIVE_IDLE_S: Final = 60
 # An agent that shuts down has this long to send an error to each connected client.
 SHUTDOWN_NOTICE_S: Final = 1.0
-# This is the maximum number of connections to one virtual node that may be waiting for a response.
+# At most this many connections to one virtual node are allowed to wait for a response.
 MAX_PENDING_CONNECTIONS: Final = 512
 _CERTIFICATE_LIFETIME: Final = dt.timedelta(days=3650)
 
@@ -96,8 +97,8 @@ class TcpNodeServers:
             assert task is not None
             connections.add(task)
             waiting[task] = None
-            # Disconnect the client that has waited longest, so that idle clients cannot block the
-            # server.
+            # If too many connections are waiting for a response, close the oldest of them.
+            # Otherwise, idle clients could hold all connections and block the server.
             if len(waiting) > MAX_PENDING_CONNECTIONS:
                 next(iter(waiting)).cancel()
             peer = writer.get_extra_info("ssl_object").getpeercert()
@@ -157,8 +158,9 @@ class TcpNodeServers:
             reader: asyncio.StreamReader, writer: asyncio.StreamWriter
         ) -> None:
             connection = TcpConnection(reader, writer)
-            # Without a write buffer, a write returns only when the kernel has all the data. Closing
-            # the connection then cannot truncate the stream for a slow client.
+            # When a connection is closed, data that is still in asyncio's write buffer can be lost
+            # if the client reads slowly. Disable the buffer, so that a write returns only after the
+            # kernel has accepted all the data.
             writer.transport.set_write_buffer_limits(0)
             _enable_keepalive(writer.get_extra_info("socket"))
             task = asyncio.current_task()
@@ -261,8 +263,10 @@ async def _handle_request(
     try:
         await client.send_response(_filter_headers(upstream.response))
         to_client = asyncio.create_task(_relay_response(upstream, client))
-        # Unless the connection was upgraded, the client sends nothing after its request. Watch for
-        # its disconnect instead, so that `kubectl logs --follow` stops when the client leaves.
+        # On an upgraded connection, forward the client's data to the upstream server. On any other
+        # connection, the client sends nothing after its request. In that case, wait for the client
+        # to disconnect, so that the log stream of `kubectl logs --follow` is closed when kubectl
+        # exits.
         from_client = asyncio.create_task(
             _copy_bytes(client, upstream)
             if upstream.response.upgraded

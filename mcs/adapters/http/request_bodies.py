@@ -12,8 +12,8 @@ from typing import Final
 
 from aiohttp import web
 
-# The time limit for reading a request body equals the timeout in the webhook configurations, after
-# which the API server gives up anyway.
+# This is the time limit for reading a request body. It equals the timeout in mcs's webhook
+# configurations, after which the API server stops waiting for a response.
 READ_S: Final = 10.0
 
 

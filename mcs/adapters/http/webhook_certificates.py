@@ -32,8 +32,9 @@ from mcs.kubernetes.kinds import CA, CERTIFICATE, KEY
 CA_KEY: Final = "ca.key"
 CA_LIFETIME: Final = dt.timedelta(days=3650)
 SERVING_LIFETIME: Final = dt.timedelta(days=90)
-# A new CA signs nothing for this long, so that API servers receive it in the caBundle first. The
-# webhook configurations, which hold the caBundle, are reconciled every minute.
+# API servers need time to receive a new CA through the caBundle of the webhook configurations,
+# which are reconciled every minute. A new CA is therefore not used to sign the serving certificate
+# until this delay has passed.
 CA_PROPAGATION_DELAY: Final = dt.timedelta(minutes=10)
 _SUBJECT: Final = build_subject("mcs webhook")
 

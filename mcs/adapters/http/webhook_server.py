@@ -23,13 +23,14 @@ from mcs.errors import BadSettings
 # An API server accepts objects of up to 3 MB, and an AdmissionReview can contain both the old and
 # the new object.
 MAX_BODY_BYTES: Final = 8 * 1024 * 1024
-# This limits the bodies of all concurrent requests together. Most pods take only a few kB.
+# This limits the total size of all request bodies that are being read at the same time. The limit
+# is rarely reached, because most pods are only a few kB in size.
 MAX_TOTAL_BODY_BYTES: Final = 4 * MAX_BODY_BYTES
 # Each connection takes 270 kB of memory. An API server uses one connection per open request.
 MAX_CONNECTIONS: Final = 512
 HEALTH_PATH: Final = "/healthz"
-# Requests in progress have this long to finish at shutdown. The API server retries on another
-# replica.
+# When the webhook server shuts down, requests in progress have this long to finish. The API server
+# retries an aborted request on another webhook replica.
 _SHUTDOWN_S: Final = 2.0
 _HANDSHAKE_S: Final = 5.0
 # This limits the wait for a client's TLS close_notify alert, which some clients never send.
@@ -118,8 +119,8 @@ class WebhookServer:
             BadSettings: The certificate or the key is invalid, or they do not match. The previous
                 certificate stays in use.
         """
-        # Validate the certificate in a new context first, because a failed load could leave the
-        # active context unusable.
+        # Loading an invalid certificate could leave the server's active TLS context unusable. Test
+        # the certificate first by loading it into a new context.
         tls = create_server_context()
         await asyncio.to_thread(_load, tls, certificate, key)
         if self._tls is not None:

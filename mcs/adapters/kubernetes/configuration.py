@@ -28,7 +28,8 @@ from mcs.adapters.kubernetes.proxies import ConnectionRoute, NetworkProxy, find_
 from mcs.errors import BadSettings
 
 JSON: Final = "application/json"
-# This is the size of the read buffer in bytes. aiohttp's default is meant for reading whole lines.
+# This is the size of the buffer for reading responses, in bytes. It overrides aiohttp's default
+# size, which is chosen for clients that read a response line by line.
 _READ_BUFFER_BYTES: Final = 2**16
 # Bodies above this size are sent as a stream, because aiohttp warns about large byte strings.
 _LARGE_BODY_BYTES: Final = 2**20
@@ -69,7 +70,8 @@ class ApiServerClient(ApiClient):
         # it created.
         session = self.rest_client.pool_manager
         tls = session.connector._ssl if self.url.startswith("https") else None  # type: ignore[union-attr] # noqa: SLF001 - no public way
-        # The session has no connections yet, so it does not need to be closed.
+        # Discard kubernetes_asyncio's session without closing it. The session has not opened any
+        # connections yet.
         session.detach()
         self.route = ConnectionRoute(tls, configuration.tls_server_name, proxy)
         self._impersonation = impersonation
@@ -136,7 +138,7 @@ class ApiServerClient(ApiClient):
 
         There is no Authorization header if the user authenticates only with a client certificate.
         """
-        # If the renewal fails, continue with the old token, which may still be valid.
+        # If the renewal fails, continue with the old token, which might still be valid.
         with contextlib.suppress(ConfigException, OSError):
             await self.configuration.get_api_key_with_prefix("BearerToken")
         token = self.configuration.api_key.get("BearerToken", "").strip()
@@ -156,8 +158,8 @@ async def open_client(kubeconfig: str | None, context: str | None) -> ApiServerC
     files = Kubeconfig(_resolve_paths(kubeconfig))
     in_pod = not kubeconfig and not context and os.environ.get("KUBERNETES_SERVICE_HOST")
     configuration = Configuration()
-    # Accept certificates without key identifiers, for the reason given in
-    # `mcs.adapters.client_tls`.
+    # Since Python 3.13, strict TLS verification rejects certificates without key identifiers, such
+    # as those of Amazon EKS. Turn it off to accept the same certificates as kubectl.
     configuration.disable_strict_ssl_verification = True
     if in_pod and not files.list_names("contexts"):
         return _create_in_cluster_client(configuration)
@@ -177,9 +179,10 @@ async def open_client(kubeconfig: str | None, context: str | None) -> ApiServerC
             f"cannot load the certificates for {configuration.host} from {source}: {error}"
         ) from error
     finally:
-        # kubernetes_asyncio writes a kubeconfig's inline keys to temporary files and remembers
-        # their names. Remove these files, so that no key stays on disk and a later token renewal
-        # does not depend on files that a cleanup job may have deleted.
+        # kubernetes_asyncio writes the keys that are embedded in a kubeconfig to temporary files,
+        # and reuses these files when it renews a token. Remove the files, so that no key stays on
+        # disk. This also makes the library write new files for each renewal, instead of relying on
+        # old files that a cleanup job might have deleted.
         kube_config._cleanup_temp_files()  # noqa: SLF001 - no public way
 
 
@@ -215,8 +218,9 @@ def _resolve_paths(kubeconfig: str | None) -> str:
 def _create_in_cluster_client(configuration: Configuration) -> ApiServerClient:
     try:
         incluster_config.load_incluster_config(configuration)
-        # Ignore HTTPS_PROXY and similar environment variables. Some platforms set them in every
-        # pod, although that network proxy cannot reach the cluster's own API server.
+        # Create the client without a network proxy, even if HTTPS_PROXY or a similar variable is
+        # set. Some platforms set these variables in every pod, although their network proxy cannot
+        # reach the cluster's own API server.
         return ApiServerClient(configuration)
     except (ConfigException, OSError) as error:
         raise BadSettings(

@@ -93,8 +93,9 @@ class KindDecoder(Generic[T]):
         try:
             event = self._event.decode(line)
         except msgspec.ValidationError as error:
-            # Bookmark and error events do not contain an object of the watched kind, so the line is
-            # decoded a second time. They are rare, so the cost does not matter.
+            # Decoding fails for bookmark and error events, because they do not contain an object of
+            # the watched kind. Decode the line again to check for these two event types. They are
+            # rare, so the extra work is negligible.
             raw_event = _decode(_raw_event_decoder, line)
             if raw_event.type == Change.BOOKMARK:
                 bookmark = _decode(_object_decoder, raw_event.object)

@@ -63,7 +63,8 @@ def error_from_response(
     try:
         status = _status_decoder.decode(body)
     except (msgspec.DecodeError, UnicodeDecodeError):
-        # The body may be empty, or be the error page of a load balancer or a network proxy.
+        # The response body is not a Status object. It might be empty, or it might be the error page
+        # of a load balancer or a network proxy.
         status = ApiStatus(message=body[:MAX_QUOTED_BYTES].decode(errors="replace").strip())
     return error_from_status(status, where, code=code, retry_after=headers.get("Retry-After", ""))
 
@@ -90,8 +91,9 @@ def error_from_status(
         return Busy(message, code=code, retry_after_s=wait_s, where=where)
     error_type = _choose_error_type(code, status.reason)
     if error_type is Invalid and details is not None and _UID_CAUSE in (details.causes or ()):
-        # The API server reports a failed UID precondition of a patch as a change to an immutable
-        # field. For the caller, it is a conflict.
+        # A patch can include a UID to ensure that the object was not recreated. If the UID does not
+        # match, the API server returns Invalid, because the field is immutable. Report Conflict
+        # instead, as for any other failed precondition.
         error_type = Conflict
     if code == 401:
         message += " (the credentials are not accepted; check whether they have expired)"
@@ -104,8 +106,9 @@ def _choose_error_type(code: int, reason: str) -> type[ClusterError]:
     if code in _INVALID_CODES:
         return Invalid
     if code >= 500 or code in {401, 408}:
-        # A 401 counts as a temporary failure. An expired token will be renewed, and must not be
-        # mistaken for a rejection of the object.
+        # These status codes indicate temporary failures. They include 401 (Unauthorized), because
+        # an expired token will be renewed. Callers must not conclude from a 401 that the API server
+        # rejected the object in their request.
         return Unreachable
     return {403: Forbidden, 404: NotFound, 410: Expired}.get(code, ClusterError)
 

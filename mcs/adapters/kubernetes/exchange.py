@@ -15,7 +15,8 @@ from mcs.adapters.kubernetes.login import Headers
 from mcs.errors import Unavailable, Unreachable
 from mcs.ports import HttpRequest
 
-# The timeout is long because the kubelet may have to start a process before it responds.
+# The timeout for opening a connection is long, because the kubelet might have to start a process
+# before it responds.
 OPEN_TIMEOUT_S: Final = 30.0
 
 

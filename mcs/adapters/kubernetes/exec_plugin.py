@@ -23,7 +23,8 @@ from kubernetes_asyncio.config.kube_config import ConfigNode
 
 from mcs.errors import BadSettings
 
-# This timeout does not apply to interactive plugins, which may wait for the user.
+# This is the time limit for running a credential plugin. It does not apply to interactive plugins,
+# which might be waiting for user input.
 TIMEOUT_S: Final = 60.0
 # An error message quotes at most this many bytes from the end of the plugin's standard error.
 _MAX_QUOTED_BYTES: Final = 1000
@@ -80,7 +81,8 @@ class CredentialPlugin(ExecProvider):
                 await self._run_process(interactive=interactive), type=_ExecCredential
             )
         except (msgspec.DecodeError, UnicodeDecodeError):
-            # Do not quote the output or chain the error, because they may contain a token.
+            # Do not quote the plugin's output or chain the original exception, because both might
+            # contain a token.
             raise BadSettings(
                 f"{self._name} did not print a valid ExecCredential: run it manually to see its "
                 "output"

@@ -95,8 +95,8 @@ class Kubeconfig(KubeConfigMerger):
         """
         self._current = ""
         expanded = os.path.expanduser(paths)  # noqa: PTH111 - Path fails without a home folder
-        # The name of a single kubeconfig file may contain a colon, which kubernetes_asyncio would
-        # mistake for the separator in a list of paths.
+        # kubernetes_asyncio splits `paths` at each colon, as in the KUBECONFIG variable. Detect a
+        # single file whose name contains a colon, so that it can be loaded without splitting.
         has_colon = os.pathsep in paths and Path(expanded).is_file()
         super().__init__("" if has_colon else paths)
         if has_colon:
@@ -123,8 +123,9 @@ class Kubeconfig(KubeConfigMerger):
                 for entry in entries
             ]
             self._merge(kind, converted, path)
-            # Give each kubeconfig entry an explicit name. The default name in kubernetes_asyncio
-            # includes the entry's content, which would leak credentials into error messages.
+            # kubernetes_asyncio labels each kubeconfig entry for use in error messages. The default
+            # label includes the entry's content, which can contain credentials. Replace the label
+            # to keep credentials out of error messages.
             for node in self.config_merged.value[kind]:
                 node.name = f"{entry_key} {node['name']!r}"
 
@@ -220,7 +221,8 @@ def _to_library_dict(value: msgspec.Struct | None, path: str) -> dict[str, Any]:
     fields = {key: item for key, item in msgspec.to_builtins(value or {}).items() if item}
     for key in _PATH_FIELDS & fields.keys():
         fields[key] = _resolve_path(path, fields[key])
-    # A command without a directory is looked up in PATH, and must stay as it is.
+    # Make the path of a credential plugin absolute only if it contains a directory. A bare command
+    # name must stay unchanged, so that it is looked up in PATH.
     if os.sep in (command := fields.get("exec", {}).get("command") or ""):
         fields["exec"]["command"] = _resolve_path(path, command)
     return fields

@@ -74,8 +74,8 @@ class KubeconfigAuthenticator(KubeConfigLoader):
                 f"{self._source}: user {self._user_name!r} uses auth-provider {self.provider}, "
                 "which was removed from kubectl: use a credential plugin (exec)"
             )
-        # This is the Unix time at which the token expires. Until then, requests use the current
-        # token and do not wait while it is being renewed.
+        # This is the Unix time at which the current token expires. Before that time, requests keep
+        # using the token, even while a renewal is in progress.
         self._expires_s = 0.0
         self._next_check_s = time.monotonic() + REFRESH_S
         self._renewal: asyncio.Task[None] | None = None

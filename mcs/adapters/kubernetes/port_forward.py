@@ -22,8 +22,9 @@ from mcs.errors import BadSettings, ClusterError
 
 _PROTOCOL: Final = "v4.channel.k8s.io"
 _DATA_CHANNEL: Final = b"\0"
-# In the port-forward protocol, the first WebSocket message of each channel starts with one byte for
-# the channel number and two for the port number.
+# The port-forward protocol carries several numbered data streams over one WebSocket. The first
+# message of each stream has a three-byte prefix: one byte for the stream number and two bytes for
+# the port number.
 _FIRST_PREFIX_BYTES: Final = 3
 _READ_BYTES: Final = 64 * 1024
 

@@ -147,7 +147,8 @@ class _ProxyConnector(aiohttp.TCPConnector):
         host, port = addr_infos[0][4][:2]
         _, writer = await self._route.connect(str(host), int(port))
         protocol = ResponseHandler(asyncio.get_running_loop())
-        # Keep a reference to the writer, which closes the connection when it is garbage collected.
+        # A StreamWriter closes its connection when it is garbage collected. Store the writer on the
+        # protocol object to keep the connection open.
         vars(protocol)["writer"] = writer
         writer.transport.set_protocol(protocol)
         protocol.connection_made(writer.transport)
@@ -175,7 +176,8 @@ def is_valid_url(url: str, schemes: Container[str]) -> bool:
     """Return whether a URL has one of the given schemes, a host, and a valid port if any."""
     try:
         parts = urlsplit(url)
-        # Reading `port` raises ValueError if the port is invalid.
+        # The port is optional. The expression reads `parts.port` to validate it, because that
+        # property raises ValueError for an invalid port.
         is_valid = parts.scheme in schemes and parts.hostname and (parts.port or True)
     except ValueError:
         return False

@@ -38,12 +38,13 @@ from mcs.ports import HttpRequest
 
 # This is the default limit on concurrent requests, not counting watches.
 CONNECTIONS: Final = 64
-# The timeout exceeds the 30 s that an admission webhook may take.
+# An API server can wait up to 30 s for an admission webhook before it responds, so the request
+# timeout must be longer than that.
 REQUEST_TIMEOUT_S: Final = 35.0
-# A read request is sent again if it gets no response for this long. The delay is short enough that
-# a Lease can still be renewed within 10 s.
+# A read request is sent again if it gets no response for this long. The delay is short, so that a
+# leader whose first request hangs can still renew its Lease within the 10 s deadline.
 RESEND_AFTER_S: Final = 4.0
-# This is the minimum interval between reloads of credentials that keep being rejected.
+# When the API server rejects the credentials, they are reloaded at most once in this interval.
 RELOAD_INTERVAL_S: Final = 5.0
 
 _logger = logging.getLogger(__name__)
@@ -69,8 +70,9 @@ class ApiServerTransport:
         """The number of requests sent, by verb and resource, such as `create pods/binding`."""
         self._client = client
         self._retired: ApiServerClient | None = None
-        # This holds a replaced client whose connections may be dead, because a read timed out on
-        # them and no request has succeeded on them since.
+        # When a read request times out, the API client is replaced with a new one. This field holds
+        # the old client, whose connections might be dead. It is cleared if a request on the old
+        # client succeeds after all.
         self._suspect: ApiServerClient | None = None
         self._open_client = open_client
         self._renewing = asyncio.Lock()
@@ -228,15 +230,16 @@ class ApiServerTransport:
             async with asyncio.timeout(RESEND_AFTER_S):
                 response = await client.open(method, path, **request)
         except TimeoutError:
-            # Concurrent requests tend to time out together, and only the first of them should
-            # replace the client.
+            # Several concurrent requests often time out together. Replace the API client only if
+            # another request has not already replaced it.
             if self._client is client:
                 self._suspect = client
                 await self._replace_client(client.clone_with_new_connections())
             client, sent_s = self._client, time.monotonic()
             response = await client.open(method, path, **request)
-        # A prompt response on a new connection shows that the old connections are dead. A slow
-        # response suggests that the server is merely overloaded, so the old connections are kept.
+        # An earlier request timed out on the old API client. If the new client got its response
+        # quickly, the server is healthy and the old client's connections must be dead, so close
+        # them. After a slow response, keep them, because the server is probably just overloaded.
         if self._suspect not in {None, client} and time.monotonic() < sent_s + RESEND_AFTER_S:
             await self._close_suspect()
         return client, response

@@ -25,8 +25,9 @@ T = TypeVar("T", bound=Object)
 
 WATCH_TIMEOUT_S: Final = 290
 _IDLE_TIMEOUT_S: Final = 150.0
-# A watch that receives no bookmarks is considered dead if it is still open this long after the API
-# server should have ended it (`timeoutSeconds`).
+# The API server should end a watch after `timeoutSeconds`. If the watch is still open this much
+# later, its connection is considered dead. This applies to watches that receive no periodic
+# bookmarks, which would otherwise show that the connection is alive.
 _TIMEOUT_GRACE_S: Final = 15.0
 
 
@@ -47,7 +48,8 @@ async def read_watch_events(
     lines = LineSplitter()
     while True:
         try:
-            # `readany` raises RuntimeError if mcs itself has closed the connection.
+            # RuntimeError is caught below, because `readany` raises it if mcs itself has closed the
+            # connection.
             chunk = await content.readany()
         except (aiohttp.ClientError, OSError, RuntimeError) as error:
             raise from_connection_error(error, where) from error

@@ -30,8 +30,9 @@ logger = logging.getLogger(__name__)
 SEQUENCE_HEADER: Final = "Nats-Sequence"
 """The header that the server adds to a message that it reads directly from a stream."""
 _NO_RESPONDERS: Final = "503"
-# Timeouts on subjects with these prefixes indicate a problem with the NATS server. Other requests
-# go to agents or schedulers, which can be down for reasons of their own.
+# The NATS server itself responds to requests on subjects with these prefixes, so a timeout
+# indicates a problem with that server. A timeout on another subject might just mean that the agent
+# or scheduler that should respond is down.
 _JETSTREAM_PREFIXES: Final = ("$JS.API", "mcs.obs", "mcs.dec")
 # Two JetStream request timeouts within this period cause a switch to another NATS server, even if
 # other requests succeed in between.
@@ -163,8 +164,9 @@ class NatsConnection:
             Uncertain: The server did not confirm in time, or the connection was lost.
         """
         with self.expect_reply() as (reply, future):
-            # The server handles a client's messages in order, so a message to the client's own
-            # inbox returns only after all earlier ones were processed.
+            # Send an empty message to this client's own inbox, and wait for it to arrive. The
+            # server handles a client's messages in order, so the arrival proves that the server has
+            # processed all earlier messages.
             await self.publish(reply, b"")
             await self.wait_for_reply(future, reply)
 
@@ -260,8 +262,9 @@ class NatsConnection:
         if self._closing:
             return
         text = f"{type(error).__name__}: {error}"
-        # A permissions violation also makes a request time out, but is not a reason to switch
-        # servers.
+        # Repeated request timeouts make the client switch to another NATS server. This error might
+        # be a permissions violation, which also makes a request time out although the server is
+        # healthy. Clear the recorded timeouts to avoid a needless switch.
         self._timeouts.clear()
         if text != self._last_error:
             logger.warning("NATS at %s: %s", self.redacted_url, text)

@@ -140,7 +140,8 @@ class PullConsumer:
             buffered_bytes: The total size of these messages.
         """
         free_slots = WINDOW - buffered_count - self.pulls.outstanding
-        # Wait until a full batch fits, to avoid sending many small requests.
+        # Request nothing if the consumer is broken or the reader's buffer lacks room for a full
+        # batch of messages. Waiting for that room avoids many small pull requests.
         if (
             self.broken
             or free_slots < min(_PULL, WINDOW - buffered_count)
@@ -233,8 +234,9 @@ class PullConsumer:
             return
         last = int(headers.get("Nats-Last-Stream", self.position))
         if self._subject:
-            # The heartbeat shows that no undelivered message up to sequence `last` matches the
-            # subject filter, so the position can move past those messages.
+            # This consumer has a subject filter. The NATS heartbeat shows that the server has
+            # delivered every matching message up to sequence `last`. Advance the position to
+            # `last`, which skips the messages on other subjects.
             self.position = max(self.position, last)
             self._advance_verified()
         elif max(last, self.claimed_last) > self.position:

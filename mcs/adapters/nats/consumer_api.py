@@ -128,7 +128,8 @@ async def get_message_on_subject(
         NoStream: The stream does not exist.
         Unavailable: No established leader of the stream responds.
     """
-    # The message is usually the last one on its subject, which can be read without a consumer.
+    # The requested message is usually the last message on its subject. Try that first, because NATS
+    # can return a subject's last message without creating a consumer.
     last = await get_last_from_replica(connection, stream, subject)
     if last is not None and last.sequence == sequence:
         return last
@@ -163,9 +164,9 @@ async def _find_message(
     the message or is on the leader.
     """
     for _ in range(_MAX_CONSUMERS):
-        # Identify the stream leader before reading. If it were identified afterwards, a server
-        # could report the message as missing, then receive it and become the leader, and its
-        # outdated result would be trusted.
+        # A "not found" result is trusted only if it comes from the stream leader. Look up the
+        # leader before reading, not after. A follower with outdated data could become the leader
+        # between a read and a later lookup.
         info = await fetch_stream_info(connection, stream)
         if sequence is not None and not info.state.first_seq <= sequence <= info.state.last_seq:
             return None
@@ -189,7 +190,8 @@ async def _find_message(
 
 
 @retry(
-    # In a NATS cluster, the other servers learn about a new consumer after a short delay.
+    # In a NATS cluster, a new consumer takes a moment to become known to all servers. Until then, a
+    # pull request can fail with `NoResponders`, so retry it.
     retry=retry_if_exception_type(NoResponders),
     wait=wait_fixed(0.1),
     stop=stop_after_attempt(21),

@@ -75,8 +75,8 @@ _URL: Final = "url"
 _LOCAL_URL: Final = "local-url"
 _CONTEXT: Final = "context"
 _LOCK: Final = "lock"
-# nats-server stores its data in this subfolder. It may exist before any credentials do, if it was
-# restored from a backup.
+# nats-server stores its data in this subfolder of the credentials folder. After a restore from a
+# backup, the subfolder can exist before any credentials have been created.
 _DATA: Final = "data"
 _SECRET: Final = "secret.json"  # noqa: S105 (a file's name)
 _VALUES: Final = "values.json"
@@ -162,7 +162,8 @@ class CredentialsFolder:
             raise BadSettings(
                 f"{directory} has no credentials for NATS: run `{remedy}` to create them"
             )
-        # The URL file is missing if the folder is a mounted Secret.
+        # The file with the NATS URL is optional. It does not exist if the credentials folder is
+        # mounted from a Kubernetes Secret.
         url = directory / _URL
         return NatsLogin(
             url=url.read_text().strip() if url.exists() else "",
@@ -365,8 +366,8 @@ class CredentialsFolder:
         kept = old and list_hosts(old) == names and (self.server / KEY).exists()
         if kept and _can_keep(self.server, old, ca, now):
             return False
-        # The certificate is also for client authentication, because the servers of a NATS cluster
-        # connect to each other.
+        # The server certificate must also be valid for client authentication, because the servers
+        # of a NATS cluster connect to each other as TLS clients.
         pair = issue_certificate(
             ca,
             build_subject("nats-server"),
@@ -380,8 +381,9 @@ class CredentialsFolder:
 
     def _issue(self, member: NatsMember, ca: KeyPair, now: dt.datetime) -> None:
         directory, old = self.get_member_path(member), self.list_members().get(member)
-        # A renewed certificate keeps the random ID of its NATS user. A user that was removed and
-        # added again gets a new ID, so that the server rejects the user's old certificate.
+        # Each certificate names a NATS user, and the user name includes a random ID. Keep the ID
+        # when renewing a certificate. Generate a new ID when adding a user, so that the old
+        # certificate of a removed user with the same name stays invalid.
         id = _get_member_id(old) if old else secrets.token_hex(4)
         user = msgspec.structs.replace(member, id=id).user
         pair = issue_certificate(

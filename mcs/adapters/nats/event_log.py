@@ -231,8 +231,9 @@ class JetStream:
         responder = Responder(self.connection, reply)
 
         async def stop() -> None:
-            # Drop the reference to the responder. Its handler would otherwise keep in memory all
-            # the state that the process built up while it was the leader.
+            # The responder's handler can reference all the state that this process built up as the
+            # leader. Remove the responder from the set, so that this state can be garbage
+            # collected.
             self._responders.discard(responder)
             await responder.stop()
 
@@ -240,8 +241,8 @@ class JetStream:
         try:
             await responder.start(subject)
         except BaseException:
-            # The responder may have subscribed before it failed. Stop it here, because the caller
-            # never receives the `stop` function.
+            # `start` might have subscribed to the subject before it failed. The caller does not
+            # receive the `stop` function in that case, so stop the responder now.
             await stop()
             raise
         return stop
@@ -270,8 +271,8 @@ class JetStream:
                 elif number == last:
                     headers["Nats-Batch-Commit"] = "1"
                     reply = commit_reply
-                # If publishing fails, the batch's final (commit) message was not sent, so the
-                # server stores none of the batch.
+                # If this call fails, the batch's final (commit) message is never sent. The server
+                # then discards the earlier messages of the batch, so no cleanup is needed.
                 await self.connection.publish(subject, data, reply=reply, headers=headers)
             ack = _decode_ack(await self.connection.wait_for_reply(commit_ack, messages[-1][0]))
             if ack.error is not None and first_ack.done():
@@ -294,10 +295,10 @@ class JetStream:
             last = (await fetch_stream_info(self.connection, stream)).state.last_seq
         except LogError:
             last = None
-        # A rejection that reports a last sequence below the expected one normally means that the
-        # stream lost messages. But it may come from a former stream leader with outdated data,
-        # while the current leader has stored the messages. So the outcome is uncertain unless the
-        # current leader confirms the loss.
+        # The server rejected the append and reported that the stream is shorter than expected. That
+        # normally means that the stream lost messages. However, the server might be a former stream
+        # leader with outdated data, and the current leader might have stored the append. Report an
+        # uncertain outcome unless the current leader also reports a shorter stream.
         if actual is not None and (last is None or last >= expected_last):
             return Uncertain(
                 f"{stream}: a server reports that the stream ends at {actual}, "
@@ -337,7 +338,8 @@ class _FirstConnectGuard:
             )
             self._fatal.set_result(BadSettings(remedy))
         elif "authorization" in str(error).lower():
-            # nats-py has no exception class for this server error, so it is recognized by its text.
+            # The server reported an authorization error. nats-py has no exception class for this
+            # error, so the condition above checks the error's text.
             remedy = (
                 f"NATS at {url} rejected the credentials: check them, or run `mcs nats add` to "
                 "add this cluster and reload the server"

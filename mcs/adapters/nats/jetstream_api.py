@@ -72,8 +72,9 @@ _NOT_STORED: Final = frozenset(
     }
 )
 
-# NATS servers wait at least four seconds for an unresponsive leader before they elect a new one. So
-# a leader that had contact with a majority in the last three seconds cannot have been replaced.
+# NATS servers wait at least four seconds before they replace an unresponsive stream leader. This
+# period of three seconds is safely below that. A stream leader that reached a majority of the
+# servers within this period must therefore still be the leader.
 _ELECTION_NS: Final = 3_000_000_000
 
 T = TypeVar("T", bound="ApiResponse")
@@ -281,8 +282,9 @@ async def fetch_stream_info(
     if not response.cluster.has_quorum:
         await connection.switch_server("the server is cut off from its peers")
         raise Unavailable(f"stream {stream}: the responding NATS server is cut off from its peers")
-    # During a leader election, the response may come from a follower or from a new leader that is
-    # still catching up. Neither reports `leader_since`.
+    # While NATS elects a stream leader, the response might come from a follower or from a new
+    # leader that is still catching up. Both can have outdated data, and both omit `leader_since`.
+    # Reject a response without that field.
     if response.cluster.replicas and not response.cluster.leader_since:
         raise Unavailable(
             f"stream {stream}: the responding NATS server is not the established leader"
@@ -320,8 +322,8 @@ async def get_last_from_replica(
     try:
         reply = await connection.request(f"$JS.API.DIRECT.GET.{stream}.{subject}")
     except NoResponders:
-        # A missing stream also causes `NoResponders`. In that case, `fetch_stream_info` raises the
-        # more specific `NoStream`.
+        # `NoResponders` can mean that the stream does not exist. Call `fetch_stream_info`, which
+        # raises the more specific `NoStream` in that case.
         await fetch_stream_info(connection, stream)
         raise
     except Uncertain as error:
@@ -351,9 +353,10 @@ async def get_message(
     """
     if (message := await _request_message(connection, stream, query)) is not None:
         return message
-    # "Not found" may come from a former stream leader, which keeps responding until it notices the
-    # election, and the response does not name its sender. So confirm that the stream has an
-    # established leader, and repeat the request.
+    # The message was not found, but that response might come from a former stream leader with
+    # outdated data. Such a server keeps responding until it notices that it was replaced, and the
+    # response does not name its sender. Check that the stream has an up-to-date leader, and then
+    # request the message again.
     await fetch_stream_info(connection, stream)
     return await _request_message(connection, stream, query)
 

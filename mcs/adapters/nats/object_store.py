@@ -44,8 +44,9 @@ _NO_STORE: Final = (
 _CHUNK_BYTES: Final = 128 * 1024
 # This zlib level is ten times as fast as level 9, and its output is a third larger.
 _ZLIB_LEVEL: Final = 1
-# Snapshot chunks without a metadata message are purged only at this age, because newer chunks may
-# belong to an upload in progress.
+# An upload stores the chunks of a snapshot first and its metadata message last. Chunks without
+# metadata are purged only at this age, because newer chunks might belong to an upload that is still
+# in progress.
 _ORPHAN_AGE_NS: Final = 600 * 1_000_000_000
 
 

@@ -17,8 +17,8 @@ class PullRequestTracker:
     def __init__(self) -> None:
         self.confirmed = 0
         """The number of messages still due from requests that the server has received."""
-        # These are the batch sizes of the pull requests that the server may not have received yet,
-        # oldest first.
+        # These are the batch sizes of the pull requests that the server might not have received
+        # yet, oldest first.
         self._unconfirmed: deque[int] = deque()
 
     @property
@@ -37,8 +37,8 @@ class PullRequestTracker:
 
     def subtract(self, count: int = 1) -> None:
         """Reduce the number of outstanding messages, after they arrived or their request ended."""
-        # Almost every message belongs to a pull request that is already confirmed, so handle that
-        # case first.
+        # This is the fast path for almost every message. The messages belong to a pull request that
+        # the server is already known to have received.
         if count <= self.confirmed:
             self.confirmed -= count
             return

@@ -74,14 +74,14 @@ class JetStreamReader:
         self._buffer: deque[Stored] = deque()
         self._buffer_bytes = 0
         self._position = after
-        # The reader has verified that it missed no message up to this sequence. The value is passed
-        # on whenever the consumer is replaced.
+        # The reader has verified that it missed no message up to this sequence. When the reader
+        # replaces its JetStream consumer, the new consumer starts with this value.
         self._verified = after
         self._identity: str | None = None
         self._newest: Stored | None = None
         self._gap_at: int | None = None
-        # These are the consumer's position and the stream leader's last sequence at the previous
-        # call of `_compare_with_leader`.
+        # `_compare_with_leader` saves two sequences for its next call: the position of the
+        # JetStream consumer, and the last sequence that the stream leader reported.
         self._compared_position, self._leader_last = -1, 0
         self._consumer: PullConsumer | None = None
         # This event wakes up a pending call to `next`.
@@ -125,7 +125,8 @@ class JetStreamReader:
             await consumer.pull(len(self._buffer) - count, self._buffer_bytes - taken_bytes)
         # There must be no await below this point, so that a cancelled call never loses messages.
         if not self._buffer:
-            # The buffer can be empty only if the reader was closed while `pull` was awaited.
+            # The buffer had messages before the call to `pull` above. If it is empty now, the
+            # reader was closed during that call, and closing sets `_failure`.
             assert self._failure is not None
             raise self._failure
         taken = [self._buffer.popleft() for _ in range(count)]
@@ -184,15 +185,17 @@ class JetStreamReader:
                 backoff_s, last_loss = _FIRST_BACKOFF_S, ""
                 await self._watch(consumer)
             except LogLost as error:
-                # A NATS server that has just started may report outdated data. So the reader fails
-                # only if the same loss of messages is reported twice in a row.
+                # A NATS server that has just started might have outdated data, and wrongly report
+                # that messages were lost. Fail the reader only if the same loss is reported twice
+                # in a row.
                 if str(error) == last_loss:
                     self._fail(error)
                 last_loss = str(error)
                 await asyncio.sleep(_CONFIRM_LOSS_S)
             except _IncompleteReplicaError as error:
-                # NATS creates each consumer on a random replica, so retry soon. A longer back-off
-                # would not improve the chance of getting an up-to-date replica.
+                # The consumer was created on a stream replica that lacks some messages. NATS picks
+                # a random replica for each new consumer, so retry after a short delay. A longer
+                # delay would not improve the chance of getting a complete replica.
                 logger.info("cannot read stream %s: %s; trying another server", self._stream, error)
                 await asyncio.sleep(_FIRST_BACKOFF_S)
             except LogError as error:
@@ -231,15 +234,16 @@ class JetStreamReader:
         )
         try:
             await consumer.open()
-            # Validate the stream only after the consumer exists. If the stream still has the older
-            # messages now, then it also had them when the consumer was created.
+            # The stream could be trimmed between a check and the creation of the consumer, so check
+            # the stream afterwards. If the required messages still exist now, they also existed
+            # when the consumer was created.
             await self._check_stream(consumer)
         except BaseException:
             await consumer.close()
             raise
         self._consumer = consumer
-        # Wake up a pending `next` call, because validating the stream may have made buffered
-        # messages safe to return.
+        # Buffered messages are held back until the stream has been checked. The check has now
+        # passed, so wake up any `next` call that is waiting for messages.
         self._readable.set()
         await consumer.pull(len(self._buffer), self._buffer_bytes)
         return consumer
@@ -342,8 +346,8 @@ class JetStreamReader:
             info = await fetch_stream_info(self._connection, self._stream)
             self._check_first(info.state.first_seq, consumer.verified)
         except LogError as error:
-            # Stopping the consumer is enough, because the reader validates the whole stream again
-            # when it creates a replacement.
+            # The check for trimmed messages failed, so stop the consumer. No retry is needed,
+            # because the reader checks the stream again when it creates the next consumer.
             consumer.stop(str(error))
             if isinstance(error, LogLost):
                 self._fail(error)

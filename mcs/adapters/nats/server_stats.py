@@ -76,9 +76,9 @@ async def fetch_server_stats(connection: NatsConnection) -> tuple[ServerStats, .
                 if get_status_code(response):
                     break
                 report = msgspec.json.decode(response.data)
-                # A NATS server that has just started reports too low a number in `active_servers`.
-                # Its `routes` already list the other servers, so use both to learn how many should
-                # respond.
+                # Determine how many NATS servers should respond. A server that has just started
+                # reports too low a number in `active_servers`. Its `routes` field already lists the
+                # other servers, so also wait for each server in that list.
                 expected = max(expected, report["statsz"].get("active_servers", 1))
                 routes = report["statsz"].get("routes", ())
                 peers.update(route["name"] for route in routes if route.get("name"))

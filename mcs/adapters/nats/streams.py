@@ -47,8 +47,9 @@ _COMMON_CONFIG: Final[Config] = {
     "storage": "file",
     "retention": "limits",
     "discard": "new",
-    # The streams have no size limit, because each NATS server would reserve storage for the full
-    # limit. Instead, the scheduler trims the log and keeps only a few snapshots.
+    # Do not limit the size of the streams, because each NATS server would reserve storage for the
+    # full limit. The scheduler keeps the streams small by trimming the log and deleting old
+    # snapshots.
     "max_msgs": -1,
     "max_bytes": -1,
     "max_age": 0,

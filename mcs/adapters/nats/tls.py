@@ -64,7 +64,8 @@ def explain_tls_error(error: ssl.SSLError, url: str) -> str:
         )
     if "certificate required" in reason:
         return f"NATS at {url} requires a client certificate: use --nats-dir"
-    # A TLS alert at this point means that the server rejected the client certificate.
+    # The other known causes of a failed handshake were ruled out above. Any remaining TLS alert
+    # means that the server rejected the client certificate.
     if "alert" in reason:
         return (
             f"NATS at {url} rejected the client certificate ({reason}): use a certificate that "

@@ -120,8 +120,8 @@ class ResilientNatsClient(Client):
     async def _connect_to_server(self, s: Srv) -> None:
         await super()._connect_to_server(s)
         if isinstance(self._transport, TcpTransport):
-            # nats-py offers no way to choose the transport class, so move the state of its
-            # transport into an instance of the subclass.
+            # nats-py has no option to choose the transport class. Replace its transport with a
+            # `_PromptTransport`, and copy all attributes of the original transport.
             prompt = _PromptTransport()  # type: ignore[no-untyped-call]
             vars(prompt).update(vars(self._transport))
             self._transport = prompt
@@ -135,8 +135,9 @@ class ResilientNatsClient(Client):
     def _build_message(
         self, sid: int, subject: bytes, reply: bytes, data: bytes, headers: dict[str, str] | None
     ) -> Any:
-        # Any message proves that the connection is alive. The PONG may be queued behind large
-        # messages.
+        # nats-py closes the connection after too many unanswered pings, but a PONG can be delayed
+        # behind large messages. Any received message proves that the connection is alive, so reset
+        # the count of unanswered pings.
         self._pings_outstanding = 0
         return Msg(
             subject=subject.decode(errors="replace"),

@@ -34,8 +34,9 @@ class ProcessFork:
         read_fd, write_fd = os.pipe()
         child_pid = os.fork()
         if not child_pid:
-            # The child closes its copy of the pipe's read end, so that writing fails if the parent
-            # is killed. Otherwise the child would block forever on a full pipe.
+            # The child closes its copy of the pipe's read end. If the parent is killed, the pipe
+            # then has no reader and the child's write fails. With the read end still open, the
+            # child would block forever once the pipe is full.
             os.close(read_fd)
             _run_in_child(work, write_fd)
         os.close(write_fd)
@@ -55,7 +56,8 @@ def _run_in_child(work: Callable[[], bytes], write_fd: int) -> None:
         signal.set_wakeup_fd(-1)
         for number in _SIGNALS:
             signal.signal(number, signal.SIG_DFL)
-        # A garbage collection would write to every memory page, which forces the kernel to copy it.
+        # The forked child shares its memory pages with the parent until it writes to them. Disable
+        # garbage collection, which would write to every page and make the kernel copy them all.
         gc.disable()
         data = memoryview(work())
         while data:

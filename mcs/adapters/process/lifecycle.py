@@ -65,8 +65,9 @@ async def run_until_signalled(work: Coroutine[Any, Any, None]) -> None:
     try:
         await task
     except asyncio.CancelledError:
-        # If no signal cancelled the task, then something that it awaited was cancelled. That is a
-        # failure, and must not look like a clean shutdown.
+        # A shutdown signal cancels the task, and that is a clean exit. If the task itself was not
+        # cancelled, the error came from something that the task awaited. That is a failure, so
+        # raise the error again.
         if not task.cancelling():
             raise
     finally:

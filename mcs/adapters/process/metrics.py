@@ -48,8 +48,9 @@ if TYPE_CHECKING:
 
 _BUCKETS: Final = (0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0)
 _WRITE_VERBS: Final = ("create", "patch", "delete")
-# An idle scheduler appends a heartbeat several seconds after it last read observations. Timing that
-# append as a cycle would distort the cycle duration metric.
+# The cycle duration metric measures the time from reading observations to appending decisions. It
+# ignores this event type, because an idle scheduler appends a heartbeat several seconds after it
+# last read observations.
 _HEARTBEAT: Final = "scheduler.heartbeat"
 # This maps each counter in `mcs.runtime.counters` to its metric name, label and help text.
 _SERVICE_COUNTERS: Final = {
@@ -341,7 +342,7 @@ def _collect_state_metrics(state: State, now_s: float) -> Iterator[Metric]:
     )
     for name, member in sorted(state.membership.members.items()):
         if not member.removed:
-            # Time in the scheduler's state advances only with observations, so add the time that
-            # has passed since the newest observation (`lag_s`).
+            # `state.elapsed_ms` is the time of the newest observation from any cluster, not the
+            # current time. Add `lag_s`, the time since that observation, to get the current age.
             age.add_metric([name], (state.elapsed_ms - member.last_seen_ms) / 1000 + lag_s)
     yield age

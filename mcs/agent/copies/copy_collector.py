@@ -47,7 +47,8 @@ class CopyGarbageCollector:
         self._on_unused = on_unused
         # The last error in each namespace, so that a repeated error is logged only once.
         self._failures: dict[str, str] = {}
-        # The uids of the copies to delete, by source.
+        # For each source, this maps the keys of the unused copies that should be deleted to their
+        # uids.
         self._unused: dict[str, dict[CopyKey, str]] = {}
 
     async def run(self) -> None:
@@ -64,8 +65,8 @@ class CopyGarbageCollector:
                 if not self._table.is_used(key)
             }
             for key, uid in unused.items():
-                # A copy is deleted only if two consecutive passes find it unused. A recreated copy
-                # has a new uid, so the count starts again for it.
+                # Delete a copy only if the previous garbage collection pass also found it unused.
+                # Compare the uids, so that a copy that was recreated in between is not deleted yet.
                 if previously_unused.get(key) == uid:
                     self._unused.setdefault(key.source, {})[key] = uid
                     self._on_unused(key.source)

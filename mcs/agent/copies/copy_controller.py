@@ -39,12 +39,13 @@ from mcs.runtime.workqueue import WorkQueue
 BATCH_SIZE: Final = 500
 # The number of sources that can be polled concurrently.
 WORKERS: Final = 64
-# How often copies in use are refreshed. Kubelets update mounted volumes only about once a minute.
+# Copies that are in use are refreshed from their source at this interval. A shorter interval would
+# gain little, because kubelets update mounted volumes only about once a minute.
 POLL_S: Final = 20.0
 # The delay before a failed request to a source is retried.
 RETRY_S: Final = 1.0
-# How long permission errors are retried. After a namespace opts in, the agent's RoleBinding can
-# take this long to become effective.
+# Permission errors are retried for this long. When a namespace starts to accept delegates, the
+# agent's new RoleBinding in that namespace needs a few seconds to take effect.
 PERMISSION_WAIT_S: Final = 5.0
 # A longer error message from a source is truncated to this many characters.
 MAX_MESSAGE_LENGTH: Final = 1024
@@ -113,14 +114,16 @@ class CopyController:
         )
         for copy in copies:
             copy.needed_s = max(copy.needed_s, since_s)
-        # An existing copy is not enough. The source must confirm it after this placement started
-        # waiting, because the user may have changed the original just before creating the pod.
+        # The user might have changed a ConfigMap or Secret just before creating the pod, which
+        # makes an existing copy outdated. Wait until every copy has been checked against the source
+        # at least once since this placement started waiting.
         if any(copy.confirmed_s < since_s for copy in copies):
             if is_new:
                 self._queue.add(placement.source)
             else:
-                # After every attempt to fetch the copies, even a failed one, this method is called
-                # again. Without a delay, a failing fetch would be retried in a busy loop.
+                # This method is called again after every attempt to fetch the copies, even a failed
+                # attempt. Delay the next fetch, so that a failing fetch is not retried in a busy
+                # loop.
                 self._queue.add_after(placement.source, RETRY_S)
             return False
         for copy, dependency in zip(copies, dependencies, strict=True):
@@ -173,13 +176,14 @@ class CopyController:
 
     async def _sync_source(self, source: str) -> float | None:
         """Delete one source's unused copies, and refresh a batch of its copies that are in use."""
-        # The work queue runs only one worker for each source, so deleting unused copies here cannot
-        # race with writing copies below.
+        # Deleting a copy must not race with writing the same copy. This method does both in
+        # sequence, and the work queue never runs it twice at once for the same source.
         await self._collector.delete_unused(source)
         requested_s, copies = self._clock.monotonic(), self._table.get_source_copies(source)
         since_s = requested_s - POLL_S
         due = [(key, copy) for key, copy in copies.items() if copy.needs_refresh(since_s)]
-        # Take the least recently requested copies, so that failing ones cannot starve the rest.
+        # Fill the batch with the copies that were requested longest ago. Otherwise, copies that
+        # keep failing could fill every batch, and the other copies would never be refreshed.
         batch = dict(sorted(due, key=lambda item: item[1].requested_s)[:BATCH_SIZE])
         if not batch:
             return POLL_S if copies else None
@@ -219,15 +223,15 @@ class CopyController:
             try:
                 present |= await self._writer.list(*scope, source)
             except ClusterError:
-                # The existing copies cannot be listed, so assume that no other client has changed
-                # them.
+                # Listing the copies of this namespace and kind failed. Skip the check below, which
+                # detects copies that another client has modified.
                 listed.discard(scope)
         for key, copy in copies.items():
             copy.requested_s = self._clock.monotonic()
             revision = _get_revision(present.get(key))
             if (key.namespace, key.kind) in listed and revision != copy.written:
-                # Another client changed or deleted the copy. Without a version in the request, the
-                # source sends the full content again.
+                # Another client changed or deleted the copy, so it must be written again. Clear the
+                # stored version, which makes the source send the object's full content.
                 copy.version = ""
         overrides = await self._target_objects.find_overrides(copies)
         requests = [
@@ -268,10 +272,11 @@ class CopyController:
                 case ObjectStatus.LATER:
                     return
                 case ObjectStatus.UNKNOWN:
-                    # The source does not know the proxy that the request named. It may not have
-                    # read the placement yet, or the proxy may be gone, so the next request names
-                    # another proxy. Until then, waiting delegates keep waiting and running
-                    # delegates keep the current copy.
+                    # Each request for a copy names one proxy that uses the object, and the source
+                    # does not know that proxy. Either the source has not read the placement yet, or
+                    # the proxy is gone. Increasing the count makes the next request name another
+                    # proxy. Meanwhile, new delegates wait and running delegates keep the current
+                    # copy.
                     copy.unknown_count += 1
                     if copy.confirmed_s < copy.needed_s:
                         return
@@ -296,8 +301,8 @@ class CopyController:
             _logger.info("%s", problem)
         copy.problem, copy.absent, copy.confirmed_s = problem, absent, requested_s
         if not copy.users:
-            # The last delegate that used this copy ended during the request, so the garbage
-            # collector must check the namespace.
+            # The last delegate that used this copy ended while the copy was being fetched. Make the
+            # garbage collector check the namespace, so that it deletes the unused copy.
             self._table.namespaces_to_collect.add(key.namespace)
 
 

@@ -65,8 +65,9 @@ class CopyWriter:
                     kind, key.copy_name, patch, namespace=key.namespace, type=Patch.STRATEGIC
                 )
                 return written.metadata
-            # The patch is invalid if the copy is immutable or the Secret's type has changed. The
-            # original must have been recreated, so recreate the copy too.
+            # The API server rejected the patch as invalid, because the copy is immutable or the
+            # Secret's type has changed. The user can make such a change only by recreating the
+            # original object, so delete and recreate the copy too.
             await self._delete_unchanged(key, existing)
             written = await self._cluster.create(kind, manifest, namespace=key.namespace)
         except (Forbidden, Invalid) as error:
@@ -105,8 +106,9 @@ class CopyWriter:
                 COPY_KINDS_BY_NAME[kind], namespace=namespace, labels=labels
             )
         except (Forbidden, NotFound):
-            # Older Kubernetes versions lack ResourceClaimTemplates, and older mcs manifests grant
-            # no access to them. In both cases, no copies of templates exist.
+            # Listing ResourceClaimTemplates fails on older Kubernetes versions, which lack this
+            # kind, and with older mcs manifests, which grant no access to it. In both cases, mcs
+            # cannot have copied any templates, so return an empty result.
             if kind == CLAIM_TEMPLATE:
                 return {}
             raise

@@ -25,7 +25,8 @@ from mcs.runtime.workqueue import WorkQueue
 RBAC_GROUP: Final = "rbac.authorization.k8s.io"
 ROLE_BINDINGS: Final = Kind(Unread, "RoleBinding", "rolebindings", api=f"{RBAC_GROUP}/v1")
 RETRY_S: Final = 2.0
-# The retry delay after a Forbidden error. No event announces that a permission was granted.
+# This is the retry delay after a Forbidden error. The agent has to keep retrying, because
+# Kubernetes does not notify it when the missing permission is granted.
 FORBIDDEN_RETRY_S: Final = 300.0
 
 _logger = logging.getLogger(__name__)

@@ -88,7 +88,8 @@ class CopyRequestHandler:
             try:
                 listed = await self._cluster.list(COPY_KINDS_BY_NAME[kind], namespace=namespace)
             except Forbidden:
-                # The agent may not list these objects, so it reads each object by name instead.
+                # The agent lacks permission to list this kind in this namespace. Skip the list, and
+                # the objects will be read individually by name.
                 continue
             for item in listed.items:
                 metadata = item.metadata

@@ -44,9 +44,9 @@ WORKERS: Final = 64
 # The delay between a change and the next sync, so that a burst of delegates causes one request.
 DEBOUNCE_S: Final = 0.2
 POLL_S: Final = 20.0
-# The number of Service copies is limited, because each takes a cluster IP and a name. A source gets
-# a base number in each namespace, plus some for each of its pods, because tools such as Kubeflow
-# and JupyterHub create a Service for every pod.
+# Each Service copy takes a cluster IP and a name, so their number is limited. In each namespace, a
+# source is allowed `BASE_COPIES` copies plus `COPIES_PER_POD` for each of its pods. The limit grows
+# with the pods because tools such as Kubeflow and JupyterHub create a Service for every pod.
 BASE_COPIES: Final = 16
 COPIES_PER_POD: Final = 4
 
@@ -154,8 +154,8 @@ class ServiceCopyController:
             tasks.create_task(self._services.run())
             await self._pods.synced.wait()
             await self._services.synced.wait()
-            # Also sync the sources that have Service copies but no delegates, to delete the copies
-            # that earlier agents left behind.
+            # Sync every source that has delegates or Service copies in this cluster. If a source
+            # has only copies, a previous agent left them behind, and the sync deletes them.
             for source in {*self._running, *(copy.source for copy in self._get_copies().values())}:
                 self._queue.add(source)
             await self._queue.run()
@@ -228,7 +228,8 @@ class ServiceCopyController:
         """Return the Services that may be copied, and record warnings for those that may not."""
         pods, counts = Counter(self._running[source].values()), Counter[str]()
         allowed = set()
-        # Existing copies come first, so that a new Service never displaces one that is in use.
+        # The number of Service copies is limited. Count the Services that already have a copy
+        # first, so that a new Service never displaces a copy that is in use.
         for key in sorted(wanted, key=lambda key: (key not in copies, key)):
             if is_reserved_service_name(key.name):
                 reason = (
@@ -289,9 +290,11 @@ class ServiceCopyController:
             try:
                 await self._cluster.patch(SERVICES, key.name, patch, namespace=key.namespace)
             except (NotFound, Conflict):
-                # The cache is stale. The next sync uses the Service that the informer reports.
+                # The Service copy was changed or deleted after the informer cached it. The next
+                # sync will use the updated cache.
                 pass
-            # A refusal applies to this Service only, so it must not abort the sync of the others.
+            # The API server refused the update of this Service copy. Record a warning instead of
+            # raising the error, so that the other Services are still synced.
             except (Forbidden, Invalid) as error:
                 self._warn(source, key, spec, error.message)
 
@@ -300,9 +303,11 @@ class ServiceCopyController:
         try:
             await self._cluster.create(SERVICES, manifest, namespace=key.namespace)
         except AlreadyExists:
-            # The cache is stale. The next sync uses the Service that the informer reports.
+            # A Service with this name exists, but is not in the informer's cache yet. The next sync
+            # will find it in the cache.
             pass
-        # A quota or policy refused this Service. That must not abort the sync of the others.
+        # A quota or policy refused the new Service copy. Record a warning instead of raising the
+        # error, so that the other Services are still synced.
         except (Forbidden, Invalid) as error:
             self._warn(source, key, spec, error.message)
 

@@ -61,8 +61,9 @@ class TargetOverrides:
         for key, copy in copies.items():
             versions = listed[key.namespace, key.kind]
             if versions is None:
-                # The list failed, so it is unknown whether the target has its own object of this
-                # name. Retry later instead of using the source's content.
+                # A target can have its own object that overrides the source's object of the same
+                # name. Listing the target's objects failed, so it is unknown whether such an
+                # override exists. Retry later instead of copying the source's content.
                 overrides[key] = _LATER
             elif version := versions.get(key.name):
                 same = version == copy.version
@@ -80,8 +81,8 @@ class TargetOverrides:
         try:
             items = (await self._cluster.list(COPY_KINDS_BY_NAME[kind], namespace=namespace)).items
         except Forbidden:
-            # If listing is forbidden, writing the copy will be forbidden too, and that error is
-            # reported to the user.
+            # The agent lacks permission to list these objects, so report no overrides. The later
+            # attempt to write the copy will also be forbidden, and the user will see that error.
             return {}
         except ClusterError:
             return None
@@ -109,7 +110,7 @@ class TargetOverrides:
             manifest = await self._cluster.read(
                 COPY_KINDS_BY_NAME[key.kind], key.name, namespace=key.namespace
             )
-        # The object may have been deleted since it was listed.
+        # The object might have been deleted since it was listed.
         except ClusterError:
             return _LATER
         return ObjectResponse(

@@ -38,10 +38,11 @@ from mcs.projections.placement import Placement
 from mcs.runtime.log_fields import get_placement_log_fields
 from mcs.runtime.pod_writes import get_pod_key, patch_pod
 
-# How long a create request without a response can still create the pod. An API server aborts a
-# request after 60 seconds by default (`--request-timeout`).
+# A create request that got no response might still create the pod for this many seconds. By
+# default, an API server aborts a request after 60 seconds (`--request-timeout`).
 IN_FLIGHT_TIMEOUT_S: Final = 65.0
-# How long to wait for the watch to report a write before checking the pod directly.
+# After writing a pod, the agent waits this long for the pod watch to report the change. If the
+# watch does not, the agent reads the pod from the API server.
 WATCH_TIMEOUT_S: Final = 10.0
 # The retry delay for a creation that is blocked, for example by an older pod of the same name.
 BLOCKED_RETRY_S: Final = 1.0
@@ -200,7 +201,8 @@ class DelegateCreator:
             await patch_pod(self._cluster, pod, patch)
         except (NotFound, Conflict):
             self.requests.mark_refused(placement.id)
-            # The pod has changed or is gone. The watch will report its new state.
+            # The patch failed because the pod was changed or deleted. Retry after a delay, when the
+            # pod watch has reported the pod's new state.
             return BLOCKED_RETRY_S
         except ClusterError as error:
             return self._handle_error(placement, error)
@@ -249,8 +251,9 @@ class DelegateCreator:
 
     async def _send(self, placement: Placement, manifest: Manifest) -> CreationOutcome:
         if self.requests.get_state(placement.id) is CreationState.MADE:
-            # The watch has just reported the delegate, so an earlier create request without a
-            # response succeeded. Another request could recreate a delegate that was just deleted.
+            # An earlier create request got no response, but the pod watch has just shown that it
+            # created the delegate. Do not send another request, which could recreate the delegate
+            # if it has been deleted in the meantime.
             return 0.0
         self.requests.mark_sent(placement.id)
         try:
@@ -281,8 +284,8 @@ class DelegateCreator:
         if placement.wanted:
             return await self.create(placement)
         if placement.in_place and placement.uid not in self._pods.proxies:
-            # The local pod is gone, so it does not matter whether the request to remove its
-            # scheduling gate still arrives.
+            # For a local pod, the unanswered request was a patch that removes the scheduling gate.
+            # The pod has been deleted, so the patch can have no effect. Stop tracking it.
             self.requests.forget(placement.id)
             return 0.0
         if await self._find_name_holder(placement) == placement.id:
@@ -340,8 +343,9 @@ class DelegateCreator:
             self.requests.mark_created(placement.id)
             return WATCH_TIMEOUT_S
         if holder is None and self.requests.is_unanswered(placement.id):
-            # An earlier create request without a response probably created the pod, and the pod is
-            # already gone. Its containers may have run, so the pod must not be created again.
+            # The API server reported that the pod exists, but the pod has since been deleted. An
+            # earlier create request that got no response probably created that pod. Its containers
+            # might have run, so the pod must not be created again.
             self.requests.mark_vanished(placement.id)
             return 0.0
         self.requests.mark_refused(placement.id)

@@ -47,10 +47,11 @@ from mcs.runtime.pod_writes import patch_pod
 from mcs.runtime.retry import retry
 from mcs.runtime.workqueue import WorkQueue
 
-# How long an evicted delegate still counts as a replica. Its replacement usually arrives sooner.
+# After a delegate is evicted, its DelegateSet keeps the old replica count for this long. A
+# replacement delegate usually arrives within that time.
 REPLACEMENT_WAIT_S: Final = 10.0
-# How long a DelegateSet without delegates is kept. A previous agent may still be creating a pod
-# that names the DelegateSet as its owner.
+# A DelegateSet without delegates is kept for this long before it is deleted. A create request from
+# a previous agent might still be in flight, for a pod that this DelegateSet owns.
 UNUSED_RETENTION_S: Final = 65.0
 # The first retry delay if the DelegateSets cannot be listed at startup.
 RETRY_S: Final = 1.0
@@ -107,9 +108,10 @@ class DelegateSetController:
         self._sets: dict[DelegateSetKey, _Members] = {}
         # The DelegateSet of each placement.
         self._set_keys: dict[str, DelegateSetKey] = {}
-        # Until this monotonic time, Kubernetes' disruption controller may not have discovered the
-        # DelegateSet CRD. If a DelegateSet is created before then, one of its delegates is
-        # annotated later, so that the PodDisruptionBudgets are recomputed.
+        # Kubernetes' disruption controller needs some time to discover a new CRD. The DelegateSet
+        # CRD counts as new until this monotonic time. For a DelegateSet that is created earlier,
+        # the agent later annotates one delegate, which makes the controller recompute the
+        # PodDisruptionBudgets.
         self._new_until_s = 0.0
         self._warned = False
         self._queue = WorkQueue(
@@ -265,7 +267,8 @@ class DelegateSetController:
                 )
             except NotFound as error:
                 members.written = None
-                # Callers interpret NotFound as a missing CRD. Conflict makes them retry instead.
+                # The DelegateSet was deleted, but callers would interpret NotFound as a missing
+                # CRD. Raise Conflict instead, which makes them retry.
                 raise Conflict(f"DelegateSet {key.name} was deleted: {error.message}") from error
             return True
 
@@ -322,14 +325,17 @@ class DelegateSetController:
             with contextlib.suppress(NotFound):
                 await self._cluster.delete(self._kind, key.name, namespace=key.namespace)
             members.written = None
-        # A delegate may have been added during the delete request.
+        # A delegate might have been added to the DelegateSet during the delete request. In that
+        # case, reconcile again immediately to recreate the DelegateSet.
         if members.wanted:
             return 0.0
         del self._sets[key]
         return None
 
     def _warn_unusable(self, error: ClusterError) -> None:
-        # The CRD may be installed at any later time, so treat it as newly installed from now on.
+        # The DelegateSet CRD might be missing, and an administrator can install it at any time.
+        # Kubernetes controllers take a while to discover a new CRD. The agent cannot know when the
+        # installation happens, so it treats the CRD as new indefinitely.
         self._new_until_s = math.inf
         if not self._warned:
             self._warned = True
