@@ -137,8 +137,9 @@ class LazyCommandGroup(click.Group):
         try:
             return super().invoke(ctx)
         except BrokenPipeError:
-            # By default, click exits with code 1 on a closed pipe. Redirect standard output to
-            # /dev/null, because Python flushes it at exit and would hit the closed pipe again.
+            # The reader of standard output has closed the pipe. Return 0 instead of click's default
+            # exit code 1. Python flushes standard output at exit, which would raise the same error
+            # again, so first redirect standard output to /dev/null.
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
             return 0
         except NotInLog as error:

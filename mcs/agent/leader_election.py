@@ -27,7 +27,8 @@ from mcs.runtime.timestamps import format_micro_time
 from mcs.settings import LeaseSettings
 
 _logger = logging.getLogger(__name__)
-# The name of the annotation with the log positions. It is stored in clusters and must not change.
+# The name of the Lease annotation that records how far the agent has read the event log. Do not
+# change this name, because existing Leases use it.
 _LOG_POSITIONS_ANNOTATION: Final = "logs"
 
 
@@ -55,8 +56,9 @@ class LeaderElector:
         # The last Lease spec of another holder, and the monotonic time when it was first seen.
         self._observed: tuple[LeaseSpec, float] | None = None
         self._holder = ""
-        # The Lease's log positions for JetStream streams that only a newer mcs version knows. They
-        # are written back unchanged.
+        # The Lease records a log position for each JetStream stream. A newer mcs version might have
+        # recorded streams that this version does not know. Their positions are kept in this
+        # dictionary and written back to the Lease unchanged.
         self._unknown_streams: dict[str, StreamFingerprint] = {}
 
     @property
@@ -85,9 +87,10 @@ class LeaderElector:
         """
         while True:
             await self._clock.sleep(self._settings.retry_s)
-            # If the renewal deadline passed during the sleep, another process may have been the
-            # leader in between. The log positions in `known` are then stale, so leadership must end
-            # even if this renewal succeeds.
+            # Check whether this process's leadership expired during the sleep. If it did, another
+            # process might have been the leader in the meantime, and the log positions in
+            # `self.known` might be outdated. This process must then give up leadership even if the
+            # renewal succeeds.
             expired = not self.is_leader()
             renewed = await self._try_acquire_or_renew(load_known=False)
             if not renewed and self._holder not in {"", self.identity}:
@@ -134,9 +137,9 @@ class LeaderElector:
         except (ClusterError, TimeoutError) as error:
             _logger.warning("cannot update Lease %s: %s", self.name, str(error) or "timed out")
             return False
-        # Measure the Lease's validity from before the request was sent. Other candidates measure it
-        # from after the write, so this process always gives up leadership before another candidate
-        # takes over.
+        # This process counts the Lease duration from the time when it sent the request. Other
+        # candidates count from the later time when they see the updated Lease. As a result, this
+        # process always stops leading before another candidate takes over.
         self._renewed_s = sent_s
         self._holder = self.identity
         return True
@@ -146,8 +149,8 @@ class LeaderElector:
             lease = await self._read()
         except NotFound:
             if load_known:
-                # The Lease does not exist, so forget the known log positions. Operators delete the
-                # Lease to make the agent accept a new event log.
+                # An operator deletes the Lease to make the agent accept a new event log. The Lease
+                # does not exist, so forget the positions that were recorded for the previous log.
                 self.known = {}
             await self._create()
             return True

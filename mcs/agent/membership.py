@@ -30,7 +30,8 @@ from mcs.ports import Clock, Cluster, EventLog, Stored, Stream
 from mcs.runtime.retry import retry
 from mcs.runtime.timestamps import format_micro_time
 
-# The uid of this namespace identifies a cluster, because it always exists and cannot be deleted.
+# mcs identifies a cluster by the uid of this namespace. The namespace exists in every cluster and
+# cannot be deleted.
 IDENTITY_NAMESPACE: Final = "kube-system"
 
 _logger = logging.getLogger(__name__)
@@ -116,8 +117,8 @@ async def watch_for_newer_agent(log: EventLog, cluster: str, epoch: Epoch) -> No
 
     def check_frame(stored: Stored, frame: ObservationFrame) -> None:
         for event in frame.events:
-            # Skip this agent's own join, which can appear again if a retried append was stored
-            # late.
+            # Only a join by another agent process matters. This agent's own join can appear in the
+            # log a second time if its append was retried, so skip a join with the same id.
             if not isinstance(event, ClusterJoined) or event.id == epoch.join.id:
                 continue
             if event.uid == epoch.join.uid:
@@ -145,8 +146,8 @@ def end_epoch_on_removal(cluster_status: ClusterStatus, cluster: str, epoch: Epo
 
     def check_removal(changed: str) -> None:
         removal = cluster_status.removed.get(cluster)
-        # Ignore a removal that the scheduler decided before it read this agent's join, because that
-        # removal applies to an older epoch.
+        # End the epoch only if the scheduler removed this cluster after it had read this agent's
+        # join. An earlier removal applies to a previous epoch and is ignored.
         if changed == cluster and removal is not None and removal.based_on >= epoch.number:
             raise LeadershipLost(f"{cluster} was removed from the federation")
 

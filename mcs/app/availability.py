@@ -15,8 +15,9 @@ from mcs.adapters.nats.event_log import JetStream
 from mcs.errors import LogError
 from mcs.ports import Stream
 
-# The check waits this long for NATS, to ride out short interruptions. The API server waits three
-# seconds for the webhook.
+# How long the availability check waits for NATS, so that a short interruption does not fail the
+# check. The check runs in the admission webhook, which must respond to the API server within three
+# seconds.
 _TIMEOUT_S: Final = 1.0
 # After this long without a new decision, the check concludes that no scheduler is active. A
 # scheduler writes every five seconds, and a standby needs several seconds to take over.

@@ -134,7 +134,8 @@ def find_nats_login(source: LogSource) -> tuple[str, NatsCredentials]:
         BadSettings: The folder is invalid or has no credentials for the member.
     """
     folder = Path(source.nats_dir) if source.nats_dir else get_default_folder()
-    # An explicit URL may belong to another federation, so do not send it the default credentials.
+    # Do not use the default credentials folder if it does not exist or if the user gave a NATS URL.
+    # That URL might belong to another federation, which must not receive the default credentials.
     if not source.nats_dir and (source.url or not folder.exists()):
         return source.url or DEFAULT_URL, source.credentials
     login = CredentialsFolder(folder).get_login(source.member)

@@ -52,16 +52,16 @@ async def _has_account(log: JetStream, member: NatsMember) -> bool:
 
     A server without these accounts may allow everything.
     """
-    # Users in the NATS account that holds the log may not ask the server who they are, so skip the
-    # request for them.
+    # The request below queries the NATS server for the user's account. Users in the account that
+    # holds the event log have no permission to send that request, so skip the check for them.
     if member.account == LOG_ACCOUNT:
         return True
     try:
         reply = await log.connection.request(_WHO_AM_I, timeout_s=_TIMEOUT_S)
         return bool(msgspec.json.decode(reply.data)["data"]["account"] == member.account)
     except (LogError, msgspec.DecodeError, KeyError):
-        # The NATS server does not report the expected user information, so mcs did not configure
-        # it.
+        # A NATS server that mcs configured would have returned the user's account. This server did
+        # not, so assume that it does not have the mcs accounts.
         return False
 
 

@@ -58,7 +58,8 @@ async def send_command(
         Unavailable, Uncertain, LogLost: The log cannot be read or written.
     """
     command = OperatorCommanded(
-        # Readers ignore a second event with the same ID, so the append can be retried.
+        # A retried append can store this command in the log twice. The unique ID lets readers of
+        # the log recognize and ignore the duplicate.
         id=uuid.uuid4().hex,
         verb=Verb(verb),
         cluster=cluster,

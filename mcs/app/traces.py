@@ -70,7 +70,8 @@ async def send_span_batch(sender: SpanSender, spans: list[PodSpan], *, keep_tryi
         try:
             await sender.send(spans)
         except Refused as error:
-            # The collector would refuse these spans again, which would delay all later ones.
+            # The trace collector has refused these spans and would refuse a retry too. Drop the
+            # spans, so that they do not block the export of later spans.
             _logger.warning("%d spans are dropped: %s", len(spans), error)
         except Unavailable:
             await clock.sleep(sender.retry_after_s)

@@ -125,8 +125,9 @@ def scheduler(**options: Any) -> None:
     scoring(options["score"])
     source = pop_log_source(options, "scheduler")
     if (policy := options.pop("rehearse")) or is_on_command_line("rehearse"):
-        # Validate the policy even if it is empty. Otherwise `--rehearse "$POLICY"` with an unset
-        # variable would start a real scheduler that places pods.
+        # `--rehearse "$POLICY"` passes an empty policy if the shell variable is unset. That mistake
+        # must not start a real scheduler that places pods. An empty policy therefore also takes
+        # this branch, and this call rejects it as invalid.
         scoring(policy)
         run_until_stopped(
             "scheduler", options, run_rehearsal(source, policy, to_process_settings(options))

@@ -49,8 +49,9 @@ def ui(*, listen: str, **options: Any) -> None:
 
 async def _serve(source: LogSource, listen: str, process: ProcessSettings) -> None:
     async with contextlib.AsyncExitStack() as stack:
-        # A metrics port indicates a deployment in a cluster, where NATS may start later. Wait for
-        # NATS in that case, instead of failing at once.
+        # If a metrics port is set, assume that the web UI runs as a Deployment in a cluster. NATS
+        # might start later than the web UI in that case, so wait for NATS instead of failing
+        # immediately.
         if process.metrics_port:
             registry, unready_reason = CollectorRegistry(), "not connected to NATS yet"
             register_certificate_metric(source, registry)

@@ -50,7 +50,8 @@ from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.log_fields import LogFields, get_placement_log_fields
 from mcs.runtime.workqueue import WorkQueue
 
-# The number of concurrent writes. More would only queue up in the API server.
+# The number of concurrent writes to the API server. A higher number would not be faster, because
+# the additional requests would wait in the API server's queue.
 WORKERS: Final = 32
 WAITING_FOR_API_SERVER: Final = (
     "waiting for the API server to respond, or for the watch to report the change"
@@ -94,8 +95,9 @@ class Executor:
         # The placements whose delegate the watch has reported as deleted. The observer publishes
         # these deletions, so the executor does not.
         self._seen_deleted: set[str] = set()
-        # The placements for which the executor has published a rejection or deletion that it has
-        # not read back from the log yet.
+        # The ids of the placements whose end (a rejected or deleted delegate) the executor has
+        # published. An id is removed when the executor reads the end of that placement from the
+        # log.
         self._reported: set[str] = set()
         # Deletions that the API server has accepted but the watch has not reported yet.
         self._deleted: dict[str, DeleteDelegatePod] = {}
@@ -161,8 +163,9 @@ class Executor:
             self._deleted.pop(placement, None)
         else:
             self._seen_deleted.discard(placement)
-            # Record immediately that the delegate exists. The pod may be deleted before a worker
-            # reconciles the placement, and it must not be created a second time.
+            # The delegate's pod might be deleted before a worker reconciles the placement. The
+            # worker would then find no pod and create the delegate a second time. To prevent that,
+            # record immediately that the delegate was created.
             self._requests.mark_created(placement)
             self._delays.forget(placement)
         self._queue.add(placement)
@@ -185,8 +188,8 @@ class Executor:
                     id,
                 )
             return None
-        # `/debug/placements` shows this wait reason while an API request is pending. `_step`
-        # replaces or removes it.
+        # While `_step` waits for the API server, the `/debug/placements` endpoint shows this text
+        # as the reason why the placement is waiting. `_step` later replaces or removes the text.
         self._waiting[id] = WAITING_FOR_API_SERVER
         try:
             return await self._step(placement, pod)
@@ -226,8 +229,9 @@ class Executor:
                 del self._waiting[id]
                 if pod is None or pod.metadata.uid != placement.uid:
                     return await self._update_or_forget(placement, pod)
-                # This placement runs as a local pod. Either bind the pod to a virtual node to move
-                # it to another cluster, or keep it local.
+                # The pod of this placement is a local pod, not a delegate. If the step is
+                # `BindToVirtualNode`, bind the pod to that virtual node, which moves the pod to
+                # another cluster. Otherwise, keep the pod in this cluster.
                 await move_or_keep_local_pod(
                     self._cluster,
                     self._keys,
@@ -249,7 +253,8 @@ class Executor:
 
     async def _delete(self, placement: Placement, step: DeleteDelegatePod) -> float | None:
         if self._deleted.get(step.placement) == step:
-            # This deletion was already accepted, and the watch will report it.
+            # The API server has already accepted this delete request, so do not send it again. The
+            # pod watch will report the deletion.
             return None
         await self._sets.exclude_from_replica_count(step.placement)
         try:
@@ -262,12 +267,14 @@ class Executor:
                 grace_s=step.grace_s,
             )
         except NotFound:
-            # The pod is already gone, and the watch will report that.
+            # The delegate has already been deleted. No retry is needed, because the pod watch will
+            # report the deletion.
             return None
         except Conflict:
             self._sets.restore_to_replica_count(step.placement)
-            # The pod has changed, for example by starting. Its watch event usually triggers the
-            # next reconciliation before this timeout.
+            # The delete request conflicted because the pod has changed, for example because it has
+            # started. The watch event for that change normally triggers another reconciliation. If
+            # no watch event arrives, retry after this timeout.
             return WATCH_TIMEOUT_S
         self._deleted[step.placement] = step
         reason = placement.reason or "released"
@@ -312,8 +319,9 @@ class Executor:
             self._publisher.offer(subjects.delegate_channel(placement.source), event)
 
     def _report(self, placement: Placement, event: DelegateGone | DelegateRejected) -> None:
-        # If this process crashes before the event is stored, the next leader publishes the same
-        # event again.
+        # Remember that the end of this placement was reported. Keeping this record in memory is
+        # enough: if this agent crashes before the report is stored in the log, the next leading
+        # agent publishes the same report.
         self._reported.add(placement.id)
         self._waiting[placement.id] = "the report of its end has not reached the log yet"
         self._delays.forget(placement.id)
@@ -338,7 +346,9 @@ class Executor:
         self._sets.forget(placement.id)
         self._creator.copies.forget(placement.id)
         self._seen_deleted.discard(placement.id)
-        # The watch may have reported the deletion before the response to the request arrived.
+        # `_on_pod` normally removes this entry when the watch reports the pod's deletion. If that
+        # watch event arrived before the response to the delete request, the entry was added
+        # afterwards and still exists. Remove it now.
         self._deleted.pop(placement.id, None)
         return self._retention.forget_if_due(placement)
 

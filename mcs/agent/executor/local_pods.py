@@ -28,8 +28,8 @@ async def move_or_keep_local_pod(cluster: Cluster, keys: Keys, pod: Pod, node: s
     patch = build_relocation_patch(pod, keys) if node else build_cancel_relocation_patch(pod, keys)
     if patch is None:
         return
-    # Ignore the error if the pod is gone or kube-scheduler has bound it first, because the watch
-    # will report either change.
+    # NotFound means that the pod was deleted, and Conflict means that kube-scheduler has bound the
+    # pod first. Both errors can be ignored, because the pod watch will report the change.
     with contextlib.suppress(NotFound, Conflict):
         await patch_pod(cluster, pod, patch)
         if node:

@@ -40,7 +40,8 @@ class PlacementRetention:
         self._cluster_status = context.cluster_status
         self._pods = context.pods
         self._clock = context.clock
-        # The sequence of the last observation of each pod's delegates, by pod uid.
+        # For each pod uid, the log sequence of the most recent observation about any delegate of
+        # that pod.
         self._last_observed: dict[str, int] = {}
         # The monotonic time at which each pod's placements can be dropped, by pod uid.
         self._due_s: dict[str, float] = {}

@@ -27,7 +27,8 @@ from mcs.runtime.pod_writes import get_pod_key, patch_pod
 from mcs.runtime.timestamps import format_meta_time
 
 CHANGE_REFUSED: Final = "ChangeRefused"
-# The retry delay after a conflict. The watch event for the conflicting change usually comes sooner.
+# The delay before a delegate update that failed with a conflict is retried. Usually, the watch
+# event for the conflicting change triggers the retry earlier.
 RETRY_S: Final = 1.0
 
 _logger = logging.getLogger(__name__)
@@ -57,12 +58,14 @@ class DelegateUpdater:
             return None
         text = self._manifests.get(placement)
         if text is None:
-            # The manifest reader requeues the placement when the manifest arrives.
+            # The pod manifest has not arrived from the source yet. No retry is needed, because
+            # `ManifestReader` requeues the placement when the manifest arrives.
             return None
         try:
             await self._apply_manifest(pod, placement, text, digest)
         except NotFound:
-            # The pod is gone, and the watch will report that.
+            # The delegate has been deleted. No retry is needed, because the pod watch will report
+            # the deletion.
             return None
         except Conflict:
             return RETRY_S
@@ -82,17 +85,18 @@ class DelegateUpdater:
             format_meta_time(self._clock.now()),
         )
         if placement.source == placement.target:
-            # Older agents (event schema 2) created a delegate even when the target was the source.
-            # They renamed its label keys so that a Service did not select both the proxy and the
-            # delegate. Keep the labels of such a delegate.
+            # This delegate runs in its own source cluster, so an older agent (event schema 2)
+            # created it. That agent renamed the delegate's label keys to prevent a Service from
+            # selecting both the proxy and the delegate. Keep the renamed labels unchanged.
             cast(Json, desired["metadata"])["labels"] = {**(pod.metadata.labels or {})}
         conditions = msgspec.json.decode(text, type=Pod).status.conditions or ()
         if spec := build_spec_patch(pod, desired, self._keys):
             pod = await self._patch(pod, spec)
         if status := build_conditions_patch(pod, conditions, self._keys, at=at):
             pod = await self._patch(pod, status, subresource="status")
-        # The metadata patch records that the delegate is up to date, so it must come last. An
-        # update that is interrupted earlier is then repeated.
+        # The metadata patch sets the annotation that marks the delegate as up to date. Apply this
+        # patch last. If the update is interrupted before this point, the delegate is still marked
+        # as outdated, and the update is repeated.
         await self._patch(pod, build_metadata_patch(pod, desired, self._keys, digest=digest))
 
     async def _patch(self, pod: Pod, patch: Json, *, subresource: str = "") -> Pod:

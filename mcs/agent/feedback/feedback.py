@@ -61,7 +61,8 @@ from mcs.runtime.log_fields import LogFields, get_proxy_log_fields
 from mcs.runtime.pod_writes import get_pod_key
 from mcs.runtime.workqueue import WorkQueue
 
-# The number of concurrent writes. More would only queue up in the API server.
+# The number of concurrent writes to the API server. A higher number would not be faster, because
+# the additional requests would wait in the API server's queue.
 WORKERS: Final = 32
 # The delay of a status update that is not urgent.
 STATUS_DELAY_S: Final = 2.0
@@ -76,8 +77,8 @@ NO_DECISION_WARNING_S: Final = 20.0
 # When the agent replays the log after a restart, it records no Kubernetes Events for log messages
 # that are older than this.
 MAX_REPLAYED_EVENT_AGE_S: Final = 300.0
-# The interval between checks for deleted proxies. The state of a proxy is dropped at the second
-# check after its deletion.
+# The interval between checks for deleted proxies. After a proxy is deleted, the agent keeps its
+# in-memory data about the proxy until the second check.
 CLEANUP_INTERVAL_S: Final = 60.0
 
 _logger = logging.getLogger(__name__)
@@ -182,11 +183,12 @@ class FeedbackController:
         """Record a log event as a Kubernetes Event on the proxy, if it is relevant to users."""
         match event:
             case PlacementWithdrawn(reason=Cause.PROXY_DELETED):
-                # The user deleted the pod, so an Event about the withdrawn placement would add
-                # nothing.
+                # The placement was withdrawn because the user deleted the pod. The user already
+                # knows that, so record no Kubernetes Event.
                 return
             case PodPlaced() if event.in_place:
-                # A local pod becomes an ordinary pod, for which Kubernetes records the Events.
+                # The pod was placed in its own cluster, where it runs as an ordinary pod.
+                # Kubernetes records the usual Events for such a pod, so mcs records none.
                 return
             case PodPlaced() | PodDeferred() | PlacementWithdrawn() | ProxyEvicted():
                 pod = PodKey(event.namespace, event.name)
@@ -231,7 +233,8 @@ class FeedbackController:
             self._writer.on_pod(uid, event.after)
             self._queue.add(uid)
         elif event.role is PodRole.LOCAL:
-            # The pod runs locally, so it has stopped being a proxy.
+            # The pod now runs in its source cluster and is no longer a proxy. Passing None makes
+            # the proxy writer forget the pod.
             self._writer.on_pod(uid, None)
 
     def _on_cluster(self, cluster: str) -> None:
@@ -273,7 +276,8 @@ class FeedbackController:
         try:
             return await self._apply(self._views.build_view(proxy))
         except NotFound:
-            # The proxy is gone, and the watch will report that.
+            # The proxy has been deleted. No retry is needed, because the pod watch will report the
+            # deletion.
             return None
         except Conflict as error:
             text, fields = (
@@ -339,8 +343,8 @@ class FeedbackController:
         since_s = self._delayed_since_s.setdefault(uid, now_s)
         burst = len(self._delayed_since_s) > BURST_THRESHOLD
         left_s = since_s + (BURST_DELAY_S if burst else STATUS_DELAY_S) - now_s
-        # Wait at most `STATUS_DELAY_S` before checking again, because the burst of updates may be
-        # over by then.
+        # During a burst of status updates, each update gets the longer `BURST_DELAY_S`. The burst
+        # might end before that delay is over, so check again after at most `STATUS_DELAY_S`.
         return min(left_s, STATUS_DELAY_S)
 
     async def _warn_about_undecided(self) -> None:

@@ -63,8 +63,9 @@ class ProxyStateTracker:
         if forecast.likely_s is None:
             return previous is not None
         likely_s = now_s + forecast.likely_s
-        # Ignore a new forecast that differs by less than a minute or a quarter of the remaining
-        # wait, because each change costs a status update.
+        # Each change of the forecast start time causes a status update of the proxy. To limit these
+        # updates, keep the previous forecast if the change is small. A change is small if it is
+        # less than one minute, or less than a quarter of the remaining wait.
         if previous is not None and abs(likely_s - previous.likely_s) < max(
             60, forecast.likely_s / 4
         ):

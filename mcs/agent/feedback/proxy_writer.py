@@ -176,9 +176,10 @@ class ProxyWriter:
         """Cache an updated proxy, unless the watch has already reported its update or deletion."""
         uid = before.metadata.uid
         cached = self._pods.proxies.get(uid)
-        # After a binding, `after` still has the old resourceVersion, because the API server does
-        # not return the bound pod. In that case, `cached is before` shows that the watch has not
-        # reported the binding yet.
+        # Keep the updated proxy (`after`) only while the informer's copy (`cached`) is older.
+        # Normally the resourceVersions show which is older. A bind request does not return the pod,
+        # so after a binding, `after` still has the old resourceVersion. For that case, also test
+        # whether the informer still holds the same object as before the request.
         if cached is not None and (
             _parse_version(cached) < _parse_version(after) or cached is before
         ):

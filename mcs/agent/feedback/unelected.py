@@ -43,7 +43,8 @@ class UnelectedPodReporter:
         self._keys = context.keys
         self._recorder = context.recorder
         self._namespaces = context.namespaces
-        # The unelected pods by uid. The value becomes None once the Event is recorded.
+        # The pods that have mcs settings but were not elected, by uid. After the warning Event for
+        # a pod is recorded, its value is set to None.
         self._pods: dict[str, Pod | None] = {}
         self._queue = WorkQueue(self._explain, context.clock, name="unelected pods", workers=1)
         context.pods.add_unelected_handler(self._on_pod)

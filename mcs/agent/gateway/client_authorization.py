@@ -19,8 +19,9 @@ from mcs.kubernetes.objects.network_policies import (
 )
 from mcs.runtime.informers.informer import Informer
 
-# How long the pod behind a client address is cached. A browser opens several connections in quick
-# succession, but the address can later be assigned to another pod.
+# How long the gateway caches which pod has a given client IP address. The cache saves lookups when
+# a browser opens several connections at once. The time is short because Kubernetes can reassign the
+# address to another pod.
 CACHE_TTL_S: Final = 10.0
 MAX_CACHE_ENTRIES: Final = 1024
 # A field selector for the pods that have an IP address of their own.

@@ -54,17 +54,18 @@ from mcs.runtime.workqueue import WorkQueue
 WORKERS: Final = 8
 # The delay between a change and the next sync, so that a burst of pods causes only one sync.
 DEBOUNCE_S: Final = 0.2
-# After a failed connection, wait this long before testing connectivity to the target. The pod may
-# have just exited, and a failed test would mark all pods of its namespace in that target as
+# The delay between a failed connection to a remote pod and the connectivity test that follows. The
+# connection might have failed because the pod has just exited. An immediate test could use the same
+# pod and fail too. The gateway would then mark all pods of that namespace in the target as
 # unreachable.
 PROBE_DELAY_S: Final = 2.0
 # How long a stopping agent tries to delete its EndpointSlices, which point to its address.
 SHUTDOWN_TIMEOUT_S: Final = 2.0
-# The delay before a failed connectivity test or EndpointSlice update is retried. The target's agent
-# may just be starting.
+# The delay before a failed connectivity test or a failed EndpointSlice update is retried. A test
+# can fail temporarily, for example while the target's agent is starting.
 RETRY_S: Final = 10.0
-# The maximum number of connections through the gateway. It is half of what a target accepts, which
-# leaves connections for `kubectl logs` and `exec`.
+# The maximum number of connections through the gateway. A target accepts twice as many connections
+# from one source. The other half stays available for `kubectl logs` and `kubectl exec`.
 MAX_CONNECTIONS: Final = 256
 # The limit for the connections to one pod.
 MAX_POD_CONNECTIONS: Final = 64
@@ -141,8 +142,9 @@ class ServiceGateway:
         # or "" on success.
         self._route_errors: dict[GatewayRoute, str] = {}
         self._listening: dict[ServiceKey, _Listeners] = {}
-        # The gateway ports that a previous agent assigned to Services. Nodes may still send those
-        # Services' traffic to the old ports, so the ports must not be assigned to other Services.
+        # The gateway ports that the previous agent process had assigned to Services. Nodes might
+        # still send traffic for those Services to these ports. The gateway does not assign these
+        # ports to other Services, which would otherwise receive that traffic.
         self._inherited_ports = set[int]()
         # The Services for which the gateway currently provides an EndpointSlice.
         self._offered = set[ServiceKey]()
@@ -170,7 +172,8 @@ class ServiceGateway:
         finally:
             served = [*self._listening]
             await asyncio.gather(*map(self._stop, served))
-            # A failure is harmless, because the next leader rewrites the EndpointSlices.
+            # Delete the gateway's EndpointSlices on shutdown. Errors can be ignored, because the
+            # next leading agent overwrites any EndpointSlices that remain.
             with contextlib.suppress(McsError, TimeoutError):
                 async with asyncio.timeout(SHUTDOWN_TIMEOUT_S):
                     await asyncio.gather(*map(self._slices.delete, served))
@@ -196,8 +199,9 @@ class ServiceGateway:
             if reason:
                 return build_unreachable_condition(name, target, reason)
             if reason is None or key not in self._offered:
-                # The gateway is still connecting to the target. A pod that is already ready stays
-                # ready, so that a new leading agent does not make it unready.
+                # The gateway is still connecting to the target, which also happens after a
+                # different agent replica becomes the leader. A change of leader must not make ready
+                # pods unready, so set the "connecting" condition only on a pod that is not ready.
                 return None if is_ready(proxy) else build_connecting_condition(name, target)
         return None
 
@@ -291,7 +295,8 @@ class ServiceGateway:
             number = _resolve_target_port(port, remote.pod) or port.port
             await (await connect_to_pod(self._streams, route.target, remote.pod, number)).close()
             reason = ""
-        # The target's agent is only busy or stopping, so keep the previous test result and try
+        # The target's agent refused the test connection because it is busy or shutting down. That
+        # does not show whether the pods are reachable, so keep the previous test result and test
         # again later.
         except Refused:
             return RETRY_S
@@ -329,7 +334,8 @@ class ServiceGateway:
         else:
             self._offered.discard(key)
             await self._slices.delete(key)
-            # Keep listening while pods remain, so that established connections continue.
+            # Stop the Service's listeners only when the Service has no remote pods left. Stopping
+            # them earlier would interrupt established connections.
             if not pods:
                 await self._stop(key)
             if self._get_service(key) is None:

@@ -74,8 +74,9 @@ class BandwidthLimiter:
     def __init__(self, clock: Clock, rate: float) -> None:
         self._clock = clock
         self._rate = rate
-        # The monotonic time at which the bytes transferred so far would have finished if they had
-        # been sent at exactly `rate`.
+        # A deadline on the monotonic clock that tracks the bandwidth used. Each transfer moves it
+        # forward by `size_bytes / rate` seconds. Callers have to wait while it is more than
+        # `BURST_S` seconds in the future.
         self._until_s = 0.0
 
     async def consume(self, size_bytes: int) -> None:

@@ -130,8 +130,9 @@ class CapacityReporter:
         self._on_bound_pod(
             before if before and before.node else None, None if is_pending else after
         )
-        # Updating the Pending pods may publish a new node that was held back for this pod. The
-        # pod's binding must be published first, or the node would look empty.
+        # The report of a new node is delayed while a Pending pod is waiting for that node. This
+        # call can end the delay and publish the node. It must come after the pod's binding is
+        # published, or the scheduler would see the node as empty.
         self.new_nodes.set_pending_pod(pod.uid, pod.requests if is_pending else None)
 
     def _on_bound_pod(self, before: PodObserved | None, after: PodObserved | None) -> None:

@@ -15,8 +15,9 @@ from mcs.agent.observer.throttle import Throttle
 from mcs.events.observations import Observation
 
 _encoder: Final = msgspec.json.Encoder()
-# A short digest is enough, because an event is compared only with the previous event about the same
-# object.
+# The length of the digest that is used to detect whether an event has changed. Each event is
+# compared only with the previous event about the same object, so a collision is unlikely even with
+# 8 bytes.
 _DIGEST_BYTES: Final = 8
 
 

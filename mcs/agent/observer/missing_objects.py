@@ -64,7 +64,8 @@ class MissingObjectTracker:
             clock,
             name="references",
             workers=WORKERS,
-            # The description appears in `/debug/placements`, so it must not name a Secret.
+            # The `/debug/placements` endpoint shows this description without authentication. Leave
+            # out the object's name, because the object might be a Secret.
             describe=lambda key: (f"a {key.kind} in {key.namespace}", {}),
         )
 
@@ -130,7 +131,8 @@ class MissingObjectTracker:
         found = await self._get(key)
         users = self._users.get(key)
         if users is None:
-            # The last proxy that needed the object was dropped during the request.
+            # While the request was in flight, the last proxy that references this object was
+            # removed. The result is no longer needed.
             return None
         changed = key not in self._found or self._found[key] != found
         self._found[key] = found

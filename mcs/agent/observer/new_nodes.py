@@ -82,8 +82,9 @@ class NewNodeBuffer:
             self._release(after.name)
             return held
         if not held:
-            # A Pending pod already fit on the node before this update, and no taint was removed.
-            # The update adds no capacity that the pod was waiting for, so do not delay it.
+            # A node update is delayed only if it makes the node usable for a Pending pod. If a
+            # Pending pod already fit on the node before the update and no taint was removed, the
+            # node has not become more usable. Do not delay such an update.
             if before and {*before.taints} <= {*after.taints} and self._is_awaited(before):
                 return False
             self._held[after.name] = after

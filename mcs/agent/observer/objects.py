@@ -20,11 +20,12 @@ class ReferencedObjectReporter:
     def __init__(self, publisher: Publisher, objects: ReferencedObjectInformer) -> None:
         self._publisher = publisher
         self._objects = objects
-        # The namespaces that opted in. The empty name stands for cluster-scoped objects.
+        # The namespaces that have opted in to running pods from other clusters. The set also
+        # contains "", which is the namespace of cluster-scoped objects.
         self._opted_in: set[str] = {""}
         self._resyncing = True
-        # How many times each namespace's quota usage has dropped after a ResourceQuota rejected a
-        # delegate.
+        # A counter for each namespace in which a ResourceQuota has rejected a delegate. The counter
+        # is incremented each time that quota is freed after a rejection.
         self._freed: dict[str, int] = {}
         objects.add_event_handler(self._on_object)
 

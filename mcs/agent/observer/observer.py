@@ -39,7 +39,8 @@ from mcs.runtime.informers.nodes import NodeInformer
 from mcs.runtime.informers.objects import ReferencedObjectInformer
 from mcs.runtime.informers.pods import PodEvent, PodInformer
 
-# The minimum interval between requested resyncs of a channel. A resync republishes every pod.
+# The minimum interval between two requested resyncs of the same channel. Resyncs are rate-limited
+# because each one publishes every pod again.
 MIN_RESYNC_INTERVAL_S: Final = 10.0
 
 _logger = logging.getLogger(__name__)
@@ -150,8 +151,9 @@ class Observer:
             LogLost: The log was replaced or has lost messages.
             Unavailable: The publisher has stopped.
         """
-        # The first placement from a new source creates a channel for that source, and a new channel
-        # needs a full resync. The reason text is stored in the log.
+        # The publisher opens a new channel when this cluster gets its first placement from a
+        # source. Every new channel needs a full resync, so request one. The text "after first use"
+        # is stored in the log as the reason for the resync.
         self._publisher.on_open = lambda channel: self._request(channel, "after first use")
         self._nodes.add_event_handler(self._on_node)
         self._nodes.add_real_node_handler(self.capacity.on_node)
@@ -177,7 +179,8 @@ class Observer:
             # could make the scheduler request an unnecessary scale-up.
             await self._devices.synced.wait()
             tasks.create_task(self._nodes.run())
-            # Nodes come before pods, because a pod is classified by whether its node is virtual.
+            # Wait until the nodes are listed before starting the pod informer. To classify a pod,
+            # the pod informer needs to know whether the pod's node is a virtual node.
             await self._nodes.synced.wait()
             if self._preferences is not None:
                 await self._preferences.synced.wait()
@@ -225,9 +228,10 @@ class Observer:
         for channel, reason in reasons.items():
             _logger.info("resync of channel %s: %s", channel, reason)
             self._started_s[channel] = self._clock.monotonic()
-            # Do not `await` between resetting the reporters and queuing `ResyncStarted`. An object
-            # that was published in between would precede the resync, and would not be published
-            # again as part of it.
+            # After the reset, the reporters publish each object only once for this resync. An
+            # object that is published before `ResyncStarted` would therefore be missing from the
+            # resync. To prevent that, do not add an `await` between the reset and the `publish`
+            # call.
             self._reset_reporters(channel)
             event = ResyncStarted(reason=reason)
             started[channel] = await self._publisher.publish(channel, event)
@@ -254,13 +258,14 @@ class Observer:
                 if self.objects is not None:
                     self.objects.finish_resync()
             elif channel == subjects.PROXY and self.proxies is not None:
-                # A proxy is published only after the objects that it references have been looked
-                # up. Wait for those lookups, because readers drop every proxy that is missing from
-                # a completed resync.
+                # When a resync completes, readers of the log drop every proxy that the resync did
+                # not include. A proxy is not published until the objects that it references have
+                # been looked up. Wait for these lookups, so that the resync includes all proxies.
                 await self.proxies.missing.wait_for_lookups()
             elif source is not None and self.delegates is not None and self._placements is not None:
-                # To find the delegates that have disappeared, wait until the ledger has read all
-                # observations from before the resync.
+                # `finish_resync` finds deleted delegates by comparing the ledger with the existing
+                # pods. The ledger must be up to date for that comparison, so wait until it has read
+                # the log up to the start of this resync.
                 await self._placements.observations.wait_for_sequence(sequence)
                 self.delegates.finish_resync(source)
             await self._publisher.publish(channel, ResyncCompleted(started=sequence))
@@ -282,7 +287,8 @@ class Observer:
         if self.proxies is not None:
             self.proxies.on_node(before, after)
         if before is None or after is None:
-            # Pods may be bound to the virtual node that has just appeared or disappeared.
+            # A virtual node was added or deleted. The role of a pod depends on whether its node is
+            # virtual, so classify the pods again.
             self._pods.reclassify()
 
     def _on_pod(self, event: PodEvent) -> None:
@@ -290,8 +296,9 @@ class Observer:
             self.proxies.on_pod(event)
         if self.delegates is not None:
             self.delegates.on_pod(event)
-        # Update the Pending pods last. That can publish a new node that was held back for this
-        # delegate, and the delegate's binding must be published first.
+        # The report of a new node is delayed while a Pending delegate is waiting for that node.
+        # `set_pending_pod` can end the delay and publish the node. Call it last, so that the
+        # delegate's binding is published first and the node does not look empty.
         if event.owner is not None:
             is_pending = event.after is not None and is_unschedulable(event.after)
             requests = compute_pod_requests(event.pod.spec) if is_pending else None

@@ -9,9 +9,10 @@ from mcs.events.observations import PodObserved, PodsObserved
 
 # The maximum number of pods in one event, so that folding it does not block a reader for long.
 MAX_PODS: Final = 1_000
-# These constants estimate the encoded size of an event. They are upper bounds, in bytes of JSON,
-# for a pod's namespace, node and request indexes together, for the quotes and comma around a
-# string, and for one resource quantity.
+# The next three constants are used to estimate the JSON size of a `PodsObserved` event. Each is an
+# upper bound in bytes. The first covers the three indexes that are stored for each pod (namespace,
+# node and requests). The second covers the quotes and the comma around a string. The third covers
+# one resource quantity.
 _INDEX_BYTES: Final = 24
 _STRING_BYTES: Final = 3
 _AMOUNT_BYTES: Final = 24

@@ -32,9 +32,10 @@ from mcs.runtime.timestamps import format_micro_time
 
 # The first retry delay for a failed append. It doubles up to `MAX_BACKOFF_S`.
 BACKOFF_S: Final = 0.05
-# The longest retry delay for a failed append. After an outage of the log, the scheduler counts the
-# rest of this delay as time without heartbeats, in addition to `max_gap_s`. A long delay would make
-# it declare the cluster lost.
+# The longest retry delay for a failed append. When the log comes back after an outage, the agent
+# sends no heartbeat until its current retry delay is over. The scheduler counts that time, plus up
+# to `max_gap_s` for the outage, toward the timeout for a lost cluster. Keep this delay short, so
+# that a healthy cluster is not declared lost.
 MAX_BACKOFF_S: Final = 0.5
 # The maximum size of the events that are queued while the log is unavailable. For a larger backlog,
 # starting a new epoch with a full resync is cheaper.
@@ -76,8 +77,8 @@ class Publisher:
         self._cluster = cluster
         # For each channel, the number of the next frame and the digest of the previous one.
         self._next: dict[str, tuple[int, str]] = {subjects.CLUSTER: (1, joined)}
-        # The channels on which this epoch has already queued a `ResyncStarted` event, or that need
-        # none.
+        # A channel must begin with a `ResyncStarted` event in each epoch. This set holds the
+        # channels on which that event has been queued, and the cluster channel, which is exempt.
         self._opened = {subjects.CLUSTER}
         self._schema = SCHEMA
         self._queue: deque[_Batch] = deque()
@@ -87,7 +88,8 @@ class Publisher:
         self._wake = asyncio.Event()
         # Whether the last append failed.
         self._failing = False
-        # Whether events were dropped, in which case the epoch must end.
+        # Whether the queue has overflowed and events were dropped. The agent must then start a new
+        # epoch.
         self._overflowed = False
         self._stopped = False
 
@@ -152,8 +154,9 @@ class Publisher:
             while True:
                 await self._wake.wait()
                 while self._queue:
-                    # Events were dropped during an outage. Even if the log is available again, only
-                    # the resync of a new epoch can make up for them.
+                    # The queue overflowed during an outage of the log, and events were dropped. The
+                    # log stays incomplete until the agent publishes its full state again. Raise an
+                    # error, so that the agent starts a new epoch with a full resync.
                     if self._overflowed:
                         raise Unavailable(_OVERFLOW)
                     self._in_flight = self._queue.popleft()
@@ -198,7 +201,8 @@ class Publisher:
             number=number,
             previous=previous,
             at=format_micro_time(self._clock.now()),
-            # The events were encoded when they were queued. msgspec copies `Raw` values verbatim.
+            # `batch.events` holds events that are already encoded, as `msgspec.Raw` values. The
+            # cast is safe because msgspec copies such values into the encoded frame unchanged.
             events=cast("tuple[Observation, ...]", tuple(batch.events)),
         )
         data = codec.encode(frame)
@@ -248,8 +252,9 @@ class Publisher:
             part.events = events
             part.size = sum(len(event) + 1 for event in events)
             self._queued_bytes += part.size
-        # Callers wait until the last event of the batch is stored, so the second half inherits the
-        # batch's future.
+        # The batch was too large and has been split into two halves. Callers are waiting on the
+        # future `batch.stored`, which must complete only when all events are stored. The second
+        # half is stored last, so it takes over that future.
         second.stored = batch.stored
         self._queue.extendleft((second, first))
 

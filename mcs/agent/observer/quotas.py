@@ -21,8 +21,9 @@ from mcs.runtime.workqueue import WorkQueue
 
 # The interval between two polls of a namespace's quotas.
 POLL_S: Final = 2.0
-# Each report of freed quota makes the scheduler retry all rejected pods of the namespace. Reports
-# are spaced out so that no more pods than this are retried per second.
+# The maximum rate at which the scheduler retries pods that a ResourceQuota has rejected. Each time
+# the agent reports freed quota, the scheduler retries all rejected pods of that namespace. The
+# agent delays its reports to stay within this rate.
 RETRIES_PER_SECOND: Final = 20
 # Polling of a namespace's quotas stops after this many polls without a new rejection. By then, the
 # scheduler retries the rejected pods anyway, because their back-off has ended.

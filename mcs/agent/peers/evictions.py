@@ -131,9 +131,10 @@ class ProxyEvictor:
         if proxy is None or proxy.metadata.deletion_timestamp:
             return b""
         if proxy.spec.node_name != format_virtual_node_name(target):
-            # Allow the target to evict its delegate, but leave the proxy alone. The proxy is not
-            # bound to that target, so no PodDisruptionBudget counts the delegate. This check also
-            # prevents a target from evicting the pods of other targets.
+            # The proxy is not bound to the virtual node of the requesting target, so no
+            # PodDisruptionBudget counts that target's delegate. Allow the target to evict its
+            # delegate, but do not evict the proxy. Evicting the proxy would let one target remove
+            # pods that run in other targets.
             return b""
         return (await self._evict(proxy, dry_run=request.dry_run)).encode()
 

@@ -62,7 +62,8 @@ class ManifestReader:
         self._sealed = sealed
         self._clock = clock
         self._notify: Callable[[str], None] = lambda _: None
-        # The placements that wait for a manifest, and the received manifests, by source.
+        # For each source, `_wanted` holds the placements whose manifest has not arrived yet, and
+        # `_received` holds the manifests that have arrived.
         self._wanted: defaultdict[str, dict[str, Placement]] = defaultdict(dict)
         self._received: defaultdict[str, dict[str, _Manifest]] = defaultdict(dict)
         # The monotonic time at which each placement's manifest was first requested.
@@ -119,18 +120,22 @@ class ManifestReader:
         try:
             texts = await self._fetch_texts(source, [item.uid for item, _ in batch.values()])
         except Unavailable:
-            # The log is unavailable. That is not the source's fault, so restart the timeouts.
+            # The request failed because the log is unavailable, not because the source is
+            # unresponsive. Restart the fetch timeout of each waiting placement, so that the outage
+            # does not cause placements to be rejected.
             now_s = self._clock.monotonic()
             self._since_s.update(dict.fromkeys(wanted, now_s))
             return RETRY_S
         has_progress = False
         for (placement, digest), text in zip(batch.values(), texts, strict=True):
             if wanted.pop(placement.id, None) is None:
-                # The placement was dropped during the request.
+                # The placement stopped waiting for its manifest while the request was in flight, so
+                # discard the manifest.
                 continue
-            # To create a delegate, accept only the exact manifest that the scheduler's decision was
-            # based on. To update an existing delegate, also accept a manifest that is newer than
-            # the digest in the log.
+            # A placement in the stage DECIDED has no delegate yet. Its manifest must match the
+            # digest in the log, because the scheduler's decision was based on that version. In
+            # later stages, the manifest only updates the delegate, so a newer version is accepted
+            # too.
             if text and (
                 placement.stage is not PlacementStage.DECIDED
                 or compute_manifest_digest(text) == digest
@@ -139,7 +144,8 @@ class ManifestReader:
                 has_progress = True
                 self._notify(placement.id)
             else:
-                # Reinserting moves the placement to the end, so that it cannot starve the others.
+                # No usable manifest arrived. Put the placement at the end of the queue, so that the
+                # other placements are fetched before this one is retried.
                 wanted[placement.id] = placement
                 if self.get_overdue_message(placement):
                     self._notify(placement.id)
@@ -241,8 +247,9 @@ class ManifestResponder:
         except BadManifest:
             self._publish(uid)
             return ""
-        # The pod changed after it was placed. The target accepts the new manifest only when the log
-        # has its digest, so publish the proxy's observation without throttling.
+        # The pod has changed since the scheduler placed it, so its manifest no longer matches the
+        # digest in the log. The target refuses a manifest that does not match. Publish the proxy
+        # with its new digest immediately, without the usual throttling.
         if live.stage is PlacementStage.DECIDED and user.digest != live.digest:
             self._publish(uid)
         return user.text

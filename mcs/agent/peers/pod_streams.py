@@ -104,7 +104,8 @@ class PodStreamServer:
         meta = pod.metadata
         try:
             target = request.build_path(meta.namespace, meta.name)
-            # Only the headers that negotiate a protocol upgrade are taken from the source.
+            # Of the HTTP headers that the source sent, forward only those that negotiate a protocol
+            # upgrade to the API server.
             exchange = await self._cluster.exchange(
                 HttpRequest(request.method, target, select_upgrade_headers(request.headers))
             )
@@ -112,7 +113,8 @@ class PodStreamServer:
                 if request.subresource is not Subresource.LOG:
                     self._record(source, pod, request)
                 return exchange
-            # The user knows the pod by the name of its proxy, not of its delegate.
+            # The API server's error message names the delegate, but the user knows only the proxy's
+            # name. Replace the delegate's name with the proxy's name.
             text = (await read_error_text(exchange)).replace(f'"{meta.name}"', f'"{request.pod}"')
             if exchange.response.status == 403:
                 match = _SERVICE_ACCOUNT_PATTERN.search(text)

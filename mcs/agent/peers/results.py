@@ -221,7 +221,8 @@ class TaskResultCollector:
             # The proxy was deleted during the request.
             return True
         if error and not lost:
-            # Reinserting moves the request to the end, so that it cannot starve the others.
+            # The request failed. Put it at the end of the queue, so that the other requests are
+            # sent before this one is retried.
             waiting[wanted.placement] = wanted
             if waited_s > OVERDUE_WARNING_S:
                 self._late(proxy, f"cannot fetch the results from cluster {wanted.target}: {error}")
@@ -239,7 +240,8 @@ class TaskResultCollector:
             # The task result already exists in the source. Either a previous agent wrote it, or the
             # pod's first containers ran locally and wrote it.
             name = get_task_result_name(proxy)
-            # The agent has no permission to get the object, but an empty patch returns it.
+            # Read the existing task result to check its owner. The agent's RBAC role allows `patch`
+            # but not `get`, so send an empty patch, which returns the object unchanged.
             existing = (
                 await self._cluster.patch(TASK_RESULTS, name, {}, namespace=namespace)
             ).metadata

@@ -56,7 +56,8 @@ class _RepetitionCounter:
         if text not in self.texts and len(self.texts) < MAX_MESSAGES_PER_REASON:
             self.texts.add(text)
             return True
-        # Publish a repetition only when the count reaches a power of two.
+        # This Event counts as a repetition. To limit the volume, publish it only if it is the 2nd,
+        # 4th, 8th, 16th (and so on) Event with this reason.
         return self.count.bit_count() == 1
 
 
@@ -109,13 +110,14 @@ class DelegateEventReporter:
     def update(self, event: CoreEvent) -> None:
         """Buffer a new or updated Event, or publish it immediately if it warns about a delegate."""
         uid = event.involved_object.uid
-        # The lookup returns None for pods that are not delegates, but also for a delegate that the
-        # pod informer has not seen yet. So buffer the Event in any case, and repeat the lookup when
-        # the batch is published.
+        # `get_owner` returns None if the pod is not a delegate. It also returns None for a new
+        # delegate that the pod informer has not seen yet. The Event is therefore buffered even
+        # without an owner, and the owner is looked up again when the buffer is published.
         owner = self._pods.get_owner(uid)
         self._waiting.append((event, owner))
         if event.type == "Warning" and owner is not None:
-            # Publish the pod's earlier Events along with the warning, to keep their order.
+            # A warning is published immediately. Earlier Events of the same pod might still be in
+            # the buffer, so publish them together with the warning to keep the order.
             pod_events = [entry for entry in self._waiting if entry[0].involved_object.uid == uid]
             for entry in pod_events:
                 self._waiting.remove(entry)
@@ -142,12 +144,14 @@ class DelegateEventReporter:
                         owner, converted.message if refused else ""
                     )
                 problem = describe_start_failure_event(converted)
-                # An Event of type Normal shows progress, so it clears the reason why the delegate
-                # cannot start. A warning about something else leaves that reason unchanged.
+                # Update the recorded reason why the delegate cannot start. An Event about a startup
+                # failure sets the reason. An Event of type Normal shows progress and clears the
+                # reason. Any other warning leaves the reason unchanged.
                 if problem or not converted.warning:
                     self._delegates.set_startup_error(owner, problem)
-        # Events are published in batches, so they can arrive here after their delegate was deleted.
-        # Drop the repetition counters of such delegates again.
+        # A delegate can be deleted while its Events are still in the buffer. The loop above then
+        # creates repetition counters for a delegate that no longer exists. Remove those counters,
+        # so that they do not leak memory.
         for placement in placements:
             if placement not in self._pods.delegates:
                 self._repeated.pop(placement, None)

@@ -9,8 +9,8 @@ from mcs.agent.context import AgentContext
 from mcs.events import subjects
 from mcs.events.observations import ClusterHeartbeat
 
-# How many heartbeat intervals the first heartbeat may wait for the initial resync. Before that
-# resync, the cluster would be reported as empty.
+# The first heartbeat is delayed until the initial resync is complete, because an earlier heartbeat
+# would report the cluster as empty. This constant limits the delay, in heartbeat intervals.
 MAX_INITIAL_WAIT_HEARTBEATS: Final = 2
 
 

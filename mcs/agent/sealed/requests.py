@@ -28,8 +28,8 @@ T = TypeVar("T")
 
 # The size of one part of a response. NATS accepts messages of up to 1 MiB.
 PART_BYTES: Final = 512 * 1024
-# The maximum number of parts in one response. It limits the memory of the requester, which holds
-# all parts at once.
+# The maximum number of parts in one response. The requesting agent holds all parts in memory at
+# once, so this limit bounds its memory usage.
 MAX_PARTS: Final = 64
 # The timeout for fetching one part of a response. The responding agent may have to read many
 # objects before it can send the first part.

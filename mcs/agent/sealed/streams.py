@@ -33,8 +33,8 @@ from mcs.ports import Clock, EventLog, Exchange, HttpResponse, Requests, Sealing
 TOPIC: Final = "streams"
 # A read gets an empty response if no data has arrived for this long.
 IDLE_S: Final = 10.0
-# How long the client waits for a response. Read requests wait `IDLE_S` longer. The value is chosen
-# so that kubectl reports an unresponsive cluster within five seconds.
+# How long the requesting agent waits for a response. For a read request, the timeout is this value
+# plus `IDLE_S`. With four seconds, kubectl can report an unresponsive cluster within five seconds.
 RESPONSE_TIMEOUT_S: Final = 4.0
 # The delay before a request is retried.
 RETRY_S: Final = 0.5
@@ -144,9 +144,9 @@ class SealedStreams:
             try:
                 await stream.begin(payload)
             except NoAnswer as error:
-                # If nobody is subscribed to the NATS subject, the other agent is probably
-                # restarting. The new process has a new public key, so each attempt reads the key
-                # again.
+                # `NoResponders` means that the other agent is not subscribed to its NATS subject,
+                # probably because it is restarting. Retry in that case. A restarted agent has a new
+                # public key, which is why the loop looks up the key for every attempt.
                 is_restarting = isinstance(error.__cause__, NoResponders)
                 if not is_restarting or self._clock.monotonic() >= until_s:
                     raise
@@ -169,7 +169,8 @@ class SealedStreams:
         finally:
             self._open = None
             await asyncio.gather(*(served.end() for served in list(self._served.values())))
-            # Unsubscribe last, so that clients with a pending read still receive an error.
+            # Unsubscribe from NATS only after all streams have ended. Clients that are waiting for
+            # a read then receive an error response instead of no response.
             await stop()
 
     async def call(
@@ -266,17 +267,19 @@ class _ServerStream:
                 f"cannot execute {verb.name} request number {number} of a connection between "
                 "agents: too many earlier requests have not arrived"
             )
-        # Pipelined read requests can arrive out of order. Also start the reads with lower numbers
-        # that have not arrived yet, so that each number gets the right chunk of data. Writes are
-        # sent one at a time, so they are always in order.
+        # Read requests are numbered, and they can arrive out of order. Each number must get the
+        # chunk of data at that position in the stream. If read 5 arrives before read 4, this loop
+        # therefore starts read 4 first and then read 5. Write requests are sent one at a time and
+        # always arrive in order.
         while self._last_started[verb] < number:
             self._last_started[verb] += 1
             task = asyncio.create_task(self._read() if verb is _Verb.READ else self._write(data))
             # Retrieve the exception, so that asyncio does not log it if no request waits for it.
             task.add_done_callback(lambda done: done.cancelled() or done.exception())
             self._responses[verb, self._last_started[verb]] = task
-            # Discard the response from `MAX_PIPELINED_READS` requests ago. The client never has
-            # more requests in flight, so it has already received that response.
+            # Responses are kept in case the client retries a request. The client has at most
+            # `MAX_PIPELINED_READS` requests in flight, so it has already received any older
+            # response. Discard the response that has just become too old.
             self._responses.pop((verb, self._last_started[verb] - MAX_PIPELINED_READS), None)
         if (response := self._responses.get((verb, number))) is None:
             raise Unavailable(
@@ -301,7 +304,9 @@ class _ServerStream:
 
     async def _read_next_part(self) -> _Part:
         try:
-            # An asyncio lock is FIFO, so the parts are read in the order of the request numbers.
+            # Several read requests can wait for the `_reading` lock at the same time. An asyncio
+            # lock is granted in FIFO order, so the requests get their data in the order of their
+            # numbers.
             async with asyncio.timeout(IDLE_S), self._reading:
                 if self._ended:
                     return _Part(ended=True)
@@ -350,8 +355,9 @@ class _ClientStream:
         if opened := await self._call(_Verb.OPEN, payload):
             if refusal := msgspec.msgpack.decode(opened, type=_Opened).refusal:
                 raise Refused(refusal)
-            # Only newer agents send a non-empty response to `OPEN`. They execute each request only
-            # once, so retries are safe.
+            # A non-empty response to `OPEN` shows that the other agent runs a newer mcs version.
+            # Such an agent recognizes a retried request and does not execute it twice, so enable
+            # retries for this stream.
             self._retry_for_s = ABANDON_AFTER_S
         part = await self._read_part()
         while part.head is None:
@@ -364,7 +370,8 @@ class _ClientStream:
             part = await self._read_part()
             self._ended = part.ended
             if part.data:
-                # Pipeline more reads while data flows, and only one while the stream is idle.
+                # Data has arrived, so allow one more read request in flight, up to the limit. When
+                # a read returns no data, the number is reset to one.
                 self._ahead = min(self._ahead + 1, MAX_PIPELINED_READS)
                 return part.data
             self._ahead = 1
@@ -390,8 +397,8 @@ class _ClientStream:
     async def _read_part(self) -> _Part:
         while len(self._reads) < self._ahead:
             self._reads.append(asyncio.create_task(self._call(_Verb.READ)))
-        # If the caller is cancelled, the request stays queued for the next read and no data is
-        # lost.
+        # Shield the read request from cancellation. If the caller is cancelled, the request stays
+        # in `_reads`, and the next call receives its data.
         data = await asyncio.shield(self._reads[0])
         self._reads.popleft()
         return msgspec.msgpack.decode(data, type=_Part)

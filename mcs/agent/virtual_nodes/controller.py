@@ -36,7 +36,8 @@ RENEW_S: Final = 10.0
 WORKERS: Final = 4
 # The retry delay after a conflicting change to a node.
 RETRY_S: Final = 1.0
-# The delay before the node of a removed target is deleted, because a binding may be in flight.
+# After a target is removed, its virtual node is deleted with this delay. The delay lets any
+# in-flight request that binds a proxy to the node finish first.
 DELETION_DELAY_S: Final = 3.0
 
 _logger = logging.getLogger(__name__)
@@ -75,7 +76,8 @@ class VirtualNodeController:
         # The monotonic time at which this process first handled each target's removal.
         self._removed_s: dict[str, float] = {}
         # The uids of the virtual nodes for which this process has written
-        # `status.declaredFeatures`. Some API servers drop that field, so it is written only once.
+        # `status.declaredFeatures`. Some API servers discard that field, so it would always appear
+        # to be missing. This set ensures that the field is written only once for each node.
         self._declared = set[str]()
         # The version of this cluster's API server, cached after the first request.
         self._version = ""
@@ -118,8 +120,9 @@ class VirtualNodeController:
         node = event.pod.spec.node_name or ""
         if event.role is not PodRole.PROXY:
             return
-        # Reconcile the virtual node of a removed target in two cases. Its last proxy may have just
-        # been deleted, or a proxy may have been bound to it after the node was deleted.
+        # If the proxy's node is the virtual node of a removed target, reconcile that node in two
+        # cases. First, the proxy was deleted, and it might have been the last proxy on the node.
+        # Second, the proxy is bound to the node, but the node has already been deleted.
         if event.after is None or (node and node not in self._nodes.virtual):
             for target in self._cluster_status.removed:
                 if format_virtual_node_name(target) == node:

@@ -62,8 +62,9 @@ class VirtualKubelet:
         if pod is None or find_node_name(pod) not in self._nodes.virtual:
             return None
         try:
-            # The informer dropped this pod's containers from its cache before it knew that the
-            # pod's node is virtual, so read the full pod.
+            # To save memory, the pod informer does not cache the containers of ordinary pods. If it
+            # cached this pod before it knew that the pod's node is virtual, the containers are
+            # missing. In that case, get the full pod from the API server.
             if not pod.spec.containers:
                 pod = await self._cluster.get(
                     PODS, pod.metadata.name, namespace=pod.metadata.namespace

@@ -23,8 +23,8 @@ from mcs.ports import EventLog, Stored, Stream
 from mcs.runtime.timestamps import format_micro_time
 from mcs.settings import TARGET
 
-# The maximum number of epochs to remember for one cluster name. It bounds memory if a faulty agent
-# joins with ever new uids and epochs.
+# The maximum number of epochs to remember for one cluster name. Without this limit, a faulty agent
+# that keeps joining with a different cluster uid would use unbounded memory.
 MAX_EPOCHS: Final = 32
 
 Listener = Callable[[str], None]
@@ -80,7 +80,8 @@ class TargetHeartbeats:
         Call this only after `caught_up` is set.
         """
         epochs = self._epochs.setdefault(cluster.name, [])
-        # A compaction restates a removed cluster with epoch 0, but epoch numbers here start at 1.
+        # A compaction records epoch 0 for a cluster that was removed. This class considers only
+        # epoch numbers above 0, so use 1 for such a cluster.
         number = max(cluster.epoch, 1)
         restated = next((epoch for epoch in epochs if epoch.number == number), None)
         if restated is None:
@@ -100,7 +101,8 @@ class TargetHeartbeats:
         The result is None if there is no such heartbeat or the cluster is not a target.
         """
         epochs = [epoch for epoch in self._epochs.get(name, ()) if epoch.number > since]
-        # The first cluster that joined owns the name, so the epochs of other clusters are ignored.
+        # Two clusters with different uids might join under the same name. The name belongs to the
+        # cluster that joined first, so find that cluster's uid and use only its epochs.
         uid = next((epoch.uid for epoch in epochs if epoch.uid), "")
         own = [epoch for epoch in epochs if epoch.uid in {"", uid}]
         if not own or not own[-1].is_target:
@@ -139,8 +141,9 @@ class TargetHeartbeats:
 
     def _join(self, name: str, sequence: int, join: ClusterJoined) -> None:
         epochs = self._epochs.setdefault(name, [])
-        # Of the epochs with this cluster uid, keep only three. The first decides which cluster owns
-        # the name, and the two newest have the latest heartbeats.
+        # Limit the history of each cluster uid to three epochs, including the new epoch. The oldest
+        # epoch is kept because it shows which cluster first joined under this name. The two newest
+        # epochs are kept because they have the latest heartbeats.
         older = [epoch for epoch in epochs if epoch.uid == join.uid]
         for epoch in older[1:-1]:
             epochs.remove(epoch)

@@ -19,7 +19,8 @@ from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import CA, CERTIFICATE, KEY, SECRETS, Secret
 from mcs.ports import Clock, Cluster
 
-# A replica that loses the race to write the Secret needs another attempt to read it.
+# The maximum number of attempts to read or write the certificate Secret. Several agent replicas can
+# write the Secret at the same time. A replica whose write fails with a conflict has to try again.
 _ATTEMPTS: Final = 5
 
 

@@ -40,8 +40,9 @@ class EventLogRateLimiter:
                 f"{self._per_hour >> 20} MiB per hour: try again in {math.ceil(wait_s)} s, or ask "
                 "an administrator to raise it (mcs agent --log-budget)"
             )
-        # Whenever a new namespace is added, forget the namespaces whose token bucket is full, so
-        # that the dictionary stays small.
+        # A namespace whose token bucket is full needs no entry, because a missing entry also means
+        # a full bucket. Remove such entries before adding a namespace, so that the dictionary stays
+        # small.
         if namespace not in self._full_s:
             self._full_s = {name: at for name, at in self._full_s.items() if at > now_s}
         self._full_s[namespace] = full_s + size_bytes / self._per_hour * HOUR_S

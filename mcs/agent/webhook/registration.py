@@ -30,8 +30,8 @@ from mcs.names import Keys
 from mcs.ports import Clock, Cluster
 from mcs.settings import SOURCE, TARGET
 
-# A request for an unknown URL path makes the agent read the webhook configuration again, at most
-# once in this interval.
+# The minimum interval between two reads of the webhook configuration. The limit is needed because
+# every admission request with an unknown URL path triggers a read.
 MIN_READ_INTERVAL_S: Final = 1.0
 _NEVER: Final = float("-inf")
 _logger: Final = logging.getLogger(__name__)
@@ -92,8 +92,9 @@ class WebhookRegistration:
         requested_s = self._clock.monotonic()
         if not self._is_known_path(path):
             async with self._reading:
-                # Skip reading the webhook configuration if a concurrent request has started to read
-                # it since this request arrived.
+                # While this request waited for the lock, another request might have read the
+                # webhook configuration. Read the configuration only if the last read started before
+                # this request arrived.
                 if self._read_s <= requested_s:
                     await self._clock.sleep(
                         max(0.0, self._read_s + MIN_READ_INTERVAL_S - requested_s)
@@ -134,9 +135,10 @@ class WebhookRegistration:
         suffix = find_webhook_path_secret(current) or await self._generate_suffix()
         desired = self._build_desired(ca_bundle, suffix, self._home)
         if not self._writes and build_drift_patch(desired, current):
-            # This process only verifies the webhook configuration, so also accept the variant that
-            # denies elected pods while no agent responds. The process that writes the configuration
-            # chooses between the variants.
+            # The webhook configuration has two valid variants: while no agent responds, elected
+            # pods are either admitted or denied. This process only verifies the configuration and
+            # does not choose the variant. The first variant did not match, so compare with the
+            # variant that denies elected pods.
             desired = self._build_desired(ca_bundle, suffix, "")
         if not current:
             await self._create(desired)
