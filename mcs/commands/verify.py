@@ -58,8 +58,9 @@ def verify(*, expect: str, as_json: bool, **options: Any) -> None:
     progress = QueryProgressDisplay(delay_s=0.0)
     result = run_query(source, lambda history: history.verify(expect), progress=progress)
     findings, events = result.findings, result.preceding_events
-    # An incomplete log must not be reported as clean. A warning about the missing messages has
-    # already been printed.
+    # If messages are missing from the log, finding no differences does not prove that the log is
+    # correct. Exit with an error status instead of reporting a clean log. The warning about the
+    # missing messages has already been printed.
     if not result.is_complete and not findings.differences:
         sys.exit(EXIT_INCOMPLETE)
     if as_json:

@@ -178,7 +178,8 @@ def _reconcile_local_pod(placement: Placement, pod: Pod) -> DelegateStep:
 
 def _delete_unstarted(placement: Placement, pod: Pod) -> DelegateStep:
     if placement.wanted:
-        # The delegate has started, so the withdrawal has no effect and the placement stays live.
+        # The scheduler withdrew the placement on the condition that its delegate had not started.
+        # The delegate did start, so the withdrawal does not apply and the delegate is kept.
         return NoStep()
     if pod.metadata.deletion_timestamp:
         return WaitForChange("the delegate is being deleted")
@@ -219,8 +220,8 @@ def _reconcile_absent(placement: Placement, view: DelegateView, removed: int) ->
     if view.creation is CreationState.OPEN:
         return WaitForChange("the outcome of the create request is not known yet")
     if placement.stage is not PlacementStage.DECIDED or view.left or view.reported:
-        # The executor reports the same waiting reason after it has sent its own report of the
-        # delegate's end. Keep the two texts equal.
+        # The executor has its own copy of this message, which it uses after it has reported that a
+        # delegate ended. If you change this message, change the executor's copy too.
         return WaitForChange("its end is not in the log yet")
     if view.creation is CreationState.LOST:
         return _report_gone(placement, End.UNKNOWN)
@@ -231,11 +232,13 @@ def _reconcile_absent(placement: Placement, view: DelegateView, removed: int) ->
 
 def _reconcile_unseen(placement: Placement, removed: int) -> DelegateStep:
     if not placement.wanted:
-        # If the decision to place the pod was trimmed from the log, the delegate may have existed,
-        # so its end is reported as unknown.
+        # The placement was withdrawn and has no delegate. If the log contains the decision that
+        # placed the pod, the delegate was never created. If that decision was trimmed from the log,
+        # a delegate might have existed earlier, so report the outcome as unknown.
         return _report_gone(placement, End.NEVER_CREATED if placement.decided else End.UNKNOWN)
     if not placement.decided:
-        # Only a decision in the log can justify creating a delegate.
+        # The log does not contain the decision that placed this pod. A delegate must never be
+        # created without that decision.
         return NoStep()
     if placement.decided < removed:
         return WaitForChange("this cluster was removed after the placement, which will be released")

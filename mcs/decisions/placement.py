@@ -63,9 +63,9 @@ def place_pods(state: State, budget: CycleBudget) -> bool:
     cycle = PlacementCycle(state, budget)
     if not cycle.run():
         return False
-    # Relocation gets a new preemption planner, which has its own limit of nodes to examine. If it
-    # shared the limit with placement, its result would depend on whether a cache let placement
-    # return early.
+    # A preemption planner examines only a limited number of nodes. Placing pods uses up part of
+    # that limit, unless a cache lets the scheduler skip the work. Relocation gets a new planner
+    # with the full limit, so that its decisions do not depend on the state of a cache.
     return relocate_stuck_pods(
         state, cycle.selection, PreemptionPlanner(state, cycle.selection), budget
     )
@@ -112,8 +112,9 @@ class PlacementCycle:
         ):
             return False
         if self._budget.bytes == before:
-            # Compute the state's versions again, because making and canceling reservations has
-            # changed them.
+            # This cycle decided nothing. Record the version of the state, so that later cycles can
+            # skip their work until the state changes. The version must be computed again, because
+            # the temporary reservations of this cycle have changed it.
             version, partial_version = self._get_versions()
             scores.settled = (
                 version if has_all_classes and self.preemption.is_complete else partial_version
@@ -266,7 +267,8 @@ class PlacementCycle:
 
     def _choose_delegate_name(self, proxy: Proxy, target: str) -> str:
         """Return a delegate name that no live placement and no decision of this cycle uses."""
-        # A local pod is its own delegate.
+        # A pod that runs in its source cluster needs no separate delegate, so the placement uses
+        # the name of the pod itself.
         if target == proxy.source and proxy.may_stay:
             return proxy.name
         key = PodKey(proxy.namespace, proxy.name)

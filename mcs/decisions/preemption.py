@@ -233,8 +233,9 @@ class PreemptionPlanner:
         if node_capacity is None:
             return None
         (free, lower), required = node_capacity, _get_required(pods.requests)
-        # Earlier reservations may already need preemption on this node. Those victims are preempted
-        # anyway, so they do not count as a cost of placing this pod.
+        # Pods that were reserved on this node earlier might already require the preemption of other
+        # pods. Those victims will be preempted in any case, so they are not counted as a cost of
+        # placing the current pod.
         earlier = _select_victims(free, lower)
         if earlier is None:
             return None
@@ -350,8 +351,8 @@ class PreemptionPlanner:
     def _priority_floors(self) -> dict[str, int]:
         """A lower bound on the priorities of the pods in each cluster."""
         lowest = self._state.inventory.pods.lowest_priority
-        # A PriorityClass with an unknown priority can count as 0 without changing the minimum,
-        # because `lowest` is never above 0.
+        # The priority of a PriorityClass can be unknown, and is then treated as 0. This does not
+        # affect the minimum, because the list also contains `lowest`, which is at most 0.
         return {
             name: min(
                 [

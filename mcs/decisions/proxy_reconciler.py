@@ -203,18 +203,18 @@ def _release(view: ProxyView, released: ProxyReleased, keys: Keys) -> tuple[Prox
     finalizers = meta.finalizers or ()
     has_finalizer = keys.finalizer in finalizers
     deleting = meta.deletion_timestamp is not None
-    # Decide whether the released proxy must also be deleted. A finished proxy is kept, like any
-    # finished pod, unless its deletion has begun. The API server normally removes a proxy whose
-    # grace period is over together with its last finalizer. If such a proxy still exists without
-    # finalizers, the API server was interrupted, and the deletion must be repeated.
+    # Decide whether to delete the released proxy. A finished proxy is kept, like any finished pod,
+    # unless its deletion has already begun. When the grace period is over, removing the last
+    # finalizer normally makes the API server remove the proxy. If the proxy still exists without
+    # finalizers, the API server was interrupted, and the delete request must be repeated.
     delete = not _has_ended(proxy) or deleting
     if deleting and not meta.deletion_grace_period_seconds and finalizers:
         delete = False
     if not has_finalizer and not delete:
         return ()
     if view.results.due and not deleting and not _has_ended(proxy):
-        # Ignore the delegate's status, because the proxy must not show Succeeded before the
-        # workflow results have arrived.
+        # The pod's Argo Workflows results have not arrived in the source cluster yet. The proxy
+        # must not show the phase Succeeded without them, so ignore the delegate's status.
         latest = None
     return (
         ReleaseProxy(
@@ -309,7 +309,8 @@ def _explain(view: ProxyView) -> tuple[ProxyStep, ...]:
         reason = scheduled_condition.DELEGATE_REJECTED
         parts.append(user_messages.format_rejection(latest.reason, latest.message, latest))
     if view.deferred is not None:
-        # The forecast comes before the verdicts, because long messages are truncated.
+        # Put the forecast of the start time before the reasons why the pod is waiting. A long
+        # message is truncated at its end, and the forecast must remain visible.
         parts += [view.expected] if view.expected else []
         parts.append(format_deferral(view.deferred))
     if view.ignored:

@@ -33,8 +33,9 @@ def find_unmet_reference(
     if not is_local and not namespace.is_open_to(pods.source):
         return _exclude_as_closed(NAMESPACE, pods.namespace, pods)
     for absent in pods.missing:
-        # A PersistentVolumeClaim that is missing in the source can still be provided by a remote
-        # target.
+        # An object that the pod refers to is missing in the source cluster, which excludes the
+        # target. The only exception is a PersistentVolumeClaim, because a remote target can have
+        # its own claim with that name.
         if is_local or absent.kind != CLAIM:
             return _build_exclusion(Exclusion.MISSING_AT_HOME, absent, pods)
     for needed in pods.needs:

@@ -46,8 +46,8 @@ def relocate_stuck_pods(
     """Withdraw stuck delegates that fit in another cluster. Return False if the cycle is full."""
     proxies, queue = state.backlog.proxies, state.backlog.queue
     done: set[str] = set()
-    # The equivalence classes (with their targets) for which no other cluster had capacity, so that
-    # identical pods are not checked again.
+    # The kinds of stuck pods for which this cycle found no capacity in another cluster. Further
+    # pods of the same equivalence class in the same target are skipped without a new search.
     unmovable: set[object] = set()
     for placement in _find_candidates(state):
         grows = bool(state.inventory.get_pool_to_scale_up(placement.id))
@@ -73,8 +73,9 @@ def relocate_stuck_pods(
         if not destination:
             unmovable.add(key)
             continue
-        # Older versions of the scheduler withdrew a local pod without naming the virtual node to
-        # bind it to. Such a pod is withdrawn again, this time with the virtual node.
+        # The withdrawal of a local pod names the virtual node to which the pod must be bound. Older
+        # versions of the scheduler did not include that name. A pod that an older version withdrew
+        # therefore gets a second withdrawal, which includes the name.
         events = [
             build_withdrawal(
                 *(each, Cause.CANNOT_START),
@@ -98,7 +99,8 @@ def _find_candidates(state: State) -> Iterator[Placement]:
     late: list[Placement] = []
     for id in sorted(state.ledger.attention):
         placement = state.ledger.placements[id]
-        # This cheap check comes first, because thousands of pods may be waiting for new nodes.
+        # Skip placements that are not overdue yet. This check is cheap and runs before the others,
+        # because thousands of pods can be waiting for an autoscaler to add nodes.
         if placement.intent is PlacementIntent.WANTED and not _is_late(state, placement):
             continue
         proxy = state.backlog.proxies.get(placement.uid)

@@ -153,8 +153,9 @@ class DemoFederation:
         )
         active = [pod for cluster in clusters for pod in cluster.list_active_pods()]
         steps = any(pod.metadata.namespace == NAMESPACE for pod in active)
-        # If the scheduler's inventory has no more pods than the system pods that are still running,
-        # the log has recorded the end of every workflow step.
+        # After the workflow has finished, only system pods are active in the simulated clusters. If
+        # the scheduler's inventory has the same number of pods, the scheduler has also processed
+        # the end of every workflow step.
         only_system_pods = len(state.inventory.allocations) == len(active)
         return all_joined and only_system_pods and not running and not steps
 
@@ -175,7 +176,8 @@ async def run_demo_federation(
     async with contextlib.AsyncExitStack() as stack:
         await apply_streams(await log_in(ADMIN))
         scheduler = await log_in(SCHEDULER)
-        # This is the only scheduler, so it need not wait long before it becomes active.
+        # A starting scheduler normally waits to see whether another scheduler is active. The demo
+        # has only one scheduler, so this wait can be short.
         settings = SchedulerSettings(silence_s=0.5)
         federation.scheduler = Scheduler(
             scheduler, scheduler, SystemClock(), settings, draw_id=_draw_id

@@ -101,7 +101,8 @@ class DemoObserver:
             if (known := self.steps.get((run, name))) is not None:
                 _update_step(known, cluster.name, pod, now_s)
         elif RUN in labels:
-            # A pod with this label is the original pod that the user created in the source cluster.
+            # This pod has the label of a demo run, but is not a delegate. It is therefore the
+            # original pod that was created in the source cluster.
             key = labels[RUN], meta.name
             step = self.steps.setdefault(
                 key, WorkflowStepProgress(run=key[0], name=key[1], created_s=now_s)

@@ -66,8 +66,9 @@ _SPLIT_CONSUMER_NAME: Final[Json] = {
         )
         for verb, end in _CONSUMER_OPERATIONS.items()
     },
-    # A client that sends an already split consumer name could forge the name's prefix, so such
-    # requests are mapped to a subject without subscribers.
+    # Only the subject mappings above are allowed to produce subjects under `_SPLIT_API`. A client
+    # that published directly to such a subject could fake the prefix of a consumer name. Redirect
+    # these requests to a subject that has no subscribers.
     f"{_SPLIT_API}.>": "mcs.refused.>",
 }
 """Subject mappings that add the consumer name, split after its prefix, to a cluster's requests.
@@ -308,8 +309,8 @@ def _list_common_read_subjects(streams: Iterable[str]) -> list[str]:
     the reader knows the random names of those consumers.
     """
     return [
-        # If an account did not import the `INFO` subject, nats-server would add its own JetStream
-        # API to the account and respond to each request twice.
+        # Every account must import the `INFO` subject. Without that import, nats-server adds its
+        # own JetStream API to the account, and every request gets two responses.
         f"{_API}.INFO",
         *(f"{_API}.STREAM.INFO.{stream}" for stream in streams),
         *(f"{_API}.CONSUMER.MSG.NEXT.{stream}.*" for stream in _STREAMS),

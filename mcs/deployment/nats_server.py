@@ -66,8 +66,9 @@ def render_nats_chart_values(members: Iterable[NatsMember]) -> str:
     """Return values for the official NATS Helm chart that configure TLS and the accounts."""
     settings = build_server_settings(members, "")
     del settings["tls"]
-    # The same CA signs the certificates of servers and members. A server must therefore accept a
-    # route only from a certificate that has the name of a known server.
+    # A route is a connection between two NATS servers. The same CA signs the certificates of
+    # servers and of clients, so a valid certificate does not prove that the peer is a server.
+    # Accept a route only if the peer's certificate contains the name of a known server.
     routes: Json = {"verify_cert_and_check_known_urls": True}
     return _render_json(
         {

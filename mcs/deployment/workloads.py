@@ -159,8 +159,8 @@ def _build_volumes(settings: DeploymentSettings) -> list[tuple[Json, Json]]:
     """Return the volumes of a pod as pairs of volume and volume mount."""
     memory = {"medium": "Memory", "sizeLimit": "16Mi"}
     volumes: list[tuple[Json, Json]] = [
-        # OpenSSL can load the webhook certificate only from files, and the root file system is
-        # read-only.
+        # The agent must write the webhook certificate to a file, because OpenSSL loads certificates
+        # only from files. The root file system is read-only, so mount a writable volume at /tmp.
         ({"name": "tmp", "emptyDir": memory}, {"name": "tmp", "mountPath": "/tmp"})  # noqa: S108 (a private volume)
     ]
     if settings.nats_secret:

@@ -85,7 +85,8 @@ def decode_observation(subject: str, data: bytes) -> tuple[ObservationFrame, tup
     except UNREADABLE:
         # Decode the events one by one, so that a single bad event does not hide the others.
         frame, unknown = _decode_observation_leniently(data)
-    # NATS grants permissions by subject, so only the subject proves which cluster wrote the frame.
+    # A sender can write any cluster name into a frame, but NATS lets each cluster publish only on
+    # its own subjects. Refuse a frame whose cluster or channel differs from its NATS subject.
     if (frame.cluster, frame.channel) != (cluster, channel):
         raise BadFrame(
             f"the frame names cluster {frame.cluster} and channel {frame.channel}, "

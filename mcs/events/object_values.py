@@ -67,8 +67,8 @@ class ReportedPriorityClass(msgspec.Struct, frozen=True, kw_only=True):
 @lru_cache(maxsize=1024)
 def parse_allowed_sources(value: str) -> AllowedSources:
     """Parse the allowed source clusters from a reported Namespace, ServiceAccount or PVC."""
-    # In a Namespace's value, the text after the semicolon is the Pod Security level. It is ignored
-    # here. Agents include it only so that a new level counts as a change of the Namespace.
+    # The value of a Namespace has the form "<sources>;<Pod Security level>", and only the sources
+    # are needed. Agents append the level so that the reported value changes when the level changes.
     return AllowedSources(frozenset(value.partition(";")[0].split(",")))
 
 

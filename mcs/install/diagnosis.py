@@ -104,7 +104,8 @@ def _find_nats_context(source: LogSource) -> str:
     try:
         url = urlsplit(find_nats_login(source)[0])
     except BadSettings:
-        # The NATS checks report invalid connection settings, so the error can be ignored here.
+        # The NATS connection settings are invalid. A separate check reports that error, so just
+        # return the placeholder.
         return format_context_placeholder("NATS")
     return unquote(url.netloc) if url.scheme == "kubernetes" else format_context_placeholder("NATS")
 

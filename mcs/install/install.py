@@ -80,7 +80,8 @@ async def install(
         else:
             await use_existing_nats_server(folder, names, progress)
         await create_streams(folder, progress)
-        # Build the objects again, because the URL of NATS may not have been known before.
+        # The manifests contain the URL of NATS, which might have been unknown until the NATS server
+        # was installed above. Build the manifests again with the final URL.
         planned = _build_objects_by_cluster(sites, layout, options, folder)
         async with asyncio.TaskGroup() as tasks:
             for site in sites:
@@ -132,8 +133,9 @@ async def _choose_layout(
     """
     server = scheduler = await find_nats_cluster(sites)
     if server is None and folder.exists():
-        # The credentials folder records a kubeconfig context only if `mcs install` created the NATS
-        # server. In that case, the server's cluster already runs a scheduler.
+        # NATS runs outside the given clusters. If the credentials folder names a kubeconfig
+        # context, `mcs install` installed NATS and a scheduler in that cluster earlier, and no new
+        # scheduler is needed. Otherwise, the scheduler goes to the first cluster.
         scheduler = None if folder.server_kube_context else sites[0]
     elif server is None:
         server = scheduler = sites[0]

@@ -170,8 +170,8 @@ async def create_streams(folder: CredentialsFolder, progress: InstallProgress) -
     async def poll() -> str:
         async with open_nats(build_log_source(folder, NatsRole.ADMIN), name="mcs install") as log:
             await apply_streams(log)
-            # Compare the streams' settings except for the number of replicas, which the operator
-            # may choose freely.
+            # Check whether the settings of the streams differ from those that mcs requires. The
+            # number of replicas is not compared, because administrators are free to choose it.
             different = any((await compare_streams(log)).values())
         if different:
             progress.warn("The streams in NATS differ from what mcs needs: see `mcs streams apply`")

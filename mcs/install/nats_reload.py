@@ -27,9 +27,9 @@ async def reload_nats(folder: CredentialsFolder) -> None:
         try:
             await _reload(folder, url)
         except (BadSettings, Uncertain) as error:
-            # The reload may fail although the server was restarted with the new configuration.
-            # Report the error only if the server's configuration tag, which is checked below, is
-            # outdated.
+            # A failed reload is harmless if the server already has the new configuration, for
+            # example after a restart. Save the error, and report it only if the check below finds a
+            # server with an outdated configuration.
             reload_error = error
         servers = await _fetch_servers(folder, url)
         outdated = [

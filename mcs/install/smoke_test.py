@@ -46,8 +46,8 @@ async def run_test_pods(
             for source, target in pairs:
                 tasks.create_task(_run_pod(source, target, image, progress))
     finally:
-        # A cleanup timeout must not hide the error of a test pod. `mcs uninstall` removes or
-        # reports anything that is left.
+        # Ignore a timeout of the cleanup, because that exception would replace the error of a
+        # failed test pod. `mcs uninstall` later removes or reports any leftover objects.
         with suppress(NotReady):
             await _clean_up(sites, progress)
 

@@ -150,8 +150,9 @@ async def _remove(site: InstallationSite, progress: InstallProgress) -> None:
     await delete_and_wait(site, PODS, pods[PodRole.DELEGATE], progress)
     for kind, label in _list_agent_created_kinds(Keys(site.domain)):
         items = (await site.api.list(kind, labels=label)).items
-        # The API server may still enforce the policy from `build_virtual_node_deletion_policy`,
-        # which only allows deleting a NotReady virtual node with a grace period of zero.
+        # An admission policy of mcs refuses to delete a NotReady virtual node unless the grace
+        # period is zero. That policy was deleted above, but the API server might still enforce it
+        # for a short time. Use a grace period of zero, which the policy accepts.
         await delete_and_wait(site, kind, items, progress, grace_s=0)
     for kind, name in (
         (ROLE_BINDINGS, COPIES_ROLE),
@@ -173,8 +174,8 @@ async def _remove(site: InstallationSite, progress: InstallProgress) -> None:
         if await is_empty_namespace_created_by_install(site, each.metadata)
     ]
     await _delete_namespaces(site, unused, progress)
-    # Applying a Namespace without labels (server-side apply) removes only the labels that `mcs
-    # install` set on it.
+    # Remove the labels that `mcs install` added to the remaining namespaces. A server-side apply of
+    # a Namespace without labels does that, and keeps the labels that other clients added.
     names = {each.metadata.name for each in enabled}
     await site.apply(map(build_namespace, sorted(names.difference(unused))))
     progress.done(f"Removed mcs from {site.name}")

@@ -123,8 +123,9 @@ def remove_satisfied_requirements(
     if required := _get_required_affinity(spec):
         terms = [_reduce_term(term, values) for term in get_list(required, "nodeSelectorTerms")]
         affinity = dict(get_dict(get_dict(spec, "affinity"), "nodeAffinity"))
-        # A term without remaining requirements matches every node, but Kubernetes treats an empty
-        # term as matching none. The required affinity must therefore be removed.
+        # A node selector term is empty if the cluster satisfies all of its requirements, and every
+        # node should then match. However, Kubernetes treats an empty term as matching no node.
+        # Remove the required node affinity instead of leaving an empty term.
         if {} in terms:
             del affinity[_REQUIRED]
         else:

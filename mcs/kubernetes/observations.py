@@ -155,8 +155,8 @@ def observe_proxy(pod: Pod, keys: Keys) -> ProxyObserved:
     )
     try:
         is_local = find_local_placement(pod, keys) is not None
-        # A local pod that has a node is never placed again, so its requests and constraints are
-        # enough.
+        # A local pod that is bound to a node will never be placed again. Report only its requests
+        # and constraints, and skip the fields that are needed only to choose a cluster.
         if is_local and pod.spec.node_name:
             requests, node_constraints = (
                 compute_pod_requests(pod.spec),
@@ -241,8 +241,8 @@ def observe_delegate(
         delegate_status.extract_status(remove_mirrored_conditions(pod, keys)),
     )
     metadata = pod.metadata
-    # Status messages can name copies of ConfigMaps and Secrets, but the user knows only the names
-    # of the originals.
+    # The delegate uses copies of ConfigMaps and Secrets, whose names differ from the originals.
+    # Replace these names in status messages with the original names, which the user knows.
     if keys.copies in (metadata.annotations or {}):
         text = bytes(delegate_status.encode_status(status)).decode()
         with_original_names = restore_original_names(
@@ -250,13 +250,12 @@ def observe_delegate(
         )
         status = delegate_status.decode_status(Raw(with_original_names.encode()))
     deleting = pod.metadata.deletion_timestamp is not None
-    # The annotations of a local pod are the user's own, and must stay out of the log.
     is_local = find_local_placement(pod, keys) is not None
-    # A local pod that the kubelet rejected counts as started, because the failed pod cannot be
-    # tried in another cluster.
+    # A local pod that has ended always counts as started, even if the kubelet rejected it. The
+    # failed pod is the user's original pod, so mcs cannot retry it in another cluster.
     started = has_started(status, deleting=deleting) or (is_local and phase.ended)
-    # A nominated node means that kube-scheduler has preempted other pods and is waiting for them to
-    # terminate.
+    # If a pod has a nominated node, kube-scheduler has preempted other pods to make room for it.
+    # The pod is only waiting until they terminate, so no problem is reported.
     is_progressing = started or bool(pod.status.nominated_node_name)
     return DelegateObserved(
         placement=placement,
@@ -271,6 +270,7 @@ def observe_delegate(
         if is_progressing
         else describe_start_problem(status) or _describe_scheduling_gates(pod) or problem,
         deleting=deleting,
+        # The annotations of a local pod belong to the user, and must not be written to the log.
         annotations={} if is_local else _limit_annotations(get_unmirrored_annotations(pod, keys)),
         status=delegate_status.encode_status(status),
     )

@@ -80,8 +80,8 @@ def classify_pod(pod: Pod, keys: Keys, *, virtual_nodes: AbstractSet[str] = froz
     if find_local_placement(pod, keys) is not None:
         return PodRole.LOCAL
     node = find_node_name(pod)
-    # An unbound DaemonSet pod gets the role FOREIGN even if its node is not a known virtual node,
-    # because the agent can observe the pod before the virtual node.
+    # A DaemonSet pod names its node before it is bound. That node might be a virtual node that the
+    # agent has not observed yet. An unbound DaemonSet pod therefore always gets the role FOREIGN.
     foreign = node in virtual_nodes or (node and not pod.spec.node_name)
     return PodRole.FOREIGN if foreign else PodRole.OTHER
 
@@ -120,7 +120,8 @@ def find_local_placement(pod: Pod, keys: Keys) -> PlacementId | None:
     """Return the placement of an elected pod that runs in its source cluster, or else None."""
     value = (pod.metadata.annotations or {}).get(keys.placement, "")
     uid, _, attempt = value.rpartition(".")
-    # A copy of a local pod has the same annotation, but a different UID.
+    # A pod that was cloned from a local pod inherits the placement annotation. Ignore the
+    # annotation unless it contains the UID of this pod.
     if not uid or uid != pod.metadata.uid:
         return None
     return format_placement_id(uid, int(attempt)) if attempt.isdecimal() else None

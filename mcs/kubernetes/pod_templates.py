@@ -222,7 +222,8 @@ def _walk(value: object, context: _WalkContext) -> Iterator[PodTemplate | None]:
     if isinstance(group_name, str):
         context = context._replace(within=group_name)
     for key, item in node.items():
-        # Kubeflow names a group of replicas by its key, such as `Worker`.
+        # A Kubeflow job has a mapping from role names, such as `Worker`, to replica specs. If the
+        # item is such a replica spec, use its key to name the pod template.
         is_replica_spec = isinstance(item, dict) and "replicas" in item and "template" in item
         inner = context._replace(within=key) if is_replica_spec and key != "spec" else context
         yield from _walk(item, inner)

@@ -69,8 +69,9 @@ def load_yaml_documents(
             if first_only and isinstance(event, yaml.DocumentEndEvent):
                 break
     except yaml.MarkedYAMLError as error:
-        # Newer versions of LibYAML have their own nesting limit, and can exceed it before
-        # `_Expansion` detects the deep nesting. Report both cases with the same message.
+        # Newer versions of LibYAML have their own limit on nesting, and might raise an error before
+        # `_Expansion` has checked the depth. Replace that error with the message that `_Expansion`
+        # uses for deep nesting.
         if "maximum nesting depth" in str(error.problem) and error.problem_mark:
             raise BadManifest(f"line {error.problem_mark.line + 1}: {_TOO_DEEP}") from None
         raise
@@ -96,7 +97,8 @@ class _Expansion:
 
     def __init__(self) -> None:
         self._documents = self._values = self._aliased_characters = 0
-        # These are the collections that enclose the next event, with the innermost one last.
+        # The sizes of the YAML mappings and sequences that have started but not ended yet. The
+        # innermost collection is last.
         self._open: list[_Size] = []
         self._anchors: dict[str, _Size] = {}
 
@@ -124,8 +126,9 @@ class _Expansion:
             self._open[-1].is_complete = True
             self._add_to_parent(self._open.pop())
         elif isinstance(event, yaml.AliasEvent):
-            # An alias adds the size of its anchor's value, also in a merge key (`<<`). An undefined
-            # alias adds nothing, because the loader reports that error later.
+            # A YAML alias counts with the full size of the value that it refers to, even in a merge
+            # key (`<<`). An undefined alias is not reported at this point, because the YAML loader
+            # reports it later.
             size = self._anchors.get(event.anchor or "", _Size())
             if not size.is_complete:
                 return "an alias refers to a value that contains the alias. Remove the alias"

@@ -32,8 +32,9 @@ RESTART_S: Final = 0.5
 # The delay before a failed check for lost messages is repeated. The first failure may be a false
 # alarm from a newly elected JetStream leader that is still catching up.
 RECHECK_DELAY_S: Final = 0.5
-# Decisions refer to earlier observations. The end of DECISIONS is read first, so that every
-# observation they refer to is already in OBSERVATIONS, unless it was lost.
+# The check for lost messages reads the end of DECISIONS before the end of OBSERVATIONS. A decision
+# is always written after the observations that it refers to. With this order, a missing observation
+# must have been lost, and cannot be one that was written between the two reads.
 _CHECK_ORDER: Final = (Stream.DECISIONS, Stream.OBSERVATIONS)
 _logger = logging.getLogger(__name__)
 
@@ -94,8 +95,8 @@ class CheckedLog:
         self._reset = f"if this log is the right one, {reset}"
         self._partial = partial
         self._cross_check = cross_check
-        # For each stream, the number of NATS disconnects and the monotonic time at which its newest
-        # message was seen.
+        # For each stream, two values from the moment at which its newest message was seen: the
+        # number of NATS disconnects so far, and the monotonic time.
         self._recorded_at: dict[Stream, tuple[int, float]] = {}
         # Messages that were seen before a possible NATS restart. The next check must confirm that
         # the log still contains them.
@@ -218,8 +219,10 @@ class CheckedLog:
 
     async def _check_once(self) -> Mapping[Stream, StreamInfo]:
         disconnects = self._log.disconnects
-        # Copy the fingerprints before the first await. A message that another task sees during this
-        # check may be newer than the stream info read below, and would wrongly look lost.
+        # Other tasks can record fingerprints of newer messages while this check is waiting for
+        # NATS. Those messages would be missing from the stream info that is read below, and would
+        # be reported as lost. To avoid that, check a copy of the fingerprints from before the first
+        # await.
         known, unverified = (
             dict(self.known),
             {each: list(self._unverified[each]) for each in Stream},

@@ -26,8 +26,9 @@ F = TypeVar("F", bound=ObservationFrame | DecisionFrame)
 
 # The number of frames handled before yielding to the event loop. Decoding them takes about 10 ms.
 READ_LIMIT: Final = 64
-# The poll interval while catching up. The stream's last frames may be on other subjects, so the
-# reader's position can advance without any message arriving.
+# How often a reader checks its position while it catches up with the stream. The reader receives
+# only the messages on its own subjects. If the stream ends with messages on other subjects, the
+# reader reaches the end without receiving anything, and only polling detects that.
 POLL_INTERVAL_S: Final = 0.1
 # The maximum number of distinct metric labels for unreadable events. The scheduler uses the same
 # limit.
@@ -103,8 +104,9 @@ class StreamConsumer(Generic[F]):
         self._chains = SubjectChains()
         # The epoch and number of the last accepted frame, by subject.
         self._numbers: dict[str, tuple[int, int]] = {}
-        # For each subject, the number and digest of a frame that arrived after a gap. Its number is
-        # not trusted until the next frame refers to it.
+        # For each subject, the number and digest of a frame that arrived after a gap in the frame
+        # numbers. That number might be wrong, so it is accepted only when the next frame names this
+        # frame as its predecessor.
         self._unconfirmed: dict[str, tuple[int, str]] = {}
         # This event is set and then replaced whenever `position` advances.
         self._moved = asyncio.Event()
@@ -188,7 +190,8 @@ class StreamConsumer(Generic[F]):
         """
         if isinstance(frame, DecisionFrame) or frame.epoch == 0:
             return False
-        # An epoch is the sequence of the agent's join, so a valid epoch cannot be in the future.
+        # An epoch is identified by the stream sequence of the join that started it. An agent writes
+        # its frames after its join, so a frame's epoch cannot exceed the frame's own sequence.
         if frame.epoch > stored.sequence:
             # The text "frame of a later epoch" is a metric label, so it must not be reworded.
             self._skip(stored, "frame of a later epoch", f"epoch {frame.epoch} has not begun")

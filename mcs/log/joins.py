@@ -25,8 +25,9 @@ async def find_joined_cluster(log: EventLog, name: str) -> KnownCluster | None:
     with suppress(BadFrame):
         if joined is not None:
             frame, _ = codec.decode_observation(subject, joined.data)
-            # A join has epoch 0. Every later frame holds the sequence of its join as its epoch, so
-            # that sequence locates the join.
+            # The newest frame on the subject is either the join itself, which has epoch 0, or a
+            # later frame. The epoch of a later frame is the stream sequence of the join, so read
+            # the join at that sequence.
             if frame.epoch:
                 joined = await log.get(Stream.OBSERVATIONS, frame.epoch, subject)
         if joined is not None:

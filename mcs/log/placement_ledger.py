@@ -142,8 +142,9 @@ class PlacementLedger:
             if self._own or (placement is not None and placement.target == frame.cluster):
                 placement = self.ledger.apply(event)
                 if placement is not None and not placement.source:
-                    # The decision that names the placement's source has not been read yet, so take
-                    # the source from the name of the frame's channel.
+                    # The placement has no source yet, because the decision that created it has not
+                    # been read. The name of the frame's channel also contains the source cluster,
+                    # so use that name.
                     placement.source = source
                 self._notify(stored, event, placement)
             elif placement is None or not placement.target:

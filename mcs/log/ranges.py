@@ -8,8 +8,9 @@ from typing import Final
 from mcs.ports import EventLog, Stored, Stream
 
 _PAGE_SIZE: Final = 1000
-# The poll interval of a read that is filtered by subject. The last messages of the range may be on
-# other subjects, so only the reader's position shows that the range is complete.
+# How often a reader with a subject filter checks whether it has reached the end of the range. If
+# the range ends with messages on other subjects, the reader never receives the last message. It
+# must therefore poll its position in the stream.
 _POLL_INTERVAL_S: Final = 0.1
 
 

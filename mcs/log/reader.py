@@ -40,8 +40,9 @@ class StreamPositions(NamedTuple):
             LogLost: The streams do not exist.
             Unavailable: The log cannot be reached.
         """
-        # Read the end of DECISIONS first. The end of OBSERVATIONS then covers every observation
-        # that those decisions are based on.
+        # A decision is always written after the observations that it is based on. Read the end of
+        # DECISIONS first, so that the two positions never include a decision without its
+        # observations.
         decisions = await log.info(Stream.DECISIONS)
         observations = await log.info(Stream.OBSERVATIONS)
         return cls(decisions.last, observations.last)
@@ -194,7 +195,8 @@ def get_chronological_key(stored: Stored) -> tuple[int, bool]:
 
 async def _follow(log: EventLog, ends: StreamPositions) -> AsyncGenerator[Stored, None]:
     """Yield new messages indefinitely, in sorted batches that are a tenth of a second apart."""
-    # Read decisions first, so that the observations they are based on are already available.
+    # A decision is always written after the observations that it is based on. Read DECISIONS first,
+    # so that those observations are already stored when OBSERVATIONS is read.
     streams = Stream.DECISIONS, Stream.OBSERVATIONS
     readers = [await log.read(stream, after=ends.get_sequence(stream)) for stream in streams]
     try:

@@ -237,8 +237,8 @@ async def check_snapshot_matches_log(
                 f"the snapshot is from another {stream} stream: it names stream id {identity}, "
                 f"but the current stream has id {info.identity}"
             )
-        # DECISIONS must extend at least one message beyond the snapshot, because the state digest
-        # in that message is needed to validate the snapshot.
+        # A snapshot is validated against the state digest in the next decision after it. DECISIONS
+        # must therefore contain at least one more message than the snapshot covers.
         if folded[stream] + (stream is Stream.DECISIONS) > info.last:
             raise BadSnapshot(
                 f"the snapshot is ahead of {stream}, which ends at message {info.last}: "

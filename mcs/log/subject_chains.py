@@ -80,13 +80,15 @@ class SubjectChains:
             chain.foreign, chain.readable, chain.rival = position, False, None
             return []
         previous = frame.previous_on_subject
-        # Two earlier frames, `held` and `rival`, named the same predecessor. The new frame links to
-        # `rival`, which proves that `rival` is genuine and `held` is not.
+        # Two earlier frames, `held` and `rival`, have the same predecessor, and only one of them
+        # can be genuine. If the new frame names `rival` as its predecessor, `rival` is the genuine
+        # frame, so swap the two.
         if chain.rival is not None and previous == chain.foreign:
             chain.held, chain.rival = chain.rival, chain.held
             chain.last = chain.foreign
-        # A frame must link to the last accepted frame on its subject. The first frame that is read
-        # must instead link to a frame before the sequence at which reading started.
+        # Each frame names its predecessor on the same subject, which must be the last accepted
+        # frame. If no frame has been accepted yet, the predecessor must be older than `floor`, the
+        # sequence at which reading started.
         follows = previous.sequence < floor if chain.last is None else previous == chain.last
         if follows or (previous == chain.foreign and not chain.readable):
             self._drop(chain.rival)
@@ -94,8 +96,8 @@ class SubjectChains:
             chain.last, chain.before, chain.foreign, chain.rival = position, previous, None, None
             chain.held = accepted.pop() if self._catching_up else None
             return accepted
-        # The new frame links to a frame that was skipped as invalid. This means that the log
-        # differs from what the scheduler wrote.
+        # The new frame names a predecessor that this reader skipped as invalid. The scheduler links
+        # only to its own frames, so the log differs from what the scheduler wrote.
         if previous == chain.foreign:
             expected = chain.last or LogPosition()
             raise LogLost(

@@ -286,11 +286,12 @@ class SimulationEngine(ABC, Generic[Time]):
         if (duration := self.get_duration(uid)) is not None:
             finish = partial(self._finish, run)
             self.call_at(self.now + duration, finish, self.get_tie_breaker(placement_id))
-        # A delegate cannot be bound to a prospective node, so such a pod keeps its reservation.
+        # Report the pod as running, unless it was placed on a prospective node. Such a node does
+        # not exist yet, so the pod cannot be bound to it and keeps its reservation instead.
         if self.reports_delegates and not get_pool_of_prospective_node(node):
             if self.ms_per_time_unit is not None:
-                # The state adds a finished pod to the run history for forecasts only if its status
-                # has a start time.
+                # Forecasts are based on the run times of finished pods. A run time is recorded only
+                # if the pod's status has a start time, so give the simulated pod a start time.
                 start_time = format_meta_time(self.state.now_ns // 1_000_000_000)
                 run.status = msgspec.Raw(b'{"startTime":"%s"}' % start_time.encode())
             self._report_phase(self.state.ledger.placements[placement_id], run, Phase.RUNNING)

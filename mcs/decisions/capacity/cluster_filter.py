@@ -101,8 +101,9 @@ class ClusterFilter:
             if self._backoffs
             else None
         )
-        # A pinned pod has no alternative, so it is tried anyway and reveals at once when the target
-        # has recovered.
+        # A target that is in back-off is normally excluded. A pinned pod ignores the back-off,
+        # because it cannot run in any other cluster. If the pinned pod starts, that also shows
+        # immediately that the target works again.
         if backoff is not None and not pods.pin:
             return Excluded(reason=Exclusion.BACKOFF, detail=backoff.reason)
         return None
@@ -133,8 +134,8 @@ class ClusterFilter:
 
     def get_final_verdict(self, target_index: int, capacity_verdict: Verdict) -> Verdict:
         """Return the capacity verdict, but exclude a target that fits and is being removed."""
-        # A cluster that is being removed must get no pods, because this same cycle decides its
-        # removal.
+        # The current cycle also writes the decision that removes this cluster from the federation.
+        # The cycle must not place new pods in a cluster that it removes.
         removing = self.members[target_index].removing
         if removing and capacity_verdict == Fits():
             return Excluded(reason=Exclusion.CLUSTER_REMOVED)

@@ -105,8 +105,9 @@ class ReplicaCounter:
         `begin` and `end` select a range in the list of changes to the nodes' free capacity.
         """
         table = self._table
-        # If a node changed several times, use only its first change. That change has the node's old
-        # free resources, which are compared with the current ones.
+        # The range can contain several changes of the same node. Each change records the node's
+        # free resources before that change. Select the first change of each node, to compare the
+        # node's free resources at the start of the range with its current free resources.
         first = np.flatnonzero(table.previous[begin:end] < begin) + begin
         first = first[table.passes[table.changes[first]]]
         rows = table.changes[first]

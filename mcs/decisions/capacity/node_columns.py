@@ -77,13 +77,13 @@ class CapacityColumns:
         self.end = 0
         self._inventory = inventory
         self._schedulable = NodeFilter(_TOLERATES_ALL, self.kinds)
-        # For each cluster, the position in the inventory's list of node changes up to which these
-        # arrays are up to date.
+        # The inventory keeps a list of node changes for each cluster. `_seen` records how much of
+        # each list has already been applied to the arrays of this object.
         self._seen = [-1] * len(clusters)
         # For each cluster, the rows of the nodes that got a reservation since the last refresh.
         self._reserved_rows: list[list[int]] = [[] for _ in clusters]
-        # For each cluster, the value of its change counter (`position`) when its resource totals
-        # were last computed.
+        # `position` counts the node changes of each cluster. `_added` stores the count at which the
+        # cluster's resource totals were last computed, to detect outdated totals.
         self._added = np.full(len(clusters), -1)
         self._extend()
         self.refresh()
@@ -241,7 +241,8 @@ class CapacityColumns:
         self.totals = np.zeros((len(self.resources), len(self.rows)), np.int64)
         self.left = np.zeros_like(self.totals)
         self._added[:] = -1
-        # A memoryview reads and writes single values ten times faster than its array.
+        # Keep a memoryview of the NumPy array `free`. Reading or writing a single value is ten
+        # times faster through the memoryview than through NumPy.
         self._free = self.free.data
         self._restart()
 

@@ -105,7 +105,8 @@ class NodeFilter:
         by_kind = self.by_kind
         if by_kind is not None:
             return any(by_kind[kind] for kind in present)
-        # The constraints usually name a few hosts among thousands, so skip the others cheaply.
+        # The pod's constraints usually allow only a few host names, while a cluster can have
+        # thousands of nodes. Filter the nodes by host name before running the slower full check.
         if hosts := self._hosts:
             nodes = [each for each in nodes if each and each.labels.get(HOSTNAME) in hosts]
         return any(not self.find_exclusion(each, NO_NODE) for each in nodes)

@@ -92,7 +92,9 @@ class ClusterSelector:
             self.filter.key,
             state.backlog.queue.version,
             self._policy_text,
-            # Time alone can end a pool's back-off, or make a pod old enough for a scale-up.
+            # Two changes happen without any event: a node pool's back-off expires, or a pod has
+            # waited long enough to trigger a scale-up. The next two entries make the version change
+            # in these cases.
             growing and (*state.rests.get_active_pools(state.elapsed_ms),),
             growing and state.policy.grow_after_s > 0 and get_unix_seconds(state),
             growing and [usage.change_count for usage in state.inventory.usage.values()],
@@ -132,8 +134,9 @@ class ClusterSelector:
         """Cancel the reservation of a pod's requests on a node."""
         selector = self._get_selector(choice)
         selector.scores.reserve(choice.target, choice.node, requests, -1)
-        # Node affinity weights were computed only for the clusters in which the pod fit. The freed
-        # capacity may make it fit in more clusters, so drop the cached weights.
+        # `prepared` caches a pod's node affinity weights, but only for the clusters in which the
+        # pod fit. Canceling a reservation frees capacity, so the pod might now fit in a cluster
+        # that has no cached weight. Clear the cache to compute the weights again.
         selector.prepared.clear()
 
     def score_clusters(self, pods: EquivalenceClass) -> dict[str, int]:

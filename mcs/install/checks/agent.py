@@ -195,8 +195,8 @@ CONTEXT_CHECK: Final = Check("context", "the API server can be checked", _check_
 INSTALLED_CHECK: Final = Check(
     "installed", "mcs is installed", _check_installed, (REACHABILITY_CHECK.name,)
 )
-# Each of these tuples names the checks that must pass before another check runs, for use in
-# `Check.after`. Each tuple includes the previous tuple.
+# Each of the following tuples lists the prerequisites of a check, and is passed as `Check.after`. A
+# check runs only if its prerequisites have passed. Each tuple extends the tuple above it.
 NEEDS_INSTALLATION: Final = (REACHABILITY_CHECK.name, INSTALLED_CHECK.name)
 NEEDS_LEADER: Final = (*NEEDS_INSTALLATION, "agent-rights", "deployments", "lease")
 NEEDS_MEMBERSHIP: Final = (*NEEDS_LEADER, "joined")

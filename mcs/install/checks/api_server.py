@@ -13,7 +13,8 @@ from mcs.install.checks.check import Check, Problem, format_kubectl_command
 # mcs needs ValidatingAdmissionPolicy and webhook matchConditions, which are stable since 1.30.
 MIN_KUBERNETES: Final = (1, 30)
 MAX_CLOCK_SKEW_S: Final = 5.0
-# mcs backdates its certificates by an hour, so a smaller clock skew is only a warning.
+# The certificates of mcs are valid from one hour before their creation, so they still work if a
+# clock is wrong by less than an hour. Such a clock skew is reported as a warning, not as an error.
 CERTIFICATE_BACKDATING_S: Final = 3600.0
 
 

@@ -116,7 +116,8 @@ def _check_argo_results(facts: ClusterFacts) -> Iterator[Problem]:
     """
     for namespace in sorted(facts.workflows):
         if facts.state is None or facts.get_allowed_sources(facts.name, namespace) is None:
-            # The namespace is not enabled in this cluster, so no step is placed in it.
+            # mcs is not enabled for this namespace in this cluster. No remote workflow step can run
+            # in the namespace, so it does not need the Argo objects.
             continue
         role = facts.state.objects.get(facts.name, ROLES.name, RESULTS_ROLE, namespace)
         missing = [*facts.missing_argo_objects, *([f"Role {RESULTS_ROLE}"] if role is None else [])]

@@ -19,8 +19,9 @@ CHANGES_POLICY: Final = "mcs-changes"
 
 _DEBUG: Final = "ephemeralcontainers"
 _RESIZE: Final = "resize"
-# Unlike the two names above, "election" is not a pod subresource. It selects the error message for
-# an update that turns a pod into a proxy.
+# `_DEBUG`, `_RESIZE` and `_ELECTION` are keys of `_MESSAGES`. The first two are names of pod
+# subresources. `_ELECTION` is not a subresource, and stands for an update that tries to turn an
+# existing pod into a proxy.
 _ELECTION: Final = "election"
 _SUBRESOURCE: Final = "(has(request.subResource) ? request.subResource : '')"
 _MESSAGES: Final = {

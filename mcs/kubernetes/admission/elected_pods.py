@@ -100,7 +100,8 @@ def admit_pod(
     spec = cast(Json, pod.get("spec") or {})
     annotations = cast(dict[str, str], metadata.get("annotations") or {})
     name = _format_pod_name(metadata, namespace)
-    # A new pod already looks like a proxy if it is a copy of one, or if the webhook is reinvoked.
+    # A new pod can already have the spec of a proxy. Either the pod was cloned from a proxy, or the
+    # API server is calling this webhook a second time for the same pod.
     is_copy = is_proxy_spec(spec)
     if old is not None:
         return _admit_update(pod, old, keys, namespace)
@@ -135,11 +136,12 @@ def admit_pod(
         ),
         warnings=(
             *_warn_about_missing_group_size(name, unsized_group, keys),
-            # The user of a controller-created pod was already warned about its template.
+            # Skip the hints for a pod that a controller created. The user already saw the same
+            # hints when creating the workload, such as a Job.
             *(_list_hints(pod, keys) if not get_list(metadata, "ownerReferences") else ()),
         ),
-        # A pod that already looks like a proxy adds no bytes to the estimate of the event log's
-        # growth. Otherwise, a reinvocation of the webhook would count the same pod twice.
+        # `log_bytes` estimates how much the pod adds to the event log. The API server can call the
+        # webhook twice for one pod. To count it once, use 0 if it already has a proxy's spec.
         log_bytes=0 if is_copy else _LIFETIME_LOG_BYTES + measure_log_bytes(description),
     )
 
@@ -171,8 +173,8 @@ def _admit_update(
         key: str(old_annotations[key]) for key in keys.get_creator_keys() if key in old_annotations
     }
     if keys.placement in old_annotations:
-        # An update may change the placement annotation here, because a separate admission policy
-        # refuses that change from every user except the agent.
+        # Accept the update's value of the placement annotation. This is safe, because a separate
+        # admission policy allows only the agent to change that annotation.
         trusted[keys.placement] = annotations.get(
             keys.placement, str(old_annotations[keys.placement])
         )
@@ -207,8 +209,8 @@ def _admit_update(
     if old_spec.get("schedulerName") == SCHEDULER_NAME:
         wanted, aside = build_proxy_spec(user_spec)
     else:
-        # `restore_user_spec` omits the default tolerations, but the API server forbids removing
-        # them.
+        # The API server refuses an update that removes a toleration. `user_spec` lacks the default
+        # tolerations of Kubernetes, so add them back.
         defaults = filter(is_default_toleration, get_list(spec, "tolerations"))
         tolerations, aside = add_proxy_tolerations([*get_list(user_spec, "tolerations"), *defaults])
         wanted = {**spec, "tolerations": tolerations}

@@ -30,7 +30,8 @@ GATE_WARNING_POLICY: Final = "mcs-gate-warning"
 
 _NOT_DELETED: Final = "!has(oldObject.metadata.deletionTimestamp)"
 _GATE_REMOVED: Final = f"{_NOT_DELETED} && {cel_is_gated('oldObject')} && !{cel_is_gated('object')}"
-# A user who may delete the policy could bypass it anyway.
+# This CEL expression is true if the requesting user is allowed to delete the gate policy. Such a
+# user counts as an administrator, because they could bypass the policy by deleting it.
 _IS_ADMINISTRATOR: Final = (
     "authorizer.group('admissionregistration.k8s.io').resource('validatingadmissionpolicies')"
     f".name({quote_cel(GATE_POLICY)}).check('delete').allowed()"

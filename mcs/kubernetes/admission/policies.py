@@ -200,8 +200,9 @@ def cel_is_ungated_proxy(variable: str) -> str:
     This is the CEL version of `proxy.is_proxy_spec`, without its check of the scheduling gate.
     """
     spec = f"{variable}.spec"
-    # The toleration must match exactly. Otherwise, the policies would treat a pod with a similar
-    # toleration as a proxy, and its user could turn it into a real proxy without admission.
+    # Compare every field of the toleration with the toleration that mcs gives to proxies. With a
+    # looser match, the policies would mistake a pod with a similar toleration for a proxy. A user
+    # could then change that pod into a real proxy and bypass the admission checks.
     is_ours = " && ".join(
         f"t.?{field}.orValue('') == {quote_cel(str(value))}"
         for field, value in tolerations.PROXY_TOLERATIONS[0].items()

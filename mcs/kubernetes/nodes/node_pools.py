@@ -97,7 +97,9 @@ def sum_scale_up_capacity(pools: Iterable[NodePoolObserved]) -> Resources:
     total: Resources = {}
     for pool in pools:
         if pool.allocatable.get(CPU, 0) < _UNLIMITED[CPU]:
-            # A Karpenter pool has no node limit, and reports its remaining capacity as one node.
+            # Count the nodes that the pool can still add. A Karpenter pool limits resources instead
+            # of nodes, so its `limit` is 0 and its `allocatable` is the remaining capacity of the
+            # whole pool. That capacity must be counted exactly once.
             count = max(0, pool.limit - pool.nodes) if pool.limit else 1
             total = add(total, {name: count * n for name, n in pool.allocatable.items() if count})
     return bounded(total)

@@ -27,10 +27,11 @@ VIRTUAL_NODE_LABELS: Final = {VIRTUAL_NODE_TAINT: PROVIDER}
 CLUSTER_READY_REASON: Final = "ClusterReady"
 CLUSTER_LOST_REASON: Final = "ClusterLost"
 
-# Monitoring rules recognize nodes that are not machines by a capacity of one pod.
+# A virtual node reports a capacity of one pod. Common monitoring rules ignore nodes with that
+# capacity, because such nodes are not real machines.
 _CAPACITY: Final = {PODS: "1"}
-# Schedulers read a node's allocatable pods, so zero keeps them from using a virtual node. Without
-# an explicit value, Kubernetes would use the capacity.
+# A virtual node reports zero allocatable pods, so that kube-scheduler and other schedulers place no
+# pods on it. The value must be explicit, because it defaults to the node's capacity.
 _ALLOCATABLE: Final = {PODS: "0"}
 _OBSOLETE_LABELS: Final = (
     "failure-domain.beta.kubernetes.io/region",
@@ -90,12 +91,14 @@ def build_node_labels(target: str, keys: Keys) -> dict[str, str]:
     return {
         "kubernetes.io/role": "cluster",
         keys.target: target,
-        # Any value of this label excludes the node from topology-aware routing hints. Selectors for
-        # control plane nodes expect a different value.
+        # Kubernetes ignores nodes with this label, whatever its value, when it computes
+        # topology-aware routing hints. The value is "false" so that the virtual node does not match
+        # selectors for control plane nodes, which expect another value.
         "node-role.kubernetes.io/master": "false",
-        # The node lifecycle controller stops evictions if most nodes are not ready. This label
-        # excludes virtual nodes from that count, because none of them is ready while the agent is
-        # unavailable.
+        # Kubernetes stops evicting pods from failed nodes if most nodes of the cluster are
+        # NotReady. All virtual nodes become NotReady when the agent is down, which could trigger
+        # that rule. This label makes the node lifecycle controller leave virtual nodes out of its
+        # count.
         "node.kubernetes.io/exclude-disruption": "true",
         "node.kubernetes.io/exclude-from-external-load-balancers": "true",
         # By convention, the add-ons of several clouds avoid nodes with this label.

@@ -71,8 +71,9 @@ def add_device_claim_requests(
         if template is None:
             remaining.append(dependency)
         elif obstacle := _find_copy_obstacle(template):
-            # The template cannot be copied, so make the pod depend on a made-up kind that no target
-            # has. The pod then stays local, and the kind's name tells its user why.
+            # The claim template cannot be copied to another cluster, so the pod must stay local. To
+            # enforce that, append the obstacle to the kind of the dependency. No target has an
+            # object of the resulting kind, and the user sees the obstacle in its name.
             remaining.append(
                 msgspec.structs.replace(dependency, kind=f"{dependency.kind} with {obstacle}")
             )

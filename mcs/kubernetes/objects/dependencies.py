@@ -48,7 +48,8 @@ _CONTAINERS: Final[_FieldTree] = {
     "env": {"valueFrom": {"configMapKeyRef": _CONFIG_MAP, "secretKeyRef": _SECRET}},
     "envFrom": {"configMapRef": _CONFIG_MAP, "secretRef": _SECRET},
 }
-# A volume selects one bundle by name, or all bundles of a signer.
+# A projected volume refers to ClusterTrustBundles either by `name` or by `signerName`. Both fields
+# use this entry.
 _BUNDLE: Final = _NameField("ClusterTrustBundle")
 # A data source can be of any kind, such as a VolumeSnapshot or another claim.
 _DATA_SOURCE: Final[_FieldTree] = {"name": _NameField("")}

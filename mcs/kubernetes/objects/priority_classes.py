@@ -42,8 +42,9 @@ def _format_sources(item: PriorityClass) -> str:
     }
     is_open = is_enabled.pop(ALL_SOURCES, item.value <= HIGHEST_USER_PRIORITY)
     refused = [source for source, enabled in is_enabled.items() if not enabled]
-    # A list of refused sources cannot be truncated, because the omitted sources would gain access.
-    # If that list is too long, report the accepted sources instead.
+    # The reported list of sources has at most `MAX_SOURCES` entries. Truncating a list of refused
+    # sources would give the omitted sources access to the PriorityClass. If too many sources are
+    # refused, report the list of accepted sources instead.
     if is_open and len(refused) <= MAX_SOURCES:
         return f";except={','.join(refused)}" if refused else ""
     accepted = [source for source, enabled in is_enabled.items() if enabled]

@@ -25,9 +25,10 @@ from mcs.names import Keys
 HEADLESS: Final = "None"
 """The value of `spec.clusterIP` for a headless Service."""
 
-# The kubelet derives variables such as NAME_PORT and NAME_SERVICE_PORT from each Service, so a
-# Service "kubernetes-service" also sets KUBERNETES_SERVICE_PORT. A Service "default" can answer for
-# the DNS name "kubernetes.default" with a pod whose host name is "kubernetes".
+# A Service with one of these names could redirect pods that connect to the API server. The kubelet
+# derives environment variables from Service names, so a Service named "kubernetes-service" would
+# set KUBERNETES_SERVICE_PORT. A Service named "default" with a pod whose host name is "kubernetes"
+# would take over the DNS name "kubernetes.default".
 _RESERVED_NAME: Final = re.compile(
     r"default|kubernetes(-service(-port(-.+)?)?|-port-\d+-(tcp|udp|sctp))?"
 )
@@ -102,7 +103,8 @@ def find_copy_source(service: Service, keys: Keys) -> str:
         and (service.spec.selector or {}).get(keys.source) == source
         and not is_adopted_by_other_owner(metadata)
         and not find_other_field_managers(metadata)
-        # Services that earlier versions of mcs copied have no last-applied annotation.
+        # Accept a Service without the last-applied annotation, because earlier versions of mcs did
+        # not set that annotation on their copies.
         and (
             LAST_APPLIED not in annotations or _is_intact(service, annotations[LAST_APPLIED], keys)
         )
@@ -121,8 +123,8 @@ def _is_intact(service: Service, last_applied: str, keys: Keys) -> bool:
         return False
     before, now = written.spec, service.spec
     return (
-        # A namespace in the last-applied annotation shows that kubectl wrote the annotation,
-        # because mcs never includes one.
+        # Both mcs and kubectl write the last-applied annotation. kubectl includes the namespace in
+        # it, and mcs never does.
         not written.metadata.namespace
         and keys.copy_of in (written.metadata.annotations or {})
         and (before.selector or {}).items() <= (now.selector or {}).items()

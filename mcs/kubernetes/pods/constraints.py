@@ -45,7 +45,7 @@ def extract_constraints(spec: PodSpec, admitted: Sequence[TolerationSpec] = ()) 
     preferences = tuple(
         Preference(weight=preference.weight, term=term)
         for preference in preferred
-        # An empty term matches no node.
+        # Drop a preference with an empty term, because Kubernetes matches it with no node.
         if (term := _to_term(preference.preference)) != Term()
     )
     return Constraints(

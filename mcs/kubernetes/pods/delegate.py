@@ -48,7 +48,8 @@ _DROPPED_FIELDS: Final = (
     # `schedulingGroup` and `workloadRef` refer to objects in the source cluster. See `pod_groups`.
     "schedulingGroup",
     "workloadRef",
-    # A proxy is placed only after all gates of other controllers were removed.
+    # mcs places a pod only after other controllers have removed their scheduling gates from the
+    # proxy. The delegate must not get these gates again.
     "schedulingGates",
     # A pod cannot be created with ephemeral containers.
     "ephemeralContainers",

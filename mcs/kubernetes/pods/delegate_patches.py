@@ -48,8 +48,9 @@ def build_spec_patch(pod: Pod, wanted: Json, keys: Keys) -> Json | None:
     present = pod.spec.tolerations or ()
     declared = msgspec.convert(get_list(spec, "tolerations"), tuple[TolerationSpec, ...])
     if not {*declared} <= {*present}:
-        # If two tolerations differ only in their time limit, the shorter limit applies. The new
-        # toleration must therefore replace the old one.
+        # A toleration of the proxy can differ from a toleration of the delegate only in
+        # `tolerationSeconds`. If the delegate had both, Kubernetes would apply the shorter time.
+        # Replace the delegate's old toleration instead of adding a second one.
         without_limits = {_remove_time_limit(toleration) for toleration in declared}
         others = [
             toleration

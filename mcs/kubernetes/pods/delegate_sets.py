@@ -96,8 +96,8 @@ def make_delegate_set_name(source: str, source_workload: SourceWorkload) -> str:
 
 def has_replica_count(name: str) -> bool:
     """Return whether the named DelegateSet has a replica count, which those for bare pods lack."""
-    # Only the DelegateSet for bare pods has no dot in its name, because it is named after the
-    # source cluster alone.
+    # The name of a workload's DelegateSet always contains a dot. The DelegateSet for bare pods
+    # (pods without a controller) has the name of the source cluster, which contains no dot.
     return "." in name
 
 

@@ -103,5 +103,6 @@ def _format_labels_file(labels: Mapping[str, str]) -> str:
     return "\n".join(f"{key}={_encode(labels[key]).decode()}" for key in sorted(labels))
 
 
-# JSON quotes a label value as the kubelet does, because label values need no escaping.
+# The kubelet writes each label value in double quotes. Encoding the value as a JSON string gives
+# the same text, because a valid label value contains no characters that must be escaped.
 _encode: Final = msgspec.json.Encoder().encode

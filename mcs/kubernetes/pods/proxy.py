@@ -84,8 +84,8 @@ def restore_toleration_limits(lifted: Sequence[Json], set_aside: str) -> list[Js
     try:
         aside = _decode_set_aside(set_aside).tolerations
     except BadManifest:
-        # The annotation with the original tolerations is invalid because a user changed it, so the
-        # original time limits are unknown.
+        # A user has corrupted the annotation in which mcs saved the pod's original tolerations.
+        # Continue without the original tolerations and their time limits.
         aside = []
     return tolerations.restore_unreachable_time_limit(lifted, aside)
 
@@ -149,8 +149,9 @@ def restore_user_spec(spec: Mapping[str, object], set_aside: str) -> Json:
     if tolerates_virtual_nodes(spec):
         declared = tolerations.to_user_tolerations(declared, aside.tolerations, lifted=had_gate)
     if had_gate:
-        # The patch that removed the scheduling gate rewrote all tolerations, so the default
-        # tolerations look as if the user had declared them. Filter them out.
+        # Remove the default tolerations that Kubernetes added to the pod. mcs rewrote the whole
+        # list of tolerations when it removed the scheduling gate, so the defaults would otherwise
+        # be mistaken for tolerations that the user wrote.
         declared = sorted(
             (item for item in declared if not tolerations.is_default_toleration(item)), key=_encode
         )

@@ -68,7 +68,8 @@ def compute_bound_requests(pod: Pod) -> Resources:
         condition.type == "PodResizePending" and condition.reason == "Infeasible"
         for condition in pod.status.conditions or ()
     )
-    # Kubernetes 1.36.3 uses the status only of app containers and sidecars.
+    # Use the resources in a container's status only for app containers and sidecars. For ordinary
+    # init containers, use the spec. Kubernetes 1.36.3 computes requests in the same way.
     long_running = {container.name for container in pod.spec.containers} | {
         container.name for container in pod.spec.init_containers or () if _is_sidecar(container)
     }

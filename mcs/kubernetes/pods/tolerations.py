@@ -88,8 +88,8 @@ def restore_unreachable_time_limit(
     ]
     others = (*originals, *(item for item in lifted if item not in PROXY_TOLERATIONS))
     if not limits and not any(map(_tolerates_unreachable, others)):
-        # No original toleration was saved, so the pod had only the default toleration of
-        # unreachable nodes. Restore the default time limit.
+        # The user declared no toleration for unreachable nodes, so the pod originally had the
+        # default toleration of Kubernetes. Restore the time limit of that default toleration.
         limits = [DEFAULT_SECONDS]
     limit = {"tolerationSeconds": min(limits)} if limits else {}
     return [{**item, **limit} if item == PROXY_TOLERATIONS[1] else dict(item) for item in lifted]

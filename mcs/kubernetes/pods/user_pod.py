@@ -105,7 +105,9 @@ def reconstruct_user_pod(proxy: Pod, keys: Keys) -> UserPod:
         for entry in managed:
             _merge_managed_fields(written, entry.fields.spec)
         stored = get_list(spec, "tolerations")
-        # Without `managedFields`, every field counts as written by the user.
+        # `written` contains the fields that the user set, according to `managedFields`. If the pod
+        # has no `managedFields`, defaults cannot be told apart from the user's values, so keep all
+        # fields.
         if written:
             _remove_admission_defaults(spec, written, limits=LIMIT_RANGER_ANNOTATION in annotations)
         metadata: Json = {"name": proxy.metadata.name, "namespace": proxy.metadata.namespace}

@@ -33,8 +33,9 @@ def has_started(status: DelegateStatus, *, deleting: bool) -> bool:
         return True
     if status.phase != Phase.FAILED or status.reason:
         return status.reason == _DEADLINE_EXCEEDED
-    # The pod is Failed, but its status has no `reason`. It counts as started, unless it failed
-    # because it was deleted while its containers were still waiting.
+    # The pod is Failed without a `reason`, and no container is known to have run. If the pod is
+    # being deleted and has container statuses, the deletion stopped it before it started. In every
+    # other case, the pod counts as started.
     return not deleting or not containers
 
 

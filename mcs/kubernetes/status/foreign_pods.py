@@ -51,8 +51,9 @@ def choose_non_proxy_pod_action(pod: Pod) -> NonProxyPodAction | None:
         return NonProxyPodAction.REMOVE if pod.metadata.deletion_grace_period_seconds else None
     if not pod.spec.node_name:
         waits = pod.spec.scheduling_gates or pod.spec.scheduler_name == SCHEDULER_NAME
-        # If the pod has the toleration of proxies, a Binding would turn it into a proxy that
-        # bypassed admission.
+        # Do not bind a pod that has the toleration that mcs gives to proxies. On a virtual node,
+        # such a pod would count as a proxy, although it never passed the admission checks for
+        # proxies.
         return None if waits or has_proxy_toleration(pod) else NonProxyPodAction.BIND
     return (
         None

@@ -83,8 +83,8 @@ def build_proxy_status_patch(
             proxy, desired, delegate.phase, at=at, reachable=reachable, waits=waits
         )
     annotations: dict[str, str | None] = {}
-    # Until the proxy is bound, the pod may still move to another cluster, so the annotations of
-    # this delegate are not final.
+    # Copy the delegate's annotations only after the proxy is bound or the delegate has ended.
+    # Before that, the pod might still move to another cluster and get a different delegate.
     if proxy.spec.node_name or delegate.phase.ended:
         annotations = build_annotations_patch(proxy, delegate, observed, record, keys)
     return build_status_patch(proxy, annotations=annotations, changes=changes)

@@ -181,14 +181,18 @@ def _build_result(
     verdicts = explain_verdicts(state, selection, proxy)
     lacking = {row.verdict.resource for row in verdicts if isinstance(row.verdict, Insufficient)}
     if proxy.deferred_group is not None:
-        # The group is waiting for more members, so smaller requests would not help.
+        # The pod is waiting because its pod group does not have enough members yet. Smaller
+        # requests would not help, so report no resource as insufficient.
         lacking.clear()
     elif proxy.group is not None:
-        # Each member may fit on its own, so the group as a whole can lack any resource.
+        # A pod group can be too large even if each member fits individually. The verdicts for one
+        # member then do not show which resource is insufficient, so consider every requested
+        # resource.
         lacking |= proxy.requests.keys()
     open_to = selection.list_allowed_clusters(state.backlog.queue.classify(proxy))
-    # The suggested requests must let all pods of the template fit, so first cancel the reservations
-    # of the pods that the dry run placed.
+    # The result suggests smaller requests with which all pods of the template would fit. The dry
+    # run has already reserved capacity for some of these pods. Cancel those reservations, so that
+    # the suggestion can use that capacity too.
     for event in started:
         selection.cancel_reservation(NodeChoice(event.target, event.node), proxy.requests)
     return msgspec.structs.replace(

@@ -94,7 +94,8 @@ class SimulatedAutoscaler:
 
     def _add_node(self, cluster: str, prospective: str, requested_s: int) -> None:
         pool = self._pools[get_pool_of_prospective_node(prospective)]
-        # The slash keeps the name distinct from the names of the workload's own nodes.
+        # The name of an added node contains a slash, so that it cannot collide with the name of a
+        # node that exists from the start of the simulation.
         node = Node(
             name=f"{pool.name}/{len(self.provisioned) + 1}",
             allocatable=pool.allocatable,
@@ -111,7 +112,8 @@ class SimulatedAutoscaler:
         )
         self.provisioned.append(provisioned)
         self._live_nodes[cluster, node.name] = provisioned
-        # Like a real agent, report the node only after the pods that waited for it are bound.
+        # Bind the pods that were waiting for this node before the node is reported to the
+        # scheduler. A real agent reports these events in the same order.
         for on_ready in self._ready_callbacks.pop((cluster, prospective)):
             on_ready(node.name)
         fold_simulated_observations(self._engine.state, cluster, subjects.CAPACITY, node)

@@ -95,8 +95,9 @@ def compute_metrics(result: WorkloadResult) -> WorkloadMetrics:
     begin_s = min((pod.arrival_s for pod in result.workload.pods), default=0)
     last_start_s = max((run.begin_s for run in runs), default=begin_s)
     last_end_s = max((run.end_s for run in runs), default=begin_s)
-    # Utilization is averaged until the last pod starts. If all pods start in the first second, that
-    # window is empty, so it is extended until the last pod ends.
+    # Utilization is averaged from the arrival of the first pod to the start of the last pod. That
+    # period is empty if all pods start in the first second. In that case, the period lasts until
+    # the last pod ends.
     window_end_s = last_start_s if last_start_s > begin_s else last_end_s
     return WorkloadMetrics(
         pods=len(result.workload.pods),

@@ -27,8 +27,9 @@ _SIZES: Final = (("1m", "1Mi"), None, ("100m", "128Mi"))
 Tiny requests fit into a quota that is almost used up. The second pod has no requests. Typical
 requests satisfy the minimum of a LimitRange.
 """
-# The API server rejects dry runs with this phrase if another webhook has side effects. Real pods
-# are not affected.
+# mcs tests admission by creating a pod as a dry run. If another webhook in the cluster has side
+# effects, the API server refuses the dry run with this phrase. That error is ignored, because it
+# does not affect real pods.
 _NO_DRY_RUN: Final = "does not support dry run"
 
 

@@ -75,8 +75,8 @@ async def list_workflow_namespaces(cluster: Cluster) -> frozenset[str]:
     try:
         workflows = await cluster.list(WORKFLOWS)
     except ClusterError:
-        # Listing Workflows fails if Argo is not installed, or if the cluster has a problem that
-        # another check reports.
+        # Either Argo Workflows is not installed, or the cluster has a problem that another check
+        # reports. In both cases, continue as if the cluster had no Workflows.
         return frozenset()
     return frozenset(workflow.metadata.namespace for workflow in workflows.items)
 
@@ -132,7 +132,7 @@ async def _read_placement(cluster: Cluster, known: ClusterFacts) -> dict[str, An
         read_virtual_nodes(cluster, Keys(known.domain or DEFAULT_DOMAIN)),
         installation.find_missing_or_modified_objects(cluster, build_task_result_objects([])),
     )
-    # Report missing Argo objects but not modified ones, because Argo Workflows installs its own
-    # version of the CRDs.
+    # Report only the Argo objects that are missing. An object that differs from the manifest of mcs
+    # is not a problem, because Argo Workflows installs its own version of the CRDs.
     lacking = tuple(f"{each.kind} {each.name}" for each in missing if each.missing)
     return {"virtual_nodes": nodes, "missing_argo_objects": lacking}
