@@ -51,9 +51,9 @@ _UPPER_QUANTILE: Final = 0.9
 _DRAWS_BEFORE_GIVING_UP: Final = 2
 """A pod that is placed in none of this many samples gets no forecast."""
 
-# For speed, the simulated scheduler runs only once per batch of events. The batch size is the
-# number of running pods divided by 50, or the number of events handled so far divided by 25,
-# whichever is larger.
+# To save time, the simulated scheduler runs once per batch of events instead of after every event.
+# A batch grows by one event for every 50 running pods, or for every 25 events that were already
+# handled, whichever gives the larger batch.
 _RUNNING_PODS_PER_EVENT: Final = 50
 _HANDLED_EVENTS_PER_EVENT: Final = 25
 
@@ -94,8 +94,8 @@ def forecast(
         for uid, samples in waits.items():
             samples.append(future.placed_at.get(uid, math.inf))
         if draw == _DRAWS_BEFORE_GIVING_UP:
-            # Give up on pods that were never placed so far, because waiting for such a pod makes
-            # each simulation about ten times slower.
+            # A simulation takes about ten times longer if it waits for a pod that is never placed.
+            # Stop forecasting the pods that none of the simulations so far has placed.
             waits = {uid: samples for uid, samples in waits.items() if min(samples) < math.inf}
         if not waits:
             break
@@ -139,8 +139,8 @@ def _collect_arrival_patterns(state: State) -> list[_ArrivalPattern]:
     first_s = min(min(runs.created_s) for runs in kinds.values())
     patterns = {}
     for kind, runs in kinds.items():
-        # A run history that has reached `MAX_RUNS` has dropped its oldest runs, so it covers only
-        # the time since its oldest remaining run.
+        # The run history keeps at most `MAX_RUNS` runs and drops the oldest ones. If the history is
+        # full, it covers only the time since its oldest remaining run.
         since_s = min(runs.created_s) if len(runs.created_s) == MAX_RUNS else first_s
         ages_s = [now_s - created_s for created_s in runs.created_s]
         patterns[kind] = _ArrivalPattern(runs, ages_s, now_s - since_s + 1)
@@ -182,8 +182,9 @@ def _dump_without_pods(state: State, uids: Collection[str]) -> bytes:
 def _summarize_samples(waits_s: list[float]) -> Forecast:
     """Return a forecast with the median and the 90th percentile of the simulated waits."""
     waits_s.sort()
-    # Compute each quantile's rank from n + 1 values, because a prediction bound treats the real
-    # future wait as one more sample.
+    # The forecast predicts the pod's real wait, which is one more sample in addition to the n
+    # simulated waits. The position of each quantile in the sorted list is therefore computed from
+    # n + 1 instead of n.
     likely, upper = (
         waits_s[min(len(waits_s), math.ceil(quantile * (len(waits_s) + 1))) - 1]
         for quantile in (_LIKELY_QUANTILE, _UPPER_QUANTILE)
@@ -206,7 +207,8 @@ def _generate_arrivals(
 ) -> Iterator[tuple[float, _Arrival]]:
     """Return an endless iterator that repeats past pod arrivals, starting from a random point."""
     offset_s = random.uniform(0, max(pattern.span_s for pattern in patterns))
-    # The numbers are large so that the pod names differ from those of existing pods.
+    # Each simulated pod is named after its number. The numbering starts at a large value, so that a
+    # simulated pod does not get the name of an existing pod.
     numbers = count(10**9)
 
     def repeat(pattern: _ArrivalPattern) -> Iterator[tuple[float, _Arrival]]:
@@ -244,8 +246,9 @@ class _FutureSimulation(SimulationEngine[float]):
         self._random = random
         for pod in running:
             if pod.remaining_s:
-                # The pod itself was removed from the simulated state, so finishing it only means
-                # freeing its capacity.
+                # To keep the simulated state small, running pods were removed from it, and only
+                # their allocated resources were kept. When such a pod ends, the simulation just
+                # frees those resources.
                 free_capacity = partial(state.inventory.free_allocation, pod.placement)
                 self.call_at(random.choice(pod.remaining_s), free_capacity, pod.placement)
         self._handled_events = 0
@@ -259,7 +262,8 @@ class _FutureSimulation(SimulationEngine[float]):
 
     def get_step_size(self) -> int:
         """Return the size of the next batch of events, and count these events as handled."""
-        # One event in the queue is the next arrival. All others are the ends of running pods.
+        # The event queue holds one event for the end of each running pod, and one event for the
+        # next pod arrival. Subtract the arrival to get the number of running pods.
         running_pods = self.queued_events - 1
         size = 1 + max(
             running_pods // _RUNNING_PODS_PER_EVENT,

@@ -62,7 +62,7 @@ def omit_new_fields_at_default(value: Any) -> Any:
 
     The argument is not changed. The result is only fit for encoding.
     """
-    # Most of the values that are hashed in every cycle are integers.
+    # Check for integers first, because most of the values that are hashed in a cycle are integers.
     if type(value) is int:
         return value
     if isinstance(value, msgspec.Struct):

@@ -88,8 +88,8 @@ class ProxyTable:
             resync=resync_sequence,
         )
         previous = self.proxies.get(event.uid)
-        # The new `Proxy` replaces the previous one, so every field that the event does not provide
-        # must be copied here.
+        # If the proxy is already known, the new `Proxy` object replaces the previous object. Copy
+        # the fields that the `ProxyObserved` event does not contain, or their values would be lost.
         if previous is not None:
             proxy.phase = previous.phase
             proxy.release = previous.release
@@ -101,8 +101,9 @@ class ProxyTable:
             proxy.deferred = previous.deferred
             proxy.deferred_group = previous.deferred_group
             if previous.missing and not proxy.missing:
-                # The objects that the pod was missing exist now. Their absence may have caused the
-                # earlier failures, so clear the back-off of every cluster.
+                # The pod referred to objects that did not exist, and those objects exist now. The
+                # missing objects might be the reason why the pod failed to start earlier. Clear the
+                # pod's back-off for every cluster, so that all clusters can be tried again.
                 proxy.backoff = {}
         if event.ended:
             proxy.phase = ENDED

@@ -95,8 +95,9 @@ def fold_decision(state: ProjectionTables, event: Decision, sequence: int) -> No
             state.ledger.mark_target_removed(event.cluster)
             state.backlog.remove_cluster(event.cluster, state.observed.sequence + 1)
         case PlacementRestated():
-            # The ledger already holds the restated placement, so only record how far the compaction
-            # has progressed.
+            # During a compaction, the scheduler writes existing placements to the log again. The
+            # ledger already contains this placement and needs no update. Only record how far the
+            # compaction has progressed.
             state.compaction.cursor = event.placement
         case CompactionStarted():
             state.compaction.begin(sequence, state.now_ns, erases=bool(event.erased_by))

@@ -54,8 +54,9 @@ class TableDigest(Generic[K]):
             get_entry: A function that returns the entry for a key, or None if it was removed.
         """
         total, hashes, encoded = self._total, self._hashes, bytearray()
-        # All entries of a table have the same type. Remember that type if it has no fields to omit,
-        # so that the remaining entries can be encoded without the check.
+        # Before an entry is hashed, it is checked for newly added fields that the digest must omit.
+        # All entries of a table have the same type. If that type has no such fields, `plain_type`
+        # stores the type, and the check is skipped for the remaining entries.
         plain_type: type | None = None
         for key in self._marked:
             if key in hashes:

@@ -87,7 +87,8 @@ class EquivalenceClass:
         self.constraints = constraints
         self.orders: SortedList[QueueOrder] = SortedList()
         self._by_reasons: dict[object, _SameReasons] = {}
-        # The pods that have no recorded reasons yet, by UID.
+        # The waiting pods for which the scheduler has not yet recorded why they wait. The
+        # dictionary maps each pod's UID to its sort key in the queue.
         self._without_reasons: dict[str, QueueOrder] = {}
 
     def add(self, sort_key: QueueOrder, reasons: WaitingReasons | None) -> WaitingReasons | None:

@@ -24,7 +24,8 @@ MAX_DIRECT_BYTES: Final = 64
 """The most bytes of a text that are hashed directly. A longer text is replaced by its digest."""
 
 _WORD: Final = 8
-# The seeds are odd, so multiplying by them modulo 2**64 loses no information.
+# The hash function multiplies 64-bit values by these seeds. The seeds must be odd, because
+# multiplication by an odd number never maps two different 64-bit values to the same result.
 _SEEDS: Final = np.array([0x9E3779B97F4A7C15, 0xC2B2AE3D27D4EB4F], np.uint64)
 _SHIFTS: Final = (np.uint64(30), np.uint64(27), np.uint64(31))
 _FACTORS: Final = (np.uint64(0xBF58476D1CE4E5B9), np.uint64(0x94D049BB133111EB))

@@ -159,8 +159,9 @@ class Inventory:
         if charge.booking and not is_prospective(charge.node):
             self._reservations.remove(charge.cluster, charge.node, charge.requests)
         elif charge.booking and not usage.get_used(charge.node):
-            # This was the last reservation on the prospective node, so the pool may no longer offer
-            # that node.
+            # The last reservation on this prospective node was just removed. A node pool prefers to
+            # offer the prospective nodes that have reservations, so recompute which nodes the pool
+            # offers.
             self.prospects.update_nodes(charge.cluster, get_pool_of_prospective_node(charge.node))
         self._reservations.update(charge.cluster, charge.node)
 
@@ -236,8 +237,9 @@ class Inventory:
             self.pods.rows.setdefault(cluster, {})
             for resync, event in convert_pods_dump_to_events(pods):
                 self.pods.observe_many(self._ensure_usage(cluster), event, resync)
-        # The calls below rebuild the indexes, but they accept only some of the saved fields.
-        # So the objects they create are then replaced with the complete objects from the snapshot.
+        # The following loops restore the saved objects in two steps. First, a method such as
+        # `allocate` rebuilds the indexes, but creates an object that lacks some of the saved
+        # fields. Then that object is replaced with the complete object from the snapshot.
         for key, charge in dump.placed.items():
             self.allocate(key, charge.cluster, charge.node, charge.requests, booking=charge.booking)
             self.placed[key] = charge

@@ -150,9 +150,9 @@ class Membership:
             return FrameAdmission.OLD
         follows = frame.number == channel.number + 1 and frame.previous == channel.digest
         if isinstance(first, ResyncStarted):
-            # A full resync may jump to a higher frame number only if the channel is missing frames.
-            # Otherwise, a forged frame with a high number would make the agent's real frames look
-            # outdated.
+            # A forged resync frame with a high frame number would make the agent's real frames look
+            # outdated. A resync is therefore accepted in only two cases: its frame directly follows
+            # the previous frame, or the channel is already known to have lost frames.
             counts = follows or channel.broken
         else:
             counts = follows and not channel.broken and channel.number >= 0

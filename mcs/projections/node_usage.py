@@ -96,11 +96,13 @@ class NodeUsageTable:
         self.used: dict[str, Column] = {}
         self.changes: list[int] = []
         self.since = 0
-        # The number of pods and reservations on the node of each row.
+        # Each node has one row in this table. For each row, this list holds the number of pods and
+        # reservations on the node.
         self._counts: list[int] = []
         self._observed: list[bool] = []
         self._free: list[int] = []
-        # A memoryview reads and writes single values ten times faster than its array.
+        # A memoryview of each NumPy array in `used`. Reading or writing a single value is ten times
+        # faster through a memoryview than through the array.
         self._views: dict[str, memoryview] = {}
         self._capacity = 0
         self._max_changes = 2 * _MIN_CHANGES
@@ -146,7 +148,8 @@ class NodeUsageTable:
             try:
                 views[name][row] += sign * amount
             except (KeyError, ValueError):
-                # The resource has no column yet, or the sum exceeds 64 bits.
+                # A KeyError means that the table has no array for this resource yet. A ValueError
+                # means that the sum does not fit in 64 bits. `_add_wrapping` handles both cases.
                 self._add_wrapping(name, row, sign * amount)
         self.changes.append(row)
         if len(self.changes) > self._max_changes:

@@ -173,9 +173,10 @@ def _fold_proxy(
             # cluster.
             runs_locally = not (event.digest or event.problem or event.ended)
             if proxy is None and runs_locally and state.schema >= SCHEMA_WITH_LOCAL_PODS:
-                # This pod is already running locally, so it must not be placed again. It is unknown
-                # only because an older agent, which does not report such pods, was active for a
-                # while.
+                # The pod already runs in its source cluster, but the state has no record of it.
+                # This happens after a temporary downgrade to an older agent, which does not report
+                # local pods. Ignore the report, because otherwise the scheduler would place the
+                # running pod a second time.
                 return None
             state.backlog.observe(frame.cluster, event, resync)
         case ProxyDeleting():
@@ -207,14 +208,16 @@ def _fold_delegate(
             state.back_off(TargetBackoffKey(target, known.source, known.namespace), event.message)
         case DelegateObserved():
             if placement.stage is ENDED:
-                # Record the pod's duration only once. If the placement holds no resources, an
-                # earlier report already handled its end.
+                # An agent can report an ended delegate several times, but the pod's duration must
+                # be recorded only once. The first report removes the placement from
+                # `inventory.placed`, so later reports skip this step.
                 if placement.id in state.inventory.placed:
                     _record_run(state, placement)
                 state.inventory.free_allocation(placement.id)
                 state.backlog.mark_ended(placement.uid)
                 return None
-            # The delegate ended before any container started.
+            # Delegates that ran and then ended were handled above. If this delegate has ended, none
+            # of its containers ever started, so only free its resources.
             if event.phase.ended:
                 state.inventory.free_allocation(placement.id)
             elif event.node:

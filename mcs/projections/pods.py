@@ -40,7 +40,8 @@ class UnmanagedPods:
         self._node_column = np.zeros(0, np.int32)
         self._request_column = np.zeros(0, np.int32)
         self._resync = np.zeros(0, np.int64)
-        # A memoryview reads and writes single values ten times faster than its column.
+        # Memoryviews of the three NumPy arrays above. Reading or writing a single value is ten
+        # times faster through a memoryview than through the array.
         self._views: tuple[memoryview, ...] = ()
         self._hashes: HashArray = np.zeros((0, 2), np.uint64)
         self._total: HashArray = np.zeros(2, np.uint64)

@@ -155,7 +155,8 @@ class ProspectiveNodes:
             return {}
         seen = pool.seen
         names = [format_prospective_node_name(name, number) for number in range(1, MAX_NODES + 1)]
-        # Nodes with reservations come first, because the autoscaler is already adding them.
+        # The pool offers only the first names of this list. Sort the prospective nodes that have
+        # reservations to the front, because the autoscaler is already adding those nodes.
         names.sort(key=lambda node_name: not usage.get_used(node_name))
         count = max(0, seen.limit - seen.nodes) if seen.limit else 1
         return {

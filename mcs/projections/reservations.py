@@ -56,7 +56,8 @@ class Reservations:
         """Recompute how far a node is overcommitted, after its capacity or usage changed."""
         by_node, shortfalls = self._reserved.get(cluster), self._overcommitted.get(cluster)
         reserved = by_node.get(node) if by_node else None
-        # This is the usual case: the node has no reservations and was not overcommitted.
+        # Most nodes have no reservations and were not overcommitted before. There is nothing to
+        # recompute for such a node.
         if reserved is None and (not shortfalls or node not in shortfalls):
             return
         state, usage = self._nodes.get(cluster, {}).get(node), self._usage[cluster]

@@ -106,8 +106,8 @@ class RunHistory:
         runs = self.kinds.pop(kind, None) or PastRuns(kind, proxy.constraints)
         self.kinds[kind] = runs
         runs.constraints, runs.priority = proxy.constraints, proxy.priority
-        # Cap the creation time at the present, because the source cluster's clock may be ahead of
-        # the NATS server's clock.
+        # The creation time comes from the source cluster's clock, which might be ahead of the NATS
+        # server's clock. If the creation time is in the future, use the current time instead.
         runs.created_s.append(min(created_s, now_s))
         runs.lengths_s.append(max(1, now_s - started_s))
         if len(runs.lengths_s) > MAX_RUNS:

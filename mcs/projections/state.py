@@ -292,16 +292,17 @@ class State(ProjectionTables):
         if self.now_ns:
             gap_ms = (time_ns - self.now_ns) // _NS_PER_MS
             if gap_ms <= 0:
-                # Less than a millisecond has passed since the previous observation, which is common
-                # in a busy log.
+                # In a busy log, observations often arrive less than a millisecond apart. The
+                # state's clock counts whole milliseconds, so it does not advance.
                 return
             self.longest_gap_ms = max(self.longest_gap_ms, gap_ms)
             self.elapsed_ms += min(gap_ms, self.policy.max_gap_s * 1000)
             self.backlog.queue.advance_time(self.elapsed_ms)
         else:
             self.compaction.since_ns = time_ns
-        # Round the time down to whole milliseconds. The remainder then counts toward the next
-        # interval, so that intervals below a millisecond are not lost.
+        # The state's clock counts whole milliseconds, so round the time down. The fraction that is
+        # cut off becomes part of the interval to the next observation. Many short intervals
+        # therefore still add up to the correct elapsed time.
         self.now_ns = time_ns - time_ns % _NS_PER_MS
 
     def _skip(self, kind: str, sequence: int, subject: str) -> None:
@@ -334,8 +335,9 @@ class State(ProjectionTables):
         for event in frame.events:
             if not isinstance(event, OperatorCommanded) or event.id in self.commands:
                 continue
-            # NATS grants permissions by subject, and each type of command has its own subject. A
-            # command on any other subject may be unauthorized.
+            # Each type of operator command has its own NATS subject, and NATS grants permissions
+            # per subject. A user could bypass those permissions by publishing a command on the
+            # subject of another type. Skip such a command.
             if event.verb != frame.channel:
                 self._skip("command on another verb's subject", sequence, subject)
                 continue

@@ -62,8 +62,9 @@ class ProjectionTables:
 
     def back_off(self, key: TargetBackoffKey | NodePoolBackoffKey, reason: str) -> None:
         """Back off a target or node pool that failed to start a pod."""
-        # A pod that cannot start is moved after `stuck_after_s`. The back-off must last longer, or
-        # the pod could immediately return to the same target or node pool.
+        # The scheduler withdraws a pod that has not started after `stuck_after_s`. If the back-off
+        # had expired by then, the pod could be placed on the same target or node pool again. The
+        # first back-off therefore lasts `backoff_s` longer than `stuck_after_s`.
         first_ms = (self.policy.stuck_after_s + self.policy.backoff_s) * 1000
         longest_ms = max(first_ms, self.policy.backoff_max_s * 1000)
         self.rests.begin(key, reason, self.elapsed_ms, (first_ms, longest_ms))

@@ -119,8 +119,9 @@ class CachedHistory:
             stored = await self._reader.log.get(Stream.DECISIONS, sequence)
             if stored is None:
                 continue
-            # The web UI identifies a point in time by its millisecond. When stepping backward, skip
-            # decisions in the current millisecond, or the view would not move.
+            # The web UI addresses points in time with millisecond precision. Stepping back to a
+            # decision in the currently shown millisecond would show the same view again. Skip such
+            # decisions.
             time_ms = stored.time_ns // _NS_PER_MS
             if backward and time_ms >= moment.time_ns // _NS_PER_MS:
                 continue
@@ -159,7 +160,8 @@ class CachedHistory:
             except NotInLog:
                 if self.cache.fraction_read == 1:
                     raise
-            # The pod's events may be in a part of the log that is not read yet.
+            # The pod was not found, but the cache is still reading the log. Wait and try again,
+            # because the pod's events might be in the unread part.
             await asyncio.sleep(_RETRY_S)
 
     async def _locate_period(

@@ -19,8 +19,8 @@ from mcs.text.amounts import format_clock_time
 from mcs.text.rich_text import to_rich_text
 from mcs.text.styled_text import build_text, quiet
 
-# The review makes at most this many forecasts, because each one takes a second or two, and longer
-# in a large federation.
+# `review_forecasts` tests the accuracy of forecasts at up to this many points in the log. The
+# number is limited because each forecast takes a second or two, and longer in a large federation.
 _MAX_FORECASTS: Final = 40
 
 

@@ -154,8 +154,9 @@ class History:
         """
         reader = self._reader
         earlier = await self.locate(compare) if compare else None
-        # Do not limit the size of the message index. A limit drops the oldest entries, which may be
-        # the events of the requested pod.
+        # The cache keeps an index of the messages about each pod. By default, the index drops its
+        # oldest entries when it is full, which could lose the events of the requested pod.
+        # `indexed=sys.maxsize` removes the size limit.
         cache = LogCache(reader.log, reader.snapshots, self._fork, indexed=sys.maxsize)
         cached = CachedHistory(reader, cache)
         await cached.fill()
@@ -216,8 +217,8 @@ class History:
 
     async def streams(self) -> dict[Stream, StreamInfo]:
         """Return the identity and the first and last sequence of each stream."""
-        # Query DECISIONS first. The last sequence of OBSERVATIONS then covers every observation
-        # that those decisions are based on.
+        # Read the last sequence of DECISIONS before that of OBSERVATIONS. This order guarantees
+        # that the range of observations includes every observation that the decisions are based on.
         order = Stream.DECISIONS, Stream.OBSERVATIONS
         return {stream: await self._reader.log.info(stream) for stream in order}
 
@@ -260,8 +261,9 @@ class History:
         self, since: PointInTime, until: PointInTime
     ) -> tuple[ResolvedPointInTime, ResolvedPointInTime]:
         begin, end = await self._reader.locate_period(since, until)
-        # If `until` is empty, the period ends now. It can then seem to end before it begins only
-        # because of clock skew between hosts, which is not the user's error.
+        # Reject a period that ends before it begins, but only if the user has set `until`. Without
+        # `until`, the period ends at the current time. Clock skew between hosts can put the current
+        # time before `since`, and that is not the user's error.
         if until and end.time_ns < begin.time_ns:
             raise BadSettings("--until is before --since: swap the two values")
         return begin, end

@@ -30,10 +30,11 @@ from mcs.query.reader import StateReader
 from mcs.text.log_lines import LogFormatter, LogLine
 
 _POLL_S: Final = 1.0
-# Playback buffers messages until the next event that it displays, because that event's time
-# determines how long to pause. The buffer holds at most this many messages.
+# Playback needs the time of the next displayed event to know how long to pause. It reads ahead and
+# buffers messages until it finds that event. The buffer holds at most this many messages.
 _MAX_BUFFERED: Final = 10_000
-# Other tasks get to run at least this often, even if playback is late.
+# When playback is behind schedule, it does not pause between events. It still yields to other
+# asyncio tasks at this interval.
 _YIELD_S: Final = 0.05
 
 DecisionIterator = AsyncGenerator[Stored, None]
@@ -219,7 +220,8 @@ class LogPlayer:
             if stored is None:
                 return self._ends.observations
             frame = _try_decode(stored)
-            # A frame that does not continue the digest chain was not written by a scheduler.
+            # Each frame that a scheduler writes contains the digest of the previous frame. Ignore a
+            # frame with any other digest, because no scheduler wrote it.
             if frame is not None and frame.previous == self._tip:
                 self._next = stored.sequence, frame.based_on
                 self._tip = digest(stored.subject, stored.data)

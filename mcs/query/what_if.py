@@ -27,8 +27,8 @@ from mcs.query.progress import ProgressCallback, QueryProgress, ignore_progress_
 from mcs.query.reader import StateReader
 from mcs.text.amounts import format_clock_time, format_iso_time
 
-# These are the names of the baseline simulations. They appear in the JSON output, where programs
-# match them, so they must not change.
+# These constants name the baseline simulation, which runs without any of the requested changes. Do
+# not reword the names, because other programs look for them in the JSON output.
 _UNCHANGED_LOG: Final = "decided again"
 _UNCHANGED_WORKLOAD: Final = "as it is"
 _ADDED_NODES: Final = re.compile(r"(.+)=([0-9]{1,5})")
@@ -70,7 +70,8 @@ class Alternatives(msgspec.Struct, frozen=True, kw_only=True):
         labels = [f"without {name}" for name in without]
         labels += [f"{name} +{count}" for name, count in added.items()]
         labels += [f"load {load:g}"] if load != 1 else []
-        # Reject an unknown policy before the work begins.
+        # `scoring` raises an error for an unknown policy name. Call it now, so that the error is
+        # reported before any simulation starts.
         for policy in policies:
             scoring(policy)
         changes = {

@@ -36,8 +36,9 @@ async def _run_forever(work: Coroutine[Any, Any, object]) -> None:
     try:
         await work
     except asyncio.CancelledError:
-        # Propagate the CancelledError only if this task itself was cancelled. If only a future that
-        # it awaited was cancelled, the task has ended unexpectedly.
+        # A CancelledError has two possible causes. If this task was cancelled, propagate the error.
+        # If a future that `work` awaited was cancelled instead, `work` has ended unexpectedly, and
+        # the RuntimeError below reports that.
         if task.cancelling():
             raise
     name = getattr(work, "__qualname__", "a task")

@@ -32,8 +32,8 @@ from mcs.runtime.timestamps import format_meta_time
 MAX_QUEUED: Final = 2_000
 # The maximum write rate. kube-scheduler uses the same limit for all of its requests.
 PER_SECOND: Final = 50.0
-# Events of type Normal are written after this delay, by which time a pod that was placed
-# immediately is already running.
+# Kubernetes Events of type Normal are written after this delay, so that they do not compete with
+# pod bindings. A pod that is placed immediately is already running when the delay ends.
 DELAY_S: Final = 1.0
 # While more important API writes are pending, the rate of Event writes is divided by this factor.
 BUSY_FACTOR: Final = 10

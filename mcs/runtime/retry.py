@@ -45,8 +45,9 @@ async def retry(
     """
     last_error = ""
 
-    # tenacity awaits only coroutine functions, and `work` may be a lambda that returns an
-    # awaitable.
+    # The tenacity library awaits a function's result only if the function is defined with `async
+    # def`. `work` might be a plain lambda that returns an awaitable, so wrap it in an async
+    # function.
     async def attempt() -> T:
         return await work()
 

@@ -21,9 +21,11 @@ from mcs.runtime.log_fields import LogFields
 
 K = TypeVar("K", bound=Hashable)
 
-# The delay after the first failure. Transient API server errors are usually over by then.
+# The delay before a key is retried after its first failure. Transient API server errors are usually
+# over within this time.
 BACKOFF_S: Final = 0.1
-# The maximum delay, which limits how long a key waits after the API server has recovered.
+# The maximum delay between retries of a key. After an API server outage, a key waits at most this
+# long to be processed again.
 MAX_BACKOFF_S: Final = 10.0
 
 QUEUES: Final[dict[str, WorkQueue[Any]]] = {}
@@ -138,8 +140,8 @@ class WorkQueue(Generic[K]):
             except McsError:
                 raise
             except Exception as error:
-                # An exception for one key must not delay the other keys (invariant I8 in
-                # docs/architecture.md).
+                # An unexpected exception while processing one key must not delay the other keys
+                # (invariant I8 in docs/architecture.md). Log the exception and retry the key later.
                 text, fields = self._describe(key)
                 _logger.exception("%s: unexpected error, a bug in mcs", text, extra=fields)
                 delay_s = self._back_off(key, error)
@@ -149,8 +151,9 @@ class WorkQueue(Generic[K]):
                 if key not in self._failures:
                     self._ready.put_nowait(key)
                     continue
-                # The key was added again during a failed attempt. The retry covers that change, and
-                # processing it now would bypass the back-off.
+                # The key was added to the queue again while a worker was processing it, and that
+                # attempt failed. Processing the key immediately would bypass the back-off. Drop the
+                # new entry, because the delayed retry processes the key anyway.
                 del self._dirty[key]
             if delay_s is not None:
                 self.add_after(key, delay_s)

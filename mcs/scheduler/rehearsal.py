@@ -63,8 +63,8 @@ class PolicyRehearsal(Listener):
             events = schedule(state)
         finally:
             state.policy = real
-            # Clear the capacity caches, because they contain the reservations that the alternative
-            # policy made.
+            # The trial run of the alternative policy has added its reservations to the capacity
+            # caches. Clear the caches, so that those reservations do not affect real decisions.
             state.inventory.cache = state.inventory.prospects.cache = None
         return {event.uid: event.target for event in events if isinstance(event, PodPlaced)}
 

@@ -62,11 +62,11 @@ class LogTrimmer:
         self._clock = clock
         self._settings = settings
         self._checked_s = clock.monotonic()
-        # The decision sequence of the base snapshot to which the log was last trimmed, or 0 before
-        # this process has trimmed the log.
+        # The decision sequence at which this process last trimmed the log, which is also the
+        # sequence of the base snapshot. The value is 0 until the first trim.
         self._base = 0
-        # The sequence of the newest compaction that `mcs erase` requested and for which a trim was
-        # already attempted.
+        # `mcs erase` requests a compaction, after which the log must be trimmed immediately. This
+        # is the sequence of the last such compaction for which a trim was attempted.
         self._erased = 0
         self._full = False
         self._trimming: asyncio.Task[None] | None = None
@@ -126,7 +126,8 @@ class LogTrimmer:
                 format_micro_time(head.taken_s),
             )
             for name in names:
-                # An older snapshot is useless, because the messages that follow it are gone.
+                # Delete the snapshots that are older than the base snapshot. A reader cannot
+                # continue from them, because the messages that follow them have been trimmed.
                 if parse_snapshot_sequence(name) < base:
                     await snapshots.delete(name)
         except McsError as error:

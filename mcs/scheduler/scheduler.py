@@ -60,7 +60,8 @@ from mcs.settings import SchedulerSettings
 _logger = logging.getLogger(__name__)
 # The tolerance for timers that fire slightly early.
 _TIMER_SLACK_S = 0.001
-# After this long with nothing but heartbeats, the active scheduler appends less often.
+# If the log receives only heartbeats for this many seconds, the active scheduler counts as idle. An
+# idle scheduler appends to the log less often.
 _IDLE_AFTER_S = 60.0
 
 
@@ -125,7 +126,8 @@ class Scheduler:
         self._appended_s = 0.0
         self._ticked_s = 0.0
         self._checked_s = 0.0
-        # Whether the last cycle reached its size limit before all due decisions were made.
+        # This flag is true if the last cycle stopped at its size limit and left some decisions for
+        # the next cycle.
         self._has_more_work = False
         self._resync_requested_s: dict[tuple[str, str], float] = {}
         self._resync_tasks: set[asyncio.Task[None]] = set()
@@ -157,9 +159,10 @@ class Scheduler:
             await self._restore()
             await self._stand_by()
             await self._streams.stop_reading_decisions()
-            # If the log lost the previous scheduler's last decision, our takeover event has reused
-            # its sequence. The last clock tick still names the lost decision, which reveals the
-            # loss.
+            # NATS might have lost the previous scheduler's last decision. In that case, this
+            # scheduler's takeover event was stored under the same sequence, which hides the loss.
+            # The last clock tick in the log still refers to the lost decision, so check that tick
+            # against the stored decisions.
             await check_last_tick_has_its_decision(self._log)
             self._on_active()
             self.active = True
@@ -238,15 +241,17 @@ class Scheduler:
                 waited_s, decision_due = 0.0, False
                 continue
             waited_s += settings.silence_s
-            # An idle scheduler appends less often. Assume that it is idle after half of
-            # `_IDLE_AFTER_S` already, because it has read newer observations than this standby has
-            # folded.
+            # The active scheduler appends less often once it has been idle for `_IDLE_AFTER_S`, and
+            # a standby must not mistake that for a failure. The standby folds observations later
+            # than the active scheduler, so it measures a shorter idle time. To compensate, the
+            # standby uses half of the threshold.
             is_idle = self.state.decided.sequence > 0 and self._streams.idle_s > _IDLE_AFTER_S / 2
             if is_idle and not decision_due and waited_s <= settings.rest_s:
                 decision_due = await self._streams.has_new_activity()
                 continue
             if self._streams.unknown:
-                # A scheduler may only become active if it can read every earlier decision.
+                # The log contains decisions that this version of mcs cannot read. This scheduler's
+                # state might be incomplete, so it must remain a standby.
                 tags = ", ".join(sorted(set(self._streams.unknown)))
                 _logger.warning(
                     "cannot become active: the log contains unknown decisions (%s); upgrade this "
@@ -254,8 +259,8 @@ class Scheduler:
                     tags,
                 )
                 continue
-            # Check for lost messages before taking over, because the takeover event would reuse the
-            # sequence of a lost decision.
+            # Before taking over, check whether NATS has lost messages. The takeover event would be
+            # stored under the sequence of a lost decision, which would hide the loss.
             if not await self._log.try_check():
                 await self._clock.sleep(settings.retry_s)
                 continue
@@ -321,7 +326,9 @@ class Scheduler:
                         f"DECISIONS ends at message {error.actual}, but NATS had acknowledged "
                         f"message {cycle.after}: the log lost acknowledged decisions; {REMEDY}"
                     ) from error
-                # The conflicting append may be our own earlier attempt, which got no response.
+                # NATS rejected the append because the stream already has a newer message. If an
+                # earlier attempt got no response, that message might be from this very cycle. In
+                # that case, the append has succeeded.
                 if uncertain and await self._was_stored(cycle):
                     return
                 raise

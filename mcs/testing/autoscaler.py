@@ -130,7 +130,8 @@ class Autoscaler:
                 await self._add(name)
                 break
             except ClusterError:
-                # A real kubelet also keeps trying to register its node.
+                # The Node could not be created. Wait and try again, as a real kubelet does when it
+                # cannot register its node.
                 await self._clock.sleep(SCAN_S)
         self._booting.remove(name)
 

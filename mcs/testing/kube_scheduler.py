@@ -40,7 +40,8 @@ class KubeScheduler:
         self._changed = asyncio.Event()
         self._pods = self._create_informer(PODS)
         self._nodes = self._create_informer(NODES)
-        # The node of each pod that was just bound, by pod uid, until the informer sees the binding.
+        # The informer sees a new binding only after a delay. Until then, this dictionary maps the
+        # uid of the bound pod to its node.
         self._bound: dict[str, str] = {}
 
     async def run(self) -> None:
@@ -138,8 +139,9 @@ class KubeScheduler:
             for other in lower:
                 _allocate(free, other, -1)
             if lower and not problems(pod, node, free):
-                # As in kube-scheduler, add the pods back from the highest priority down. Those
-                # that no longer fit are the victims.
+                # The pod fits if all lower-priority pods are removed from the node. As in
+                # kube-scheduler, allocate the pod's resources, and then add the removed pods back,
+                # highest priority first. The pods that no longer fit are preempted.
                 _allocate(free, pod)
                 victims = []
                 for other in sorted(lower, key=_priority, reverse=True):

@@ -134,7 +134,8 @@ class Kubelet:
             running = {"running": {"startedAt": started}}
             await self._report(pod, "Running", running, started)
         else:
-            # The pod was already running, so its run time counts from its original start.
+            # The pod was already running when this task started. Measure the pod's run time from
+            # the start time in its status.
             started = pod.status.start_time or timestamp(self._clock.now())
             started_s = unix(started)
         if RUN_FOR not in annotations:
@@ -149,7 +150,7 @@ class Kubelet:
         waiting = {"reason": "ContainerCreating"}
         if trouble is Trouble.REFUSED:
             await self._patch(pod, {"phase": "Failed", "reason": "OutOfcpu", "startTime": now})
-            # The pod never runs. Deleting it cancels this task.
+            # A rejected pod never runs. Wait until the pod is deleted, which cancels this task.
             await asyncio.Event().wait()
         if trouble is Trouble.CONFIG:
             waiting = {"reason": "CreateContainerConfigError", "message": 'secret "x" not found'}

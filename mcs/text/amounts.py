@@ -79,7 +79,8 @@ def parse_since_ns(text: str, now_s: float) -> int:
     match = _DURATION.match(text.strip().replace(" ", ""))
     if match and any(match.groups()):
         ago_s = sum(float(n or 0) * size for n, size in zip(match.groups(), _SECONDS, strict=True))
-        # No log is older than the Unix epoch, so clamp very long durations to it.
+        # A very long duration would give a time before 1970, which is a negative Unix time. No log
+        # is that old, so use 0 instead.
         return int(max(0.0, now_s - ago_s) * 1e9)
     try:
         time = datetime.fromisoformat(text.strip())

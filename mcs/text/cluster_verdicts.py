@@ -145,7 +145,8 @@ def _reserve_group(
     reservations: dict[str, list[Reservation]],
 ) -> None:
     """Reserve capacity for a whole pod group if `proxy` is the group's first waiting pod."""
-    # A queue entry is a tuple whose last item is the pod's uid.
+    # `waiting[0]` is the queue entry of the group's first waiting pod. The entry is a tuple, and
+    # its item at index 2 is the pod's uid.
     if state.backlog.queue.groups[proxy.group_key].waiting[0][2] != proxy.uid:
         return
     preemption = PreemptionPlanner(state, selection)

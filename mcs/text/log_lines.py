@@ -253,6 +253,6 @@ def _parse_clusters(subject: str) -> tuple[str, ...]:
             return tuple(name for name in (source, target) if name)
         return (parse_cluster_name(subject.split(".")[2]),)
     except (BadName, BadSubject):
-        # The subject names no cluster, because it is the subject of clock ticks or operator
-        # commands, or is invalid.
+        # The NATS subject contains no cluster name. It is either an invalid subject, or one of the
+        # subjects for clock ticks and operator commands.
         return ()

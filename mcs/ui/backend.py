@@ -22,8 +22,8 @@ from mcs.ui.server import serve_web_ui
 from mcs.ui.simulations import SimulationHandlers
 from mcs.ui.updates import LogReadStatus, UpdateBroadcaster
 
-# The maximum share of one core for building views of the current state while a browser is
-# connected.
+# While a browser is connected, the backend repeatedly rebuilds the web UI's view of the current
+# state. That work uses at most this fraction of one CPU core.
 _MAX_CPU_SHARE = 0.5
 # The interval between checks of the connection to NATS.
 _POLL_S = 1.0
@@ -149,8 +149,8 @@ class _Backend:
             status = self._get_log_status(cache)
             self._view = build_web_view(cache.state, cache.state.now_ns)
             self.updates.publish(status, self._view)
-            # Sleep in proportion to the CPU time used, so that large federations are updated less
-            # often.
+            # Building the view of a large federation takes a lot of CPU time. To limit the CPU
+            # usage, sleep in proportion to the CPU time that this update took.
             await asyncio.sleep((time.process_time() - began_s) / _MAX_CPU_SHARE)
             await self.updates.watched.wait()
             while not changed.is_set() and self._get_log_status(cache) == status:
@@ -162,8 +162,9 @@ class _Backend:
             _get_unavailable_reason(self._log) if self._log is not None else ""
         )
         if cache.state.position != self._position:
-            # When the log is first read, its newest message may be old, so compute the age from the
-            # message's timestamp. Later messages count as having just arrived.
+            # Estimate how long ago the newest message arrived. During the initial read of the log,
+            # that message might be old, so use its timestamp. After the initial read, assume that
+            # each new message has just arrived.
             age_s = 0.0 if self._position else max(0.0, time.time() - cache.state.now_ns / 1e9)
             self._last_message_s = time.monotonic() - age_s
             if cache.is_current:

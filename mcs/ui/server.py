@@ -155,8 +155,9 @@ def _create_json_handler(lookup: LookupHandler) -> Handler:
             )
             return web.json_response({"error": text}, status=503, headers=_HEADERS)
         response = web.Response(body=body, content_type="application/json", headers=_HEADERS)
-        # Send the response inside the handler, so that the request counts against the concurrency
-        # limit for as long as its response is in memory.
+        # The concurrency limit bounds memory use, but it counts a request only while the handler
+        # runs. Send the response before the handler returns, so that the request is counted for as
+        # long as its response is in memory.
         with contextlib.suppress(ConnectionResetError):
             await response.prepare(request)
             await write_with_timeout(request, response.write_eof())

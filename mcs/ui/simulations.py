@@ -34,13 +34,13 @@ from mcs.scheduler.forecaster import MAX_FORECAST_PODS
 from mcs.ui import what_if_worker
 from mcs.ui.what_if_worker import WhatIfOutputLine, WhatIfRequest
 
-# The time for which a pod's forecast is reused.
+# A pod's forecast is cached for this many seconds before it is computed again.
 FORECAST_MAX_AGE_S: Final = 60.0
 # The timeout for the dry run of one manifest. Dry runs execute one at a time, so a slow one delays
 # the others.
 DRY_RUN_TIMEOUT_S: Final = 120.0
-# The interval between progress reports. Writing a report also detects that the browser has
-# disconnected.
+# The interval between the progress reports that are sent to the browser. If a report cannot be
+# sent, the server knows that the browser has disconnected.
 _PROGRESS_INTERVAL_S: Final = 1.0
 # A new what-if simulation waits this long for a cancelled simulation to end.
 _CANCEL_GRACE_S: Final = 3.0
@@ -158,8 +158,9 @@ class _RecentForecasts:
     def __init__(self, fork: Fork) -> None:
         self._fork = fork
         self._forecasts: dict[str, Forecast] = {}
-        # The time at which the forecasts were last computed, as monotonic seconds and as the log's
-        # Unix time in milliseconds.
+        # The next two fields record when the forecasts were last computed. `_computed_s` is the
+        # monotonic time in seconds. `_computed_ms` is the time of the folded state, as Unix time in
+        # milliseconds.
         self._computed_s = 0.0
         self._computed_ms = 0
         self._lock = asyncio.Lock()

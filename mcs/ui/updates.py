@@ -46,11 +46,12 @@ class UpdateBroadcaster:
         self._subscribers = 0
         self._version = 0
         self._status = b""
-        # For each part of the view (a field or a cluster), the version of the view in which the
+        # The view is sent to browsers in parts, and each part is one top-level field or one
+        # cluster. This dictionary maps each part to a pair: the version of the view in which the
         # part last changed, and the part's JSON.
         self._parts: dict[tuple[str, str], tuple[int, bytes]] = {}
-        # A cache of encoded updates. The key is the view version that a browser has, and the value
-        # brings that browser to the current version.
+        # A cache of the encoded updates for browsers. Each key is an older version of the view. Its
+        # value is the update that brings a browser from that version to the current version.
         self._encoded_updates: dict[int, bytes] = {}
         self._changed = asyncio.Event()
 

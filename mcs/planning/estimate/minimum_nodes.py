@@ -80,8 +80,9 @@ def find_minimum_nodes(
     fitting = _drop_pods_unfit_for_source(workload)
 
     def search(part: SimulatedWorkload) -> list[int]:
-        # Every search uses the same seed, so that a federation of one cluster needs exactly as
-        # many nodes as that cluster alone.
+        # The minimum is searched for each cluster and for the whole federation. If the federation
+        # has only one cluster, both searches must give the same number of nodes. Every search
+        # therefore shuffles the nodes with the same seed.
         return _search_minimum(part, policy, create_random("nodes", seed), trials, progress)
 
     clusters = [search(fitting.restrict_to_cluster(cluster.name)) for cluster in workload.clusters]
@@ -102,7 +103,8 @@ def find_peak_pods(workload: SimulatedWorkload) -> tuple[tuple[WorkloadPod, ...]
         begins[pod.arrival_s].append(pod)
         ends[pod.arrival_s + max(1, pod.duration_s)].append(pod)
     used = dict.fromkeys(workload.resources, 0)
-    # For each resource, this has the highest amount so far and the second when it was reached.
+    # `highest` maps each resource to the peak demand found so far, and to the time of that peak in
+    # seconds.
     highest = dict.fromkeys(used, (0, 0))
     for second in sorted(begins.keys() | ends.keys()):
         for pods, sign in ((ends.get(second, ()), -1), (begins.get(second, ()), 1)):

@@ -133,7 +133,8 @@ def compute_statistics(outcome: SchedulingOutcome) -> OutcomeStatistics:
     """Compute the pod counts, waiting times, utilization and cost of an outcome."""
     nodes = {(lifetime.cluster, lifetime.node.name) for lifetime in outcome.nodes}
     busy = {(run.target, run.node) for run in outcome.runs}
-    # A preempted pod runs more than once, but only its first run counts here.
+    # A pod that was preempted has several runs. Keep only the first run of each pod, so that the
+    # pod is counted once.
     first_runs = {run.uid: run for run in reversed(outcome.runs)}.values()
     ran = Counter(run.target for run in first_runs)
     return OutcomeStatistics(
@@ -232,7 +233,8 @@ def _compute_price(outcome: SchedulingOutcome) -> float | None:
     prices = {}
     for lifetime in outcome.nodes:
         with contextlib.suppress(KeyError, BadQuantity):
-            # Parsing the label as a cpu quantity gives the price in thousandths.
+            # A node's `price` label is a decimal number. The parser for CPU quantities is reused to
+            # convert that number to an integer in thousandths, such as "1.5" to 1500.
             prices[lifetime.cluster, lifetime.node.name] = parse(CPU, lifetime.node.labels["price"])
     if not prices:
         return None

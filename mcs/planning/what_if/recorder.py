@@ -51,8 +51,9 @@ from mcs.projections.runs import PlacementRun, RunTracker
 from mcs.projections.serialization import dump
 from mcs.projections.state import DecodedDecision, DecodedObservation, State
 
-# Changes within this many milliseconds count as simultaneous, because the real scheduler may never
-# have seen capacity that was free so briefly.
+# The real scheduler might not notice capacity that is free only very briefly, and the simulated
+# scheduler should behave the same way. Changes that occur within this many milliseconds are
+# therefore treated as simultaneous.
 _BURST_MS: Final = 100
 
 
@@ -75,21 +76,23 @@ class WhatIfRecorder(PlacementListener):
         self._deleted_at_ms: dict[str, int] = {}
         # The uids of the pods that were deleted while their target cluster was lost.
         self._stranded: set[str] = set()
-        # The periods in which the scheduler had not yet reacted to a change, as a map from start
-        # time to end time.
+        # A lag is a period in which the recorded scheduler had not yet reacted to a change. This
+        # dictionary maps the start time of each lag to its end time.
         self._lags: dict[int, int] = {}
-        # The number of the last cycle, and the time of the first event after that cycle which may
-        # allow a waiting pod to be placed.
+        # A trigger is an event that might allow a waiting pod to be placed. This pair holds the
+        # number of the scheduler's last cycle, and the time of the first trigger after that cycle.
         self._pending_trigger = (-1, 0)
-        # The start time of the latest burst of events that may allow a waiting pod to be placed.
+        # The start time of the latest burst of triggers. A burst is a series of events in quick
+        # succession that might allow a waiting pod to be placed.
         self._burst_ms = 0
-        # The sequence and the time of the last observation that preceded the latest cycle in which
-        # pods were placed.
+        # This pair describes the most recent cycle that placed pods. It holds the sequence and the
+        # time of the last observation that was folded before that cycle.
         self._placing = (0, 0)
         self._nodes: list[NodeLifetime] = []
         self._live_nodes: dict[tuple[str, str], NodeLifetime] = {}
-        # The cluster's pod uids and the number of operator commands, as they were before the
-        # current observation frame was folded.
+        # The next two fields are saved before each observation frame is folded, to detect what the
+        # frame changed. They hold the uids of the pods in the frame's cluster, and the number of
+        # operator commands.
         self._pods_before: set[str] = set()
         self._commands_before = 0
 
@@ -179,8 +182,9 @@ class WhatIfRecorder(PlacementListener):
         """Remember the pods and operator commands before a frame is folded, to detect changes."""
         frame = message.frame
         self._commands_before = len(state.commands)
-        # The end of a full resync removes unlisted pods without an event for each. Remember the
-        # current pods, so that those removals can be detected.
+        # When a full resync completes, the pods that it did not list are removed from the state
+        # without any event. Save the uids of the current pods, so that the removed pods can be
+        # found after the frame is folded.
         self._pods_before = (
             self._list_pod_uids(frame.cluster) if _completes_resync(frame) else set()
         )
@@ -201,8 +205,9 @@ class WhatIfRecorder(PlacementListener):
         frame = message.frame
         member = self._state.membership.members.get(frame.cluster)
         channel = member.channels.get(frame.channel) if member is not None else None
-        # Skip a frame that the fold ignored. An accepted frame is recognized by its digest, which
-        # is stored as the channel's latest digest.
+        # Frames that were ignored during folding must not be recorded. When a frame is accepted,
+        # its digest is stored in its channel. If the channel has a different digest, this frame was
+        # ignored.
         if channel is None or channel.digest != message.digest:
             return
         if _completes_resync(frame):
@@ -223,8 +228,9 @@ class WhatIfRecorder(PlacementListener):
             case ProxyObserved():
                 proxy = self._state.backlog.proxies.get(event.uid)
                 if proxy is None or not (proxy.waits or proxy.gated):
-                    # The pod is not waiting, so the event reflects a scheduling decision or a
-                    # deletion, and must not be replayed.
+                    # A report about a proxy that is no longer waiting results from a scheduling
+                    # decision or a deletion. The simulation makes its own decisions and handles
+                    # deletions separately, so this report is not recorded.
                     return False
                 if proxy.waits and event.uid not in self._arrivals:
                     self._arrivals[event.uid] = _Arrival(self._elapsed_ms, proxy)
@@ -236,7 +242,8 @@ class WhatIfRecorder(PlacementListener):
                 self._update_node(frame.cluster, event.name)
                 return True
             case NodePoolObserved() | NodePoolGone():
-                # The simulation does not autoscale. Nodes appear at their recorded times.
+                # Node pool events are not recorded, because the simulation has no autoscaler. The
+                # simulation adds each node at the time when the real node appeared.
                 return False
             case ClusterJoined() | ClusterLeft() | VirtualNodeObserved():
                 return True

@@ -96,8 +96,9 @@ def speed_up_recording(recording: WhatIfRecording, factor: float) -> WhatIfRecor
         facts=[
             fact._replace(at_ms=scale(fact.at_ms))
             for fact in recording.facts
-            # Drop the recorded node bindings, because other pods run side by side when arrivals are
-            # sped up.
+            # A recorded binding names the node on which a pod really ran. When pods arrive at a
+            # different rate, different pods run at the same time, and that node might be full.
+            # Leave the recorded bindings out.
             if not isinstance(fact.event, RecordedBinding)
         ],
         deleted_at_ms={uid: scale(at_ms) for uid, at_ms in recording.deleted_at_ms.items()},

@@ -103,8 +103,9 @@ class _RecordingSimulation(SimulationEngine[int]):
         self._added_nodes = _clone_nodes(self._recorded.nodes, change.added)
         self._apply_change()
         self._adopt_running_pods()
-        # Handle recorded events before simulated events with the same time, because a pod can be
-        # bound and finish in the same millisecond.
+        # A pod's recorded binding and its simulated end can fall in the same millisecond, and the
+        # binding must be handled first. `first=True` puts recorded events before simulated events
+        # that have the same time.
         self.add_inputs(_list_inputs(recording), self._apply_input, first=True)
 
     def build_outcome(self) -> SchedulingOutcome:
@@ -150,7 +151,9 @@ class _RecordingSimulation(SimulationEngine[int]):
         state = self.state
         self._activate_policy(state.policy)
         for member in state.membership.members.values():
-            # No autoscaler is simulated. Nodes appear at their recorded times instead.
+            # The simulation has no autoscaler, and adds each node at the time when the real node
+            # appeared. Remove the cluster's node pools, so that no pod is placed on a prospective
+            # node.
             state.inventory.prospects.forget(member.name)
             self._set_last_heartbeat(member, lost=member.lost)
         for cluster in self._change.without:
@@ -168,14 +171,16 @@ class _RecordingSimulation(SimulationEngine[int]):
         for placement in holding:
             charge = state.inventory.placed.get(placement.id)
             if placement.uid not in self._recorded.pods:
-                # The pod was already finished or being deleted when the recording began.
+                # The recording omits pods that had finished or were being deleted when it began.
+                # End such a pod immediately.
                 self.end_pod(placement.uid, End.DELETED)
             elif (
                 charge is None
                 or get_pool_of_prospective_node(charge.node)
                 or placement.target in without
             ):
-                # The pod's node does not exist in this simulation, so the pod waits again.
+                # The pod was placed on a node that does not exist in this simulation. Undo the
+                # placement, so that the pod waits to be placed again.
                 self.remove_delegate(placement, End.NEVER_CREATED)
             else:
                 self.start_pod(placement.uid, placement.id, placement.target, charge.node)
@@ -219,8 +224,9 @@ class _RecordingSimulation(SimulationEngine[int]):
 
     def _set_last_heartbeat(self, member: ClusterMember, *, lost: bool) -> None:
         """Fake a cluster's last heartbeat so that the scheduler sees it as lost or as alive."""
-        # The heartbeat timeout is UNLIMITED seconds. To appear lost, a cluster needs a last
-        # heartbeat older than that, so use twice the timeout (in milliseconds).
+        # In the simulation, the heartbeat timeout is `UNLIMITED` seconds. A cluster counts as lost
+        # if its last heartbeat is older than the timeout. For a lost cluster, set the last
+        # heartbeat twice that far in the past (2 * 1000 milliseconds per second of the timeout).
         member.last_seen_ms = -2000 * UNLIMITED if lost else self.state.elapsed_ms
 
     def _apply_binding(self, binding: RecordedBinding) -> None:

@@ -105,16 +105,19 @@ class LogAuditor:
         self._expected = expected or Checkpoint()
         self._start = start
         self._state: State | None = State(_FrameForwarder(self)) if heads == (1, 1) else None
-        # If OBSERVATIONS was trimmed, its cumulative digest is unknown until the auditor reads a
-        # decision frame, which records that digest.
+        # The auditor computes a running digest over all observations. If the OBSERVATIONS stream
+        # was trimmed, the starting value of that digest is unknown. The auditor then takes the
+        # value from the first decision frame that it reads.
         self._is_digest_known = heads[1] == 1
         self._origins = FrameOriginChecker(heads[1])
-        # Suspects are messages of DECISIONS that do not continue the digest chain. The next frame
-        # shows whether they are harmless writes by another client or a sign of damage.
+        # Each decision frame contains the digest of the previous frame. This list collects the
+        # messages in DECISIONS that break that chain. The next valid frame shows whether they are
+        # harmless writes by another NATS client, or whether the log is damaged.
         self._suspects: list[LogDifference] = []
         self._digests: dict[int, str] = {}
-        # The recomputed messages of the cycle that is being verified, and whether this version of
-        # mcs can recompute that cycle.
+        # The next two fields describe the cycle that is being verified. `_recomputed` holds the
+        # messages that the auditor recomputed for the cycle. `_reproducibility` says whether this
+        # version of mcs is able to recompute the cycle.
         self._recomputed: tuple[tuple[str, bytes], ...] | None = None
         self._reproducibility = CycleReproducibility.FOREIGN_RULES
         # After a frame with decisions that this version cannot read, the folded state may differ
@@ -180,8 +183,9 @@ class LogAuditor:
                 raise self._build_failure(error) from error
             self._add_suspect(stored, frame, self._build_difference(error))
             return None
-        # This frame links to the last valid frame, so the scheduler also ignored the invalid
-        # messages between the two. Report those messages as writes by another client.
+        # `_suspects` holds the invalid messages since the last valid frame. The current frame
+        # contains the digest of that valid frame, which shows that the scheduler ignored those
+        # messages too. Report them as writes by another NATS client.
         for difference in self._suspects:
             message = f"decision {difference.sequence} was not written by a scheduler "
             message += "and has no effect: "
@@ -367,8 +371,9 @@ class LogAuditor:
     def _check_observed(self, frame: DecisionFrame) -> None:
         """Check that the cycle was based on the same observations that the log contains."""
         if not self._is_digest_known:
-            # The digest of trimmed observations cannot be recomputed, so trust the digest that the
-            # first remaining cycle has recorded.
+            # The oldest observations were trimmed from the log, so the auditor cannot compute the
+            # digest of all observations itself. Start from the digest that is recorded in the first
+            # remaining cycle.
             self.observed = LogPosition(sequence=frame.based_on, digest=frame.observations_digest)
             self._is_digest_known = True
         elif frame.observations_digest != self.observed.digest:

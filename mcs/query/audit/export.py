@@ -33,8 +33,9 @@ from mcs.runtime.timestamps import format_micro_time
 
 _logger = logging.getLogger(__name__)
 _PAGE_SIZE = 1000
-# An export needs the last sequences of both streams from a moment in which no decision arrives. It
-# makes at most this many attempts to read them.
+# An export reads the last sequence of each stream. If a decision arrives between the two reads, the
+# sequences might not belong together, and the export reads them again. This is the maximum number
+# of attempts.
 _MAX_END_READS = 100
 
 
@@ -97,7 +98,8 @@ async def _add_base(archive: Archive, snapshots: Snapshots | None) -> None:
     try:
         await archive.add_base(name, await snapshots.load(name))
     except (BadSnapshot, Unavailable) as error:
-        # Continue, because an export without its base snapshot is better than no export.
+        # The snapshot could not be copied. Log a warning and continue, because an export without
+        # the snapshot is still better than no export.
         _logger.warning(
             "the export in %s begins with decision %d, but the snapshot for that position could "
             "not be copied (%s: %s). Without the snapshot, only `mcs log` can read the export. "

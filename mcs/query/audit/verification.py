@@ -68,8 +68,9 @@ async def verify_log(reader: StateReader, expected: Checkpoint | None) -> Verifi
     )
     is_complete = export is None or export.is_complete
     if not is_complete:
-        # In an unfinished export, heartbeats can refer to decisions that are not exported yet. Do
-        # not report those decisions as lost.
+        # An unfinished export can contain heartbeats that refer to decisions which have not been
+        # exported yet. Verification reports those decisions as lost, although they are not. Remove
+        # these findings.
         findings.differences = [
             each for each in findings.differences if each.flaw is not LogDifferenceKind.LOST
         ]

@@ -50,7 +50,9 @@ _MIN_SAMPLE_GAP_MS: Final = 100
 # has at most this many samples.
 _INITIAL_SAMPLES: Final = 50_000
 _DECISIONS_PER_BATCH: Final = 16
-# A detailed timeline is only built if it requires reading at most this many messages again.
+# To build a detailed timeline of a period, the cache must read that period's messages again. If
+# there are more messages than this limit, the cache returns the coarser timeline that it already
+# has.
 _MAX_REREAD_MESSAGES: Final = 10 * _MESSAGES_PER_STATE
 # The time to wait for new decisions in each poll. It is also the longest delay before a new
 # observation appears in the current state.
@@ -160,8 +162,9 @@ class LogCache:
         """
         while not self._is_complete and len(self._segments) > 1:
             if moment.ends.total >= self._segments[1].begin.total:
-                # Only the oldest cached part of the log can still be loading. The requested time is
-                # later than that part, so there is no need to wait.
+                # The cache loads the log in segments, and only the oldest segment (index 0) can
+                # still be loading. The requested time lies in a newer segment, so there is no need
+                # to wait.
                 break
             await self.changed.wait()
         metered = await self._fold_to(moment.ends)
@@ -283,8 +286,9 @@ class LogCache:
             self.is_current = True
             self._notify()
             while live:
-                # New observations are usually folded with the cycle that is based on them. If no
-                # cycle arrives in time, fold them separately so that the state stays current.
+                # Wait briefly for new decisions. Folding a decision also folds the observations
+                # that it is based on. If no decision arrives, fold the new observations directly,
+                # so that the cached state stays up to date.
                 if await streams.fold_next_decisions(
                     timeout_s=_POLL_S
                 ) or await streams.fold_next_observations(timeout_s=0.0, limit=_MESSAGES_PER_STATE):
@@ -353,8 +357,8 @@ class LogCache:
             Unavailable: The log cannot be read.
         """
         known = StreamPositions.from_state(self.state)
-        # Read the last sequence of DECISIONS first. The last sequence of OBSERVATIONS then covers
-        # every observation that those decisions are based on.
+        # Read the last sequence of DECISIONS before that of OBSERVATIONS. This order guarantees
+        # that the range of observations includes every observation that the decisions are based on.
         decisions = await self._log.info(Stream.DECISIONS)
         observations = await self._log.info(Stream.OBSERVATIONS)
         ends = StreamPositions(decisions.last, observations.last)

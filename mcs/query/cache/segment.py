@@ -210,8 +210,9 @@ class LogSegmentIndexer(Listener):
         is_due = state.position - self._packed_position >= segment.spacing.messages
         if exact and is_due and segment.packing is None:
             self._keep_state()
-        # The digest is not needed here. Computing it empties the state's sets of changed keys,
-        # which would otherwise grow without limit.
+        # The state remembers every changed key until its digest is computed. Compute the digest
+        # periodically and discard the result, so that the sets of changed keys do not grow without
+        # limit.
         if state.position - self._digested_position >= _MESSAGES_PER_DIGEST:
             self._digested_position = state.position
             state.digest()

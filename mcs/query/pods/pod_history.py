@@ -136,9 +136,9 @@ async def read_pod_histories(
     wanted, done = (key.namespace, key.name), 0
     async with aclosing(read_chronologically(reader.log, moment.ends)) as messages:
         async for stored in messages:
-            # Some events have only a pod's uid, and can precede the event that gives the pod's
-            # name. Keep the events of pods whose name is still unknown, because they may match
-            # later.
+            # Some events contain only a pod's uid, and they can come before the event that contains
+            # the pod's name. Keep the events of pods whose name is still unknown, because the name
+            # might turn out to be the requested one.
             lines += [
                 line
                 for line in formatter.format_message(stored)
@@ -206,8 +206,9 @@ class PodStageTracker:
     def __init__(self) -> None:
         self.stage = PodStage.WAITING
         self.attempt = 0
-        # This flag is set while a placement is being withdrawn to try another cluster. The deletion
-        # of the delegate then does not end the pod.
+        # This flag is true while the scheduler is withdrawing the pod's placement in order to try
+        # another cluster. During that time, a deleted delegate does not mean that the pod has
+        # ended.
         self._is_relocating = False
 
     def apply(self, line: LogLine) -> PodStage:

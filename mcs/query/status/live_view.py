@@ -18,7 +18,8 @@ from mcs.query.status.live_panels import draw_live_view
 from mcs.query.status.live_scene import LiveViewContent
 
 _REDRAW_INTERVAL_S: Final = 1 / 8
-# Two columns stay free. Otherwise the terminal's echo of "^C" would wrap and shift the view.
+# The view leaves the last two terminal columns empty. When the user presses Ctrl-C, the terminal
+# prints "^C". Without room for these two characters, the line would wrap and shift the view.
 _ECHO_COLUMNS: Final = 2
 
 

@@ -303,7 +303,9 @@ def count_running_pods(state: State) -> tuple[RunningPods, ...]:
     """Count the pods that are placed and have not ended, by source and target."""
     phases: dict[tuple[str, str], dict[str, int]] = {}
     for placement in state.ledger.placements.values():
-        # A delegate that a kubelet refused has failed, but holds its capacity until it is deleted.
+        # A delegate that the kubelet rejected is in the Failed phase, but its placement holds
+        # capacity until the delegate is deleted. Check the phase too, so that such a pod is not
+        # counted as running.
         if placement.holds_capacity and not placement.phase.ended:
             row = phases.setdefault((placement.source, placement.target), {})
             row[placement.phase] = row.get(placement.phase, 0) + 1

@@ -84,7 +84,8 @@ class ClusterNodes:
         self._used = used
         self._ready = ready
         self._index = index or {name: position for position, name in enumerate(names)}
-        # A node that accepts no new pods has no free capacity, however little it uses.
+        # A node that is not ready or is cordoned accepts no new pods. Such a node is shown with no
+        # free capacity, even if it is empty.
         schedulable = ready & ~cordoned
         self._free = {
             resource: np.maximum(column - used[resource], 0) * schedulable
@@ -125,8 +126,8 @@ class ClusterNodes:
         for pod in elected_pods:
             if pod.node in self._index:
                 group = groups[self._index[pod.node] // size]
-                # `others` starts as the requests of all pods on the nodes, so subtract each elected
-                # pod.
+                # `group.others` must end up as the CPU requests of the pods that are not elected.
+                # It initially includes all pods, so subtract the request of each elected pod.
                 group.others -= pod.millicores
                 group.pods += 1
                 group.reserved += pod.millicores * pod.is_reservation

@@ -91,7 +91,8 @@ def _check_placement(state: State, placement: Placement) -> StuckItem | None:
             costs = {}
         return _build_item(f"deletion of {pod}", waits, target, costs)
     if reason != "lost" or placement.phase.ended:
-        # The agent is only restarting, or the pod has finished, so no action is needed.
+        # Do not list the pod as stuck. Either the target cluster is not lost and its agent is just
+        # restarting, or the pod has already finished.
         return None
     return _build_item(pod, f"{target} ({reason}) to return; it may be running there", target)
 

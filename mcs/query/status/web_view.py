@@ -29,8 +29,8 @@ MAX_NODE_CELLS: Final = 3000
 """The number of node cells for all clusters together. With more nodes, several share a cell."""
 _MAX_LISTED_PODS: Final = 50
 _MAX_ALLOCATIONS: Final = 100
-# The web UI names each cluster in a pod's reason for waiting only if there are at most this many
-# clusters.
+# When the web UI shows why a pod is waiting, it lists the clusters by name. If there are more
+# clusters than this limit, the names are left out.
 _MAX_NAMED_CLUSTERS: Final = 4
 _GATED_REASON: Final = "blocked by a scheduling gate"
 _NEW_REASON: Final = "not considered yet"

@@ -139,8 +139,8 @@ class PodExplainer:
 
     async def _read_pod_events(self, key: PodKey, cluster: str) -> tuple[list[str], list[LogLine]]:
         """Return the uids of the pods named `key`, and the events of all messages about them."""
-        # First look up the pod's name to find its uids, because the events of delegates are indexed
-        # only by uid.
+        # The cache indexes the events of delegates by pod uid and not by pod name. First read the
+        # messages that contain the pod's name, to find the uids of the pods with that name.
         by_name, first_pass = self._cache.find_messages(str(key)), LogFormatter()
         lines = [
             line
@@ -159,8 +159,8 @@ class PodExplainer:
         if not named.keys() >= set(uids):
             self._formatter.names = first_pass.names
 
-        # Read the messages about the pods that the explained pods preempted, so that the formatter
-        # can print the names of those victims.
+        # The pods that are being explained might have preempted other pods. Read the messages about
+        # the preempted pods too, so that the formatter can print their names.
         victims = {uid for line in lines for uid in get_preempted_uids(line)}
         for stored in await self._read(self._find_messages(victims)):
             self._formatter.format_message(stored)
@@ -176,8 +176,9 @@ class PodExplainer:
         first = last - frame.index
         state = await self._cache.at(StreamPositions(first - 1, frame.based_on))
         builder.record_verdicts(state, frame)
-        # The verdicts can mention other pods, and reservations made earlier in the same cycle.
-        # Collect the names of those pods and the decisions behind those reservations.
+        # The explanation of a verdict can mention other pods, and reservations that were made
+        # earlier in the same cycle. Collect the names of those pods from the state. Then read the
+        # cycle's frames to find the decisions that made those reservations.
         self._formatter.names.record_state(state)
         for sequence in range(first, first + frame.count):
             stored = await self._log.get(Stream.DECISIONS, sequence)

@@ -82,7 +82,8 @@ class NodeInformer(Informer[Node, CachedNode]):
 
     def _notify(self, before: CachedNode | None, after: CachedNode | None) -> None:
         if before is not None and after is not None and type(before) is not type(after):
-            # The node changed from real to virtual or back. Report a deletion and then a creation.
+            # A real node became a virtual node, or a virtual node became a real node. Notify the
+            # handlers as if the old node had been deleted and a new node had been created.
             self._notify(before, None)
             before = None
         node = after or before

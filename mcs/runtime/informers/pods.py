@@ -238,8 +238,9 @@ class PodInformer:
         uid = pod.metadata.uid
         if uid in self._by_uid:
             if pod.metadata.deletion_timestamp is None:
-                # With a grace period of 0, the API server removes the pod without setting
-                # deletionTimestamp. Handlers still need to see that it was deleted.
+                # When a pod is deleted with a grace period of 0, the API server removes it without
+                # setting deletionTimestamp. Handlers use that field to recognize a deletion, so set
+                # it to a placeholder.
                 metadata = msgspec.structs.replace(
                     pod.metadata, deletion_timestamp=_UNSEEN_DELETION
                 )
@@ -310,11 +311,13 @@ class PodInformer:
         table, former_delegate = self._tables[entry.role], None
         before = table.get(entry.key)
         if cached.role is PodRole.PROXY and entry.role is PodRole.LOCAL:
-            # The proxy was placed in its own cluster and becomes its own delegate. Report that as
-            # an update, and not as a deletion of the proxy.
+            # The scheduler placed this pod in its source cluster, so the same pod changes from a
+            # proxy to a local pod. Notify the handlers of an update instead of a deletion of the
+            # proxy.
             before = self.proxies.pop(uid)
         elif cached.role is PodRole.LOCAL and entry.role is PodRole.PROXY:
-            # The pod was placed locally, but is now moving to another cluster.
+            # The pod was placed in its source cluster, but is now moving to another cluster. It
+            # changes from a local pod back to a proxy.
             before = former_delegate = self.delegates.pop(cached.key)
         elif (cached.role, cached.key) != (entry.role, entry.key):
             self._remove(uid)

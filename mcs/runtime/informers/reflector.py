@@ -26,7 +26,8 @@ T_contra = TypeVar("T_contra", bound=Object, contravariant=True)
 
 BACKOFF_S: Final = 0.1
 MAX_BACKOFF_S: Final = 10.0
-# The maximum delay, even if the server's Retry-After header requests a longer one.
+# The maximum delay before a failed request is retried. The limit applies even if the API server's
+# Retry-After header requests a longer delay.
 MAX_RETRY_AFTER_S: Final = 60.0
 # After this many consecutive watch failures, all objects are listed again.
 MAX_WATCH_FAILURES: Final = 3
@@ -87,7 +88,7 @@ class Reflector(Generic[T]):
             self._list_options = _MATCH_NOTHING
         self._random = Random(kind.name)  # noqa: S311 - jitter, not security
         self._backoff_s = BACKOFF_S
-        # The resourceVersion of the last list or watch event.
+        # The resourceVersion of the most recent list response or watch event.
         self._resource_version = ""
 
     async def run(self) -> None:

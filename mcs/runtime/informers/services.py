@@ -68,8 +68,9 @@ class ServiceInformer(Informer[Service, CachedService]):
                 pods_by_label[item].append(labels)
         for name, cached in self.objects.get(namespace, {}).items():
             selector = cached.spec.selector or {}
-            # A matching pod has every label of the selector. So it is enough to test the pods that
-            # have the selector's least common label.
+            # A Service selects a pod only if the pod has every label in the Service's selector. To
+            # save time, find the selector label that the fewest pods have, and test only those
+            # pods.
             candidates = min(
                 (pods_by_label.get(item, ()) for item in selector.items()), key=len, default=()
             )

@@ -193,7 +193,8 @@ class MemoryCluster:
             body = self._registry.admissible(kind, namespace, body)
             if kind is PODS:
                 body = await self._run_mutators(body, namespace)
-            # The namespace may have been deleted while the webhooks were running.
+            # Check the namespace again, because it might have been deleted while the admission
+            # webhooks were running.
             self._registry.check_namespace(kind, namespace)
             return _decode(kind, self._registry.add(kind, body, dry_run=dry_run).data)
 

@@ -16,7 +16,8 @@ from mcs.errors import Invalid
 from mcs.ports import Patch
 from mcs.testing.api_server import Json
 
-# The merge key for a list of primitive values, which is merged as a set.
+# This value in `_MERGE_KEYS` marks a list of primitive values, such as strings. A strategic merge
+# patch merges such a list as a set.
 _PRIMITIVE: Final = ""
 _MERGE_KEYS: Final[Mapping[str, str]] = {
     "metadata.finalizers": _PRIMITIVE,

@@ -106,7 +106,8 @@ def check_update(old: Json, new: Json) -> None:
         raise invalid(
             PODS, name, "spec.schedulingGates: Forbidden: only deletion is allowed, but found new"
         )
-    # A gated pod may still change its node selector and affinity.
+    # While a pod has a scheduling gate, Kubernetes allows changes to its node selector and
+    # affinity.
     mutable_while_gated = {"nodeSelector", "affinity"} if old_gates else set()
     tolerations = _tolerations_without_seconds(new_spec)
     removed = [item for item in _tolerations_without_seconds(old_spec) if item not in tolerations]
