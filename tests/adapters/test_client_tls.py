@@ -70,7 +70,7 @@ def handshake(client, server):
 
 
 @pytest.mark.usefixtures("strict", "without_key_identifiers")
-def test_a_nats_server_without_key_identifiers_is_accepted(tmp_path):
+def test_a_nats_server_certificate_without_key_identifier_extensions_is_accepted(tmp_path):
     server = create_server_context(tmp_path)
     with pytest.raises(ssl.SSLCertVerificationError, match="Key Identifier"):
         handshake(ssl.create_default_context(cafile=tmp_path / "ca.crt"), server)
@@ -79,7 +79,7 @@ def test_a_nats_server_without_key_identifiers_is_accepted(tmp_path):
 
 
 @pytest.mark.usefixtures("strict", "without_key_identifiers")
-async def test_an_api_server_without_key_identifiers_is_accepted(tmp_path):
+async def test_an_api_server_certificate_without_key_identifier_extensions_is_accepted(tmp_path):
     async def answer(request, body):
         return web.json_response(lease("a"))
 
@@ -89,13 +89,13 @@ async def test_an_api_server_without_key_identifiers_is_accepted(tmp_path):
 
 
 @pytest.mark.usefixtures("strict", "without_key_identifiers")
-async def test_an_oidc_issuer_without_key_identifiers_is_accepted(tmp_path):
+async def test_an_oidc_issuer_certificate_without_key_identifier_extensions_is_accepted(tmp_path):
     async with Issuer(tmp_path).serving() as issuer:
         assert await renew_oidc_tokens(issuer.settings)
 
 
 @pytest.mark.usefixtures("strict")
-def test_certificates_of_mcs_pass_a_strict_verification(tmp_path):
+def test_certificates_that_mcs_issues_pass_strict_x509_verification(tmp_path):
     authority = create_ca("test", NOW, LIFE)
     names = [to_alternative_name("localhost")]
     pair = issue_certificate(

@@ -42,7 +42,9 @@ INSTALLS_BY_NAME = re.compile(
         ("pip install 'mcs[demo] @ file:///src'", False),
     ],
 )
-def test_the_search_pattern_recognizes_advice_to_pip_install_mcs_by_package_name(text, is_wrong):
+def test_the_documentation_check_detects_commands_that_pip_install_mcs_by_package_name(
+    text, is_wrong
+):
     assert bool(INSTALLS_BY_NAME.search(text)) == is_wrong
 
 
@@ -66,7 +68,7 @@ def test_only_the_extras_module_mentions_pip_install():
     assert [file.name for file in files if "pip install" in file.read_text()] == ["extras.py"]
 
 
-def test_the_advised_requirements_match_pyproject():
+def test_the_packages_suggested_for_a_missing_extra_match_the_requirements_in_pyproject():
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     advised = {extra: [requirement] for extra, requirement in REQUIREMENTS.items()}
 
@@ -91,7 +93,7 @@ def test_the_advised_install_command_targets_the_python_environment_that_runs_mc
     assert shlex.split(command) == [*installer, REQUIREMENTS["demo"]]
 
 
-def test_the_krew_plugin_advises_an_installation_from_source(monkeypatch):
+def test_the_krew_plugin_suggests_installing_mcs_from_source_to_get_a_missing_extra(monkeypatch):
     monkeypatch.setattr(sys, "frozen", True, raising=False)
 
     assert "`pip install '.[parquet]'`" in format_install_advice("parquet")

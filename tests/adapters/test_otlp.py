@@ -28,7 +28,7 @@ async def send_spans(spans):
         sender.close()
 
 
-async def test_spans_arrive_with_ids_times_and_events(collector):
+async def test_exported_spans_reach_the_otlp_collector_with_their_ids_times_and_events(collector):
     spans = spans_of(whole_life())
 
     await send_spans(spans)
@@ -47,7 +47,7 @@ async def test_spans_arrive_with_ids_times_and_events(collector):
         assert [each.name for each in found.events] == [each.name for each in span.events]
 
 
-async def test_attributes_have_the_names_of_the_semantic_conventions(collector):
+async def test_span_attribute_names_follow_the_opentelemetry_semantic_conventions(collector):
     await send_spans(spans_of(whole_life()))
 
     own = {"mcs.attempts", "mcs.placement", "mcs.target"}
@@ -64,7 +64,7 @@ async def test_attributes_have_the_names_of_the_semantic_conventions(collector):
     }
 
 
-async def test_spans_that_are_refused_are_not_sent_again(collector):
+async def test_spans_that_the_otlp_collector_rejects_are_not_sent_again(collector):
     collector.status = 400
 
     with pytest.raises(Refused, match=f"responded with HTTP status 400: check {VARIABLE}"):
@@ -73,7 +73,7 @@ async def test_spans_that_are_refused_are_not_sent_again(collector):
 
 
 @pytest.mark.parametrize("status", [429, 502, 503, 504])
-async def test_a_retryable_http_status_raises_unavailable_and_reports_retry_after(
+async def test_a_retryable_error_from_the_otlp_collector_is_raised_with_its_retry_after_delay(
     collector, status
 ):
     collector.status, collector.retry_after = status, "70"

@@ -62,7 +62,7 @@ def matches_json(value, written):
             return value == written
 
 
-def test_each_kind_of_event_has_a_table(tmp_path):
+def test_each_event_type_has_a_parquet_table(tmp_path):
     write(tmp_path)
 
     tables = {each.stem: pq.read_schema(each).names for each in tmp_path.glob("*.parquet")}
@@ -94,7 +94,7 @@ def test_every_readable_event_becomes_a_row_with_all_its_fields(tmp_path_factory
         assert matches_json(rows(folder, kind), written)
 
 
-def test_rows_identify_their_message_and_nested_values_are_typed(tmp_path):
+def test_parquet_rows_have_the_sequence_of_their_message_and_typed_nested_columns(tmp_path):
     reasons = {
         "c1": Insufficient(resource="cpu"),
         "c2": Excluded(reason=Exclusion.TAINT, detail="gpu"),
@@ -118,7 +118,7 @@ def test_a_long_log_is_written_in_several_row_groups(tmp_path, monkeypatch):
     assert [row["uid"] for row in rows(tmp_path, "pod.gone")] == [each.uid for each in GONE]
 
 
-def test_exporting_the_same_log_gives_identical_files_and_a_longer_log_replaces_the_tables(
+def test_repeating_a_parquet_export_changes_the_files_only_if_the_log_has_grown(
     tmp_path,
 ):
     def files():
@@ -151,7 +151,7 @@ def test_an_interrupted_export_keeps_the_existing_tables(tmp_path):
 
 
 @pytest.mark.parametrize("name", ["thesis.txt", "pod.gone.parquet"])
-def test_a_folder_with_other_files_is_refused(tmp_path, name):
+def test_a_parquet_export_to_a_folder_with_unrelated_files_is_refused(tmp_path, name):
     (tmp_path / name).write_text("mine")
 
     with pytest.raises(BadSettings, match=f"{name}.*empty folder"):
@@ -163,7 +163,9 @@ def test_a_folder_with_other_files_is_refused(tmp_path, name):
 @pytest.mark.parametrize(
     "other", [StreamInfo(1, 100, "other"), StreamInfo(2, 100, "log"), StreamInfo(1, 99, "log")]
 )
-def test_tables_are_not_replaced_if_the_log_lacks_some_of_their_events(tmp_path, other):
+def test_parquet_tables_are_not_overwritten_from_a_log_that_lacks_some_of_their_events(
+    tmp_path, other
+):
     write(tmp_path, [observed(1, GONE[0])])
 
     with pytest.raises(LogLost, match="use another folder"):

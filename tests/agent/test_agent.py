@@ -165,7 +165,7 @@ async def test_the_first_heartbeat_waits_a_limited_time_for_the_informers_to_syn
         slow.set()
 
 
-async def test_the_controllers_of_the_agents_roles_run_only_while_it_is_the_leader():
+async def test_an_agent_runs_the_controllers_for_its_roles_only_while_it_is_the_leader():
     async with World() as world:
         ran = []
 
@@ -197,7 +197,7 @@ async def test_the_controllers_of_the_agents_roles_run_only_while_it_is_the_lead
         assert world.cluster_events(ClusterJoined)[-1].roles == (SOURCE,)
 
 
-async def test_a_standby_neither_joins_nor_observes():
+async def test_a_standby_agent_neither_joins_nor_publishes_observations():
     async with World() as world:
         first = world.agent()
         await world.leading(first)
@@ -208,7 +208,7 @@ async def test_a_standby_neither_joins_nor_observes():
         assert len(world.cluster_events(ClusterJoined)) == 1
 
 
-async def test_a_stopped_agent_leaves_and_is_replaced_at_once():
+async def test_a_stopped_agent_publishes_a_leave_event_and_another_agent_takes_over_at_once():
     async with World() as world:
         first = world.agent()
         await world.leading(first)
@@ -263,7 +263,7 @@ async def test_an_agent_that_detects_lost_messages_saves_its_log_position(stream
         assert error.group_contains(LogLost, match=f"{end} differs from the message")
 
 
-async def test_the_position_of_every_reader_is_saved_for_the_next_agent():
+async def test_a_new_agent_detects_that_the_log_lost_a_message_that_its_predecessor_had_read():
     async def service(member):
         reader = await member.log.read(Stream.DECISIONS, subject="mcs.dec.*.c1")
         while True:
@@ -308,7 +308,7 @@ async def test_an_agent_appends_nothing_to_a_damaged_log(stream):
         assert world.broker.streams[Stream.OBSERVATIONS].last == end
 
 
-async def test_the_lease_includes_the_position_of_the_agents_join():
+async def test_the_lease_stores_a_log_position_that_is_at_or_after_the_agents_join_event():
     async with World() as world:
         agent = world.agent()
         member = await world.leading(agent)
@@ -353,7 +353,7 @@ async def test_an_agent_that_lost_its_lease_leads_again_in_a_new_epoch():
         assert second.publisher.epoch > first.publisher.epoch
 
 
-async def test_controller_writes_are_fenced_once_the_lease_is_lost(caplog):
+async def test_controllers_cannot_write_to_the_api_server_after_their_agent_loses_the_lease(caplog):
     async with World() as world:
         written_s = []
 
@@ -404,7 +404,7 @@ async def _hold_renewals(request):
         await asyncio.Event().wait()
 
 
-async def test_the_join_of_a_newer_agent_ends_the_epoch():
+async def test_an_agent_ends_its_epoch_when_a_newer_agent_of_its_cluster_joins():
     async with World() as world:
         agent = world.agent()
         member = await world.leading(agent)
@@ -426,7 +426,7 @@ async def test_the_agent_of_a_removed_cluster_joins_again():
         assert (await world.leading(agent)).publisher.epoch > first.publisher.epoch
 
 
-async def test_leadership_lost_in_a_controller_does_not_end_the_process():
+async def test_the_agent_process_keeps_running_when_a_controller_reports_lost_leadership():
     async with World() as world:
         troubles = [LeadershipLost("first"), Unreachable("second")]
 
@@ -453,7 +453,7 @@ async def test_an_unexpected_error_in_a_controller_ends_the_process():
         assert isinstance(await failure(world.runs[agent]), ZeroDivisionError)
 
 
-async def test_a_replaced_log_ends_the_process():
+async def test_the_agent_exits_if_the_event_log_is_replaced_by_another_log():
     async with World() as world:
         agent = world.agent()
         await world.leading(agent)
@@ -465,7 +465,7 @@ async def test_a_replaced_log_ends_the_process():
         assert isinstance(await failure(world.runs[agent]), LogLost)
 
 
-async def test_a_replaced_log_is_rejected_by_the_next_leader():
+async def test_a_new_leading_agent_exits_if_the_event_log_was_replaced_by_another_log():
     async with World() as world:
         first = world.agent()
         await world.leading(first)
@@ -480,7 +480,7 @@ async def test_a_replaced_log_is_rejected_by_the_next_leader():
     assert world.published("c1", "cluster") == []
 
 
-async def test_a_name_that_belongs_to_another_cluster_ends_the_process():
+async def test_the_agent_exits_if_its_cluster_name_belongs_to_another_cluster():
     async with World() as world:
         first = world.agent()
         await world.leading(first)
@@ -507,7 +507,7 @@ async def test_a_wrong_kubeconfig_is_reported_before_any_task_starts():
         assert begun == []
 
 
-async def test_an_agents_crash_deletes_no_delegate_and_loses_none():
+async def test_no_delegate_is_deleted_or_lost_when_an_agent_crashes():
     async with World() as world:
         for name in "ab":
             labels = {KEYS.proxy_uid: name, KEYS.attempt: "1", KEYS.source: "c3"}
@@ -563,7 +563,7 @@ async def test_an_agent_starts_a_new_epoch_if_its_event_queue_overflows_in_a_log
         assert len(second.nodes.real) == 20
 
 
-async def test_the_lease_has_the_agents_known_log_positions():
+async def test_the_agent_saves_its_log_positions_in_the_lease():
     async with World() as world:
         await world.leading(world.agent())
         world.decide(SchedulerHeartbeat())

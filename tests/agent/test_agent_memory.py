@@ -259,7 +259,7 @@ def _assert_flat(before, after, *, leak):
     assert leaks == {}
 
 
-def test_memory_stays_flat_over_many_local_and_remote_pods():
+def test_agent_memory_does_not_grow_over_many_local_and_remote_pods():
     rounds, copies = 2, 3
 
     async def scenario():
@@ -278,7 +278,7 @@ def test_memory_stays_flat_over_many_local_and_remote_pods():
     _assert_flat(*run_virtually(scenario()), leak=rounds * copies)
 
 
-def test_memory_stays_flat_over_many_changes_of_leadership():
+def test_agent_memory_does_not_grow_over_many_changes_of_leadership():
     terms = 8
 
     async def scenario():

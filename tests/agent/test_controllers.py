@@ -209,7 +209,7 @@ async def test_a_pod_runs_in_another_cluster_and_is_released_after_its_deletion(
         assert decided == ["pod.placed", "placement.withdrawn", "proxy.released"]
 
 
-async def test_a_failing_delegate_fails_its_proxy():
+async def test_a_proxy_is_marked_failed_when_its_delegate_fails():
     async with Federation().running() as world:
         await world.submit(**{RUN_FOR: "0.1", EXIT_CODE: "3"})
 
@@ -226,7 +226,7 @@ async def test_deleting_a_running_proxy_deletes_its_delegate():
         await world.both_gone()
 
 
-async def test_a_delegate_deleted_by_others_evicts_its_proxy():
+async def test_a_proxy_is_evicted_when_someone_other_than_mcs_deletes_its_delegate():
     async with Federation().running() as world:
         await world.submit()
         await world.shows("Running")
@@ -236,7 +236,7 @@ async def test_a_delegate_deleted_by_others_evicts_its_proxy():
         assert "proxy.evicted" in world.log()
 
 
-async def test_a_rejected_delegate_is_explained_and_retried():
+async def test_a_rejected_delegate_is_retried_and_its_proxy_shows_the_reason():
     refusing = True
 
     def quota(request):
@@ -293,7 +293,7 @@ async def test_a_restarted_source_agent_updates_proxies_whose_delegates_have_fin
         await world.shows("Succeeded")
 
 
-async def test_an_outage_of_the_log_deletes_nothing():
+async def test_no_pod_is_deleted_during_an_outage_of_the_log():
     async with Federation().running() as world:
         await world.submit()
         await world.shows("Running")

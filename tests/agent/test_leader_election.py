@@ -93,7 +93,7 @@ async def test_a_dead_leader_is_replaced_after_the_lease_duration():
         assert (await world.lease()).spec.lease_transitions == 1
 
 
-async def test_a_leader_without_renewal_stops_before_its_lease_expires():
+async def test_a_leader_that_cannot_renew_its_lease_stops_leading_before_the_lease_expires():
     async with World() as world:
         first = world.candidate("first")
         await first.acquire()
@@ -175,7 +175,7 @@ async def test_a_standby_does_not_release_the_lease():
         assert (await world.lease()).spec.holder_identity == "first"
 
 
-async def test_another_holder_in_the_lease_ends_leadership():
+async def test_a_leader_loses_leadership_when_the_lease_names_another_holder():
     async with World() as world:
         first = world.candidate("first")
         await first.acquire()
@@ -200,7 +200,7 @@ async def test_a_deleted_lease_is_created_again():
         assert (await world.lease()).spec.holder_identity == "first"
 
 
-async def test_the_next_leader_gets_the_known_log_positions():
+async def test_the_next_leader_reads_the_saved_log_positions_from_the_lease():
     async with World() as world:
         first, second = world.candidate("first"), world.candidate("second")
         await first.acquire()
@@ -215,7 +215,7 @@ async def test_the_next_leader_gets_the_known_log_positions():
         assert second.known == {Stream.DECISIONS: StreamFingerprint("log-1", 42)}
 
 
-async def test_deleting_the_lease_resets_the_known_log_positions():
+async def test_deleting_the_lease_resets_the_saved_log_positions():
     async with World() as world:
         first = world.candidate("first")
         await first.acquire()
@@ -226,7 +226,7 @@ async def test_deleting_the_lease_resets_the_known_log_positions():
         assert first.known == {}
 
 
-async def test_unreadable_log_positions_in_the_lease_are_kept_and_end_the_agent():
+async def test_unreadable_log_positions_in_the_lease_cause_an_error_and_are_not_overwritten():
     async with World() as world:
         first = world.candidate("first")
         await first.acquire()
@@ -265,7 +265,7 @@ async def change_positions(world, text):
     )
 
 
-async def test_log_positions_not_yet_saved_are_kept_when_the_leader_leads_again():
+async def test_a_leader_that_reacquires_the_lease_keeps_its_unsaved_log_positions():
     async with World() as world:
         first = world.candidate("first")
         await first.acquire()
@@ -279,7 +279,7 @@ async def test_log_positions_not_yet_saved_are_kept_when_the_leader_leads_again(
         assert first.known[Stream.DECISIONS] == StreamFingerprint("log-1", 42)
 
 
-async def test_log_positions_in_a_new_lease_replace_those_in_memory():
+async def test_log_positions_in_a_recreated_lease_replace_the_positions_in_the_agents_memory():
     async with World() as world:
         first = world.candidate("first")
         await first.acquire()

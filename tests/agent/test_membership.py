@@ -73,7 +73,7 @@ async def test_the_epoch_number_is_the_sequence_of_the_join_event():
     assert epoch.digest == digest(stored.subject, stored.data)
 
 
-async def test_the_first_stored_copy_of_a_retried_join_defines_the_epoch():
+async def test_if_a_join_is_stored_twice_the_epoch_number_is_the_sequence_of_the_first_message():
     bench = Bench()
     bench.observe("c2", "capacity")
     fates = [Fate.ANSWER_LOST, Fate.LOST, Fate.ANSWER_LOST, Fate.DELIVERED]
@@ -85,7 +85,7 @@ async def test_the_first_stored_copy_of_a_retried_join_defines_the_epoch():
     assert len({message.data for message in bench.observations[1:]}) == 1
 
 
-async def test_a_lost_join_is_sent_again_until_it_is_stored():
+async def test_an_agent_resends_its_join_event_until_the_event_is_stored():
     bench = Bench()
     fates = [Fate.LOST, Fate.UNSENT, Fate.DELIVERED]
     bench.connection.fate = lambda _: fates.pop(0)
@@ -106,7 +106,7 @@ async def test_a_join_waits_during_an_outage_of_the_log():
     assert (await joining).number == 1
 
 
-async def test_a_newer_join_ends_leadership():
+async def test_an_agent_loses_leadership_when_a_newer_agent_of_its_cluster_joins():
     bench = Bench()
     epoch = await bench.join()
     watching = bench.watch(epoch)
@@ -128,7 +128,9 @@ async def test_older_joins_and_retries_of_the_agents_own_join_do_not_end_leaders
     await stopped(watching)
 
 
-async def test_a_join_of_another_cluster_with_the_same_name_does_not_end_leadership(caplog):
+async def test_an_agent_stays_leader_when_a_different_cluster_tries_to_join_under_the_same_name(
+    caplog,
+):
     bench = Bench()
     epoch = await bench.join()
     bench.store_join(id="two", uid="elsewhere")
@@ -151,7 +153,7 @@ async def test_an_agent_with_a_wrong_kubeconfig_cannot_join():
     assert len(bench.observations) == 2
 
 
-async def test_a_name_is_free_after_its_cluster_was_removed():
+async def test_a_cluster_name_can_be_reused_after_its_cluster_was_removed():
     bench = Bench()
     first = await bench.join(uid="home")
     bench.decide(SchedulerHeartbeat())
@@ -172,7 +174,7 @@ async def test_a_cluster_that_rejoined_after_its_removal_keeps_its_name():
         await bench.join(id="two", uid="elsewhere")
 
 
-async def test_another_cluster_can_join_when_the_last_join_was_trimmed():
+async def test_a_cluster_name_can_be_reused_once_the_previous_join_was_trimmed_from_the_log():
     bench = Bench()
     first = await bench.join(uid="home")
     bench.observe("c1", "cluster", ClusterHeartbeat(), epoch=first.number)
@@ -196,7 +198,7 @@ async def test_the_agent_of_a_removed_cluster_loses_leadership_and_may_join_agai
     await stopped(watching)
 
 
-async def test_a_removal_decided_before_the_scheduler_read_the_join_does_not_end_leadership():
+async def test_an_agent_ignores_a_cluster_removal_decided_before_the_scheduler_read_its_join():
     bench = Bench()
     epoch = await bench.join()
     bench.decide(ClusterRemoved(cluster="c1"), based_on=epoch.number - 1)
@@ -207,7 +209,7 @@ async def test_a_removal_decided_before_the_scheduler_read_the_join_does_not_end
     await stopped(watching)
 
 
-async def test_the_leave_event_follows_all_published_events():
+async def test_an_agent_publishes_its_leave_event_after_all_its_other_events():
     bench = Bench()
     epoch = await bench.join()
     append = bench.connection.append
@@ -221,7 +223,7 @@ async def test_the_leave_event_follows_all_published_events():
     assert events[1:] == [ClusterHeartbeat(), ClusterLeft(reason="stopped")]
 
 
-async def test_requests_for_resyncs_are_forwarded_and_answered():
+async def test_an_agent_passes_resync_requests_to_its_observer_and_replies_with_the_result():
     bench = Bench()
     asked = []
 

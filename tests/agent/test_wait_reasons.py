@@ -21,7 +21,7 @@ def test_a_standby_reports_that_it_waits_for_the_lease():
     assert describe_wait_reasons(None, "no NATS")["waits_for"] == "no NATS"
 
 
-async def test_a_starting_agent_reports_waiting_for_the_log_and_then_the_api_server():
+async def test_a_starting_agent_reports_that_it_waits_for_the_log_and_then_for_the_api_server():
     world, pods, log = Federation(), asyncio.Event(), asyncio.Event()
     agent = world.agent(world.target, TARGET)
 

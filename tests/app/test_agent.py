@@ -156,7 +156,7 @@ async def test_readyz_reports_a_nats_outage_and_healthz_fails_if_reconnecting_st
 
 
 @pytest.mark.live
-async def test_debug_placements_lists_pending_placements_even_while_nats_is_unreachable(
+async def test_the_debug_endpoint_lists_pending_placements_even_while_nats_is_unreachable(
     tmp_path, monkeypatch
 ):
     monkeypatch.setattr("mcs.adapters.nats.event_log._PING_S", 0.1)

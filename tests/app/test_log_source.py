@@ -32,7 +32,7 @@ def initialize(folder, host="nats.example.com"):
     return folder
 
 
-def test_the_default_is_a_local_server_without_credentials(folder):
+def test_the_default_log_source_is_a_local_nats_server_without_credentials(folder):
     assert find_nats_login(LogSource()) == (DEFAULT_URL, NatsCredentials())
 
 

@@ -113,7 +113,9 @@ current-context: x
         ("agent", "the webhook's certificate or registration"),
     ],
 )
-async def test_a_process_that_waits_for_a_server_can_be_stopped(tmp_path, command, ready_pattern):
+async def test_a_process_can_be_stopped_while_it_waits_for_the_nats_server(
+    tmp_path, command, ready_pattern
+):
     (tmp_path / "kubeconfig").write_text(KUBECONFIG)
     cluster = ["--cluster", "c1", "--kubeconfig", str(tmp_path / "kubeconfig")]
     lease = reserve_port()

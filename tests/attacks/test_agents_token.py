@@ -165,7 +165,7 @@ async def test_an_agents_token_binds_the_copies_role_only_to_the_agent_in_opted_
     assert await thief.create(f"{here}?dryRun=All", bound(me))
 
 
-async def test_outside_opted_in_namespaces_an_agents_token_creates_only_notelected_events(
+async def test_outside_opted_in_namespaces_an_agents_token_can_create_only_one_kind_of_event(
     thief, closed
 ):
     def event(reason):
@@ -197,7 +197,9 @@ async def test_an_agents_token_cannot_modify_the_endpoint_slices_of_other_contro
     assert await thief.delete(f"{here}/new")
 
 
-async def test_the_agents_regular_requests_are_allowed(federation, namespace):
+async def test_the_requests_that_an_agent_needs_for_normal_operation_are_allowed(
+    federation, namespace
+):
     read = {agent: len(agent.log.read_text()) for agent in federation.agents.values()}
     pair = await Pair(federation, namespace).start()
     await pair.delete()

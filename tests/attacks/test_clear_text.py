@@ -42,7 +42,9 @@ class PlainServer:
 
 
 @pytest.mark.parametrize("scheme", ["tls", "nats"])
-async def test_a_server_without_tls_gets_no_password_on_the_first_connection(tmp_path, scheme):
+async def test_a_client_sends_no_password_on_its_first_connection_to_a_nats_server_without_tls(
+    tmp_path, scheme
+):
     folder = CredentialsFolder(tmp_path)
     folder.update(dt.datetime.now(dt.UTC), add=CLUSTERS)
     ca = folder.get_login(CLUSTERS[0]).credentials.tls_ca if scheme == "nats" else ""
@@ -59,7 +61,7 @@ async def test_a_server_without_tls_gets_no_password_on_the_first_connection(tmp
 
 
 @pytest.mark.live
-async def test_a_server_without_tls_gets_nothing_on_a_reconnect(tmp_path):
+async def test_a_client_sends_nothing_when_it_reconnects_to_a_nats_server_without_tls(tmp_path):
     plain = PlainServer()
     async with running_server(tmp_path) as federation:
         log = await federation.connect(CLUSTERS[0])

@@ -46,7 +46,7 @@ FOREIGN = {
 
 
 @pytest.mark.parametrize("data", FOREIGN.values(), ids=FOREIGN)
-async def test_schedulers_and_agents_continue_after_a_forged_decision_i8(data):
+async def test_a_forged_decision_in_the_log_stops_neither_schedulers_nor_agents_i8(data):
     broker = MemoryBroker(SystemClock())
     agents = Agents(broker)
     first, _ = scheduler(broker)
@@ -75,7 +75,7 @@ async def test_schedulers_and_agents_continue_after_a_forged_decision_i8(data):
     ]
 
 
-async def test_a_scheduler_takes_over_a_log_that_ends_in_a_forged_decision():
+async def test_a_scheduler_can_become_active_even_if_the_last_decision_in_the_log_is_forged():
     broker = MemoryBroker(SystemClock())
     agents = Agents(broker)
     agents.join("c1", node(), proxies=[proxy("u1")])
@@ -86,7 +86,7 @@ async def test_a_scheduler_takes_over_a_log_that_ends_in_a_forged_decision():
         assert not task.done()
 
 
-async def test_a_changed_decision_inside_the_digest_chain_is_reported_as_data_loss_i6():
+async def test_a_scheduler_reports_data_loss_if_a_stored_decision_was_modified_i6():
     """If the chain continues from the frame, an earlier message was lost or changed."""
     broker = MemoryBroker(SystemClock())
     agents = Agents(broker)
@@ -126,7 +126,9 @@ async def test_a_target_ignores_a_forged_placement():
 
 
 @pytest.mark.parametrize("earlier", [True, False])
-async def test_if_the_digest_chain_forks_the_placement_that_later_decisions_follow_is_kept(earlier):
+async def test_of_two_conflicting_placements_a_target_keeps_the_one_that_later_decisions_chain_to(
+    earlier,
+):
     log = Log()
     if earlier:
         forged(log, "mcs.dec.c2.c1", placed(2), follows=LogPosition())

@@ -24,7 +24,7 @@ async def ends(log):
 
 
 @pytest.mark.parametrize("subject", FORGED)
-async def test_a_member_cannot_write_to_the_log_by_choosing_a_nats_reply_subject(tmp_path, subject):
+async def test_a_nats_user_cannot_write_to_the_log_by_choosing_a_reply_subject(tmp_path, subject):
     """JetStream responds on any reply subject, and a stream would store that response."""
     async with running_server(tmp_path) as federation:
         scheduler = await federation.connect(SCHEDULER)
@@ -48,7 +48,9 @@ async def test_a_member_cannot_write_to_the_log_by_choosing_a_nats_reply_subject
         assert await ends(scheduler) == [before[0] + 1, before[1]]
 
 
-async def test_a_member_cannot_write_to_the_log_by_choosing_a_consumers_delivery_subject(tmp_path):
+async def test_a_nats_user_cannot_write_to_the_log_by_choosing_a_consumers_delivery_subject(
+    tmp_path,
+):
     """A consumer may name a delivery subject in the log's account.
 
     The server delivers only if a client subscribes to exactly that subject. Schedulers subscribe
@@ -106,7 +108,7 @@ async def test_a_member_cannot_write_to_the_log_by_choosing_a_consumers_delivery
         {"filter_subject": "mcs.obs.*.cluster", "filter_subjects": ["mcs.obs.cluster2.proxy"]},
     ],
 )
-async def test_a_nats_consumer_cannot_use_another_filter_than_its_create_request_names(
+async def test_nats_rejects_a_consumer_whose_filter_differs_from_the_filter_in_the_request_subject(
     tmp_path, forged
 ):
     async with running_server(tmp_path) as federation:
@@ -153,7 +155,7 @@ async def test_a_nats_message_trace_is_not_stored_in_any_stream(tmp_path):
         assert await ends(scheduler) == [before[0] + len(FORGED) + 1, before[1]]
 
 
-async def test_a_member_receives_no_messages_of_other_members(tmp_path):
+async def test_a_nats_user_receives_no_messages_meant_for_other_users(tmp_path):
     async with running_server(tmp_path) as federation:
         scheduler = await federation.connect(SCHEDULER)
         third = await federation.connect(CLUSTERS[2])

@@ -41,7 +41,7 @@ def elected(**metadata):
     return admitted({**POD, "metadata": {"name": "a", "annotations": annotations, **metadata}})
 
 
-def test_a_forged_annotation_adds_nothing_to_a_delegate():
+def test_forged_mcs_annotations_on_a_pod_do_not_change_the_manifest_of_its_delegate():
     honest = delegate(elected())
     saved = {KEYS.set_aside: json.dumps(FORGED), KEYS.key("sourcepod-manifest"): json.dumps(FORGED)}
     forged = elected(annotations=saved)

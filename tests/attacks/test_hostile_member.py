@@ -69,7 +69,7 @@ def test_a_cluster_can_report_only_on_its_own_placements_i8(lie):
 
 
 @pytest.mark.parametrize("lie", LIES.values(), ids=LIES)
-def test_reports_about_an_undecided_placement_are_ignored_i8(lie):
+def test_delegate_reports_for_a_placement_that_does_not_exist_yet_are_ignored_i8(lie):
     world = federation()
     world.delegates("c3", "c1", lie)
 
@@ -95,7 +95,7 @@ def test_delegates_without_a_placement_use_capacity_in_the_cluster_that_reports_
     assert world.state.inventory.get_used("c2", "n1") == {}
 
 
-async def test_a_heartbeat_that_names_a_future_decision_stops_no_scheduler_i8():
+async def test_a_heartbeat_that_refers_to_a_future_decision_does_not_stop_the_scheduler_i8():
     broker = MemoryBroker(SystemClock())
     agents = Agents(broker)
     first, _ = scheduler(broker)
@@ -139,7 +139,7 @@ async def test_a_source_accepts_delegate_reports_only_from_the_placements_target
     assert [subject for subject, _ in heard] == ["mcs.dec.c2.c1", "mcs.obs.c2.delegate.c1"]
 
 
-async def test_a_source_accepts_early_delegate_reports_only_from_the_placements_target_i8():
+async def test_of_reports_that_precede_a_placement_a_source_accepts_only_those_of_its_target_i8():
     log = Log()
     channel = subjects.delegate_channel("c1")
     followed = PlacementLedger.for_source(log.broker.connect(), "c1")

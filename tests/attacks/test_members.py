@@ -40,7 +40,7 @@ async def test_neither_an_anonymous_client_nor_an_agent_can_forge_a_decision(tmp
         assert (await scheduler.info(Stream.DECISIONS)).last == 0
 
 
-async def test_a_member_without_read_permission_logs_a_warning(tmp_path, caplog):
+async def test_a_nats_user_without_read_permission_logs_a_warning(tmp_path, caplog):
     """The warning is delayed, because a server that has just started does not respond either."""
     async with running_server(tmp_path) as federation:
         member = await federation.connect(CLUSTERS[0])
@@ -75,7 +75,7 @@ async def test_message_headers_that_imitate_a_nats_status_do_not_hide_the_messag
             assert await log.get(Stream.OBSERVATIONS, number, subject) == last
 
 
-async def test_adding_a_cluster_to_a_running_nats_server_disconnects_no_other_member(tmp_path):
+async def test_adding_a_cluster_to_a_running_nats_server_disconnects_no_other_user(tmp_path):
     async with running_server(tmp_path) as federation:
         logs = [await federation.connect(member) for member in (*CLUSTERS, SCHEDULER)]
         reader = await logs[0].read(Stream.OBSERVATIONS, subject="mcs.obs.*.cluster")
@@ -105,7 +105,7 @@ async def test_adding_a_cluster_to_a_running_nats_server_disconnects_no_other_me
         assert [log.disconnects for log in logs] == [0, 0, 0, 0]
 
 
-async def test_a_removed_member_loses_its_connection_and_the_others_do_not(tmp_path):
+async def test_removing_a_nats_user_disconnects_only_that_user(tmp_path):
     async with running_server(tmp_path) as federation:
         others = [await federation.connect(member) for member in (CLUSTERS[0], SCHEDULER)]
         removed = await federation.attack(CLUSTERS[1])
@@ -119,7 +119,7 @@ async def test_a_removed_member_loses_its_connection_and_the_others_do_not(tmp_p
         assert [log.disconnects for log in others] == [0, 0]
 
 
-async def test_a_flood_from_one_member_does_not_stop_the_others(tmp_path):
+async def test_a_flood_of_messages_from_one_nats_user_does_not_block_other_users(tmp_path):
     """Each account has limits on connections, subscriptions and payloads.
 
     Consumers have no such limit, so the server must serve the other members despite a flood of

@@ -20,7 +20,7 @@ async def answer(_subject, _data):
 
 @pytest.mark.live
 @pytest.mark.parametrize("name", COLUMNS)
-async def test_the_server_grants_each_member_exactly_its_permissions(tmp_path, name):
+async def test_the_nats_server_grants_each_user_exactly_the_intended_permissions(tmp_path, name):
     async with running_server(tmp_path) as federation:
         await (await federation.connect(CLUSTERS[2])).answer("mcs.ctl.cluster3.*.resync", answer)
         attacker = await federation.attack(MEMBERS[name])
@@ -29,5 +29,5 @@ async def test_the_server_grants_each_member_exactly_its_permissions(tmp_path, n
     assert found == {row.what: [name in row.holders] * len(row.attempts) for row in RIGHTS}
 
 
-def test_the_documented_permission_table_is_current():
+def test_the_documented_table_of_nats_permissions_is_up_to_date():
     assert rights.table() in PAGE.read_text()

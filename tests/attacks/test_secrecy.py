@@ -17,7 +17,7 @@ async def test_an_export_is_readable_only_by_its_owner(tmp_path):
     assert {file.stat().st_mode & 0o077 for file in files} == {0}
 
 
-def test_printed_manifests_log_in_with_a_certificate_from_a_secret():
+def test_generated_deployments_authenticate_to_nats_with_a_certificate_from_a_secret():
     for command in ("scheduler", "agent --cluster c1"):
         printed = CliRunner().invoke(manifests, command.split(), catch_exceptions=False).output
         pods = [

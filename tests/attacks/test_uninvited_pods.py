@@ -35,7 +35,7 @@ async def rejection(target, attempt=1):
     return found[-1]
 
 
-async def test_a_target_refuses_a_placement_that_ignores_its_namespace_labels():
+async def test_a_target_rejects_a_placement_from_a_source_that_the_namespace_labels_do_not_allow():
     target = Target()
     await target.cluster.patch(NAMESPACES, "default", {"metadata": {"labels": ENABLED}})
     async with target.acting(opted_in=False):

@@ -98,7 +98,7 @@ async def test_a_user_cannot_bypass_the_webhook_by_writing_the_fields_of_a_proxy
     assert [each["name"] for each in ran["spec"]["containers"]] == ["main"]
 
 
-async def test_an_existing_pod_does_not_become_a_proxy(federation, namespace):
+async def test_a_user_cannot_turn_an_existing_pod_into_a_proxy(federation, namespace):
     """Otherwise the pod would enter the log without passing the webhook."""
     user = await user_of(federation.planes["c1"], namespace)
     made = await user.create(path(namespace), plain("later", namespace, schedulerName="mcs"))
@@ -110,7 +110,7 @@ async def test_an_existing_pod_does_not_become_a_proxy(federation, namespace):
     )
 
 
-async def test_pods_from_before_a_namespace_opted_in_stay_ordinary(federation):
+async def test_a_pod_created_before_its_namespace_opted_in_does_not_become_a_proxy(federation):
     plane, name = federation.planes["c1"], "labelled-later"
     await plane.kubectl("create", "namespace", name)
     await plane.api.wait(f"/api/v1/namespaces/{name}/serviceaccounts/default", lambda _: True)

@@ -149,7 +149,7 @@ def test_folding_a_pod_of_a_full_resync_takes_fewer_than_30_function_calls():
     assert calls(fold) / 1050 < 30
 
 
-def test_folding_pods_in_columns_takes_fewer_function_calls_than_one_event_per_pod():
+def test_folding_pods_in_columnar_format_takes_fewer_function_calls_than_one_event_per_pod():
     pods = [build_pod_observed(number, make_node_name(number % 50)) for number in range(1000)]
     counts = []
     for events in ([*to_columnar_events(iter(pods))], pods, [*to_columnar_events(iter(pods))]):

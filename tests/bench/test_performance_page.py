@@ -57,7 +57,7 @@ def test_the_performance_page_matches_the_stored_figures():
 
 
 @pytest.mark.usefixtures("folder")
-def test_only_the_text_between_the_marker_comments_is_replaced():
+def test_updating_the_performance_page_replaces_only_the_text_between_the_marker_comments():
     save(short=True)
 
     page = block("machine: fold")
@@ -70,7 +70,7 @@ def test_only_the_text_between_the_marker_comments_is_replaced():
 
 
 @pytest.mark.usefixtures("folder")
-def test_a_performance_target_is_met_missed_or_not_measured():
+def test_the_performance_page_shows_each_target_as_met_not_met_or_not_measured():
     save(short=False)
 
     assert verdicts()["mixed"] == "met"

@@ -45,7 +45,9 @@ VALUES = st.recursive(
 @example(data=b'{"a":"x","frame":{"a":1}}', sequence=1, time_ns=0, subject=',"frame":')
 @example(data=b"", sequence=1, time_ns=0, subject="")
 @example(data=b'{"a":' + b"[" * 5000 + b"]" * 5000 + b"}", sequence=1, time_ns=0, subject="s")
-def test_any_message_is_one_line_of_json_and_decodes_unchanged(data, sequence, time_ns, subject):
+def test_a_message_is_exported_as_one_line_of_json_and_decodes_unchanged(
+    data, sequence, time_ns, subject
+):
     message = Stored(sequence, subject, time_ns, data)
 
     line = encode_export_line(message)
@@ -56,7 +58,7 @@ def test_any_message_is_one_line_of_json_and_decodes_unchanged(data, sequence, t
     assert (read["sequence"], read["time_ns"], read["subject"]) == (sequence, time_ns, subject)
 
 
-def test_a_frame_is_embedded_as_json_with_a_readable_time():
+def test_an_exported_frame_is_written_as_json_with_a_human_readable_timestamp():
     world = World()
     world.join("c1", node("n1"))
     world.cycle()
@@ -84,7 +86,7 @@ def test_a_message_that_is_not_json_is_encoded_as_base64():
         b'{"sequence":1,"time_ns":1,"subject":"s","base64":"?"}',
     ],
 )
-def test_a_malformed_line_is_rejected(line):
+def test_a_malformed_line_of_an_exported_log_is_rejected(line):
     with pytest.raises(MALFORMED_LINE_ERRORS):
         decode_export_line(line)
 
@@ -105,7 +107,7 @@ def test_a_malformed_line_is_rejected(line):
         ("\x00", LogLost, "damaged"),
     ],
 )
-def test_an_unusable_manifest_is_rejected_with_the_reason(tmp_path, text, error, words):
+def test_an_invalid_export_manifest_is_rejected_with_the_reason(tmp_path, text, error, words):
     (tmp_path / MANIFEST).write_text(text)
 
     with pytest.raises(error, match=words):
@@ -123,20 +125,22 @@ FIELDS = {
 }
 
 
-def test_changing_the_manifest_fields_requires_a_new_version():
+def test_changing_the_fields_of_the_export_manifest_requires_a_new_format_version():
     """Add the new version's fields here, and the version to docs/events.md."""
     assert max(FIELDS) == VERSION
     for kind, names in FIELDS[VERSION].items():
         assert kind.__struct_fields__ == tuple(names.split())
 
 
-def test_unknown_fields_of_a_manifest_are_ignored(tmp_path):
+def test_unknown_fields_of_an_export_manifest_are_ignored(tmp_path):
     (tmp_path / MANIFEST).write_text('{"format":"mcs-export","version":1,"colour":"blue"}')
 
     assert read_manifest(tmp_path) == ExportManifest(version=1)
 
 
-def test_a_missing_manifest_is_none_and_an_unreadable_one_is_an_error(tmp_path):
+def test_reading_an_export_manifest_returns_none_if_it_is_missing_and_fails_if_it_is_unreadable(
+    tmp_path,
+):
     assert read_manifest(tmp_path) is None
     (tmp_path / MANIFEST).mkdir()
     with pytest.raises(BadSettings, match="cannot read"):

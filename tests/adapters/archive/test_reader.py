@@ -41,7 +41,9 @@ async def test_the_error_for_a_missing_export_suggests_mcs_export(tmp_path):
             open_exported_log(folder)
 
 
-async def test_an_append_is_rejected_and_the_error_names_the_live_log(tmp_path):
+async def test_appending_to_an_exported_log_fails_with_an_error_that_suggests_the_nats_option(
+    tmp_path,
+):
     await exported(tmp_path)
 
     with pytest.raises(Unavailable, match="--nats"):
@@ -81,7 +83,7 @@ async def test_only_a_few_segment_files_are_cached_in_memory(tmp_path):
     assert cached <= reader._CACHED_SEGMENTS < len(log.manifest.streams[OBS].segments)
 
 
-async def test_a_repeated_binary_search_is_served_from_the_segment_cache(tmp_path):
+async def test_repeated_binary_searches_in_an_exported_log_use_the_cached_segment_files(tmp_path):
     await exported(tmp_path, observations=300)
     log = open_exported_log(tmp_path)
     halved = [300 // 2**step for step in range(1, 8)]
@@ -92,7 +94,7 @@ async def test_a_repeated_binary_search_is_served_from_the_segment_cache(tmp_pat
     assert [await log.get(OBS, sequence) for sequence in halved] == found
 
 
-async def test_segments_are_read_on_demand(tmp_path):
+async def test_segment_files_of_an_exported_log_are_read_only_when_they_are_needed(tmp_path):
     await exported(tmp_path)
     segments = open_exported_log(tmp_path).manifest.streams[OBS].segments
     for segment in segments[:-1]:
@@ -118,7 +120,7 @@ DAMAGES = {
 
 
 @pytest.mark.parametrize("damage", DAMAGES)
-async def test_an_error_names_the_damaged_segment(tmp_path, damage):
+async def test_the_error_for_a_damaged_export_names_the_damaged_segment_file(tmp_path, damage):
     await exported(tmp_path)
     log = open_exported_log(tmp_path)
     second = log.manifest.streams[OBS].segments[1]
@@ -163,7 +165,9 @@ def test_a_change_to_any_byte_of_an_export_is_detected(intact_export, at, flip):
         b"\x1f\x8b\x08\0",
     ],
 )
-async def test_a_malformed_segment_with_a_matching_digest_is_detected(tmp_path, content):
+async def test_a_malformed_segment_file_is_detected_even_if_its_digest_is_correct(
+    tmp_path, content
+):
     await exported(tmp_path)
     segment = open_exported_log(tmp_path).manifest.streams[DEC].segments[0]
     (tmp_path / segment.file).write_bytes(content)
@@ -175,7 +179,7 @@ async def test_a_malformed_segment_with_a_matching_digest_is_detected(tmp_path, 
         read_segment(tmp_path, forged)
 
 
-async def test_swapped_segments_are_detected(tmp_path):
+async def test_swapped_segment_files_in_an_exported_log_are_detected(tmp_path):
     await exported(tmp_path)
     first, second = open_exported_log(tmp_path).manifest.streams[OBS].segments[:2]
     forged = msgspec.structs.replace(

@@ -70,7 +70,9 @@ def test_gzip_and_sha256sum_can_read_a_segment(tmp_path):
     assert summed.split()[0] == segment["sha256"]
 
 
-async def test_the_manifest_has_sequences_times_and_digests(tmp_path):
+async def test_the_export_manifest_lists_the_sequences_times_and_digests_of_the_exported_messages(
+    tmp_path,
+):
     made = create_broker(7, 2)
     await export_to_folder(made, tmp_path)
 
@@ -96,7 +98,9 @@ async def test_the_manifest_has_sequences_times_and_digests(tmp_path):
     )
 
 
-async def test_the_checkpoint_of_a_trimmed_log_covers_no_observations(tmp_path):
+async def test_the_checkpoint_in_the_export_of_a_trimmed_log_has_observation_sequence_zero(
+    tmp_path,
+):
     made = create_broker(7, 2)
     made.trim(OBS, 4)
     await export_to_folder(made, tmp_path)
@@ -137,7 +141,7 @@ async def test_many_small_exports_do_not_leave_many_files(tmp_path):
     assert len(named(tmp_path)) <= 4
 
 
-async def test_a_reader_with_the_previous_manifest_still_works_after_the_next_export(tmp_path):
+async def test_an_open_reader_of_an_export_still_works_after_more_messages_are_exported(tmp_path):
     made = create_broker(4, 1)
     await export_to_folder(made, tmp_path, segment_messages=20)
     before, was = open_exported_log(tmp_path), get_stored_messages(made)
@@ -147,7 +151,7 @@ async def test_a_reader_with_the_previous_manifest_still_works_after_the_next_ex
     assert [await before.get(OBS, n) for n in range(1, 5)] == was[OBS]
 
 
-async def test_without_new_messages_nothing_is_written(tmp_path):
+async def test_an_export_writes_nothing_if_the_log_has_no_new_messages(tmp_path):
     made = create_broker(9, 3)
     await export_to_folder(made, tmp_path)
     before = (tmp_path / MANIFEST).read_bytes()
@@ -156,7 +160,7 @@ async def test_without_new_messages_nothing_is_written(tmp_path):
     assert (tmp_path / MANIFEST).read_bytes() == before
 
 
-async def test_segments_are_limited_in_bytes(tmp_path):
+async def test_the_size_of_each_exported_segment_file_is_limited(tmp_path):
     made = create_broker(30)
     await export_to_folder(made, tmp_path, segment_messages=1000, segment_bytes=500)
 
@@ -244,7 +248,7 @@ def test_repeatedly_killed_exports_store_each_message_exactly_once(
     assert asyncio.run(read_all(folder)) == get_stored_messages(made)
 
 
-async def test_two_exports_to_one_folder_are_rejected(tmp_path):
+async def test_two_concurrent_exports_to_the_same_folder_are_rejected(tmp_path):
     with (
         open_archive(tmp_path, SystemClock()),
         pytest.raises(BadSettings, match="another `mcs export` is writing"),
@@ -253,7 +257,9 @@ async def test_two_exports_to_one_folder_are_rejected(tmp_path):
         pass
 
 
-async def test_a_folder_with_other_files_is_rejected_and_unchanged(tmp_path):
+async def test_exporting_to_a_folder_that_has_only_unrelated_files_fails_and_changes_nothing(
+    tmp_path,
+):
     (tmp_path / "thesis.txt").write_text("mine")
 
     with pytest.raises(BadSettings, match=r"thesis\.txt"):
@@ -261,7 +267,9 @@ async def test_a_folder_with_other_files_is_rejected_and_unchanged(tmp_path):
     assert files_of(tmp_path) == {"thesis.txt"}
 
 
-async def test_segments_without_a_manifest_are_rejected_and_unchanged(tmp_path):
+async def test_exporting_to_a_folder_with_segment_files_but_no_manifest_fails_and_changes_nothing(
+    tmp_path,
+):
     await export_to_folder(create_broker(3), tmp_path)
     (tmp_path / MANIFEST).unlink()
     before = files_of(tmp_path)
@@ -309,7 +317,9 @@ async def test_a_folder_that_cannot_be_created_is_reported(tmp_path):
         (lambda path: path.write_bytes(path.read_bytes()[:-5]), "bytes instead of"),
     ],
 )
-async def test_an_export_with_a_missing_or_truncated_file_is_not_continued(tmp_path, damage, words):
+async def test_adding_to_an_export_fails_if_one_of_its_segment_files_is_missing_or_truncated(
+    tmp_path, damage, words
+):
     made = create_broker(9)
     await export_to_folder(made, tmp_path)
     first = open_exported_log(tmp_path).manifest.streams[OBS].segments[0]
@@ -322,7 +332,7 @@ async def test_an_export_with_a_missing_or_truncated_file_is_not_continued(tmp_p
     assert files_of(tmp_path) == before
 
 
-async def test_an_export_whose_last_file_is_damaged_is_not_continued(tmp_path):
+async def test_adding_to_an_export_fails_if_its_last_segment_file_is_damaged(tmp_path):
     made = create_broker(4)
     await export_to_folder(made, tmp_path, segment_messages=100)
     (name,) = named(tmp_path)
@@ -333,7 +343,7 @@ async def test_an_export_whose_last_file_is_damaged_is_not_continued(tmp_path):
         await export_to_folder(made, tmp_path, segment_messages=100)
 
 
-async def test_a_copy_of_the_folder_can_be_read(tmp_path):
+async def test_a_copy_of_an_export_folder_can_be_read(tmp_path):
     made = create_broker(4, 2)
     await export_to_folder(made, tmp_path / "a")
     shutil.copytree(tmp_path / "a", tmp_path / "b")

@@ -29,7 +29,7 @@ def sockets():
         yield server, client
 
 
-async def test_all_chunks_that_have_arrived_are_read_at_once(sockets):
+async def test_one_read_returns_all_http_chunks_that_have_arrived(sockets):
     connection = await answered_with(*sockets, CHUNKS)
     assert await connection.read() == b"".join(LINES)
     sockets[0].sendall(b"5\r\nlater\r\n0\r\n\r\n")
@@ -38,7 +38,7 @@ async def test_all_chunks_that_have_arrived_are_read_at_once(sockets):
 
 
 @pytest.mark.parametrize("end", [b"", b"no chunk\r\n"])
-async def test_a_truncated_body_returns_the_received_data_before_failing(sockets, end):
+async def test_reading_a_truncated_http_body_returns_the_received_data_and_then_fails(sockets, end):
     connection = await answered_with(*sockets, CHUNKS + end)
     sockets[0].shutdown(socket.SHUT_WR)
     assert await connection.read() == b"".join(LINES)

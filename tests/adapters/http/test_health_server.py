@@ -35,7 +35,7 @@ async def test_health_readiness_and_metrics_are_served():
     assert "things_total 3.0" in text
 
 
-async def test_a_fatal_problem_fails_healthz_and_a_degraded_process_stays_ready():
+async def test_healthz_fails_on_a_fatal_problem_while_readyz_succeeds_for_a_degraded_process():
     reasons = {"lacks": "", "broken": ""}
     server = serve_health(
         0,
@@ -51,7 +51,7 @@ async def test_a_fatal_problem_fails_healthz_and_a_degraded_process_stays_ready(
         assert await get(port, "/healthz") == (503, "nobody looks for it\n")
 
 
-async def test_debug_placements_is_json_without_control_characters():
+async def test_the_debug_placements_endpoint_returns_json_with_control_characters_escaped():
     waits = {"pod": "\x1b[2J\x9b2J<script>"}
     server = serve_health(
         0,
@@ -71,7 +71,7 @@ async def test_debug_placements_is_json_without_control_characters():
     assert text.replace("\n", "").isprintable()
 
 
-async def test_debug_placements_is_not_found_without_a_callback():
+async def test_the_debug_placements_endpoint_returns_404_if_it_is_not_configured():
     async with serve_health(0, CollectorRegistry(), unready_reason=str, host="127.0.0.1") as port:
         assert (await get(port, "/debug/placements"))[0] == 404
 

@@ -103,7 +103,7 @@ async def answered(node, text, **options):
     return found
 
 
-async def test_a_body_is_forwarded_without_the_upstream_headers():
+async def test_the_node_server_forwards_a_response_body_without_the_upstream_response_headers():
     async with Node(Body(200, b"one\n", b"two\n")) as node:
         found = await answered(node, "GET /containerLogs/default/p/c HTTP/1.1\r\nHost: n\r\n\r\n")
 
@@ -115,7 +115,7 @@ async def test_a_body_is_forwarded_without_the_upstream_headers():
     assert (node.seen[0][0], node.seen[0][2]) == ("mcs-c2", None)
 
 
-async def test_an_interrupted_log_stream_ends_with_an_error_message():
+async def test_an_interrupted_pod_log_stream_ends_with_an_error_message():
     async with Node(Body(200, b"one\n", Unavailable("cluster c2 does not answer"))) as node:
         found = await answered(node, "GET /containerLogs/default/p/c HTTP/1.1\r\nHost: n\r\n\r\n")
 
@@ -169,7 +169,7 @@ async def test_an_interrupted_exec_session_reports_a_failure_status(end, why):
     assert why.encode() in frames
 
 
-async def test_an_agent_that_stops_ends_exec_sessions_with_an_error():
+async def test_open_exec_sessions_end_with_an_error_when_the_agent_stops():
     class Endless(Command):
         async def read(self):
             return await super().read() or await asyncio.get_running_loop().create_future()
@@ -222,7 +222,7 @@ async def test_a_client_disconnect_closes_the_upstream_log_stream():
         await asyncio.wait_for(followed.closed.wait(), 30)
 
 
-async def test_the_certificate_of_a_client_is_verified(tmp_path):
+async def test_the_node_server_verifies_client_certificates(tmp_path):
     authority = create_ca("clients", NOW, dt.timedelta(days=1))
     stranger = create_ca("others", NOW, dt.timedelta(days=1))
     request = "GET /healthz HTTP/1.1\r\nHost: n\r\n\r\n"
@@ -244,7 +244,7 @@ async def test_the_certificate_of_a_client_is_verified(tmp_path):
     ]
 
 
-def test_the_node_address_must_be_an_ip_address():
+def test_the_address_of_the_node_server_must_be_an_ip_address():
     with pytest.raises(BadSettings, match="--node-address"):
         TcpNodeServers("node.example", 10250)
 
@@ -272,7 +272,7 @@ async def test_a_released_port_is_not_immediately_reused_for_another_service():
             assert first not in {second, third}
 
 
-async def test_the_port_range_is_capped_at_the_highest_valid_port():
+async def test_the_gateway_can_listen_even_if_its_port_range_would_exceed_the_highest_tcp_port():
     async with TcpNodeServers("127.0.0.1", 65_000).listen(None) as port:
         assert port > 65_000
 

@@ -55,7 +55,7 @@ class SlowRequest:
         await asyncio.Event().wait()
 
 
-async def test_reading_a_body_that_never_ends_times_out():
+async def test_reading_a_request_body_that_never_ends_times_out():
     bodies = RequestBodyReader(10, 10, read_s=0.01)
 
     with pytest.raises(Exception, match="Request Timeout"):

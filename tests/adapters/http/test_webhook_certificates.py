@@ -34,7 +34,7 @@ def authorities(data):
 FRESH = renewed({})
 
 
-def test_an_empty_secret_gets_a_ca_and_a_serving_certificate():
+def test_an_empty_webhook_secret_is_filled_with_a_ca_and_a_serving_certificate():
     assert set(FRESH) == {CA, CA_KEY, CERTIFICATE, KEY}
     [authority] = authorities(FRESH)
     serving(FRESH).verify_directly_issued_by(authority)
@@ -52,7 +52,7 @@ def test_certificates_are_kept_until_they_are_due_for_renewal():
     assert renewed(FRESH, SERVING_LIFETIME / 2) is None
 
 
-def test_the_same_ca_renews_a_certificate_after_two_thirds_of_its_lifetime():
+def test_the_webhook_certificate_is_renewed_by_the_same_ca_after_two_thirds_of_its_lifetime():
     made = renewed(FRESH, SERVING_LIFETIME * 0.67)
 
     assert made[CA] == FRESH[CA]
@@ -62,7 +62,7 @@ def test_the_same_ca_renews_a_certificate_after_two_thirds_of_its_lifetime():
     assert renewed(made, SERVING_LIFETIME * 0.67) is None
 
 
-def test_the_certificate_is_reissued_when_the_hosts_change():
+def test_the_webhook_certificate_is_reissued_when_its_host_names_change():
     made = renewed(FRESH, issuer=CertificateAuthority(["other"]))
 
     assert made[CA] == FRESH[CA]
@@ -70,7 +70,7 @@ def test_the_certificate_is_reissued_when_the_hosts_change():
     assert renewed(FRESH, issuer=CertificateAuthority(HOSTS[::-1])) is None
 
 
-def test_a_new_ca_is_published_before_it_signs_the_serving_certificate():
+def test_a_new_ca_is_added_to_the_ca_bundle_before_it_signs_the_webhook_certificate():
     due = CA_LIFETIME * 0.67
     before = renewed(FRESH, due - dt.timedelta(days=40))
 
@@ -88,7 +88,7 @@ def test_a_new_ca_is_published_before_it_signs_the_serving_certificate():
     assert renewed(switched, due + CA_PROPAGATION_DELAY) is None
 
 
-def test_renewal_is_delayed_until_api_servers_trust_the_new_ca():
+def test_renewal_of_the_webhook_certificate_waits_until_api_servers_trust_the_new_ca():
     due = CA_LIFETIME * 0.67
     before = renewed(FRESH, due - SERVING_LIFETIME * 0.7)
 

@@ -57,7 +57,7 @@ async def test_the_server_presents_a_certificate_signed_by_its_ca():
             await post(f"{url}/mutate", b"hello", trusting(material()))
 
 
-async def test_only_registered_paths_are_served():
+async def test_the_webhook_server_serves_only_registered_paths():
     data, asked = material(), []
 
     def answer(body):
@@ -96,7 +96,9 @@ async def test_the_certificate_can_be_replaced_while_the_server_runs():
 
 
 @pytest.mark.parametrize("certificate", [b"", b"nonsense"])
-async def test_an_unusable_certificate_leaves_the_old_one_in_use(certificate):
+async def test_the_webhook_server_keeps_its_old_certificate_if_the_new_certificate_is_invalid(
+    certificate,
+):
     data = material()
 
     async with serving(data) as (server, url):
@@ -108,7 +110,7 @@ async def test_an_unusable_certificate_leaves_the_old_one_in_use(certificate):
         assert (await post(f"{url}/mutate", b"x", trusting(data)))[0] == 200
 
 
-async def test_a_body_beyond_the_limit_is_refused():
+async def test_the_webhook_server_refuses_a_request_body_above_the_size_limit():
     data = material()
 
     async with serving(data, body_max=1000) as (_, url):
@@ -116,7 +118,7 @@ async def test_a_body_beyond_the_limit_is_refused():
         assert (await post(f"{url}/mutate", b"x" * 1001, trusting(data)))[0] == 413
 
 
-async def test_the_oldest_connections_are_closed_when_the_limit_is_reached():
+async def test_the_webhook_server_closes_its_oldest_connections_at_the_connection_limit():
     data = material()
     tls = trusting(data)
 
@@ -182,7 +184,7 @@ def read_until_closed(bare):
             pass
 
 
-async def test_a_connection_without_close_notify_is_aborted():
+async def test_on_shutdown_the_webhook_server_aborts_connections_that_send_no_tls_close_notify():
     data = material()
 
     async with serving(data) as (server, _):

@@ -22,7 +22,7 @@ def page(request, names, version):
     return web.json_response({"metadata": metadata, "items": items})
 
 
-async def test_a_list_is_read_in_pages(tmp_path, monkeypatch):
+async def test_a_kubernetes_list_request_is_paginated(tmp_path, monkeypatch):
     monkeypatch.setattr(adapter, "PAGE_SIZE", 3)
 
     async def answer(request, body):
@@ -61,7 +61,7 @@ async def test_a_list_restarts_when_its_continue_token_expires(tmp_path, monkeyp
     assert listed.resource_version == "43"
 
 
-async def test_a_list_restarts_only_a_limited_number_of_times(tmp_path):
+async def test_a_list_request_is_restarted_only_a_limited_number_of_times(tmp_path):
     async def answer(request, body):
         return status(410, "Expired", "too old")
 
@@ -110,7 +110,7 @@ async def test_each_patch_type_is_sent_with_its_content_type(tmp_path):
     assert all("/leases/a/status" in asked[1] for asked in server.asked)
 
 
-async def test_a_body_larger_than_a_megabyte_is_sent(tmp_path):
+async def test_the_kubernetes_client_can_send_a_request_body_larger_than_a_megabyte(tmp_path):
     async def answer(request, body):
         return web.json_response(json.loads(body))
 
@@ -120,7 +120,7 @@ async def test_a_body_larger_than_a_megabyte_is_sent(tmp_path):
 
 
 @pytest.mark.parametrize("name", ["../secrets", "a/b", "a?x=1", "..", "a%2fb", "a b"])
-async def test_a_name_that_would_change_the_request_path_is_rejected(tmp_path, name):
+async def test_an_object_name_that_would_change_the_request_path_is_rejected(tmp_path, name):
     async def answer(request, body):
         return web.json_response(lease("a"))
 

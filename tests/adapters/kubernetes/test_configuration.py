@@ -50,7 +50,7 @@ def isolated_environment(monkeypatch, tmp_path):
     monkeypatch.setenv("HOME", str(tmp_path / "home"))
 
 
-def test_the_contexts_of_all_files_are_listed(tmp_path, monkeypatch):
+def test_the_contexts_of_all_kubeconfig_files_are_listed(tmp_path, monkeypatch):
     assert list_context_names(None) == ()
     files = [written(tmp_path / "a"), written(tmp_path / "b", name="other")]
     monkeypatch.setenv("KUBECONFIG", os.pathsep.join(files))
@@ -71,14 +71,14 @@ async def test_the_client_uses_the_server_and_the_user_from_the_kubeconfig(tmp_p
     assert await opened(written(tmp_path, user)) == ("http://main:1", header)
 
 
-async def test_a_kubeconfig_is_found_as_kubectl_finds_it(tmp_path, monkeypatch):
+async def test_the_kubeconfig_is_looked_up_in_the_same_places_as_by_kubectl(tmp_path, monkeypatch):
     with pytest.raises(BadSettings, match=r"no kubeconfig found at .*config; pass --kubeconfig"):
         await opened(None)
     monkeypatch.setenv("KUBECONFIG", written(tmp_path))
     assert (await opened(None))[0] == "http://main:1"
 
 
-async def test_merged_kubeconfigs_keep_the_first_definition(tmp_path):
+async def test_when_kubeconfigs_are_merged_the_first_definition_of_a_name_wins(tmp_path):
     absent, empty = str(tmp_path / "absent"), written(tmp_path / "0", name="none", current="")
     first = written(tmp_path / "1", {"token": "first"}, name="a", current="a")
     second = written(tmp_path / "2", {"token": "second"}, name="a", current="b")
@@ -181,7 +181,7 @@ async def test_a_token_file_is_reread_and_the_last_token_is_kept_if_the_file_dis
     [(None, 1), ("2020-01-01T00:00:00Z", 2), ("2100-01-01T00:00:00Z", 1)],
     ids=["none", "past", "future"],
 )
-async def test_a_plugin_runs_again_when_its_token_expires(tmp_path, end, runs):
+async def test_a_credential_plugin_runs_again_when_its_token_expires(tmp_path, end, runs):
     plugin = Plugin(tmp_path, token="one", **({"expirationTimestamp": end} if end else {}))
     async with await open_client(written(tmp_path, plugin.user), None) as client:
         assert await client.get_auth_headers() == (("Authorization", "Bearer one"),)
@@ -260,7 +260,9 @@ async def test_impersonation_settings_are_sent_as_headers(tmp_path):
         ("https://[fd00::1]:6443", {}, "https://[fd00::1]:6443"),
     ],
 )
-async def test_the_server_may_be_a_host_or_a_url_with_a_path(tmp_path, server, more, url):
+async def test_the_server_in_a_kubeconfig_can_be_a_host_name_or_a_url_with_a_path(
+    tmp_path, server, more, url
+):
     assert (await opened(written(tmp_path, server=server, **more)))[0] == url
 
 

@@ -16,7 +16,7 @@ def pod(name, filler=""):
     }
 
 
-def test_raw_fields_do_not_keep_the_list_page_in_memory():
+def test_raw_json_fields_of_a_decoded_object_do_not_keep_the_whole_list_response_in_memory():
     data = json.dumps({"metadata": {}, "items": [pod("a", "x" * 100_000)]}).encode()
     (item,) = get_decoder(PODS).decode_page(data).items
 

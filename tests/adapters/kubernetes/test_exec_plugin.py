@@ -22,7 +22,9 @@ async def run(plugin):
     return await CredentialPlugin(ConfigNode("exec", plugin), {}).run()
 
 
-async def test_a_plugin_receives_cluster_info_if_provide_cluster_info_is_set(tmp_path, monkeypatch):
+async def test_a_credential_plugin_receives_cluster_details_if_its_configuration_requests_them(
+    tmp_path, monkeypatch
+):
     monkeypatch.setenv("HTTPS_PROXY", "http://proxy:3128")
     Authority(tmp_path)
     plugin = Plugin(tmp_path, token="t")

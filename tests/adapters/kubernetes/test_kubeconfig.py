@@ -51,7 +51,7 @@ def file(tmp_path):
     ],
     ids=["utf-8", "mark", "powershell", "big-endian", "json", "documents"],
 )
-def test_a_kubeconfig_is_read_in_the_forms_that_kubectl_reads(file, data):
+def test_kubeconfig_syntax_variants_that_kubectl_accepts_can_be_read(file, data):
     file.write_bytes(data)
     files = Kubeconfig(str(file))
 
@@ -132,7 +132,9 @@ def test_no_default_kubeconfig_is_found_without_a_home_directory(monkeypatch):
     assert not Kubeconfig("~/.kube/config").paths
 
 
-def test_saving_tokens_preserves_other_content_symlinks_and_the_file_mode(file, tmp_path):
+def test_saving_tokens_to_a_kubeconfig_preserves_its_other_content_symlinks_and_file_mode(
+    file, tmp_path
+):
     content = yaml.safe_load(TEXT) | {"extensions": [{"name": "x", "extension": {"port": 1}}]}
     content["users"][0]["user"] = {"auth-provider": {"name": "oidc", "config": {"id-token": "1"}}}
     linked = tmp_path / "linked"

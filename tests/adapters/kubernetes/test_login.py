@@ -41,7 +41,7 @@ async def used(client):
     return dict(await client.get_auth_headers())["Authorization"]
 
 
-async def test_a_slow_issuer_does_not_delay_requests_while_the_token_is_valid(tmp_path):
+async def test_a_slow_oidc_issuer_does_not_delay_requests_while_the_token_is_valid(tmp_path):
     async with ending(tmp_path, 60) as (client, issuer):
         assert [await used(client) for _ in range(3)] == ["Bearer old"] * 3
         issuer.released.set()

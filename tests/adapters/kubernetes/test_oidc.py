@@ -84,7 +84,7 @@ async def test_a_valid_token_is_not_renewed():
 @pytest.mark.parametrize("old", [{}, {"id-token": jwt(60)}], ids=["none", "ends soon"])
 @pytest.mark.parametrize("in_form", [False, True])
 @pytest.mark.parametrize("rotates", [False, True])
-async def test_oidc_renewal_works_with_header_or_form_credentials_and_with_rotating_refresh_tokens(
+async def test_oidc_token_renewal_works_with_header_or_form_credentials_and_token_rotation(
     tmp_path, old, in_form, rotates
 ):
     issuer = Issuer(tmp_path)

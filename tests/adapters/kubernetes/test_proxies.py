@@ -57,7 +57,7 @@ async def send_each_request_kind(cluster):
 @pytest.mark.parametrize("scheme", ["http", "https", "socks5", "socks5h"])
 @pytest.mark.parametrize("login", ["", "u:s%3Ap%40%3As@"])
 @pytest.mark.parametrize("origin", ["kubeconfig", "HTTPS_PROXY", "https_proxy"])
-async def test_every_request_uses_the_same_network_proxy_as_kubectl(
+async def test_every_request_uses_the_same_http_proxy_as_kubectl(
     tmp_path, monkeypatch, scheme, login, origin
 ):
     tls, cluster = create_tls_setup(tmp_path)

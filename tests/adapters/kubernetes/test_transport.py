@@ -98,7 +98,7 @@ async def test_a_persistent_401_reports_that_the_credentials_are_not_accepted(tm
     assert len(server.asked) == 4
 
 
-async def test_a_deleted_kubeconfig_makes_the_request_fail_as_unreachable(tmp_path):
+async def test_a_request_raises_unreachable_if_its_credential_reload_finds_no_kubeconfig(tmp_path):
     async def answer(request, body):
         return status(401, "Unauthorized", "Unauthorized")
 
@@ -194,7 +194,7 @@ async def watched(folder):
         yield link, cluster, events
 
 
-async def test_one_stalled_read_request_causes_all_dead_connections_to_be_closed(
+async def test_one_stalled_read_request_makes_the_client_close_all_its_dead_connections(
     tmp_path, monkeypatch, caplog
 ):
     monkeypatch.setattr(transport, "RESEND_AFTER_S", 1.0)
@@ -248,7 +248,9 @@ async def test_dead_watches_are_closed_after_a_network_partition_heals(tmp_path,
             await asyncio.wait_for(anext(events), 60)
 
 
-async def test_a_pending_watch_read_fails_when_its_connection_is_closed(tmp_path, monkeypatch):
+async def test_reading_from_a_watch_fails_when_the_connection_of_the_watch_is_closed(
+    tmp_path, monkeypatch
+):
     monkeypatch.setattr(transport, "RESEND_AFTER_S", 0.5)
 
     async with watched(tmp_path) as (link, cluster, events):
@@ -299,7 +301,7 @@ async def test_connections_use_keepalive_and_a_short_tcp_user_timeout(tmp_path, 
     assert [limit_ms for _, limit_ms in opened] == [15_000]
 
 
-async def test_concurrent_requests_are_limited_and_watches_do_not_count(tmp_path):
+async def test_the_limit_on_concurrent_api_requests_does_not_apply_to_watches(tmp_path):
     together, most = 0, 0
 
     async def answer(request, body):

@@ -45,7 +45,7 @@ async def watched(tmp_path, *chunks, broken=False, kind=LEASES):
     st.lists(st.binary(min_size=1).filter(lambda item: b"\n" not in item)),
     st.lists(st.integers(min_value=0, max_value=60)),
 )
-def test_lines_are_reassembled_wherever_chunks_are_split(lines, cuts):
+def test_lines_of_a_watch_response_are_reassembled_wherever_the_chunks_are_split(lines, cuts):
     data = b"".join(item + b"\n" for item in lines)
     places = [0, *sorted(min(cut, len(data)) for cut in cuts), len(data)]
     cutter, found = LineSplitter(), []
@@ -55,7 +55,7 @@ def test_lines_are_reassembled_wherever_chunks_are_split(lines, cuts):
     assert found == lines
 
 
-async def test_events_arrive_in_order_and_a_bookmark_has_only_metadata(tmp_path):
+async def test_watch_events_arrive_in_order_and_a_bookmark_event_has_only_metadata(tmp_path):
     hollow = {"metadata": {"resourceVersion": "9"}, "spec": {"containers": None}, "status": {}}
     pod = {"metadata": {"name": "p", "resourceVersion": "8"}}
     found = await watched(
@@ -88,7 +88,7 @@ async def test_a_watch_whose_connection_breaks_raises_unreachable(tmp_path):
         await watched(tmp_path, line("ADDED", lease("a")), broken=True)
 
 
-async def test_an_unreadable_event_raises_a_cluster_error(tmp_path):
+async def test_an_unreadable_watch_event_raises_a_cluster_error(tmp_path):
     with pytest.raises(ClusterError, match="unreadable"):
         await watched(tmp_path, line("ADDED", {"metadata": {"name": 7}}))
     with pytest.raises(ClusterError, match="unreadable"):
@@ -105,6 +105,6 @@ async def test_opening_a_watch_at_an_old_resource_version_raises_expired(tmp_pat
                 pass
 
 
-def test_only_watches_of_kubernetes_events_have_an_idle_timeout_longer_than_the_watch_timeout():
+def test_a_watch_on_event_objects_has_a_longer_idle_timeout_than_other_watches():
     """API servers send no bookmarks for Events."""
     assert get_idle_timeout_s(PODS) < WATCH_TIMEOUT_S < get_idle_timeout_s(EVENTS)

@@ -29,12 +29,12 @@ def test_the_subject_of_a_message_determines_its_stream(subject, stream):
 
 
 @pytest.mark.parametrize("subject", ["", "mcs.obs", "mcs.obs.", "mcs.observe.c1", "mcs.dec.a.>"])
-def test_subjects_outside_the_two_streams_are_rejected(subject):
+def test_a_subject_that_belongs_to_neither_log_stream_is_rejected(subject):
     with pytest.raises(BadSubject):
         get_stream_for_subject(subject)
 
 
-def test_the_size_limit_reserves_space_for_headers():
+def test_the_size_limit_of_an_append_reserves_space_for_nats_headers():
     frame = b"x" * (MAX_PAYLOAD - HEADER_RESERVE)
     check_append([("mcs.dec.a.b", frame)])
     with pytest.raises(TooLarge):

@@ -62,7 +62,7 @@ class Case:
 
 
 @pytest.mark.parametrize("form", ["$JS.ACK.DECISIONS.c.1", "$JS.ACK.hub.ACCOUNT.DECISIONS.c.1"])
-async def test_both_forms_of_ack_subjects_are_parsed(form):
+async def test_both_formats_of_jetstream_ack_subjects_are_parsed(form):
     case = Case(after=4)
     await case.message(5, 1, form=form)
     assert [(m.sequence, m.time_ns) for m in case.delivered] == [(5, 1700000000000000001)]
@@ -81,7 +81,7 @@ async def test_both_forms_of_ack_subjects_are_parsed(form):
         ("x", [(4, 1), (4, 2)], [4]),
     ],
 )
-async def test_a_consumer_delivers_messages_only_while_they_arrive_in_sequence(
+async def test_a_nats_consumer_stops_delivering_when_a_message_arrives_out_of_sequence(
     subject, messages, delivered
 ):
     case = Case(subject=subject)
@@ -91,7 +91,7 @@ async def test_a_consumer_delivers_messages_only_while_they_arrive_in_sequence(
     assert bool(case.consumer.broken) is (len(delivered) < len(messages))
 
 
-async def test_a_broken_consumer_delivers_nothing():
+async def test_a_stopped_nats_consumer_delivers_no_more_messages():
     case = Case()
     case.consumer.stop("for a reason")
     case.consumer.stop("for another")
@@ -109,7 +109,9 @@ async def test_a_broken_consumer_delivers_nothing():
         ("x", 2, 5, True, False),
     ],
 )
-async def test_a_heartbeat_reveals_lost_messages(subject, last_consumer, last_stream, broken, gap):
+async def test_a_nats_consumer_detects_lost_messages_from_a_jetstream_heartbeat(
+    subject, last_consumer, last_stream, broken, gap
+):
     case = Case(subject=subject)
     await case.message(1, 1)
     await case.status(100, Nats_Last_Consumer=last_consumer, Nats_Last_Stream=last_stream)
@@ -139,7 +141,7 @@ async def test_a_new_pull_request_is_sent_when_the_previous_request_ends():
     assert case.consumer.pulls.outstanding == WINDOW
 
 
-async def test_nothing_is_requested_while_the_buffer_is_full():
+async def test_a_nats_consumer_sends_no_pull_request_while_its_buffer_is_full():
     case = Case()
     await case.consumer.pull(WINDOW, 0)
     await case.consumer.pull(0, 17 * 2**20)
@@ -147,21 +149,21 @@ async def test_nothing_is_requested_while_the_buffer_is_full():
 
 
 @pytest.mark.parametrize("code", [409, 503, 423, 400])
-async def test_an_error_status_breaks_the_consumer(code):
+async def test_a_nats_consumer_is_marked_broken_when_the_server_sends_an_error_status(code):
     case = Case()
     await case.status(code, Description="Consumer Deleted")
     assert str(code) in case.consumer.broken
     assert case.changes == 1
 
 
-async def test_a_pull_request_without_a_connection_breaks_the_consumer():
+async def test_a_nats_consumer_is_marked_broken_if_it_pulls_while_disconnected():
     case = Case()
     case.connection.connected = False
     await case.consumer.pull(0, 0)
     assert case.consumer.broken == "cut"
 
 
-async def test_a_lagging_consumer_verifies_no_messages_until_the_stream_is_checked_for_trimming():
+async def test_a_nats_consumer_that_has_fallen_behind_does_not_mark_new_messages_as_verified():
     case = Case(subject="x", after=3)
     case.consumer.behind = False
     case.consumer.pulls.add(100)

@@ -39,7 +39,7 @@ def test_a_creds_file_provides_the_jwt_and_the_signature(tmp_path):
 
 
 @pytest.mark.parametrize("field", ["creds_file", "nkey_file", "tls_ca", "tls_cert"])
-def test_an_error_names_a_missing_or_malformed_file(tmp_path, field):
+def test_the_error_for_a_missing_or_malformed_credentials_file_names_the_file(tmp_path, field):
     for name, text in (("missing", None), ("wrong", "rubbish")):
         file = tmp_path / name
         if text is not None:
@@ -61,7 +61,7 @@ def test_empty_credentials_produce_no_connection_options():
     )
 
 
-def test_passwords_are_redacted():
+def test_passwords_are_redacted_from_nats_urls():
     assert redact_url("nats://ann:secret@a:4222,tls://b:1") == "nats://a:4222,tls://b:1"
     assert redact_url("nats://a:4222") == "nats://a:4222"
 

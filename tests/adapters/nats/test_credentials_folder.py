@@ -44,7 +44,7 @@ def users(folder):
     return {user["user"] for account in accounts.values() for user in account.get("users", [])}
 
 
-def test_the_ca_signs_the_certificates_of_the_server_and_each_member(folder):
+def test_the_ca_signs_the_certificates_of_the_nats_server_and_of_each_nats_user(folder):
     authority = x509.load_pem_x509_certificate((folder.path / "ca.crt").read_bytes())
 
     assert set(folder.list_members()) == {C1, ANN}
@@ -53,7 +53,7 @@ def test_the_ca_signs_the_certificates_of_the_server_and_each_member(folder):
         assert (place / "ca.crt").read_bytes() == (folder.path / "ca.crt").read_bytes()
 
 
-def test_the_server_configuration_lists_exactly_the_users_in_the_member_certificates(folder):
+def test_the_nats_server_configuration_lists_exactly_the_users_that_have_a_certificate(folder):
     named = {
         name
         for each in folder.list_members().values()
@@ -75,7 +75,7 @@ def test_private_keys_are_readable_only_by_their_owner(folder):
     assert folder.path.stat().st_mode & 0o777 == 0o700
 
 
-def test_an_update_adds_the_missing_secret_of_an_auditor(folder):
+def test_updating_the_credentials_folder_adds_the_missing_secret_of_an_auditor(folder):
     auditor = NatsMember(NatsRole.AUDITOR, "ann")
     folder.update(NOW, add=[auditor])
     # Earlier versions of mcs wrote no Secret for auditors.
@@ -160,7 +160,7 @@ def test_a_ca_whose_key_is_missing_is_never_replaced(folder):
     assert not folder.get_member_path(C2).exists()
 
 
-def test_a_missing_member_key_does_not_cause_a_new_certificate(folder):
+def test_no_new_certificate_is_issued_for_a_nats_user_whose_private_key_is_missing(folder):
     (folder.get_member_path(C1) / "tls.key").unlink()
 
     assert folder.update(NOW).issued == ()
@@ -177,7 +177,7 @@ def test_a_certificate_and_a_key_that_do_not_match_are_replaced(folder, file):
 
 
 @pytest.mark.parametrize("verb", ["add", "remove"])
-def test_member_names_are_validated_before_any_file_changes(folder, verb):
+def test_nats_user_names_are_validated_before_any_credentials_file_is_changed(folder, verb):
     with pytest.raises(BadName):
         folder.update(NOW, **{verb: [NatsMember(NatsRole.CLUSTER, "../operators/ann")]})
 
@@ -228,20 +228,20 @@ def test_the_error_for_an_unwritable_folder_names_the_folder(tmp_path):
         CredentialsFolder(tmp_path / "file" / "nats").update(NOW)
 
 
-def test_the_default_folder_is_under_xdg_config_home(monkeypatch, tmp_path):
+def test_the_default_credentials_folder_is_under_xdg_config_home(monkeypatch, tmp_path):
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
 
     assert get_default_folder() == tmp_path / "mcs" / "nats"
 
 
-def test_the_member_url_includes_the_configured_port(folder):
+def test_the_nats_url_for_clusters_includes_the_configured_port(folder):
     folder.update(NOW, server_hosts=["10.0.0.1"], port=30222)
 
     assert folder.url == "tls://10.0.0.1:30222"
     assert folder.get_login(C1).url == folder.url
 
 
-def test_operators_use_the_local_url_and_agents_use_the_server_url(folder):
+def test_a_saved_nats_server_location_changes_the_url_for_operators_but_not_for_agents(folder):
     folder.save_server_location("kind-c1", "kubernetes://kind-c1/mcs-nats/nats-0/4222")
     assert folder.server_kube_context == "kind-c1"
     assert folder.get_login(ANN).url == "kubernetes://kind-c1/mcs-nats/nats-0/4222"
@@ -251,7 +251,7 @@ def test_operators_use_the_local_url_and_agents_use_the_server_url(folder):
     assert folder.get_login(ANN).url == folder.url
 
 
-def test_deleting_the_folder_keeps_unrelated_files(folder):
+def test_deleting_the_credentials_folder_keeps_unrelated_files(folder):
     folder.save_server_location("kind-c1", "kubernetes://kind-c1/mcs-nats/nats-0/4222")
     mine = folder.path / "notes"
     mine.write_text("mine")
@@ -277,7 +277,7 @@ def add_unrelated_files(folder):
     return made
 
 
-def test_unrelated_files_in_subfolders_survive_member_removal_and_deletion(folder):
+def test_removing_a_nats_user_or_the_credentials_folder_keeps_unrelated_files_in_subfolders(folder):
     mine = add_unrelated_files(folder)
 
     assert folder.update(NOW, remove=[C1]).removed == (C1,)
@@ -317,7 +317,7 @@ def test_the_next_update_completes_an_interrupted_initialization_of_the_folder(f
     assert (folder.server / "nats.conf").exists()
 
 
-def test_the_server_secret_fits_350_clusters_and_is_rejected_above_the_size_limit(folder):
+def test_the_size_limit_of_the_nats_server_secret_allows_about_350_clusters(folder):
     """The docs promise 350 clusters. Issuing real certificates for them would take 30 s."""
     members = [
         NatsMember(each.role, each.name, "0a1b2c3d")

@@ -56,7 +56,7 @@ async def settled_append(log, data, last):
             await when_connected(log)
 
 
-async def test_each_message_is_stored_once_while_the_server_is_killed(tmp_path):
+async def test_each_message_is_stored_exactly_once_even_if_the_nats_server_is_killed(tmp_path):
     async with embedded_server(tmp_path, port=reserve_port().port) as server:
         log = await connected(server)
         halves = asyncio.Event()
@@ -86,7 +86,7 @@ async def test_each_message_is_stored_once_while_the_server_is_killed(tmp_path):
         await log.close()
 
 
-async def test_an_append_without_an_acknowledgement_raises_uncertain_and_may_have_been_stored(
+async def test_an_append_that_nats_does_not_acknowledge_raises_the_uncertain_error(
     tmp_path,
 ):
     async with embedded_server(tmp_path) as server:
@@ -124,7 +124,9 @@ async def test_a_lost_connection_fails_a_pending_append_immediately(tmp_path):
         await log.close()
 
 
-async def test_buffered_data_is_not_sent_after_a_reconnect(tmp_path):
+async def test_a_publish_that_was_buffered_when_the_connection_broke_is_not_sent_after_reconnecting(
+    tmp_path,
+):
     async with embedded_server(tmp_path, port=reserve_port().port) as server:
         log = await connected(server)
         late = b"PUB mcs.dec.a.b 4\r\nlate\r\n"
@@ -206,7 +208,7 @@ async def test_a_client_authenticates_by_nkey_or_password(tmp_path):
             assert "wrong" not in str(failure.value)
 
 
-async def test_a_message_is_found_even_if_the_new_consumer_does_not_respond_at_first(
+async def test_getting_a_message_succeeds_even_if_its_new_nats_consumer_responds_late(
     tmp_path, monkeypatch
 ):
     """In a NATS cluster, a consumer may not be routable yet when its creation is confirmed."""

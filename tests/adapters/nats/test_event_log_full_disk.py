@@ -39,7 +39,7 @@ async def filled(log):
     raise AssertionError("the server never reported full storage")
 
 
-async def test_a_full_server_rejects_appends_until_the_log_is_trimmed(tmp_path):
+async def test_a_nats_server_with_full_storage_rejects_appends_until_the_log_is_trimmed(tmp_path):
     config = tmp_path / "nats.conf"
     config.write_text('jetstream { store_dir: ".", max_file_store: 4MB }')
     async with embedded_server(tmp_path / "store", config=config) as server:

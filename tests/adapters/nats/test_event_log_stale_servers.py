@@ -147,7 +147,9 @@ async def damage_follower(cluster, log, last_messages):
     await wait_for_replicas(log)
 
 
-async def test_a_message_that_the_leader_has_is_found_even_if_a_follower_lost_it(tmp_path, caplog):
+async def test_a_message_on_the_stream_leader_is_found_even_if_another_replica_lost_it(
+    tmp_path, caplog
+):
     async with NatsCluster(tmp_path, configuration=ALWAYS) as cluster, connect_to(cluster) as log:
         await retry(lambda: apply_streams(log, replicas=3))
         await wait_for_replicas(log)
@@ -179,7 +181,7 @@ async def test_a_message_that_the_leader_has_is_found_even_if_a_follower_lost_it
         assert await retry(lambda: log.last(OBS, "mcs.obs.c2.cluster")) is None
 
 
-async def test_a_reader_retries_without_growing_back_off_while_replicas_are_catching_up(
+async def test_the_retry_delay_of_a_log_reader_does_not_grow_while_stream_replicas_catch_up(
     monkeypatch,
 ):
     # With a growing back-off, 25 attempts would take 40 seconds.
@@ -190,7 +192,9 @@ async def test_a_reader_retries_without_growing_back_off_while_replicas_are_catc
         assert await (await log.read(OBS)).next(timeout_s=30) == [stored]
 
 
-async def test_the_credentials_of_a_cluster_suffice_to_confirm_that_a_message_is_missing(tmp_path):
+async def test_the_nats_permissions_of_an_agent_suffice_to_check_that_a_message_does_not_exist(
+    tmp_path,
+):
     async with running_server(tmp_path) as federation:
         log = await federation.connect(CLUSTERS[0])
         prefix = f"mcs.obs.{CLUSTERS[0].name}"
@@ -217,7 +221,7 @@ async def test_a_snapshot_is_found_even_if_a_former_stream_leader_reports_it_mis
         assert await log.snapshots.load("base-1") == b"state"
 
 
-async def test_an_append_rejected_by_a_former_stream_leader_raises_uncertain_instead_of_log_lost():
+async def test_an_append_that_a_former_stream_leader_rejects_has_an_uncertain_outcome():
     async with open_log() as log:
         last = await log.append([("mcs.dec.a.b", b"1"), ("mcs.dec.a.b", b"2")])
         rejection = {"code": 400, "err_code": 10071, "description": "wrong last sequence: 1"}
@@ -235,7 +239,9 @@ async def test_an_append_rejected_by_a_former_stream_leader_raises_uncertain_ins
     ],
     ids=["no leader", "follower", "new leader that has not applied its log"],
 )
-async def test_stream_info_is_accepted_only_from_an_established_stream_leader(cluster):
+async def test_stream_info_is_rejected_if_it_comes_from_a_follower_or_a_leader_still_catching_up(
+    cluster,
+):
     async with open_log() as log:
         respond_once(log, "STREAM.INFO", {"cluster": cluster})
         with pytest.raises(Unavailable):

@@ -50,7 +50,7 @@ def test_a_missing_stream_and_an_unavailable_server_raise_different_errors():
     assert type(to_read_error(ApiError(err_code=10008), DEC)) is Unavailable
 
 
-def test_the_actual_last_sequence_is_read_from_the_error_text():
+def test_the_last_sequence_of_a_stream_is_parsed_from_the_jetstream_error_message():
     assert parse_last_sequence(ApiError(description="wrong last sequence: 42")) == 42
     assert parse_last_sequence(ApiError(description="wrong last sequence")) is None
 
@@ -68,7 +68,7 @@ def test_parsed_timestamps_keep_their_nanoseconds(text, expected):
     assert parse_time_ns(text) == expected
 
 
-def test_a_raw_message_is_converted_to_a_stored_message():
+def test_a_raw_jetstream_message_is_converted_to_a_stored_log_message():
     raw = RawMessage(subject="mcs.dec.a.b", seq=7, time="1970-01-01T00:00:00Z", data="AAE=")
     assert (to_stored_message(raw).sequence, to_stored_message(raw).data) == (7, b"\x00\x01")
 
@@ -83,6 +83,8 @@ def test_a_raw_message_is_converted_to_a_stored_message():
         ("", [4.0, 0.0], False),  # a follower that knows no leader
     ],
 )
-def test_only_a_leader_in_contact_with_a_majority_has_a_quorum(leader, last_contact_s, has_quorum):
+def test_a_stream_has_a_quorum_only_if_its_leader_is_in_contact_with_a_majority_of_replicas(
+    leader, last_contact_s, has_quorum
+):
     replicas = tuple(ReplicaStatus(name="n", active=int(each * 1e9)) for each in last_contact_s)
     assert RaftGroup(leader=leader, replicas=replicas).has_quorum is has_quorum

@@ -26,7 +26,7 @@ async def test_nats_py_can_read_the_objects_that_mcs_writes(tmp_path):
         await log.close()
 
 
-async def test_without_a_bucket_the_error_names_the_command_that_creates_it(tmp_path):
+async def test_the_error_for_a_missing_snapshot_bucket_names_the_command_that_creates_it(tmp_path):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
         snapshots = JetStreamSnapshots(log.connection)

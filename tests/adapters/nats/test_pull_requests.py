@@ -3,7 +3,7 @@
 from mcs.adapters.nats.pull_requests import PullRequestTracker
 
 
-def test_the_first_delivered_message_marks_the_oldest_pull_request_as_received_by_the_server():
+def test_a_delivered_message_confirms_that_the_server_received_the_oldest_pull_request():
     pulls = PullRequestTracker()
     pulls.add(3)
     pulls.add(2)
@@ -26,7 +26,7 @@ def test_undelivered_messages_of_an_ended_pull_request_are_no_longer_expected():
     assert (pulls.outstanding, pulls.confirmed) == (1, 1)
 
 
-def test_unrequested_messages_do_not_change_the_outstanding_count():
+def test_messages_that_no_pull_request_asked_for_leave_the_expected_message_count_at_zero():
     pulls = PullRequestTracker()
     pulls.subtract(2)
     pulls.confirm_oldest_request()

@@ -58,7 +58,9 @@ async def test_fifty_thousand_messages_are_read_once_and_in_order(tmp_path):
 
 
 @pytest.mark.parametrize("subject", ["", "mcs.dec.*.s"])
-async def test_a_reader_survives_kills_of_the_server(tmp_path, subject):
+async def test_a_log_reader_continues_after_the_nats_server_is_killed_and_restarted(
+    tmp_path, subject
+):
     async with embedded_server(tmp_path, port=reserve_port().port) as server:
         log = await connected(server)
         reader = await log.read(DEC, subject=subject)
@@ -86,7 +88,7 @@ async def info(log):
     return await retry(lambda: log.info(DEC), ignoring=(LogError,))
 
 
-async def test_a_reader_survives_a_paused_server(tmp_path, monkeypatch):
+async def test_a_log_reader_continues_after_the_nats_server_was_paused(tmp_path, monkeypatch):
     monkeypatch.setattr("mcs.adapters.nats.reader.HEARTBEAT_S", 0.05)
     async with embedded_server(tmp_path) as server:
         log = await connected(server)
@@ -104,7 +106,9 @@ async def test_a_reader_survives_a_paused_server(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("subject", ["", "mcs.dec.>"])
-async def test_a_deleted_consumer_is_replaced(tmp_path, subject):
+async def test_a_log_reader_replaces_its_nats_consumer_if_the_consumer_is_deleted(
+    tmp_path, subject
+):
     async with embedded_server(tmp_path) as server:
         log = await connected(server)
         reader = await log.read(DEC, subject=subject)
@@ -140,7 +144,7 @@ async def test_a_message_lost_in_transit_is_read_again(tmp_path, monkeypatch, su
         await log.close()
 
 
-async def test_a_gap_in_the_stream_raises_log_lost(tmp_path):
+async def test_a_log_reader_reports_data_loss_if_the_stream_has_a_gap(tmp_path):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
         manager = log.connection.client.jsm()
@@ -155,7 +159,9 @@ async def test_a_gap_in_the_stream_raises_log_lost(tmp_path):
         await log.close()
 
 
-async def test_a_filtered_reader_detects_a_trim_of_unread_messages(tmp_path):
+async def test_a_log_reader_with_a_subject_filter_detects_that_unread_messages_were_trimmed(
+    tmp_path,
+):
     async with embedded_server(tmp_path) as server:
         log = await connected(server)
         reader = await log.read(OBS, subject="mcs.obs.c1.>")
@@ -173,7 +179,9 @@ async def test_a_filtered_reader_detects_a_trim_of_unread_messages(tmp_path):
         await log.close()
 
 
-async def test_a_filtered_reader_advances_over_messages_on_other_subjects(tmp_path):
+async def test_the_position_of_a_reader_with_a_subject_filter_advances_past_other_subjects(
+    tmp_path,
+):
     async with embedded_server(tmp_path, port=reserve_port().port) as server:
         log = await connected(server)
         reader = await log.read(OBS, subject="mcs.obs.c1.>")

@@ -34,7 +34,7 @@ async def fill(log):
     return known
 
 
-async def test_scaling_from_one_replica_to_three_causes_no_reported_loss(tmp_path):
+async def test_scaling_a_stream_from_one_replica_to_three_is_not_reported_as_data_loss(tmp_path):
     async with NatsCluster(tmp_path, configuration=SLOW) as cluster:
         log = await connect(cluster.url)
         await retry(lambda: apply_streams(log), ignoring=(Unavailable,))

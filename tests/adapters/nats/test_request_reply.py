@@ -44,7 +44,7 @@ async def wait_until_collected(terms):
     await eventually(is_collected, what="all terms are garbage collected", timeout_s=10)
 
 
-async def test_the_handler_of_a_stopped_responder_is_garbage_collected(tmp_path):
+async def test_the_request_handler_of_a_stopped_nats_responder_is_garbage_collected(tmp_path):
     terms = weakref.WeakSet()
 
     async def serve_one_term(log):

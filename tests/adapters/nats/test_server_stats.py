@@ -30,7 +30,7 @@ async def test_an_operator_can_read_the_time_and_disk_usage_of_each_nats_server(
     assert (account.used, account.limit) == (server.used, -1)
 
 
-async def test_an_auditor_gets_no_server_statistics(tmp_path):
+async def test_a_nats_user_with_the_auditor_role_gets_no_server_statistics(tmp_path):
     async with running_server(tmp_path) as federation:
         assert await fetch_server_stats((await federation.connect(AUDITOR)).connection) == ()
 
@@ -65,7 +65,7 @@ def answer_of(name, active_servers, routes):
     ],
     ids=["one server counts too few", "only the routes name all servers"],
 )
-async def test_all_nats_servers_are_listed_even_if_a_new_server_reports_too_few_active_servers(
+async def test_statistics_list_all_nats_servers_even_if_one_server_underreports_the_server_count(
     tmp_path, answers
 ):
     async with embedded_server(tmp_path) as server:

@@ -38,7 +38,9 @@ async def test_missing_streams_are_created_correctly(tmp_path):
         await log.close()
 
 
-async def test_apply_streams_creates_the_object_store_and_corrects_its_configuration(tmp_path):
+async def test_applying_the_stream_configuration_creates_or_corrects_the_snapshot_object_store(
+    tmp_path,
+):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
         made = (await apply_streams(log)).snapshots
@@ -133,7 +135,9 @@ async def test_stream_configuration_differences_are_reported_but_not_corrected_b
         await log.close()
 
 
-async def test_apply_streams_corrects_only_the_settings_that_are_safe_to_change(tmp_path):
+async def test_applying_the_stream_configuration_corrects_only_settings_that_are_safe_to_change(
+    tmp_path,
+):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
         await foreign_stream(log)
@@ -152,7 +156,7 @@ async def test_apply_streams_corrects_only_the_settings_that_are_safe_to_change(
         await log.close()
 
 
-async def test_more_replicas_than_servers_are_rejected(tmp_path):
+async def test_a_stream_replica_count_above_the_number_of_nats_servers_is_rejected(tmp_path):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
         with pytest.raises(BadSettings, match="replicas"):
@@ -160,7 +164,7 @@ async def test_more_replicas_than_servers_are_rejected(tmp_path):
         await log.close()
 
 
-async def test_a_server_without_jetstream_is_rejected_with_a_remedy(tmp_path):
+async def test_the_error_for_a_nats_server_without_jetstream_says_how_to_fix_it(tmp_path):
     conf = tmp_path / "plain.conf"
     conf.write_text("max_payload: 1MB\n")
     async with embedded_server(tmp_path, config=conf) as server:
@@ -188,7 +192,7 @@ async def test_an_outdated_nats_server_version_is_rejected():
         await log.close()
 
 
-async def test_apply_streams_fails_if_the_server_is_unresponsive(tmp_path):
+async def test_applying_the_stream_configuration_fails_if_the_nats_server_is_unresponsive(tmp_path):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url, request_timeout_s=0.2)
         server.pause()

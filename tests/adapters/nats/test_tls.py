@@ -41,7 +41,7 @@ def serve(folder):
     return embedded_server(folder.server, config=folder.server / "nats.conf")
 
 
-def test_an_expired_certificate_is_refused_before_it_is_used(tmp_path):
+def test_loading_an_expired_nats_client_certificate_fails_and_suggests_mcs_nats_renew(tmp_path):
     own = federation(tmp_path, C1, at=now() - CERTIFICATE_LIFETIME).get_login(C1).credentials
 
     with pytest.raises(BadSettings, match=r"expired on .* run `mcs nats renew`"):

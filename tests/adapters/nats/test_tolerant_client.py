@@ -50,7 +50,7 @@ async def test_a_malformed_nats_message_does_not_stop_the_client_from_reading(tm
     assert all(stored.subject.encode() for stored in found)
 
 
-async def test_close_stops_a_reconnect_task_that_ignored_a_cancellation():
+async def test_closing_the_nats_client_stops_a_reconnect_task_that_ignored_its_cancellation():
     async def reconnect():
         with contextlib.suppress(asyncio.CancelledError):
             await asyncio.Event().wait()
@@ -109,7 +109,9 @@ async def test_a_reconnect_that_fails_unexpectedly_is_repeated(monkeypatch):
 
 
 @pytest.mark.live
-async def test_close_succeeds_after_another_task_waiting_for_the_close_was_cancelled(tmp_path):
+async def test_the_nats_client_closes_even_if_a_task_that_waited_for_it_to_close_was_cancelled(
+    tmp_path,
+):
     async with embedded_server(tmp_path) as server:
         client = ResilientNatsClient()
         await client.connect(server.url)

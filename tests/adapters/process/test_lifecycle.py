@@ -42,7 +42,7 @@ def restore_logging():
     logging.getLogger("mcs").setLevel(ours)
 
 
-def test_only_objects_created_after_freeze_gc_are_garbage_collected():
+def test_freezing_the_garbage_collector_exempts_only_existing_objects_from_collection():
     class Ring:
         pass
 
@@ -61,7 +61,7 @@ def test_only_objects_created_after_freeze_gc_are_garbage_collected():
         gc.unfreeze()
 
 
-async def test_the_first_signal_cancels_the_work_gracefully():
+async def test_the_first_termination_signal_shuts_the_process_down_gracefully():
     said = []
 
     async def main():
@@ -76,7 +76,7 @@ async def test_the_first_signal_cancels_the_work_gracefully():
     assert said == ["goodbye"]
 
 
-async def test_a_cancellation_without_a_signal_is_not_a_clean_shutdown():
+async def test_cancelling_the_main_task_without_a_signal_raises_an_error():
     async def main():
         lost = asyncio.get_running_loop().create_future()
         lost.cancel()
@@ -86,7 +86,7 @@ async def test_a_cancellation_without_a_signal_is_not_a_clean_shutdown():
         await run_until_signalled(main())
 
 
-def test_the_second_signal_exits_immediately():
+def test_a_second_termination_signal_makes_the_process_exit_immediately():
     child = subprocess.Popen([sys.executable, "-c", STUBBORN], stdout=subprocess.PIPE, text=True)
     try:
         assert child.stdout.readline() == "up\n"

@@ -41,7 +41,7 @@ def value(registry, name, **labels):
     return registry.get_sample_value(name, labels)
 
 
-async def test_events_are_counted_once_they_are_stored():
+async def test_the_event_metric_counts_events_after_they_are_stored_in_the_log():
     _, log, registry = metered()
     observations, decisions = messages()
     for message in observations:
@@ -68,7 +68,7 @@ async def test_events_of_an_unacknowledged_append_are_not_counted():
     assert value(registry, name, stream="OBSERVATIONS", event="cluster.joined") is None
 
 
-async def test_a_cycle_is_timed_from_reading_observations_to_storing_decisions():
+async def test_the_cycle_duration_metric_spans_from_reading_observations_to_storing_decisions():
     _, log, registry = metered()
     observations, decisions = messages()
     await log.append([observations[0]])

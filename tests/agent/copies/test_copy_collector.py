@@ -6,7 +6,7 @@ from tests.support.members import KEYS, Log, Member, running
 from tools.polling import eventually
 
 
-async def test_a_namespace_that_the_collector_may_not_list_is_logged_only_once(caplog):
+async def test_the_copy_collector_logs_a_forbidden_namespace_only_once(caplog):
     member = Member(Log(), "c2")
     await member.opt_in()
     lists = 0

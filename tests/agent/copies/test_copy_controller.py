@@ -301,7 +301,7 @@ async def test_copies_are_kept_while_a_delegates_annotation_is_unparsable(caplog
         await eventually(lambda: _equals(pair.copy(CONFIG), None))
 
 
-async def test_copies_of_an_earlier_agent_are_kept_up_to_date_and_collected():
+async def test_a_restarted_agent_updates_existing_copies_and_deletes_unused_copies():
     pair = Pair()
     async with pair.running():
         await pair.source.put(CONFIG, data={"a": "1"})
@@ -347,7 +347,7 @@ async def test_service_account_tokens_are_never_copied():
         assert await pair.copies() == set()
 
 
-async def test_a_target_object_with_the_name_of_a_copy_is_not_overwritten():
+async def test_an_unrelated_object_in_the_target_is_not_overwritten_by_a_copy_with_the_same_name():
     async with Pair().running() as pair:
         own = {"metadata": {"name": make_copy_name("c1", "app")}, "data": {"a": "own"}}
         await pair.target.cluster.create(COPY_KINDS_BY_NAME[CONFIG], own, namespace="default")
@@ -399,7 +399,7 @@ async def test_a_ca_bundle_in_the_target_overrides_the_bundle_from_the_source(ki
         await eventually(lambda: _equals(data(pair, kind, name), {"ca": "QQ=="}))
 
 
-async def test_a_target_secret_overrides_the_source_secret_only_if_it_has_the_mcs_label():
+async def test_a_secret_in_the_target_overrides_the_source_secret_only_if_it_has_the_mcs_label():
     async with Pair().running() as pair:
         await pair.source.put(SECRET, "bundle", data={"ca": "QQ=="})
         marked = {"labels": {"trust.cert-manager.io/bundle": "bundle"}}

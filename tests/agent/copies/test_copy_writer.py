@@ -41,7 +41,7 @@ class Copy:
 
 @pytest.mark.parametrize("kind", ["ConfigMap", "Secret"])
 @pytest.mark.parametrize("takeover", TAKEOVERS.values(), ids=TAKEOVERS)
-async def test_a_copy_that_another_client_took_over_is_neither_changed_nor_deleted(kind, takeover):
+async def test_a_copy_that_another_tool_now_manages_is_neither_changed_nor_deleted(kind, takeover):
     copy = Copy(kind)
     created = await copy.write("AAAA")
     await copy.change_metadata(takeover)
@@ -67,7 +67,9 @@ async def test_a_copy_stays_managed_by_mcs_when_another_controller_adds_a_label(
 
 
 @pytest.mark.parametrize("verb", ["patch", "delete"])
-async def test_a_copy_is_not_overwritten_if_another_client_takes_it_over_just_before(verb):
+async def test_a_copy_is_not_overwritten_if_another_tool_takes_ownership_just_before_the_write(
+    verb,
+):
     copy = Copy("ConfigMap")
     await copy.write("old")
 

@@ -20,7 +20,7 @@ def access(member):
     return NamespaceAccessController(member.cluster, member.clock, "agent")
 
 
-async def test_the_role_binding_is_created_and_deleted_with_the_namespace_label():
+async def test_the_agents_role_binding_exists_only_while_the_namespace_has_the_opt_in_label():
     member = Member(Log(), "c1")
     await member.opt_in()
     async with running(access(member)):

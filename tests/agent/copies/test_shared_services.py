@@ -145,7 +145,7 @@ async def test_a_service_created_or_changed_after_its_pods_is_copied():
         },
     ],
 )
-async def test_a_target_service_with_the_same_name_is_never_modified(metadata):
+async def test_an_existing_service_in_the_target_is_never_overwritten_by_a_service_copy(metadata):
     pair = Clusters()
     own = {"metadata": {"name": "train", **metadata}, "spec": {"selector": {"app": "own"}}}
     await pair.target.cluster.create(SERVICES, own, namespace="default")
@@ -165,7 +165,7 @@ async def test_a_target_service_with_the_same_name_is_never_modified(metadata):
         assert await pair.service() == before
 
 
-async def test_a_manually_created_service_for_the_same_pods_causes_no_warning():
+async def test_a_manually_created_service_in_the_target_for_the_same_pods_causes_no_warning():
     pair = Clusters()
     own = {"metadata": {"name": "train"}, "spec": HEADLESS}
     await pair.target.cluster.create(SERVICES, own, namespace="default")
@@ -179,7 +179,7 @@ async def test_a_manually_created_service_for_the_same_pods_causes_no_warning():
         assert not await events(pair.target)
 
 
-async def test_a_refused_service_gets_an_event_and_does_not_delay_others():
+async def test_a_rejected_service_copy_causes_an_event_and_does_not_delay_other_services():
     pair = Clusters()
 
     def quota(request):
@@ -197,7 +197,7 @@ async def test_a_refused_service_gets_an_event_and_does_not_delay_others():
         assert "Service a does not exist in cluster c2: exceeded quota" in shown.message
 
 
-async def test_a_refused_update_does_not_delay_other_services():
+async def test_a_rejected_update_of_a_service_copy_does_not_delay_other_services():
     pair = Clusters()
     async with pair.running():
         for name in "ab":
@@ -219,7 +219,7 @@ async def test_a_refused_update_does_not_delay_other_services():
         assert "Service a is out of date in cluster c2: no changes on Fr" in shown.message
 
 
-async def test_a_forbidden_deletion_does_not_delay_other_services():
+async def test_a_forbidden_deletion_of_a_service_copy_does_not_delay_other_services():
     pair = Clusters()
 
     async def refuse(request):
@@ -298,7 +298,7 @@ TAKEOVERS = {
 
 
 @pytest.mark.parametrize("takeover", TAKEOVERS.values(), ids=TAKEOVERS)
-async def test_a_service_copy_that_another_client_took_over_is_neither_changed_nor_deleted(
+async def test_a_service_copy_that_another_tool_now_manages_is_neither_changed_nor_deleted(
     takeover,
 ):
     async with Clusters().running() as pair:
@@ -313,7 +313,9 @@ async def test_a_service_copy_that_another_client_took_over_is_neither_changed_n
 
 @pytest.mark.parametrize("verb", ["patch", "delete"])
 @pytest.mark.parametrize("is_takeover", [True, False])
-async def test_ownership_is_checked_again_after_a_conflicting_write(verb, is_takeover):
+async def test_ownership_of_a_service_copy_is_checked_again_after_a_write_conflict(
+    verb, is_takeover
+):
     label = {"metadata": {"labels": {"team": "a"}}}
     changes = [TAKEOVERS["new selector"] if is_takeover else label]
     async with Clusters().running() as pair:
@@ -352,7 +354,7 @@ async def test_a_service_copy_stays_managed_by_mcs_after_its_metadata_and_status
         await pair.shows(None)
 
 
-async def test_a_copy_from_an_older_agent_gets_the_last_applied_annotation():
+async def test_the_last_applied_annotation_is_added_to_a_service_copy_from_an_older_mcs_version():
     pair = Clusters()
     marks = {"labels": {KEYS.source: "c1"}, "annotations": {KEYS.copy_of: "train"}}
     async with pair.running():
@@ -382,7 +384,7 @@ async def test_a_service_whose_name_would_shadow_the_api_servers_service_is_not_
         assert f"Service {name} does not exist in cluster c2: its name is reserved" in event.message
 
 
-async def test_the_number_of_service_copies_is_limited_by_the_number_of_pods():
+async def test_the_limit_on_service_copies_grows_with_the_number_of_remote_pods():
     async with Clusters().running() as pair:
         await copy_services(pair, "z")
         for number in range(22):

@@ -26,21 +26,21 @@ def sent():
     return requests, clock
 
 
-def test_a_create_request_counts_as_in_flight_as_soon_as_it_is_marked_sent():
+def test_a_delegate_create_request_is_tracked_as_in_flight_once_it_is_sent():
     requests, _ = sent()
 
     assert requests.get_state("p") is CreationState.OPEN
     assert requests.get_state("q") is CreationState.NONE
 
 
-def test_a_rejected_request_counts_as_not_sent():
+def test_a_rejected_delegate_create_request_is_no_longer_tracked_as_in_flight():
     requests, _ = sent()
     requests.mark_refused("p")
 
     assert requests.get_state("p") is CreationState.NONE
 
 
-def test_a_refused_retry_leaves_the_outcome_of_an_unanswered_create_request_unknown():
+def test_an_unanswered_delegate_create_request_stays_in_flight_even_if_its_retry_is_rejected():
     requests, clock = sent()
     requests.mark_unanswered("p")
     clock.seconds += 5
@@ -62,7 +62,7 @@ def test_a_delegate_that_the_watch_reported_counts_as_created_even_if_the_reques
     assert not requests.is_unanswered("p")
 
 
-def test_an_unanswered_request_cannot_take_effect_after_the_timeout():
+def test_the_remaining_timeout_of_an_unanswered_delegate_create_request_drops_to_zero():
     requests, clock = sent()
     requests.mark_unanswered("p")
     clock.seconds += 65
@@ -71,7 +71,7 @@ def test_an_unanswered_request_cannot_take_effect_after_the_timeout():
     assert requests.is_unanswered("p")
 
 
-def test_an_unanswered_create_is_resolved_once_the_delegate_is_marked_created_or_vanished():
+def test_an_unanswered_create_request_is_resolved_when_the_delegate_is_known_to_have_been_created():
     for settle, state in (
         ("mark_created", CreationState.MADE),
         ("mark_vanished", CreationState.LOST),

@@ -31,28 +31,28 @@ def reports(*tries, every_s=10):
     return found
 
 
-def test_a_short_creation_delay_is_not_reported():
+def test_a_short_delay_in_creating_a_delegate_is_not_reported():
     assert reports("a", "a", "a", every_s=4) == []
 
 
-def test_a_single_slow_attempt_is_reported():
+def test_a_single_slow_attempt_to_create_a_delegate_is_reported_as_a_delay():
     clock = HandClock()
     delays = CreationDelayTracker(clock)
 
     assert delays.record_failure(PLACEMENT, "no answer in time", clock.seconds - 35).name == "d"
 
 
-def test_a_delay_with_an_unchanged_reason_is_reported_at_growing_intervals():
+def test_a_delegate_creation_delay_with_the_same_reason_is_reported_at_growing_intervals():
     times = [at_s for at_s, _ in reports(*["a"] * 100)]
 
     assert times == [10, 70, 140, 280, 560]
 
 
-def test_a_delay_with_a_changing_reason_is_reported_at_most_once_a_minute():
+def test_a_delegate_creation_delay_whose_reason_changes_is_reported_at_most_once_a_minute():
     assert reports(*"ababababab") == [(10, "b"), (70, "b")]
 
 
-def test_forgetting_a_placement_resets_its_delay():
+def test_the_delay_tracker_resets_the_creation_delay_of_a_placement_that_it_forgets():
     clock = HandClock()
     delays = CreationDelayTracker(clock)
     delays.record_failure(PLACEMENT, "a", clock.seconds - 5)

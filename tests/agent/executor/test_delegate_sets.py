@@ -74,7 +74,7 @@ def at_writes(target, verb):
     return seen
 
 
-async def test_the_replica_count_is_written_before_a_delegate_is_created_or_deleted():
+async def test_the_delegate_set_replica_count_is_updated_before_a_delegate_is_created_or_deleted():
     async with Target().acting() as target:
         seen = at_writes(target, "create")
         for number in range(3):
@@ -113,7 +113,7 @@ async def test_an_evicted_delegate_counts_as_a_replica_while_awaiting_its_replac
         assert await replicas(target) == 2
 
 
-async def test_an_unreplaced_eviction_lowers_the_replica_count_and_annotates_another_delegate(
+async def test_the_delegate_set_replica_count_drops_if_an_evicted_delegate_is_not_replaced(
     monkeypatch,
 ):
     """Kubernetes recomputes a PodDisruptionBudget only when a pod changes."""
@@ -132,7 +132,9 @@ async def test_an_unreplaced_eviction_lowers_the_replica_count_and_annotates_ano
         await eventually(touched)
 
 
-async def test_a_delegate_is_annotated_after_kubernetes_discovers_the_crd(monkeypatch):
+async def test_a_delegate_is_annotated_with_the_replica_count_after_the_crd_discovery_delay(
+    monkeypatch,
+):
     """Until Kubernetes knows the CRD, it cannot compute budgets that select delegates."""
     monkeypatch.setattr("mcs.agent.executor.delegate_sets.CRD_DISCOVERY_S", 0.2)
     async with Target().acting() as target:
@@ -146,7 +148,7 @@ async def test_a_delegate_is_annotated_after_kubernetes_discovers_the_crd(monkey
         await eventually(touched)
 
 
-async def test_a_restarted_agent_corrects_the_replica_count():
+async def test_a_restarted_agent_corrects_the_replica_count_of_a_delegate_set():
     target = Target()
     async with target.acting():
         for number in range(2):
@@ -212,7 +214,9 @@ async def test_delegates_of_a_job_are_owned_only_by_their_namespace():
 
 
 @pytest.mark.parametrize("owner", [WEB, None])
-async def test_delegates_run_without_the_crd_and_a_warning_names_the_fix(caplog, owner):
+async def test_delegates_run_without_the_delegate_set_crd_and_a_warning_says_how_to_install_it(
+    caplog, owner
+):
     target = Target()
 
     async def missing(request):

@@ -67,7 +67,7 @@ class Target(Member):
             yield self
 
 
-async def test_a_placement_becomes_a_delegate():
+async def test_the_executor_creates_a_delegate_for_a_placement():
     async with Target().acting() as target:
         target.decide(placed())
 
@@ -116,7 +116,7 @@ async def test_a_restarted_executor_does_not_recreate_a_deleted_delegate():
         (Stream.DECISIONS, "mcs.dec._._"),
     ],
 )
-async def test_nothing_is_created_before_the_log_was_read_to_its_end(stream, subject):
+async def test_the_executor_creates_no_delegate_until_it_has_read_the_whole_log(stream, subject):
     log = Log()
     slow = SlowLog(log.broker.connect(), stream, subject)
     target = Target(log, connection=slow)
@@ -130,7 +130,7 @@ async def test_nothing_is_created_before_the_log_was_read_to_its_end(stream, sub
         await eventually(lambda: target.creates)
 
 
-async def test_the_executor_does_not_report_a_deletion_that_the_pod_watch_has_seen():
+async def test_the_executor_does_not_report_a_delegate_deletion_that_the_pod_watch_already_saw():
     async with Target().acting() as target:
         target.decide(placed())
         await eventually(lambda: ID in target.pods.delegates)
@@ -164,7 +164,7 @@ async def test_the_executor_reports_the_end_of_a_delegate_that_the_watch_missed(
         assert target.creates == 1
 
 
-async def test_the_executor_does_not_republish_an_event_that_it_has_not_read_back_from_the_log():
+async def test_the_executor_publishes_the_end_of_a_delegate_only_once_while_appends_are_delayed():
     target = Target()
     target.decide(placed())
     target.decide(withdrawn())
@@ -195,7 +195,7 @@ async def test_a_withdrawn_delegate_is_deleted_with_the_proxys_grace_period():
         assert await eventually(going) == 7
 
 
-async def test_a_deletion_is_not_repeated_while_the_watch_is_late():
+async def test_the_executor_does_not_delete_a_delegate_twice_while_the_pod_watch_lags():
     async with Target().acting() as target:
         target.decide(placed())
         await eventually(lambda: target.pod(DELEGATE))
@@ -209,7 +209,7 @@ async def test_a_deletion_is_not_repeated_while_the_watch_is_late():
         assert target.deletes == 1
 
 
-async def test_a_withdrawal_of_unstarted_delegates_does_not_delete_a_started_delegate():
+async def test_a_withdrawal_that_applies_only_to_unstarted_delegates_keeps_a_running_delegate():
     async with Target().acting() as target:
         target.decide(placed())
         await eventually(lambda: target.pod(DELEGATE))
@@ -221,7 +221,7 @@ async def test_a_withdrawal_of_unstarted_delegates_does_not_delete_a_started_del
         assert (await target.pod(DELEGATE)).metadata.deletion_timestamp is None
 
 
-async def test_a_withdrawal_of_unstarted_delegates_deletes_a_delegate_that_has_not_started():
+async def test_a_withdrawal_that_applies_only_to_unstarted_delegates_deletes_a_pending_delegate():
     async with Target().acting() as target:
         target.decide(placed())
         await eventually(lambda: target.pod(DELEGATE))
@@ -233,7 +233,7 @@ async def test_a_withdrawal_of_unstarted_delegates_deletes_a_delegate_that_has_n
         await eventually(gone)
 
 
-async def test_a_placement_withdrawn_before_its_creation_is_reported_never_created():
+async def test_a_delegate_that_is_withdrawn_before_it_is_created_is_reported_as_never_created():
     target = Target()
     target.decide(placed())
     target.decide(withdrawn())
@@ -244,7 +244,7 @@ async def test_a_placement_withdrawn_before_its_creation_is_reported_never_creat
         assert target.creates == 0
 
 
-async def test_a_new_leader_waits_until_create_requests_of_the_old_leader_have_timed_out_i1():
+async def test_a_new_leading_agent_waits_for_create_requests_of_its_predecessor_to_time_out_i1():
     target = Target()
     target.decide(placed())
     target.decide(withdrawn())
@@ -277,7 +277,7 @@ async def test_namespaces_without_the_opt_in_label_reject_delegates():
         assert events[0].reason == "NamespaceMissing"
 
 
-async def test_a_namespace_labelled_just_before_the_create_accepts_delegates():
+async def test_a_delegate_is_created_in_a_namespace_that_opted_in_just_before():
     async with Target().acting(opted_in=False) as target:
         await eventually(target.executor.ready.is_set)
         # This makes the executor's namespace cache stale.
@@ -288,7 +288,7 @@ async def test_a_namespace_labelled_just_before_the_create_accepts_delegates():
         await eventually(lambda: target.pod(DELEGATE))
 
 
-async def test_a_rejection_is_reported_once_with_the_api_servers_message():
+async def test_a_rejected_delegate_is_reported_once_with_the_error_message_of_the_api_server():
     def quota(request):
         if request.verb == "create" and request.kind is PODS:
             raise Forbidden("pods is forbidden: exceeded quota: small", code=403)
@@ -328,7 +328,7 @@ async def test_a_delegate_is_rejected_if_an_unrelated_pod_has_its_name():
         assert await target.pod(DELEGATE)
 
 
-async def test_a_create_waits_while_the_delegate_of_an_older_placement_has_the_same_name():
+async def test_a_new_delegate_is_created_only_after_an_older_delegate_with_the_same_name_is_gone():
     async with Target().acting() as target:
         target.decide(placed())
         first = await eventually(lambda: target.pod(DELEGATE))
@@ -346,7 +346,7 @@ async def test_a_create_waits_while_the_delegate_of_an_older_placement_has_the_s
         assert pod.metadata.labels[KEYS.attempt] == "2"
 
 
-async def test_a_create_with_a_lost_response_results_in_one_delegate():
+async def test_exactly_one_delegate_exists_after_the_response_to_its_create_request_is_lost():
     target = Target()
 
     async def lose(request):
@@ -382,7 +382,7 @@ async def test_a_delegate_deleted_before_the_create_response_is_not_recreated_i1
         assert target.creates == 1
 
 
-async def test_an_executor_restarted_in_the_middle_of_a_create_ends_with_one_delegate():
+async def test_exactly_one_delegate_exists_after_the_executor_restarts_during_a_create_request():
     target = Target()
 
     async def lose(request):
@@ -407,7 +407,7 @@ async def test_an_executor_restarted_in_the_middle_of_a_create_ends_with_one_del
         assert len((await again.cluster.list(PODS)).items) == 1
 
 
-async def test_a_withdrawn_placement_is_not_reported_while_a_create_may_be_in_flight():
+async def test_a_withdrawn_delegate_is_not_reported_gone_while_its_create_request_is_in_flight():
     target = Target()
     down = True
 
@@ -447,7 +447,7 @@ def failing(target, error):
         (Unreachable("reset by peer"), "its API server does not answer: reset by peer"),
     ],
 )
-async def test_a_persistent_create_error_is_reported_as_a_delay(error, said):
+async def test_a_persistent_failure_to_create_a_delegate_is_reported_as_a_delay(error, said):
     target = Target()
     failing(target, error)
     async with target.acting():
@@ -457,7 +457,7 @@ async def test_a_persistent_create_error_is_reported_as_a_delay(error, said):
         assert (event.placement, event.name, event.message) == (ID, DELEGATE, said)
 
 
-async def test_a_placement_shows_a_wait_reason_until_its_delegate_exists():
+async def test_the_executor_records_why_a_placement_is_waiting_until_its_delegate_exists():
     target = Target()
     target.home.silent = True
     async with target.acting():
@@ -493,7 +493,7 @@ class Reticent(Home):
         return await super().ask(cluster, topic, question)
 
 
-async def test_copies_that_cannot_be_made_are_reported():
+async def test_the_executor_reports_a_failure_to_copy_an_object_that_a_delegate_needs():
     spec = {**Home().pod["spec"], "volumes": [{"name": "v", "configMap": {"name": "app"}}]}
     home = Reticent(spec=spec)
     async with Target(asker=home).acting() as target:
@@ -504,7 +504,7 @@ async def test_copies_that_cannot_be_made_are_reported():
         assert target.placements.waiting == {ID: "its ConfigMaps and Secrets are being copied"}
 
 
-async def test_a_delay_is_reported_while_an_earlier_delegate_keeps_the_pod_name():
+async def test_a_delay_is_reported_while_an_older_delegate_with_the_same_name_is_terminating():
     target = Target()
     await target.opt_in()
     old = msgspec.json.decode(manifest(attempt=1))
@@ -518,7 +518,9 @@ async def test_a_delay_is_reported_while_an_earlier_delegate_keeps_the_pod_name(
         assert "of an earlier attempt is still being deleted" in event.message
 
 
-async def test_a_create_with_an_unreadable_response_may_have_taken_effect_i1(monkeypatch):
+async def test_a_delegate_is_not_reported_gone_if_its_create_response_was_unreadable_i1(
+    monkeypatch,
+):
     monkeypatch.setattr(creations, "IN_FLIGHT_TIMEOUT_S", 1000.0)
     target = Target()
     failing(target, ClusterError("the answer is no pod", code=200))
@@ -531,7 +533,9 @@ async def test_a_create_with_an_unreadable_response_may_have_taken_effect_i1(mon
         assert not target.published(DelegateGone)
 
 
-async def test_a_placement_whose_create_a_webhook_blocked_can_be_withdrawn_immediately(monkeypatch):
+async def test_a_withdrawn_delegate_is_reported_gone_at_once_if_a_webhook_failure_blocked_it(
+    monkeypatch,
+):
     monkeypatch.setattr(creations, "IN_FLIGHT_TIMEOUT_S", 1000.0)
     target = Target()
     failing(target, Unreachable('failed calling webhook "gone.example": refused', code=500))
@@ -544,7 +548,7 @@ async def test_a_placement_whose_create_a_webhook_blocked_can_be_withdrawn_immed
         assert event.end is End.NEVER_CREATED
 
 
-async def test_a_create_is_retried_when_the_api_server_is_unreachable():
+async def test_creating_a_delegate_is_retried_when_the_api_server_is_unreachable():
     target = Target()
     async with target.acting():
         await eventually(target.executor.ready.is_set)
@@ -582,7 +586,7 @@ async def test_a_delegate_that_exists_after_its_proxy_was_released_is_deleted_at
         await eventually(gone)
 
 
-async def test_placements_from_before_a_clusters_removal_are_not_created():
+async def test_no_delegate_is_created_for_a_placement_decided_before_the_target_was_removed():
     target = Target()
     target.decide(placed())
     target.log.decide(ClusterRemoved(cluster="c2"))
@@ -595,7 +599,7 @@ async def test_placements_from_before_a_clusters_removal_are_not_created():
         await eventually(lambda: target.pod(DELEGATE))
 
 
-async def test_an_ended_and_released_placement_is_dropped_after_a_delay():
+async def test_the_executor_forgets_a_placement_some_time_after_it_has_ended_and_been_released():
     async with Target().acting() as target:
         target.decide(placed())
         await eventually(lambda: target.pod(DELEGATE))

@@ -26,7 +26,7 @@ async def test_a_pod_without_references_to_target_objects_is_accepted(fields):
     assert await check_referenced_objects(None, PLACEMENT, manifest) is None
 
 
-async def test_a_reference_to_a_resource_claim_rejects_a_remote_delegate():
+async def test_a_remote_delegate_that_references_a_resource_claim_is_rejected():
     claims = [{"name": "gpu", "resourceClaimName": "one"}]
 
     rejection = await check_referenced_objects(

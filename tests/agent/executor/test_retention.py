@@ -33,7 +33,7 @@ def create_target(end):
 
 
 @pytest.mark.parametrize("end", [rejected(), gone(End.SUCCEEDED)], ids=["rejected", "gone"])
-def test_an_unreleased_placement_is_kept_until_the_scheduler_has_read_that_it_ended(end):
+def test_the_target_keeps_an_unreleased_placement_until_the_scheduler_has_read_its_end(end):
     async def scenario():
         target, sequence = create_target(end)
         placements = target.placements.ledger.placements

@@ -29,7 +29,7 @@ def test_a_gpu_pod_gets_the_toleration_for_a_tainted_node_or_pool(where):
     assert find_missing(**{where: (GPU_TAINT,)}) == [GPU_TOLERATION]
 
 
-def test_only_tolerations_that_match_a_taint_of_the_cluster_are_added():
+def test_a_delegate_gets_only_the_tolerations_that_match_a_taint_in_the_target():
     admitted = [TolerationSpec(key=key, operator="Exists") for key in ("sandbox", "spot")]
 
     missing = find_missing(on_node=(Taint(key="spot", effect="NoSchedule"),), admitted=admitted)

@@ -44,7 +44,7 @@ async def shows(target, **annotations):
     return await eventually(check)
 
 
-async def test_every_kind_of_change_reaches_the_delegate():
+async def test_every_supported_kind_of_change_to_a_proxy_is_applied_to_its_delegate():
     async with Target().acting() as target:
         target.decide(placed())
         await eventually(lambda: target.pod(DELEGATE))
@@ -85,7 +85,7 @@ async def test_fields_removed_from_the_proxy_are_removed_from_the_delegate():
     assert not pod.status.conditions
 
 
-async def test_a_pod_changed_after_placement_is_created_with_the_change():
+async def test_a_delegate_includes_changes_made_to_its_proxy_after_the_placement():
     async with Target().acting(opted_in=False) as target:
         target.decide(placed())
         change(target, annotations={"note": "1"})
@@ -95,7 +95,7 @@ async def test_a_pod_changed_after_placement_is_created_with_the_change():
         assert target.creates == 1
 
 
-async def test_new_toleration_seconds_replace_the_old_value():
+async def test_a_change_to_the_toleration_seconds_of_a_proxy_replaces_the_value_in_the_delegate():
     async with Target().acting() as target:
         target.decide(placed())
         await eventually(lambda: target.pod(DELEGATE))
@@ -108,7 +108,7 @@ async def test_new_toleration_seconds_replace_the_old_value():
             assert limits == [seconds]
 
 
-async def test_a_local_delegate_from_an_older_agent_is_updated_except_for_its_labels():
+async def test_updating_a_local_delegate_from_an_older_mcs_version_leaves_its_labels_unchanged():
     """Its labels have renamed keys, so that Services do not select the pod twice."""
     target, home = Target(), {"source": "c2"}
     made = msgspec.json.decode(manifest(source="c2"))
@@ -164,7 +164,7 @@ async def test_a_restarted_executor_applies_the_updates_it_missed():
         await shows(again, note="1")
 
 
-async def test_a_refused_change_does_not_block_the_other_changes():
+async def test_a_rejected_change_to_a_delegate_does_not_block_other_changes_to_it():
     target = Target()
 
     def refuse(request):

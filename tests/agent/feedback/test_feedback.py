@@ -169,7 +169,7 @@ def condition(pod, type):
     return next((item for item in pod.status.conditions or () if item.type == type), None)
 
 
-async def test_a_pod_needs_one_binding_and_two_status_writes():
+async def test_a_proxy_that_runs_to_completion_takes_one_binding_and_two_status_writes():
     async with Source().acting() as source:
         proxy = await source.proxy()
         proxy.place()
@@ -214,7 +214,7 @@ async def test_a_proxy_stays_unbound_until_its_delegate_has_started():
         assert source.writes == [("patch", "status")]
 
 
-async def test_a_pending_status_is_written_after_a_delay():
+async def test_the_status_of_a_pending_delegate_is_written_to_its_proxy_after_a_delay():
     async with Source().acting() as source:
         proxy = await source.proxy()
         proxy.place()
@@ -226,7 +226,7 @@ async def test_a_pending_status_is_written_after_a_delay():
         await eventually(starting)
 
 
-async def test_a_deferred_proxy_shows_its_reason_instead_of_unschedulable():
+async def test_a_waiting_proxy_shows_why_it_waits_in_its_pod_scheduled_condition():
     async with Source().acting() as source:
         proxy = await source.proxy()
         proxy.defer(c2=Insufficient(resource="cpu"))
@@ -241,7 +241,7 @@ async def test_a_deferred_proxy_shows_its_reason_instead_of_unschedulable():
         assert "c2: not enough cpu" in events["Deferred"]
 
 
-async def test_a_deferred_proxy_shows_when_it_is_expected_to_start():
+async def test_a_waiting_proxy_shows_when_it_is_expected_to_start():
     async with Source().acting() as source:
         proxy = await source.proxy()
         proxy.defer(c2=Insufficient(resource="cpu"))
@@ -256,7 +256,7 @@ async def test_a_deferred_proxy_shows_when_it_is_expected_to_start():
         assert "Z in nine of ten cases; no cluster takes the pod: c2: not" in text
 
 
-async def test_a_rejection_is_shown_with_the_api_servers_message():
+async def test_a_proxy_shows_the_api_server_error_that_rejected_its_delegate():
     async with Source().acting() as source:
         proxy = await source.proxy()
         proxy.place()
@@ -274,7 +274,7 @@ async def test_a_rejection_is_shown_with_the_api_servers_message():
         assert "exceeded quota: small" in await eventually(recorded_event)
 
 
-async def test_events_of_the_delegate_are_recorded_with_their_cluster():
+async def test_kubernetes_events_of_a_delegate_are_recorded_on_its_proxy_with_the_target_name():
     async with Source().acting() as source:
         proxy = await source.proxy()
         proxy.place()
@@ -297,7 +297,7 @@ async def test_events_of_the_delegate_are_recorded_with_their_cluster():
         assert event.involved_object.uid == proxy.uid
 
 
-async def test_a_failure_to_write_an_event_does_not_delay_the_status():
+async def test_a_failure_to_write_a_kubernetes_event_does_not_delay_the_proxy_status():
     async def refuse(request):
         if request.kind is EVENTS:
             raise Unreachable("no events today")
@@ -312,7 +312,7 @@ async def test_a_failure_to_write_an_event_does_not_delay_the_status():
         await proxy.shows("Running")
 
 
-async def test_a_proxy_follows_its_second_attempt_in_another_cluster():
+async def test_a_proxy_shows_the_status_of_its_second_placement_in_another_cluster():
     async with Source().acting() as source:
         proxy = await source.proxy()
         proxy.place()
@@ -373,7 +373,7 @@ async def test_releasing_a_running_proxy_takes_two_api_requests_and_records_no_e
         assert "Withdrawn" not in await source.events()
 
 
-async def test_a_release_during_a_restart_is_carried_out_by_the_next_agent():
+async def test_a_proxy_that_is_released_while_its_agent_is_down_is_deleted_after_the_restart():
     source = Source()
     async with source.acting():
         proxy = await source.proxy()
@@ -405,7 +405,7 @@ async def test_an_evicted_proxy_is_deleted_but_keeps_its_finalizer_until_release
         await proxy.is_gone()
 
 
-async def test_a_proxy_released_while_it_runs_fails_and_is_deleted():
+async def test_a_running_proxy_that_is_released_is_marked_failed_and_deleted():
     seen = []
     async with Source().acting() as source:
         source.pods.add_event_handler(lambda event: seen.append(event.after))
@@ -420,7 +420,7 @@ async def test_a_proxy_released_while_it_runs_fails_and_is_deleted():
     assert phases[-1] == "Failed"
 
 
-async def test_a_vanished_delegate_fails_its_proxy_with_an_event():
+async def test_a_proxy_is_marked_failed_and_gets_an_event_if_its_delegate_disappears():
     async with Source().acting() as source:
         proxy = await source.proxy()
         proxy.place()
@@ -436,7 +436,7 @@ async def test_a_vanished_delegate_fails_its_proxy_with_an_event():
         await eventually(recorded_event)
 
 
-async def test_a_proxy_placed_in_a_lost_target_is_bound_unless_the_target_is_its_source():
+async def test_a_remote_proxy_is_bound_to_the_virtual_node_when_its_target_is_lost():
     async with Source().acting() as source:
         proxy, own = await source.proxy(), await source.proxy("b")
         proxy.place()
@@ -448,7 +448,7 @@ async def test_a_proxy_placed_in_a_lost_target_is_bound_unless_the_target_is_its
         assert (await own.pod()).spec.node_name is None
 
 
-async def test_an_overwritten_ready_condition_is_restored_unless_the_target_is_lost():
+async def test_a_proxys_overwritten_ready_condition_is_restored_unless_its_target_is_lost():
     async with Source().acting() as source:
         proxy = await source.proxy()
         proxy.place()
@@ -481,7 +481,7 @@ async def test_an_overwritten_ready_condition_is_restored_unless_the_target_is_l
         await eventually(ready)
 
 
-async def test_a_new_proxy_under_an_old_name_is_not_affected_by_old_decisions():
+async def test_a_new_proxy_is_not_affected_by_decisions_about_an_earlier_proxy_with_the_same_name():
     async with Source().acting() as source:
         proxy = await source.proxy()
         proxy.place()
@@ -498,7 +498,7 @@ async def test_a_new_proxy_under_an_old_name_is_not_affected_by_old_decisions():
         assert source.writes == []
 
 
-async def test_feedback_catches_up_after_an_outage_of_the_api_server():
+async def test_proxy_statuses_are_updated_after_an_outage_of_the_api_server():
     async with Source().acting() as source:
         proxy = await source.proxy()
         source.cluster.stop()
@@ -510,7 +510,7 @@ async def test_feedback_catches_up_after_an_outage_of_the_api_server():
         await proxy.shows("Running")
 
 
-async def test_a_deleted_proxy_is_forgotten():
+async def test_the_feedback_controller_keeps_no_state_for_a_deleted_proxy():
     async with Source().acting() as source:
         proxy = await source.proxy()
         proxy.place()
@@ -521,7 +521,7 @@ async def test_a_deleted_proxy_is_forgotten():
         await eventually(lambda: not source.feedback._placements.ledger.placements)
 
 
-async def test_every_pod_in_a_burst_gets_its_status_with_two_writes():
+async def test_each_proxy_needs_only_two_status_writes_even_if_many_proxies_start_at_once():
     async with Source().acting() as source:
         proxies = [await source.proxy(f"p{number}") for number in range(30)]
         for proxy in proxies:
@@ -549,7 +549,7 @@ async def test_no_placement_event_is_recorded_for_a_deleted_pod(monkeypatch):
         assert [name.partition(".")[0] for name in await eventually(recorded)] == ["stays"]
 
 
-async def test_a_pending_status_is_not_written_while_many_status_updates_are_queued():
+async def test_the_pending_status_of_a_proxy_is_skipped_while_many_status_updates_are_queued():
     async with Source().acting() as source:
         proxies = [await source.proxy(f"p{number}") for number in range(30)]
         for proxy in proxies:

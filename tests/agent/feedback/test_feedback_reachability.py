@@ -53,7 +53,7 @@ async def test_a_remote_pod_that_its_service_cannot_reach_is_not_ready():
         assert (await eventually(source.events))["NotReachable"] == shown.message
 
 
-async def test_a_run_to_completion_pod_is_ready_even_if_unreachable():
+async def test_a_remote_pod_that_never_restarts_is_ready_even_if_its_service_cannot_reach_it():
     """No rollout depends on its readiness, and Kueue would evict its Job if it were unready."""
     async with Source().acting() as source:
         await source.cluster.create(SERVICES, service(), namespace="default")
@@ -63,7 +63,7 @@ async def test_a_run_to_completion_pod_is_ready_even_if_unreachable():
         assert (await proxy.pod()).status.pod_ip is None
 
 
-async def test_a_pod_without_a_controller_is_ready_even_if_unreachable():
+async def test_a_remote_pod_without_a_controller_is_ready_even_if_its_service_cannot_reach_it():
     """No rollout depends on its readiness, but the operator of a distributed job may."""
     async with Source().acting() as source:
         await source.cluster.create(SERVICES, service(), namespace="default")
@@ -75,7 +75,9 @@ async def test_a_pod_without_a_controller_is_ready_even_if_unreachable():
     ("subdomain", "address", "status"),
     [("web", "None", "True"), ("web", "10.96.0.7", "False"), ("another", "None", "False")],
 )
-async def test_a_pod_is_ready_if_its_subdomain_is_the_headless_service(subdomain, address, status):
+async def test_a_remote_pod_is_ready_if_its_subdomain_names_the_headless_service_that_selects_it(
+    subdomain, address, status
+):
     async with Source().acting() as source:
         await source.cluster.create(SERVICES, service(clusterIP=address), namespace="default")
 
@@ -84,7 +86,7 @@ async def test_a_pod_is_ready_if_its_subdomain_is_the_headless_service(subdomain
         assert (await ready(proxy)).status == status
 
 
-async def test_readiness_is_updated_when_services_change():
+async def test_the_readiness_of_a_remote_pod_is_updated_when_its_services_change():
     async with Source().acting() as source:
         proxy = await running(source)
         assert (await ready(proxy)).status == "True"
@@ -115,7 +117,7 @@ async def test_a_remote_pod_on_a_directly_reachable_network_is_ready_and_shows_i
         assert (await proxy.pod()).status.pod_ip == "10.0.0.7"
 
 
-async def test_a_local_pod_is_ready_with_its_address():
+async def test_a_local_pod_is_ready_and_shows_its_ip_address():
     async with Source(joined=("c3",)).acting() as source:
         await source.cluster.create(SERVICES, service(), namespace="default")
         proxy = await running(source, "c1")
@@ -133,7 +135,7 @@ async def test_a_local_pod_is_ready_with_its_address():
         {"publishNotReadyAddresses": True},
     ],
 )
-async def test_services_that_do_not_depend_on_a_pods_readiness_leave_it_ready(spec):
+async def test_a_remote_pod_stays_ready_if_its_services_do_not_depend_on_its_readiness(spec):
     async with Source().acting() as source:
         await source.cluster.create(SERVICES, service(**spec), namespace="default")
 

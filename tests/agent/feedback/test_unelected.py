@@ -23,7 +23,7 @@ async def told(source):
     return await eventually(event)
 
 
-async def test_an_unelected_pod_that_names_the_mcs_scheduler_gets_a_condition():
+async def test_an_unelected_pod_with_the_mcs_scheduler_name_gets_a_condition_that_explains_why():
     async with Source().acting() as source:
         await source.opt_in()
         await create(source, schedulerName="mcs")
@@ -41,7 +41,7 @@ async def test_a_pod_in_a_namespace_that_did_not_opt_in_gets_a_warning():
         assert "label the namespace" in await told(source)
 
 
-async def test_a_pod_annotated_after_its_creation_gets_a_warning():
+async def test_a_pod_that_gets_the_elect_annotation_after_its_creation_gets_a_warning():
     async with Source().acting() as source:
         await source.opt_in()
         await create(source, nodeName="n1")
@@ -63,7 +63,7 @@ async def test_pods_without_mcs_annotations_get_no_event(annotations):
         assert await source.events() == {}
 
 
-async def test_each_unelected_pod_gets_only_one_event():
+async def test_each_unelected_pod_gets_only_one_warning_event():
     async with Source().acting() as source:
         await create(source, annotations={KEYS.elect: ""})
         await told(source)

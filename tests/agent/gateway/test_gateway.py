@@ -174,7 +174,9 @@ async def test_a_service_reaches_its_remote_pod_and_the_pod_becomes_ready():
         await eventually(lambda: counted not in COUNTERS)
 
 
-async def test_a_denied_connection_shows_the_remedy_until_the_target_allows_it(monkeypatch):
+async def test_a_proxy_shows_how_to_allow_gateway_connections_while_its_target_forbids_them(
+    monkeypatch,
+):
     monkeypatch.setattr(gateway, "RETRY_S", 0.02)
     home = Home()
     home.target.refusal = "forbidden. The cluster where the pod runs allows this with: kubectl x"
@@ -213,7 +215,7 @@ async def _says(proxy, text):
     return found.reason == "NotReachable" and text in found.message
 
 
-async def test_a_pod_is_not_ready_after_a_connection_failed():
+async def test_a_remote_pod_becomes_unready_after_the_gateway_fails_to_connect_to_it():
     async with Home().acting() as source:
         await source.serve()
         proxy = await running(source)
@@ -278,7 +280,7 @@ async def test_pods_stay_ready_while_their_target_is_at_its_connection_limit():
 
 
 @pytest.mark.parametrize("limit", ["MAX_CONNECTIONS", "MAX_POD_CONNECTIONS"])
-async def test_connections_are_limited(monkeypatch, limit):
+async def test_the_number_of_connections_through_the_gateway_is_limited(monkeypatch, limit):
     monkeypatch.setattr(gateway, limit, 1)
     async with Home().acting() as source:
         await source.serve()
@@ -295,7 +297,7 @@ async def test_connections_are_limited(monkeypatch, limit):
             await eventually(lambda: again.heard)
 
 
-async def test_one_pod_cannot_use_all_connections(monkeypatch):
+async def test_one_pod_cannot_use_all_connections_of_the_gateway(monkeypatch):
     monkeypatch.setattr(gateway, "MAX_CONNECTIONS", 4)
     monkeypatch.setattr(gateway, "MAX_POD_CONNECTIONS_WHEN_BUSY", 1)
     async with Home().acting() as source:
@@ -328,7 +330,7 @@ async def _is_gone(source):
 
 
 @pytest.mark.parametrize("spec", [{"clusterIP": "None"}, {"ports": [HTTP | {"protocol": "UDP"}]}])
-async def test_headless_and_udp_services_stay_unreachable(spec):
+async def test_the_gateway_does_not_forward_headless_or_udp_services(spec):
     async with Home().acting() as source:
         await source.serve(**spec)
         proxy = await running(source)
@@ -371,7 +373,7 @@ async def test_a_local_pod_needs_no_gateway():
         assert source.target.asked == []
 
 
-async def test_the_endpoint_slice_is_deleted_with_the_last_pod_or_the_service():
+async def test_the_gateway_deletes_its_endpoint_slice_when_the_service_or_its_last_pod_is_gone():
     async with Home().acting() as source:
         await source.serve()
         await running(source)
@@ -475,7 +477,7 @@ async def test_a_missing_endpoint_slice_permission_is_shown_in_the_ready_conditi
         await eventually(lambda: is_ready(proxy))
 
 
-async def test_ports_in_a_previous_agents_endpoint_slices_are_not_reused():
+async def test_the_gateway_does_not_reuse_ports_listed_in_endpoint_slices_of_a_previous_agent():
     """A crashed agent leaves EndpointSlices behind, which still direct traffic to its ports."""
     async with Home().acting() as first:
         await first.serve()

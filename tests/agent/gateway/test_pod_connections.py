@@ -80,7 +80,7 @@ async def test_data_flows_both_ways_until_the_pod_closes_the_connection():
     assert found == b"HELLO" + large.upper() + b"BYE"
 
 
-async def test_a_port_on_which_nothing_listens_is_an_error():
+async def test_connecting_to_a_pod_port_on_which_nothing_listens_fails():
     async with Kubelet() as kubelet:
         pod = await connect_to_pod(kubelet, "c2", PROXY, 1)
         with pytest.raises(Unavailable, match="connection refused"):

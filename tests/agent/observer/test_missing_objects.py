@@ -42,7 +42,7 @@ class Source:
 
 
 @pytest.mark.parametrize("kind", [CONFIG_MAPS, SECRETS, CLAIMS])
-async def test_a_missing_object_is_noticed_soon_after_its_creation(kind):
+async def test_the_observer_soon_notices_when_a_missing_object_that_a_proxy_needs_is_created(kind):
     source, needed = Source(), Dependency(kind=kind.name, name="a")
     async with source.running():
         assert source.of("u1", needed) is None
@@ -75,7 +75,7 @@ async def test_an_object_that_many_proxies_need_is_looked_up_once():
         assert source.asked["get", "ConfigMap", "settings"] == 1
 
 
-async def test_nothing_is_looked_up_for_proxies_that_no_longer_wait():
+async def test_objects_that_a_proxy_references_are_not_looked_up_once_it_has_stopped_waiting():
     source = Source()
     async with source.running():
         source.of("u1", MAP)
@@ -87,7 +87,7 @@ async def test_nothing_is_looked_up_for_proxies_that_no_longer_wait():
         assert source.asked == before
 
 
-async def test_thousands_of_missing_objects_cost_few_requests():
+async def test_checking_thousands_of_missing_objects_takes_few_api_requests():
     source = Source()
     async with source.running():
         for number in range(1000):
@@ -99,7 +99,7 @@ async def test_thousands_of_missing_objects_cost_few_requests():
         assert source.asked.total() - before <= 3000
 
 
-async def test_an_object_that_the_agent_may_not_read_is_assumed_to_exist(caplog):
+async def test_a_referenced_object_that_the_agent_is_forbidden_to_read_is_assumed_to_exist(caplog):
     source = Source()
 
     async def refuse(_request):
@@ -114,7 +114,7 @@ async def test_an_object_that_the_agent_may_not_read_is_assumed_to_exist(caplog)
     assert "ConfigMap default/settings, assuming that it exists" in caplog.text
 
 
-async def test_a_resync_does_not_wait_for_a_lookup_that_is_not_needed():
+async def test_a_resync_does_not_wait_for_the_lookup_of_an_object_that_no_proxy_needs_anymore():
     source = Source()
     source.of("u1", MAP)
     source.missing.forget("u1")
@@ -125,7 +125,7 @@ async def test_a_resync_does_not_wait_for_a_lookup_that_is_not_needed():
     assert waiting.done()
 
 
-async def test_a_resync_stops_waiting_for_a_failing_lookup_once_no_proxy_needs_the_object():
+async def test_a_resync_stops_waiting_for_a_failing_object_lookup_once_no_proxy_needs_the_object():
     source = Source()
 
     async def fail(_request):

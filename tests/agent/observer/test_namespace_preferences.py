@@ -37,7 +37,7 @@ def weights(proxy):
     return {each.term.labels[0].values[0]: each.weight for each in proxy.constraints.preferred}
 
 
-async def test_pods_without_a_preference_inherit_it_from_their_namespace():
+async def test_pods_without_a_placement_preference_inherit_the_preference_of_their_namespace():
     (example,) = re.findall(rf"annotate namespace ml {KEYS.prefer}=(\S+)", PAGE.read_text())
     terms = [{"weight": 5, "preference": FAST}]
     stated = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": terms}}

@@ -32,11 +32,13 @@ def new(clock, usage, published):
     return NewNodeBuffer(clock, usage, published.append)
 
 
-def test_no_node_is_held_back_without_pending_pods(new):
+def test_a_new_node_is_published_without_delay_if_no_pods_are_pending(new):
     assert not new.hold_for_pending_pods(None, node())
 
 
-def test_a_new_node_is_held_back_until_its_pending_pod_is_bound(new, usage, published):
+def test_a_new_node_is_not_published_until_the_pending_pod_that_fits_on_it_is_bound(
+    new, usage, published
+):
     new.set_pending_pod("u", BIG)
     assert new.hold_for_pending_pods(None, node())
     usage.add_pod("n1", BIG)
@@ -46,7 +48,9 @@ def test_a_new_node_is_held_back_until_its_pending_pod_is_bound(new, usage, publ
     assert not new.hold_for_pending_pods(node(), node())
 
 
-def test_a_node_is_held_back_until_all_pending_pods_that_fit_are_bound(new, usage, published):
+def test_a_new_node_is_not_published_until_all_pending_pods_that_fit_on_it_are_bound(
+    new, usage, published
+):
     for uid in ("a", "b"):
         new.set_pending_pod(uid, SMALL)
     new.set_pending_pod("elsewhere", {"gpu": 1})
@@ -60,7 +64,7 @@ def test_a_node_is_held_back_until_all_pending_pods_that_fit_are_bound(new, usag
     assert published == [node()]
 
 
-def test_a_node_update_is_held_back_only_if_it_increases_capacity(new, published):
+def test_publishing_a_node_update_is_delayed_only_if_the_update_increases_capacity(new, published):
     new.set_pending_pod("u", BIG)
 
     assert not new.hold_for_pending_pods(node(), node(labels={"a": "b"}))
@@ -76,7 +80,7 @@ def test_a_node_update_is_held_back_only_if_it_increases_capacity(new, published
     assert published == [node(ready=False)]
 
 
-def test_a_held_back_node_is_published_later_even_if_the_node_did_not_change(new, usage, published):
+def test_a_delayed_node_is_published_once_no_pending_pod_fits_on_it_anymore(new, usage, published):
     new.set_pending_pod("u", BIG)
     new.hold_for_pending_pods(None, node())
     # Another pod takes the capacity.
@@ -86,14 +90,16 @@ def test_a_held_back_node_is_published_later_even_if_the_node_did_not_change(new
     assert published == [node()]
 
 
-def test_a_node_at_its_pod_limit_is_not_held_back(new, usage):
+def test_a_node_at_its_pod_limit_is_published_without_delay(new, usage):
     new.set_pending_pod("u", SMALL)
     usage.add_pod("n1", {})
 
     assert not new.hold_for_pending_pods(None, node(pods=1))
 
 
-def test_a_node_that_is_gone_is_not_published(new, published):
+def test_a_new_node_that_is_deleted_while_its_publication_is_delayed_is_never_published(
+    new, published
+):
     new.set_pending_pod("u", BIG)
     new.hold_for_pending_pods(None, node())
     new.forget("n1")
@@ -102,7 +108,9 @@ def test_a_node_that_is_gone_is_not_published(new, published):
     assert published == []
 
 
-async def test_a_held_node_is_published_after_the_timeout(new, clock, published):
+async def test_a_new_node_is_published_after_a_timeout_even_if_pods_are_still_pending(
+    new, clock, published
+):
     async with running(new):
         await turns()
         new.set_pending_pod("u", BIG)

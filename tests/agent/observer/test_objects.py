@@ -35,7 +35,7 @@ class Cluster(Target):
         return {f"{kind} {space}/{name}={found[kind, space, name]}" for kind, space, name in found}
 
 
-async def test_only_objects_that_delegates_may_reference_are_reported():
+async def test_the_observer_reports_only_objects_that_delegates_are_allowed_to_reference():
     made = Cluster()
     await made.create(NAMESPACES, "ci", labels=ENABLED)
     await made.create(NAMESPACES, "private")
@@ -59,7 +59,7 @@ async def test_only_objects_that_delegates_may_reference_are_reported():
     }
 
 
-async def test_only_the_mcs_results_role_is_reported():
+async def test_the_observer_reports_no_rbac_role_except_the_one_named_mcs_results():
     made = Cluster()
     await made.create(NAMESPACES, "ci", labels=ENABLED)
     for name in ("admin", "mcs-results"):
@@ -70,7 +70,7 @@ async def test_only_the_mcs_results_role_is_reported():
     assert made.reported() == {"Namespace ci/ci=", "Role ci/mcs-results="}
 
 
-async def test_changes_are_reported_once():
+async def test_the_observer_reports_each_change_to_an_object_once():
     made = Cluster()
     await made.create(NAMESPACES, "ci", labels=ENABLED)
     await made.create(CLAIMS, "data", "ci")
@@ -110,7 +110,7 @@ async def test_objects_are_reported_only_while_their_namespace_is_opted_in():
         assert made.reported() == set()
 
 
-async def test_the_count_of_freed_quota_is_reset_when_a_namespace_opts_out():
+async def test_the_observer_stops_tracking_freed_resource_quota_when_a_namespace_opts_out():
     made = Cluster()
     await made.create(NAMESPACES, "ci", labels=ENABLED)
     async with made.running():

@@ -269,7 +269,7 @@ async def test_an_observation_is_published_again_only_when_it_changed():
     assert before == {name: len(target.published(name)) for name in before}
 
 
-async def test_changes_of_nodes_are_published_with_their_pools():
+async def test_the_observer_publishes_changes_to_nodes_and_node_pools():
     target = Target()
     await target.node("n1", agentpool="a")
     async with target.running():
@@ -291,7 +291,7 @@ async def test_changes_of_nodes_are_published_with_their_pools():
     assert after[4] == NodePoolGone(name="b")
 
 
-async def test_pods_use_capacity_from_their_binding_to_their_end():
+async def test_a_pod_counts_as_using_capacity_from_when_it_is_bound_until_it_terminates():
     target = Target()
     async with target.running():
         pod = await target.pod("other")
@@ -383,7 +383,7 @@ async def test_proxies_and_virtual_nodes_do_not_count_as_capacity():
     ]
 
 
-async def test_the_start_and_the_completion_of_a_proxys_deletion_are_published():
+async def test_a_proxy_is_published_when_its_deletion_starts_and_again_when_it_is_gone():
     target = Target()
     async with target.running():
         pod = await target.proxy("proxy", finalizers=[KEYS.finalizer])
@@ -438,7 +438,7 @@ async def test_how_a_delegate_ended_is_derived_from_its_last_known_state():
     assert ends == {end: end for end in ends}
 
 
-async def test_the_first_delegate_of_a_source_opens_its_channel_with_a_resync():
+async def test_the_first_delegate_from_a_new_source_triggers_a_resync_of_that_sources_channel():
     target = Target()
     async with target.running():
         lists = target.cluster.requests
@@ -460,7 +460,7 @@ async def test_the_first_delegate_of_a_source_opens_its_channel_with_a_resync():
     assert target.cluster.requests == lists + 1
 
 
-async def test_a_rejection_on_an_unused_channel_is_preceded_by_the_start_of_a_resync():
+async def test_a_new_channel_starts_a_resync_before_its_first_delegate_rejection_is_published():
     target = Target()
     async with target.running():
         event = DelegateRejected(placement="u1.1", namespace="n", name="d", reason="Forbidden")
@@ -479,7 +479,7 @@ async def test_the_channel_of_a_source_with_placements_is_resynced_even_without_
     assert kinds(target.published(TO_C3)) == ["ResyncStarted", "ResyncCompleted"]
 
 
-async def test_after_a_restart_only_vanished_delegates_are_reported_gone():
+async def test_a_restarted_observer_reports_only_the_delegates_that_disappeared_as_gone():
     log = Log()
     first = Target(log, epoch=1)
     for uid in "lives", "vanishes", "ends":
@@ -506,7 +506,7 @@ async def test_after_a_restart_only_vanished_delegates_are_reported_gone():
     assert len(third.published(TO_C1, DelegateGone)) == 2
 
 
-async def test_a_delegate_that_was_terminating_before_a_restart_ends_as_deleted():
+async def test_a_terminating_delegate_that_disappears_during_an_agent_restart_is_reported_deleted():
     log = Log()
     first = Target(log, epoch=1)
     placed(log, "u1")
@@ -537,7 +537,7 @@ async def test_a_vanished_delegate_is_reported_gone_even_if_its_placement_is_not
     assert [event.placement for event in second.published(TO_C1, DelegateGone)] == ["u1.1"]
 
 
-async def test_a_resync_on_request_publishes_everything_again():
+async def test_a_requested_resync_publishes_all_objects_again():
     target = Target()
     await target.node("n1")
     await target.proxy("proxy")
@@ -578,7 +578,7 @@ async def test_a_single_channel_can_be_resynced():
     assert target.observer.resyncs["proxy"] == before["proxy"]
 
 
-async def test_the_cluster_channel_has_a_resync_too():
+async def test_the_channel_for_cluster_events_can_be_resynced():
     target = Target()
     async with target.running():
         assert target.observer.request_resync("cluster")
@@ -633,7 +633,7 @@ async def test_a_change_of_the_event_schema_version_publishes_all_objects_again(
     assert target.observer.resyncs == last
 
 
-async def test_every_frame_is_stored_even_if_each_first_ack_is_lost():
+async def test_every_frame_is_stored_even_if_the_first_acknowledgement_of_each_append_is_lost():
     target = Target()
     await target.node("n1")
     for name in "abc":

@@ -21,7 +21,7 @@ PODS = st.builds(
 
 
 @given(st.lists(PODS, max_size=20))
-def test_pods_are_taken_in_the_order_they_were_added(pods):
+def test_the_pod_column_buffer_returns_pods_in_the_order_in_which_they_were_added(pods):
     columns = PodColumnBuffer()
     for pod in pods:
         columns.add(pod)
@@ -32,7 +32,7 @@ def test_pods_are_taken_in_the_order_they_were_added(pods):
     assert len(columns) == 0
 
 
-def test_values_shared_by_pods_are_written_once():
+def test_the_pod_column_buffer_stores_a_value_that_several_pods_share_only_once():
     columns = PodColumnBuffer()
     for uid in "xyz":
         columns.add(PodObserved(uid=uid, namespace="n", name=uid, node="m", requests={"cpu": 1}))
@@ -41,7 +41,7 @@ def test_values_shared_by_pods_are_written_once():
     assert (event.namespaces, event.nodes, event.requests) == (("n",), ("m",), ({"cpu": 1},))
 
 
-def test_the_pod_buffer_reports_full_before_its_event_exceeds_the_frame_size():
+def test_the_pod_column_buffer_reports_that_it_is_full_before_it_exceeds_the_frame_size():
     columns = PodColumnBuffer()
     while not columns.is_full:
         uid = f"{len(columns):036d}"
@@ -54,7 +54,7 @@ def test_the_pod_buffer_reports_full_before_its_event_exceeds_the_frame_size():
     assert FRAME_BYTES / 3 < len(msgspec.json.encode(columns.take_event())) < FRAME_BYTES * 0.6
 
 
-def test_one_event_holds_a_thousand_ordinary_pods():
+def test_one_columnar_event_can_hold_a_thousand_typical_pods():
     columns = PodColumnBuffer()
     while not columns.is_full:
         uid = f"{len(columns):036d}"

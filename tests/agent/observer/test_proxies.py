@@ -43,7 +43,7 @@ async def test_each_proxy_change_publishes_a_new_digest_but_no_pod_content():
     assert "hunter2" not in str(target.published("proxy", ProxyObserved))
 
 
-async def test_publish_now_bypasses_the_throttle():
+async def test_a_throttled_proxy_change_can_be_published_immediately_on_request():
     target = Target()
     await target.proxy("a")
     async with target.running():
@@ -127,7 +127,7 @@ async def create_template(target):
     await target.cluster.create(CLAIM_TEMPLATES, manifest, namespace="default")
 
 
-async def test_a_proxy_requests_the_devices_of_a_resource_claim_template_once_it_is_created():
+async def test_a_proxys_device_requests_are_published_once_its_resource_claim_template_exists():
     target = Target()
     await target.proxy("a", CLAIMS)
     async with target.running():
@@ -155,7 +155,9 @@ async def test_a_proxy_keeps_its_device_requests_when_it_is_bound():
 
 
 @pytest.mark.parametrize("withheld", ["resourceslices", "resourceclaimtemplates"])
-async def test_a_resource_claim_template_is_left_unresolved_if_devices_cannot_be_listed(withheld):
+async def test_a_proxy_is_published_without_device_requests_if_listing_devices_is_forbidden(
+    withheld,
+):
     target = Target()
 
     async def refuse(request):

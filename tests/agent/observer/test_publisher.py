@@ -80,7 +80,7 @@ async def test_events_are_batched_while_an_append_is_in_flight():
     assert [len(frame.events) for frame in bench.frames] == [1, 3]
 
 
-async def test_the_order_between_channels_is_kept():
+async def test_the_publisher_keeps_the_order_of_events_across_channels():
     bench = Bench()
     bench.publisher.offer("capacity", ResyncStarted(), *pods("a"))
     bench.publisher.offer("proxy", ResyncStarted())
@@ -129,7 +129,7 @@ async def test_an_unacknowledged_frame_is_resent_byte_for_byte(fate):
     assert numbers == ([0, 0, 0, 1] if fate is Fate.ANSWER_LOST else [0, 1])
 
 
-async def test_the_back_off_grows_to_a_maximum():
+async def test_the_retry_delay_of_the_publisher_grows_up_to_a_maximum():
     bench = Bench()
     bench.log.fate = lambda _: Fate.UNSENT if len(bench.clock.slept) < 12 else Fate.DELIVERED
     async with bench.running():
@@ -139,7 +139,7 @@ async def test_the_back_off_grows_to_a_maximum():
     assert max(bench.clock.slept) == 0.5
 
 
-async def test_a_new_channel_starts_with_a_resync_and_notifies_the_observer():
+async def test_the_publisher_starts_a_new_channel_with_a_resync_and_notifies_the_observer():
     bench = Bench()
     opened = []
     bench.publisher.on_open = opened.append
@@ -152,7 +152,7 @@ async def test_a_new_channel_starts_with_a_resync_and_notifies_the_observer():
     assert bench.frames[1].number == 0
 
 
-async def test_resync_started_is_the_first_event_of_its_frame():
+async def test_the_event_that_starts_a_resync_is_always_the_first_event_of_its_frame():
     bench = Bench()
     bench.publisher.offer("capacity", ResyncStarted(), *pods("a"))
     bench.publisher.offer("capacity", ResyncStarted(), *pods("a"))
@@ -173,7 +173,7 @@ async def test_a_frame_stays_within_its_soft_size_limit():
     assert len(bench.events) == 101
 
 
-async def test_an_oversized_frame_is_split_and_keeps_its_order():
+async def test_an_oversized_frame_is_split_without_reordering_its_events():
     bench = Bench(max_payload=2000)
     uids = [f"{number:0100}" for number in range(60)]
     async with bench.running():
@@ -196,7 +196,7 @@ async def test_an_event_that_is_too_large_does_not_block_the_others(caplog):
     assert "dropped an event that is too large" in caplog.text
 
 
-async def test_a_backlog_beyond_its_limit_ends_the_publisher():
+async def test_the_publisher_fails_when_its_queue_of_events_exceeds_the_size_limit():
     bench = Bench(backlog_bytes=1000)
     bench.log.cut()
     task = asyncio.create_task(bench.publisher.run())
@@ -211,7 +211,7 @@ async def test_a_backlog_beyond_its_limit_ends_the_publisher():
         await bench.publisher.publish("proxy", ProxyGone(uid="u", namespace="n", name="p"))
 
 
-async def test_the_publisher_fails_after_dropping_events_even_if_the_log_is_available_again():
+async def test_a_publisher_that_dropped_events_fails_even_if_the_log_becomes_available_again():
     bench = Bench(backlog_bytes=1000)
     bench.log.fate = lambda _: Fate.DELIVERED if bench.clock.slept else Fate.UNSENT
     bench.publisher.offer("capacity", ResyncStarted())
@@ -226,7 +226,7 @@ async def test_the_publisher_fails_after_dropping_events_even_if_the_log_is_avai
     assert len(bench.frames) == 1
 
 
-async def test_a_resync_may_exceed_the_backlog_limit_while_the_log_is_available():
+async def test_a_resync_can_exceed_the_publishers_queue_limit_while_the_log_is_available():
     bench = Bench(backlog_bytes=1000)
     async with bench.running():
         bench.publisher.offer("capacity", ResyncStarted(), *pods(*["x" * 500] * 20))
@@ -235,7 +235,7 @@ async def test_a_resync_may_exceed_the_backlog_limit_while_the_log_is_available(
     assert len(bench.events) == 22
 
 
-async def test_a_waiting_publish_fails_when_the_publisher_stops():
+async def test_a_pending_publish_call_fails_when_the_publisher_stops():
     bench = Bench()
     bench.log.cut()
     async with bench.running():
@@ -246,11 +246,13 @@ async def test_a_waiting_publish_fails_when_the_publisher_stops():
         await waiting
 
 
-async def test_flush_without_events_returns_at_once():
+async def test_flushing_the_publisher_returns_at_once_if_no_events_are_queued():
     await asyncio.wait_for(Bench().publisher.flush(), 1)
 
 
-async def test_events_are_converted_when_the_scheduler_reads_an_older_schema_version(monkeypatch):
+async def test_the_publisher_converts_events_to_the_older_schema_version_that_the_scheduler_reads(
+    monkeypatch,
+):
     def without_group(event):
         return (msgspec.structs.replace(event, group=None),)
 

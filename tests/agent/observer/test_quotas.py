@@ -32,7 +32,7 @@ class Limited(Cluster):
         await self.settled()
 
 
-async def test_freed_quota_is_reported_only_after_the_quota_rejected_a_delegate():
+async def test_freed_resource_quota_is_reported_only_if_the_quota_has_rejected_a_delegate():
     made = Limited()
     await made.cluster.create(NAMESPACES, {"metadata": {"name": "ci", "labels": ENABLED}})
     quota = {"metadata": {"name": "q"}, "spec": {"hard": {"pods": "5"}}}

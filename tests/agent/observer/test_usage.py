@@ -3,7 +3,7 @@
 from mcs.agent.observer.usage import NodeRequestTotals
 
 
-def test_requests_on_a_node_add_up():
+def test_the_resource_requests_of_the_pods_on_a_node_are_summed():
     usage = NodeRequestTotals()
     usage.set_delegate("a", "n1", {"cpu": 200})
     usage.set_delegate("b", "n1", {"cpu": 300, "memory": 5})
@@ -13,7 +13,7 @@ def test_requests_on_a_node_add_up():
     assert usage.pods == {"n1": 2, "n2": 1}
 
 
-def test_a_delegates_new_requests_replace_the_old_ones():
+def test_new_resource_requests_of_a_delegate_replace_its_old_requests_in_the_node_usage():
     usage = NodeRequestTotals()
     usage.set_delegate("a", "n1", {"cpu": 200})
     usage.set_delegate("a", "n1", {"cpu": 200})
@@ -23,7 +23,7 @@ def test_a_delegates_new_requests_replace_the_old_ones():
     assert usage.pods == {"n2": 1}
 
 
-def test_a_removed_delegate_uses_nothing():
+def test_a_removed_delegate_no_longer_counts_toward_the_usage_of_its_node():
     usage = NodeRequestTotals()
     usage.set_delegate("a", "n1", {"cpu": 200})
     usage.remove_delegate("a")
@@ -33,7 +33,7 @@ def test_a_removed_delegate_uses_nothing():
     assert not usage.pods
 
 
-def test_requests_of_other_pods_are_added_and_removed():
+def test_pods_that_mcs_does_not_manage_count_toward_node_usage_until_they_are_removed():
     usage = NodeRequestTotals()
     usage.add_pod("n1", {"cpu": 200})
     usage.add_pod("n1", {"memory": 5})

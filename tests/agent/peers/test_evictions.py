@@ -67,7 +67,7 @@ class Federation:
         return response["allowed"], response.get("status", {})
 
 
-async def test_evicting_a_delegate_evicts_its_proxy_if_the_sources_budget_allows():
+async def test_evicting_a_delegate_evicts_its_proxy_if_the_sources_disruption_budget_allows_it():
     federation = Federation()
     async with federation.source.running(federation.evictor):
         first, second = [await federation.run_elsewhere(name) for name in ("a", "b")]
@@ -96,7 +96,7 @@ async def test_an_eviction_is_denied_while_the_source_is_unresponsive():
     assert "default/a in cluster c1, which does not respond" in status["message"]
 
 
-async def test_pods_that_are_not_delegates_are_evicted_without_a_request():
+async def test_evicting_a_pod_that_is_not_a_delegate_is_allowed_without_contacting_a_source():
     federation = Federation()
     await federation.target.create_pod(name="plain")
 
@@ -118,7 +118,7 @@ async def test_a_target_cannot_evict_proxies_of_another_target():
         assert not (await federation.source.pod("a")).metadata.deletion_timestamp
 
 
-async def test_a_body_that_is_not_an_admission_review_is_refused():
+async def test_the_eviction_webhook_refuses_a_request_that_is_not_an_admission_review():
     reviewer = Federation().reviewer
 
     status, answer = await reviewer.review(b"{}")

@@ -38,7 +38,7 @@ class Sources:
         return Placement(id=f"{uid}.1", uid=uid, attempt=1, source=source, digest=digest)
 
 
-async def test_many_manifests_are_fetched_in_one_request():
+async def test_many_pod_manifests_are_fetched_from_a_source_in_one_request():
     sources = Sources(150)
     placements = [sources.placement(number) for number in range(150)]
     async with running(sources.reader):
@@ -67,7 +67,7 @@ async def test_an_unresponsive_source_delays_only_its_own_pods_i8():
         )
 
 
-async def test_a_log_outage_does_not_make_a_manifest_overdue():
+async def test_fetching_a_pod_manifest_is_not_reported_as_overdue_during_a_log_outage():
     sources = Sources()
     sources.errors["c1"] = Unavailable("not connected")
     placement = sources.placement()
@@ -81,7 +81,7 @@ async def test_a_log_outage_does_not_make_a_manifest_overdue():
         assert sources.reader.get(placement) == '{"pod": 0}'
 
 
-async def test_a_manifest_is_not_used_until_its_digest_matches_the_log():
+async def test_a_fetched_pod_manifest_is_not_used_until_its_digest_matches_the_digest_in_the_log():
     sources = Sources()
     placement = sources.placement(digest="of another pod")
     async with running(sources.reader):

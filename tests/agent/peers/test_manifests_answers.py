@@ -80,7 +80,7 @@ async def test_a_manifest_is_sent_only_to_the_cluster_where_the_pod_is_currently
         assert await source.ask(uid) == [None]
 
 
-async def test_a_manifest_request_for_a_changed_pod_publishes_its_new_digest_at_once():
+async def test_a_source_publishes_a_changed_pods_digest_at_once_when_its_manifest_is_requested():
     source = Source()
     async with source.running():
         uid = await source.place()
@@ -95,7 +95,7 @@ async def test_a_manifest_request_for_a_changed_pod_publishes_its_new_digest_at_
     assert source.republished == [uid]
 
 
-async def test_a_manifest_request_waits_until_the_source_has_read_the_placement():
+async def test_a_source_answers_a_manifest_request_only_after_it_has_read_the_placement():
     source = Source()
     async with source.running():
         uid = await source.place(read=False)

@@ -84,7 +84,7 @@ async def test_reading_pod_logs_is_not_recorded_in_the_event_log():
     assert target.published == []
 
 
-async def test_port_forwarding_is_recorded_once_a_minute_per_pod():
+async def test_port_forwarding_is_recorded_in_the_log_at_most_once_a_minute_per_pod():
     target = Target(Upgraded())
 
     for now_s in 1.0, 30.0, 60.0, 61.0, 100.0:
@@ -105,7 +105,7 @@ async def test_a_cluster_cannot_connect_to_the_delegates_of_another_source(sourc
     assert target.requests == []
 
 
-async def test_a_forbidden_connection_names_the_proxy_and_the_rolebinding_to_create():
+async def test_the_error_for_a_forbidden_connection_names_the_proxy_and_the_missing_role_binding():
     user = 'User \\"system:serviceaccount:other:agent\\" cannot create resource \\"pods/exec\\"'
     status = f'{{"kind":"Status","message":"pods \\"c1-web-2\\" is forbidden: {user}","code":403}}'
     target = Target(TextResponse(403, status))
@@ -119,7 +119,7 @@ async def test_a_forbidden_connection_names_the_proxy_and_the_rolebinding_to_cre
     assert target.published == []
 
 
-async def test_an_unreachable_api_server_results_in_status_500():
+async def test_a_pod_stream_request_returns_500_if_the_targets_api_server_is_unreachable():
     target = Target(Unreachable("connection refused"))
 
     assert await target.ask("c1", "u1") == (

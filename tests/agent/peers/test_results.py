@@ -83,7 +83,7 @@ class Federation:
         return self.collector.get_state(proxy, latest)
 
 
-async def test_a_task_result_is_stored_in_the_source_before_it_counts_as_collected():
+async def test_an_argo_task_result_counts_as_collected_only_after_it_is_stored_in_the_source():
     async with Federation().running() as federation:
         proxy, latest = await federation.step(result="42")
         assert federation.collector.get_state(proxy, latest) == WorkflowResultsState(due=True)
@@ -94,20 +94,20 @@ async def test_a_task_result_is_stored_in_the_source_before_it_counts_as_collect
         assert federation.changed == [proxy.metadata.uid]
 
 
-async def test_task_results_never_appear_in_the_event_log_i10():
+async def test_argo_task_results_never_appear_in_the_event_log_i10():
     async with Federation().running() as federation:
         await federation.settle(*await federation.step(result="hunter2"))
         streams = federation.source.log.broker.streams.values()
         assert all(b"hunter2" not in each.data for stream in streams for each in stream.messages)
 
 
-async def test_the_source_does_not_keep_waiting_for_a_pod_that_wrote_no_task_result():
+async def test_the_source_stops_waiting_for_a_pod_that_wrote_no_argo_task_result():
     async with Federation().running() as federation:
         assert await federation.settle(*await federation.step()) == WorkflowResultsState()
         assert federation.written() == {}
 
 
-async def test_the_source_does_not_wait_for_local_pods_or_pods_without_task_results():
+async def test_the_source_expects_no_argo_task_results_from_local_pods_or_non_argo_pods():
     federation = Federation()
     plain = await federation.source.create_proxy("plain")
     step = await federation.source.create_proxy("step", **ANNOTATIONS)
@@ -120,7 +120,7 @@ async def test_the_source_does_not_wait_for_local_pods_or_pods_without_task_resu
     assert federation.collector.get_state(step, elsewhere) == WorkflowResultsState(due=True)
 
 
-async def test_all_task_results_arrive_even_if_they_need_several_batches():
+async def test_all_argo_task_results_arrive_even_if_they_need_several_batches():
     async with Federation().running() as federation:
         steps = [await federation.step(f"s{n}", result=str(n)) for n in range(2 * BATCH_SIZE + 1)]
         await asyncio.gather(*(federation.settle(*step) for step in steps))
@@ -129,7 +129,7 @@ async def test_all_task_results_arrive_even_if_they_need_several_batches():
         }
 
 
-async def test_a_restarted_source_overwrites_a_partial_task_result_of_the_same_pod():
+async def test_a_restarted_source_overwrites_a_partial_argo_task_result_of_the_same_pod():
     async with Federation().running() as federation:
         proxy, latest = await federation.step(result="42")
         owner = {"apiVersion": "v1", "kind": "Pod", "name": "a", "uid": proxy.metadata.uid}
@@ -143,7 +143,7 @@ async def test_a_restarted_source_overwrites_a_partial_task_result_of_the_same_p
 
 
 @pytest.mark.parametrize("owners", [[], [{"kind": "Pod", "name": "b", "uid": "another"}]])
-async def test_the_task_result_of_another_pod_is_not_overwritten(owners):
+async def test_the_argo_task_result_of_another_pod_is_not_overwritten(owners):
     async with Federation().running() as federation:
         proxy, latest = await federation.step(result="forged")
         theirs = {"metadata": {"name": "w-a", "ownerReferences": owners}, "outputs": {"result": 1}}
@@ -155,7 +155,7 @@ async def test_the_task_result_of_another_pod_is_not_overwritten(owners):
         assert federation.written() == {"w-a": {"result": 1}}
 
 
-async def test_fetching_task_results_from_an_unavailable_target_is_retried_with_a_warning():
+async def test_fetching_argo_task_results_from_an_unavailable_target_is_retried_with_a_warning():
     federation = Federation()
     async with federation.source.running(federation.collector), federation.target.running():
         proxy, latest = await federation.step(result="42")
@@ -168,7 +168,7 @@ async def test_fetching_task_results_from_an_unavailable_target_is_retried_with_
             await eventually(federation.written)
 
 
-async def test_the_source_stops_waiting_for_task_results_from_a_lost_cluster():
+async def test_the_source_stops_waiting_for_argo_task_results_from_a_lost_cluster():
     federation = Federation()
     async with federation.source.running(federation.collector), federation.target.running():
         proxy, latest = await federation.step(result="42")
@@ -179,7 +179,7 @@ async def test_the_source_stops_waiting_for_task_results_from_a_lost_cluster():
         )
 
 
-async def test_task_results_of_a_deleted_delegate_are_reported_as_lost():
+async def test_argo_task_results_of_a_deleted_delegate_are_reported_as_lost():
     async with Federation().running() as federation:
         proxy, latest = await federation.step(result="42")
         name = f"c1-default-{proxy.metadata.name}"
@@ -188,7 +188,7 @@ async def test_task_results_of_a_deleted_delegate_are_reported_as_lost():
         assert "deleted" in (await federation.settle(proxy, latest)).lost
 
 
-async def test_a_cluster_cannot_fetch_the_task_results_of_another_source():
+async def test_a_cluster_cannot_fetch_the_argo_task_results_of_another_source():
     federation = Federation()
     thief = Member(federation.source.log, "c3")
     thief.join()
@@ -201,7 +201,7 @@ async def test_a_cluster_cannot_fetch_the_task_results_of_another_source():
         ]
 
 
-async def test_a_task_result_that_the_source_refuses_does_not_delay_other_results_i8():
+async def test_an_argo_task_result_that_the_source_rejects_does_not_delay_other_results_i8():
     async with Federation().running() as federation:
         bad, good = await federation.step("bad", x=1), await federation.step("good", x=2)
         forbidden = await federation.step("forbidden", x=3)
@@ -220,7 +220,7 @@ async def test_a_task_result_that_the_source_refuses_does_not_delay_other_result
         await eventually(lambda: "cannot create resource" in federation.late.get("forbidden", ""))
 
 
-async def test_a_proxy_deleted_while_its_task_results_are_fetched_leaves_no_state_behind():
+async def test_deleting_a_proxy_while_its_argo_task_results_are_fetched_leaves_no_state_behind():
     federation = Federation()
     async with federation.source.running(federation.collector), federation.target.running():
         proxy, latest = await federation.step(result="42")

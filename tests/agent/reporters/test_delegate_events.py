@@ -51,7 +51,7 @@ class Reported(Target):
         return [[e.reason for e in told.events] for told in self.published(TO_C1, DelegateReported)]
 
 
-async def test_normal_events_are_published_together():
+async def test_kubernetes_events_of_type_normal_are_published_in_one_batch():
     async with Reported().watching() as target:
         pod = await target.delegate("d", "u1", nodeName="n1")
         for reason in "Pulled", "Created", "Started":
@@ -64,7 +64,7 @@ async def test_normal_events_are_published_together():
     assert target.reasons() == [["Pulled", "Created", "Started"]]
 
 
-async def test_a_warning_is_published_immediately_after_the_pods_earlier_events():
+async def test_a_warning_event_is_published_without_delay_along_with_the_pods_earlier_events():
     async with Reported().watching() as target:
         pod = await target.delegate("d", "u1", nodeName="n1")
         await target.event(pod, "Pulling")
@@ -74,7 +74,7 @@ async def test_a_warning_is_published_immediately_after_the_pods_earlier_events(
         assert target.reasons() == [["Pulling", "Failed"]]
 
 
-async def test_preexisting_events_and_events_of_other_pods_are_not_published():
+async def test_old_kubernetes_events_and_events_of_non_delegate_pods_are_not_published():
     target = Reported()
     old = await target.delegate("old", "u1", nodeName="n1")
     other = await target.pod("other", nodeName="n1")
@@ -87,7 +87,7 @@ async def test_preexisting_events_and_events_of_other_pods_are_not_published():
     assert target.reasons() == []
 
 
-async def test_a_repeated_event_is_published_when_its_count_has_doubled():
+async def test_a_repeated_kubernetes_event_is_published_again_when_its_count_has_doubled():
     async with Reported().watching() as target:
         pod = await target.delegate("d", "u1", nodeName="n1")
         for number in range(1, 41):
@@ -98,7 +98,7 @@ async def test_a_repeated_event_is_published_when_its_count_has_doubled():
     assert counts == [1, 2, 4, 8, 16, 32]
 
 
-async def test_distinct_event_messages_beyond_the_limit_are_treated_as_repetitions():
+async def test_kubernetes_events_with_too_many_different_messages_per_reason_are_throttled():
     async with Reported().watching() as target:
         pod = await target.delegate("d", "u1", nodeName="n1")
         for number in range(40):
@@ -130,7 +130,7 @@ async def test_the_number_of_event_reasons_per_delegate_is_limited():
     assert len(target.reasons()) == MAX_REASONS
 
 
-async def test_a_scale_up_refusal_is_reported_until_the_autoscaler_nominates_a_node():
+async def test_a_refused_scale_up_is_reported_until_karpenter_nominates_a_node_for_the_delegate():
     async with Reported().watching() as target:
         pod = await target.delegate("d", "u1")
         await target.unschedulable("d")
@@ -163,7 +163,7 @@ async def test_many_kube_scheduler_events_do_not_hide_karpenters_refusal_to_add_
     assert target.published(TO_C1, DelegateObserved)[-1].refused
 
 
-async def test_a_failed_mount_is_reported_as_blocking_the_pod_until_a_normal_event_follows():
+async def test_a_failed_mount_is_reported_as_the_delegates_problem_until_a_normal_event_follows():
     async with Reported().watching() as target:
         pod = await target.delegate("d", "u1", nodeName="n1")
         timeout = "no volume: timed out waiting for the condition"

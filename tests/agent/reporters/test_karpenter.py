@@ -30,7 +30,7 @@ async def bind(target, pod, node):
     await target.cluster.create(PODS, binding, **named)
 
 
-async def test_a_declared_pool_is_published_before_it_has_a_node():
+async def test_a_configured_node_pool_is_published_even_before_it_has_a_node():
     target = Target(pools=[A100])
     async with target.running():
         await target.node("n1", agentpool="a100")
@@ -55,7 +55,7 @@ async def test_nodes_and_node_pools_get_the_labels_of_their_cluster():
     assert node.labels == {"agentpool": "a100", "price": "own"}
 
 
-async def test_a_new_node_is_published_after_the_pods_that_waited_for_it():
+async def test_a_new_node_is_published_only_after_the_bindings_of_the_pods_that_waited_for_it():
     target = Target()
     async with target.running():
         await target.pod("theirs")

@@ -67,7 +67,7 @@ async def echo(asker, question):
 
 
 @pytest.mark.parametrize("size", [0, 1, PART_BYTES, PART_BYTES + 1, 5 * PART_BYTES])
-async def test_responses_of_any_size_arrive_complete(size):
+async def test_sealed_responses_of_any_size_arrive_complete(size):
     members = Members()
     asked, asker = await members.join("c1"), await members.join("c2")
     async with answering(asked, echo):
@@ -81,7 +81,7 @@ async def test_responses_of_any_size_arrive_complete(size):
         assert await asker.ask("c1", "copies", b"") == bytes(size)
 
 
-async def test_an_impersonating_requester_cannot_read_the_response():
+async def test_a_requester_that_impersonates_another_cluster_cannot_read_the_sealed_response():
     members = Members()
     asked = await members.join("c1")
     await members.join("c2")
@@ -91,7 +91,7 @@ async def test_an_impersonating_requester_cannot_read_the_response():
             await thief.ask("c1", "copies", b"?")
 
 
-async def test_a_cluster_that_never_joined_gets_no_response():
+async def test_a_sealed_request_from_a_cluster_that_never_joined_gets_no_response():
     members = Members()
     asked = await members.join("c1")
     stranger = members.member("c9", PlainSealing("c9"))
@@ -110,7 +110,7 @@ async def test_responses_are_encrypted_for_the_newest_agent_of_a_cluster():
             await old.ask("c1", "copies", b"?")
 
 
-async def test_a_response_cannot_be_forged_by_an_impersonator():
+async def test_a_client_that_impersonates_a_cluster_cannot_forge_a_sealed_response():
     members = Members()
     _, asker = await members.join("c1"), await members.join("c2")
     forger = members.member("c1", PlainSealing("forger"))
@@ -119,7 +119,7 @@ async def test_a_response_cannot_be_forged_by_an_impersonator():
             await asker.ask("c1", "copies", b"?")
 
 
-async def test_a_response_cannot_be_replayed():
+async def test_a_sealed_response_cannot_be_replayed():
     members = Members()
     asked, asker = await members.join("c1"), await members.join("c2")
     asker._requests = requests = Replays(asker._requests)
@@ -166,7 +166,7 @@ async def test_a_missing_failed_or_malformed_response_raises_unavailable():
         await asker.ask("c1", "copies", b"?")
 
 
-async def test_an_oversized_response_is_not_fetched():
+async def test_a_sealed_response_above_the_size_limit_is_not_fetched():
     members = Members()
     _, asker = await members.join("c1"), await members.join("c2")
     asked = []

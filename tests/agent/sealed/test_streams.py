@@ -184,7 +184,7 @@ async def test_data_written_during_a_network_partition_arrives_exactly_once(lost
         assert await stream.read() + await stream.read() == b"rm x; ls"
 
 
-async def test_duplicate_stream_requests_are_executed_once():
+async def test_duplicate_byte_stream_requests_are_executed_only_once():
     parts = [bytes([number]) * 1000 for number in range(200)]
     async with Pair(*parts, b"") as pair:
         stream = await pair.open()
@@ -193,7 +193,7 @@ async def test_duplicate_stream_requests_are_executed_once():
         assert await whole(stream) == b"".join(parts)
 
 
-async def test_a_permanent_partition_raises_an_error_instead_of_ending_the_stream():
+async def test_a_byte_stream_fails_with_an_error_if_a_network_partition_is_permanent():
     async with Pair(b"half of it", upgraded=True) as pair:
         stream = await pair.open()
         assert await stream.read() == b"half of it"
@@ -211,7 +211,9 @@ async def test_an_unresponsive_cluster_is_reported_within_five_seconds():
             await asyncio.wait_for(pair.open(), 5)
 
 
-async def test_stream_requests_to_an_older_agent_are_not_retried(monkeypatch):
+async def test_byte_stream_requests_to_an_agent_of_an_older_mcs_version_are_not_retried(
+    monkeypatch,
+):
     """An older agent responds to a retry with the next part, so one part would be lost."""
     monkeypatch.setattr(sealed_streams, "_Opened", lambda _: msgspec.Raw(b""))
     async with Pair(b"one", b"two", upgraded=True) as pair:
@@ -222,7 +224,7 @@ async def test_stream_requests_to_an_older_agent_are_not_retried(monkeypatch):
             await stream.read()
 
 
-async def test_a_read_that_is_cancelled_loses_nothing():
+async def test_cancelling_a_read_from_a_byte_stream_loses_no_data():
     async with Pair(upgraded=True) as pair:
         stream = await pair.open()
         with pytest.raises(TimeoutError):
@@ -240,7 +242,7 @@ async def test_the_server_closes_a_byte_stream_when_the_client_stops_sending_req
         assert pair.pipe.closed
 
 
-async def test_closing_a_stream_closes_it_on_the_other_side():
+async def test_closing_a_byte_stream_also_closes_it_in_the_other_agent():
     async with Pair(b"more") as pair:
         stream = await pair.open()
         await stream.close()
@@ -263,7 +265,7 @@ async def test_opening_a_stream_to_a_stopped_agent_fails_within_seconds():
             await Pair().open()
 
 
-async def test_reads_fail_after_the_serving_agent_has_stopped():
+async def test_reads_from_a_byte_stream_fail_after_the_serving_agent_has_stopped():
     async with Pair(upgraded=True) as pair:
         stream = await pair.open()
         pair.serving.cancel()
@@ -273,7 +275,7 @@ async def test_reads_fail_after_the_serving_agent_has_stopped():
             await stream.read()
 
 
-async def test_a_stopping_agent_fails_pending_reads_immediately():
+async def test_pending_byte_stream_reads_fail_immediately_when_the_serving_agent_stops():
     async with Pair(upgraded=True) as pair:
         stream = await pair.open()
         reading = asyncio.create_task(stream.read())
@@ -284,7 +286,7 @@ async def test_a_stopping_agent_fails_pending_reads_immediately():
             await asyncio.wait_for(reading, 1)
 
 
-async def test_the_number_of_streams_per_cluster_is_limited():
+async def test_the_number_of_byte_streams_per_cluster_is_limited():
     async with Pair(upgraded=True) as pair:
         for _ in range(MAX_STREAMS):
             await pair.open()

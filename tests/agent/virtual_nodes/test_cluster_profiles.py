@@ -44,7 +44,9 @@ class Source(Member):
         return status if status and status["conditions"][0]["status"] == healthy else None
 
 
-async def test_each_target_gets_a_cluster_profile_if_the_namespace_is_labeled(monkeypatch):
+async def test_each_target_gets_a_cluster_profile_if_the_mcs_namespace_has_the_inventory_label(
+    monkeypatch,
+):
     monkeypatch.setattr(cluster_profiles, "UPDATE_INTERVAL_S", 0.01)
     source = Source()
     await source.cluster.create(NAMESPACES, {"metadata": {"name": HOME}})
@@ -71,7 +73,7 @@ async def test_each_target_gets_a_cluster_profile_if_the_namespace_is_labeled(mo
         await eventually(source.is_empty)
 
 
-async def test_a_profile_of_another_manager_is_kept_and_does_not_block_others():
+async def test_a_cluster_profile_of_another_cluster_manager_is_kept_and_blocks_no_other_profile():
     source = Source()
     stated = {"name": HOME, "labels": {CLUSTER_SET_LABEL: "ours"}}
     await source.cluster.create(NAMESPACES, {"metadata": stated})

@@ -79,7 +79,7 @@ class Source(Member):
         return found[0] if found else None
 
 
-async def test_each_target_has_a_node_and_a_lease():
+async def test_each_target_has_a_virtual_node_and_a_node_lease():
     async with Source().acting() as source:
         source.join("c2")
         source.join("c1")
@@ -101,7 +101,7 @@ async def test_debug_messages_name_the_node_and_its_target(caplog):
     assert f"created node {NODE} for target c2" in caplog.messages
 
 
-async def test_leases_are_renewed_during_an_outage_of_nats():
+async def test_leases_of_virtual_nodes_are_renewed_during_a_nats_outage():
     async with Source().acting() as source:
         source.join()
         await source.becomes("True")
@@ -125,7 +125,7 @@ async def test_a_virtual_node_becomes_not_ready_only_when_the_scheduler_declares
         await source.becomes("True")
 
 
-async def test_no_node_is_changed_before_the_log_was_read_to_its_end():
+async def test_no_virtual_node_is_changed_until_the_agent_has_read_the_whole_log():
     log = Log()
     slow = SlowLog(log.broker.connect(), Stream.DECISIONS, "mcs.dec._._")
     source = Source(log, connection=slow)
@@ -151,7 +151,7 @@ async def test_the_clusters_own_virtual_node_never_becomes_not_ready():
         assert await source.ready(format_virtual_node_name("c1")) == "True"
 
 
-async def test_a_deleted_node_is_created_again_at_once():
+async def test_a_deleted_virtual_node_is_recreated_at_once():
     async with Source().acting() as source:
         source.join()
         await source.becomes("True")
@@ -166,7 +166,7 @@ async def test_a_deleted_node_is_created_again_at_once():
         await source.becomes("True")
 
 
-async def test_a_lost_clusters_deleted_node_is_created_again_and_stays_not_ready():
+async def test_the_deleted_virtual_node_of_a_lost_cluster_is_recreated_as_not_ready():
     async with Source().acting() as source:
         source.join()
         source.log.decide(ClusterLost(cluster="c2"))
@@ -218,7 +218,7 @@ async def test_a_cordoned_virtual_node_stays_cordoned():
         assert (await source.node(NODE)).spec.unschedulable
 
 
-async def test_a_heartbeat_causes_no_api_request(monkeypatch):
+async def test_a_heartbeat_of_a_target_causes_no_api_request_in_the_source(monkeypatch):
     monkeypatch.setattr(controller, "RENEW_S", 60.0)
     async with Source().acting() as source:
         epoch = source.join()
@@ -231,7 +231,7 @@ async def test_a_heartbeat_causes_no_api_request(monkeypatch):
         assert source.cluster.requests == before
 
 
-async def test_a_removed_clusters_node_is_deleted_after_its_last_proxy():
+async def test_the_virtual_node_of_a_removed_cluster_is_deleted_once_its_last_proxy_is_gone():
     async with Source().acting() as source:
         epoch = source.join()
         await source.becomes("True")
@@ -246,7 +246,9 @@ async def test_a_removed_clusters_node_is_deleted_after_its_last_proxy():
         await source.is_gone()
 
 
-async def test_a_removed_clusters_node_is_kept_while_a_proxy_is_being_bound_to_it_i7(monkeypatch):
+async def test_a_removed_clusters_virtual_node_is_kept_while_a_proxy_is_being_bound_to_it_i7(
+    monkeypatch,
+):
     monkeypatch.setattr(controller, "DELETION_DELAY_S", 2.0)
     async with Source().acting() as source:
         epoch = source.join()
@@ -261,7 +263,7 @@ async def test_a_removed_clusters_node_is_kept_while_a_proxy_is_being_bound_to_i
         assert await source.node(NODE)
 
 
-async def test_a_virtual_node_is_recreated_for_a_proxy_that_was_bound_late_i7():
+async def test_a_deleted_virtual_node_is_recreated_if_a_proxy_is_bound_to_it_afterwards_i7():
     """Without the node, the pod garbage collector would delete the proxy."""
     async with Source().acting() as source:
         epoch = source.join()
@@ -278,7 +280,7 @@ async def test_a_virtual_node_is_recreated_for_a_proxy_that_was_bound_late_i7():
         await source.is_gone()
 
 
-async def test_a_removed_cluster_that_joins_again_at_once_keeps_its_node(monkeypatch):
+async def test_a_removed_cluster_that_rejoins_immediately_keeps_its_virtual_node(monkeypatch):
     monkeypatch.setattr(controller, "DELETION_DELAY_S", 60.0)
     async with Source().acting() as source:
         epoch = source.join()
@@ -293,7 +295,7 @@ async def test_a_removed_cluster_that_joins_again_at_once_keeps_its_node(monkeyp
         assert (await source.node(NODE)).metadata.uid == before.metadata.uid
 
 
-async def test_a_removed_cluster_that_joins_again_gets_a_new_node():
+async def test_a_removed_cluster_that_rejoins_later_gets_a_new_virtual_node():
     async with Source().acting() as source:
         epoch = source.join()
         await source.becomes("True")
@@ -315,7 +317,7 @@ async def test_a_real_node_with_the_name_of_a_virtual_node_is_not_modified():
         assert await source.lease() is None
 
 
-async def test_an_unknown_virtual_node_is_kept():
+async def test_the_virtual_node_of_an_unknown_cluster_is_not_deleted():
     source = Source()
     async with source.acting():
         source.join()
@@ -327,7 +329,7 @@ async def test_an_unknown_virtual_node_is_kept():
         assert await again.ready() == "True"
 
 
-async def test_node_features_are_declared_once_even_if_the_api_server_drops_them():
+async def test_declared_node_features_are_written_only_once_even_if_the_api_server_drops_them():
     async def endpoint_of(_node):
         return KubeletAddress("10.0.0.1", 10250)
 

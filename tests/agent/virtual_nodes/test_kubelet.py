@@ -39,7 +39,7 @@ class Source(Member):
         return eventually(running)
 
 
-async def test_a_daemon_sets_pod_is_bound_runs_and_is_removed_when_deleted():
+async def test_a_daemon_set_pod_on_a_virtual_node_is_shown_as_running_and_can_be_deleted():
     source = Source()
     async with source.acting():
         await source.add_node()
@@ -54,7 +54,7 @@ async def test_a_daemon_sets_pod_is_bound_runs_and_is_removed_when_deleted():
         await eventually(gone)
 
 
-async def test_a_pod_that_was_seen_before_its_node_runs_too():
+async def test_a_daemon_set_pod_created_before_its_virtual_node_is_shown_as_running():
     source = Source()
     async with source.acting():
         await source.daemon()
@@ -66,7 +66,7 @@ async def test_a_pod_that_was_seen_before_its_node_runs_too():
         await source.runs()
 
 
-async def test_a_pod_that_was_bound_before_its_node_was_seen_runs_too():
+async def test_a_daemon_set_pod_bound_before_its_virtual_node_exists_is_shown_as_running():
     source = Source()
     async with source.acting():
         await source.daemon(nodeName=NODE)
@@ -76,7 +76,7 @@ async def test_a_pod_that_was_bound_before_its_node_was_seen_runs_too():
         await source.runs()
 
 
-async def test_running_non_proxy_pods_on_a_virtual_node_cause_no_api_requests():
+async def test_relisting_running_daemon_set_pods_on_a_virtual_node_causes_no_api_writes():
     source = Source()
     async with source.acting():
         await source.add_node()
@@ -99,7 +99,7 @@ async def test_running_non_proxy_pods_on_a_virtual_node_cause_no_api_requests():
         assert set(verbs) == {"list", "watch"}
 
 
-async def test_other_pods_on_a_virtual_node_are_rejected_and_not_deleted():
+async def test_an_ordinary_pod_bound_to_a_virtual_node_is_marked_failed_but_not_deleted():
     source = Source()
     async with source.acting():
         await source.add_node()

@@ -35,7 +35,9 @@ class Target:
 
 @pytest.mark.parametrize("error", ERRORS, ids=lambda error: type(error).__name__)
 @pytest.mark.parametrize("path", ["/metrics/resource", "/containerLogs/default/a/main"])
-async def test_an_unreachable_target_results_in_status_500(path, error):
+async def test_the_kubelet_api_of_a_virtual_node_returns_500_if_the_target_is_unreachable(
+    path, error
+):
     target = Target(error)
     proxy = Pod(metadata=Metadata(name="a", namespace="default"), spec=PodSpec(node_name="mcs-c2"))
     pods = SimpleNamespace(proxies={"u": proxy})

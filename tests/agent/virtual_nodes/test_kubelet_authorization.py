@@ -51,7 +51,7 @@ async def test_the_api_server_authenticates_with_a_client_certificate():
     assert server.asked[0]["resourceAttributes"]["name"] == "mcs-c2"
 
 
-async def test_other_clients_authenticate_with_a_bearer_token():
+async def test_kubelet_api_clients_other_than_the_api_server_authenticate_with_a_bearer_token():
     server = ApiServer(("prometheus", "get", "metrics"))
     rights = authorization(server)
 
@@ -88,7 +88,7 @@ async def test_token_and_access_review_results_are_cached_for_a_limited_time():
 
 
 @pytest.mark.parametrize("error", [Unreachable("connection refused"), LeadershipLost("expired")])
-async def test_requests_are_denied_if_the_api_server_cannot_review_them(error):
+async def test_kubelet_api_requests_are_denied_if_the_token_or_access_review_fails(error):
     class Silent:
         async def create(self, *_):
             raise error

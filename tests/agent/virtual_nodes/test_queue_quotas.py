@@ -65,7 +65,9 @@ def source(monkeypatch):
     return Source(monkeypatch)
 
 
-async def test_a_cluster_queue_gets_its_share_of_the_capacity_of_targets_that_are_not_lost(source):
+async def test_a_kueue_cluster_queue_gets_its_percentage_of_the_capacity_of_all_available_targets(
+    source,
+):
     await source.queue("half", "50%")
     await source.queue("own", "")
     source.beat("c2", 4000)
@@ -103,7 +105,7 @@ async def test_an_invalid_quota_annotation_is_logged_once(source, caplog):
         assert len([each for each in caplog.records if "ClusterQueue odd" in each.message]) == 1
 
 
-async def test_a_queue_that_cannot_be_updated_does_not_block_others(source, caplog):
+async def test_a_cluster_queue_that_cannot_be_updated_does_not_block_other_queues(source, caplog):
     source.fixed = {"lends"}
     await source.queue("lends", "100%")
     await source.queue("odd", "100%", cpu="1e99")
@@ -117,7 +119,7 @@ async def test_a_queue_that_cannot_be_updated_does_not_block_others(source, capl
     assert odd.startswith("cannot update ClusterQueue odd: '1e99' is out of range")
 
 
-async def test_no_quota_shrinks_while_a_starting_agent_lists_its_nodes(source):
+async def test_cluster_queue_quotas_do_not_shrink_while_a_starting_agent_lists_its_nodes(source):
     await source.queue("all", "100%", cpu="12")
     source.beat("c2", 4000)
     source.beat("c3", 0)

@@ -40,7 +40,7 @@ async def test_a_cluster_is_a_target_from_its_first_heartbeat():
         assert world.calls == ["c2", "c2"]
 
 
-async def test_after_a_rejoin_the_previous_heartbeat_is_used_until_a_new_one_arrives():
+async def test_a_target_that_rejoins_keeps_its_previous_heartbeat_until_it_sends_a_new_one():
     world = World()
     world.beat(world.join(), 3)
     second = world.join()
@@ -58,7 +58,7 @@ async def test_a_cluster_with_only_the_source_role_is_not_a_target():
         assert targets.get_heartbeat("c2") is None
 
 
-async def test_a_name_belongs_to_the_first_cluster_that_joined_until_its_removal():
+async def test_the_first_cluster_to_join_under_a_name_keeps_the_name_until_it_is_removed():
     world = World()
     world.beat(world.join(), 3)
     removed = world.log.observe("c2", "capacity")
@@ -77,7 +77,7 @@ async def test_a_removed_cluster_is_not_a_target_until_it_joins_again():
         assert targets.get_heartbeat("c2", since=epoch) is None
 
 
-async def test_a_cluster_whose_join_was_trimmed_is_a_target():
+async def test_a_cluster_counts_as_a_target_even_if_its_join_was_trimmed_from_the_log():
     world = World()
     world.beat(1, 3)
     async with world.read() as targets:

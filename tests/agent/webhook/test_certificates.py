@@ -42,7 +42,7 @@ def certificates(at, issuer):
     return CertificateSecret(at, StillClock(), issuer, namespace="default", name="webhook")
 
 
-async def test_the_first_replica_creates_the_secret_and_the_next_uses_it():
+async def test_the_first_agent_replica_creates_the_webhook_secret_and_the_next_replica_reuses_it():
     at = cluster()
 
     first = await certificates(at, Stamp("a")).load_or_renew()
@@ -53,7 +53,7 @@ async def test_the_first_replica_creates_the_secret_and_the_next_uses_it():
     assert secret.type == "kubernetes.io/tls"
 
 
-async def test_a_replica_that_loses_the_race_to_create_uses_the_winners_secret():
+async def test_if_two_replicas_create_the_webhook_secret_at_once_both_use_the_same_secret():
     at = cluster()
 
     async def overtake(request):
@@ -66,7 +66,7 @@ async def test_a_replica_that_loses_the_race_to_create_uses_the_winners_secret()
     assert (await certificates(at, Stamp("loser")).load_or_renew()).certificate == b"winner-1"
 
 
-async def test_a_replica_that_loses_the_race_to_renew_uses_the_winners_certificate():
+async def test_two_replicas_that_renew_the_webhook_certificate_at_once_use_the_same_certificate():
     at = cluster()
     empty = {"metadata": {"name": "webhook"}, "data": {}}
     await at.create(SECRETS, empty, namespace="default")
@@ -94,7 +94,7 @@ async def test_repeated_conflicts_on_the_secret_raise_an_error():
         await certificates(at, Stamp()).load_or_renew()
 
 
-async def test_without_an_issuer_the_secret_is_only_read():
+async def test_an_agent_that_does_not_issue_certificates_only_reads_the_webhook_secret():
     at = cluster()
     data = {"tls.crt": b"crt", "tls.key": b"key", "ca.crt": b"ca"}
     encoded = {key: base64.b64encode(value).decode() for key, value in data.items()}
@@ -107,7 +107,9 @@ async def test_without_an_issuer_the_secret_is_only_read():
 
 
 @pytest.mark.parametrize("data", [None, {}, {"tls.crt": "!!", "tls.key": "aw==", "ca.crt": "Yw=="}])
-async def test_without_an_issuer_an_incomplete_secret_is_an_error(data):
+async def test_an_agent_that_does_not_issue_certificates_fails_on_an_incomplete_webhook_secret(
+    data,
+):
     at = cluster()
     if data is not None:
         manifest = {"metadata": {"name": "webhook"}, "data": data}

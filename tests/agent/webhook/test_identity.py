@@ -26,7 +26,7 @@ class Server:
 NAMED = b'{"status":{"userInfo":{"username":"system:serviceaccount:mcs-system:mcs-agent"}}}'
 
 
-async def test_the_user_name_comes_from_the_api_server():
+async def test_an_agent_gets_its_own_user_name_from_the_api_server():
     assert await whoami(Server(NAMED), LeapingClock()) == (
         "system:serviceaccount:mcs-system:mcs-agent"
     )
@@ -39,6 +39,6 @@ async def test_the_user_name_lookup_is_retried_while_the_api_server_is_down():
     assert len(clock.slept) == 2
 
 
-async def test_the_user_name_lookup_raises_errors_other_than_an_api_server_outage():
+async def test_the_user_name_lookup_is_not_retried_if_the_api_server_forbids_it():
     with pytest.raises(Forbidden):
         await whoami(Server(Forbidden("no")), LeapingClock())

@@ -30,7 +30,7 @@ def flood(budget, namespace):
     return count
 
 
-def test_a_namespace_over_its_log_budget_is_throttled_but_others_are_not():
+def test_only_the_namespace_that_exceeds_its_log_write_budget_is_throttled():
     clock = HandClock()
     budget = EventLogRateLimiter(clock, MIB)
 
@@ -45,7 +45,7 @@ def test_a_namespace_over_its_log_budget_is_throttled_but_others_are_not():
     assert 100 < flood(budget, "eve") < 200
 
 
-def test_dry_run_requests_do_not_use_the_log_budget():
+def test_dry_run_admission_requests_do_not_count_against_the_log_write_budget():
     budget = EventLogRateLimiter(HandClock(), 1)
     for _ in range(3):
         assert create(budget, "eve", dryRun=True) is None
@@ -53,6 +53,6 @@ def test_dry_run_requests_do_not_use_the_log_budget():
     assert create(budget, "eve") is not None
 
 
-def test_no_pod_is_refused_if_the_log_budget_is_unlimited():
+def test_the_webhook_refuses_no_pod_if_the_log_write_budget_is_unlimited():
     budget = EventLogRateLimiter(HandClock(), 0)
     assert all(create(budget, "eve") is None for _ in range(1000))

@@ -89,7 +89,7 @@ async def test_the_webhook_configuration_is_updated_after_drift_or_a_ca_change()
     assert hook["clientConfig"]["caBundle"] == "TkVX"
 
 
-async def test_two_replicas_may_register_at_the_same_time():
+async def test_two_agent_replicas_can_register_the_webhooks_at_the_same_time():
     at = cluster()
 
     async def overtake(request):
@@ -104,7 +104,7 @@ async def test_two_replicas_may_register_at_the_same_time():
     assert hook["clientConfig"]["caBundle"] == "UEVN"
 
 
-async def test_a_missing_permission_is_explained():
+async def test_the_error_for_a_forbidden_webhook_registration_suggests_mcs_manifests_agent():
     at = cluster()
 
     async def refuse(request):
@@ -117,7 +117,7 @@ async def test_a_missing_permission_is_explained():
         await registration(at).ensure_webhook(b"PEM")
 
 
-async def test_a_read_only_agent_verifies_that_its_certificate_is_trusted():
+async def test_a_read_only_agent_checks_that_the_webhook_configuration_trusts_its_certificate():
     at = cluster()
     checked = registration(at, writes=False)
 
@@ -160,7 +160,7 @@ async def test_webhooks_are_served_only_on_unguessable_paths():
         assert not await served.is_registered(guessed)
 
 
-async def test_all_replicas_share_the_path_suffix_and_a_restart_keeps_it():
+async def test_all_agent_replicas_use_the_same_webhook_url_suffix_even_after_a_restart():
     at = cluster()
     await registration(at).ensure_webhook(b"PEM")
     paths = list_registered_paths(await registered(at))
@@ -171,7 +171,7 @@ async def test_all_replicas_share_the_path_suffix_and_a_restart_keeps_it():
         assert list_registered_paths(await registered(at)) == paths
 
 
-async def test_a_reapplied_webhook_configuration_works_at_once_and_gets_a_new_url_suffix():
+async def test_a_reapplied_webhook_configuration_works_at_once_and_then_gets_a_new_url_suffix():
     at = cluster()
     agent, keeper = registration(at, writes=False), registration(at)
     await keeper.ensure_webhook(b"PEM")
@@ -189,7 +189,7 @@ async def test_a_reapplied_webhook_configuration_works_at_once_and_gets_a_new_ur
     assert not await agent.is_registered("/evict")
 
 
-async def test_concurrent_requests_for_unknown_paths_share_one_read():
+async def test_concurrent_requests_for_unknown_paths_share_one_read_of_the_webhook_configuration():
     at = cluster()
     served, reads = registration(at), []
     await served.ensure_webhook(b"PEM")

@@ -56,7 +56,7 @@ async def run(webhook):
         await webhook.run()
 
 
-async def test_the_webhook_serves_before_it_is_registered():
+async def test_the_webhook_server_starts_serving_before_the_webhook_is_registered():
     webhook, deeds, _, _ = made()
 
     await webhook.reconcile()
@@ -64,7 +64,7 @@ async def test_the_webhook_serves_before_it_is_registered():
     assert deeds == [("serve", b"c", b"k"), ("register", b"ca")]
 
 
-async def test_a_controller_without_a_server_only_registers_the_webhooks():
+async def test_a_webhook_controller_without_a_server_only_registers_the_webhooks():
     deeds = Deeds()
 
     await WebhookController(None, Source(), deeds, Clock(1)).reconcile()
@@ -72,7 +72,7 @@ async def test_a_controller_without_a_server_only_registers_the_webhooks():
     assert deeds == [("register", b"ca")]
 
 
-async def test_an_unchanged_certificate_is_loaded_once_but_the_registration_is_checked_each_time():
+async def test_a_webhook_reconcile_checks_the_registration_but_reloads_no_unchanged_certificate():
     webhook, deeds, _, clock = made(waits=3)
 
     await run(webhook)
@@ -81,7 +81,7 @@ async def test_an_unchanged_certificate_is_loaded_once_but_the_registration_is_c
     assert clock.slept == [INTERVAL_S] * 3
 
 
-async def test_a_renewed_certificate_is_served_after_the_next_check():
+async def test_a_renewed_webhook_certificate_is_served_after_the_next_reconcile():
     webhook, deeds, source, _ = made()
     await webhook.reconcile()
     source.material = ServingCertificate(certificate=b"c2", key=b"k2", ca_bundle=b"ca")
@@ -92,7 +92,7 @@ async def test_a_renewed_certificate_is_served_after_the_next_check():
 
 
 @pytest.mark.parametrize("error", [Unreachable("away"), BadSettings("no secret")])
-async def test_an_error_is_logged_and_retried(error, caplog):
+async def test_a_failed_webhook_reconcile_is_logged_and_retried(error, caplog):
     webhook, deeds, _, clock = made(waits=2)
     deeds.failing = error
 

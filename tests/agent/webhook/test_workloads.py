@@ -20,7 +20,7 @@ async def answer(cluster, body=None):
     return status, json.loads(text)
 
 
-async def test_only_services_in_the_workloads_namespace_cause_a_warning():
+async def test_the_workload_webhook_warns_only_about_services_in_the_workloads_namespace():
     cluster = MemoryCluster("c1", HandClock())
     web = {"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}}}
     await cluster.create(SERVICES, web, namespace="default")
@@ -32,7 +32,7 @@ async def test_only_services_in_the_workloads_namespace_cause_a_warning():
     assert len(review["response"]["warnings"]) == 1
 
 
-async def test_a_workload_is_allowed_if_services_cannot_be_read():
+async def test_the_workload_webhook_admits_a_workload_if_services_cannot_be_read():
     cluster = MemoryCluster("c1", HandClock())
 
     async def refuse(request):
@@ -44,5 +44,5 @@ async def test_a_workload_is_allowed_if_services_cannot_be_read():
     assert (status, review["response"]["allowed"]) == (200, True)
 
 
-async def test_a_body_that_is_not_an_admission_review_is_a_bad_request():
+async def test_the_workload_webhook_returns_400_for_a_request_that_is_not_an_admission_review():
     assert (await answer(MemoryCluster("c1", HandClock()), b"{}"))[0] == 400
