@@ -15,7 +15,7 @@ def test_every_benchmark_has_a_main_function(name):
     assert callable(importlib.import_module(f"bench.{name}").main)
 
 
-def test_the_profiled_stages_of_a_cycle_name_existing_modules_of_mcs():
+def test_every_stage_in_the_cycle_profiler_refers_to_an_existing_python_module():
     folder = Path(mcs.__file__).parent
     for stage in STAGES:
         first, second, *_ = stage.split(".")

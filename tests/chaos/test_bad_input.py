@@ -286,7 +286,7 @@ FOREIGN = {
 
 
 @pytest.mark.parametrize("make", FOREIGN.values(), ids=FOREIGN)
-async def test_a_forged_decision_stops_no_scheduler_and_no_agent_i8(make, tmp_path):
+async def test_schedulers_and_agents_skip_a_forged_decision_and_keep_running_i8(make, tmp_path):
     async with decided_log(tmp_path) as log:
         for subject in subjects.GLOBAL_DECISIONS, "mcs.dec.good.good":
             await log.append([(subject, make())])
@@ -301,7 +301,9 @@ async def test_a_forged_decision_stops_no_scheduler_and_no_agent_i8(make, tmp_pa
             assert list(placements.ledger.placements) == ["u1.1"]
 
 
-async def test_malformed_requests_do_not_stop_later_ones(tmp_path):
+async def test_an_agent_still_answers_resync_requests_after_it_receives_malformed_requests(
+    tmp_path,
+):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
         asked = []

@@ -35,7 +35,7 @@ CASES = ALL if os.environ.get("MCS_CHAOS_SECONDS") else SHORT
 
 
 @pytest.mark.parametrize(("stream", "server", "others"), CASES, ids=str)
-async def test_a_truncated_stream_stops_schedulers_and_agents_with_a_message(
+async def test_schedulers_and_agents_exit_with_an_error_if_a_stream_was_truncated(
     federation, recorder, stream, server, others
 ):
     """The parameters say how the server ended, and whether the other processes restart."""

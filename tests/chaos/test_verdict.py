@@ -58,7 +58,7 @@ def test_the_message_loss_check_fails_if_no_acknowledgement_was_recorded():
         checked(heard(), {})
 
 
-def test_only_identical_frames_may_be_stored_twice():
+def test_the_log_check_fails_if_a_frame_is_stored_twice_with_different_content():
     once = message(1, *frame("c1"))
 
     assert check_writers(once | message(2, *frame("c1")), set()) == 1
@@ -74,7 +74,7 @@ def test_a_frame_on_another_clusters_subject_is_detected():
     assert check_writers(message(1, *foreign), {digest_of(*foreign)}) == 0
 
 
-def test_a_pod_that_waits_for_an_outdated_reason_is_detected():
+def test_the_chaos_check_fails_if_a_pod_is_still_waiting_although_it_now_fits():
     world = World()
     world.join("c1", node(cpu=100))
     world.proxies("c1", proxy("u1", cpu=200))
@@ -98,7 +98,9 @@ async def test_the_ack_recorder_accepts_an_acknowledgement_that_arrives_before_i
 
 
 @pytest.mark.live
-async def test_appends_and_batches_are_matched_with_their_acknowledgements(tmp_path):
+async def test_the_ack_recorder_records_the_sequence_of_each_message_that_nats_acknowledges(
+    tmp_path,
+):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
         await apply_streams(log)

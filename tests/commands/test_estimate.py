@@ -52,13 +52,13 @@ def test_the_same_seed_gives_the_same_output(estimate):
     assert estimate("steady", "--seed", 4, *SMALL) != first
 
 
-def test_autoscaling_options_require_a_pool(estimate):
+def test_mcs_estimate_rejects_autoscaling_options_without_the_pool_option(estimate):
     code, _, error = estimate("steady", "--grow-after", 60, *SMALL)
     assert code == 2
     assert "need a --pool" in error
 
 
-def test_estimate_ignores_the_agents_pool_environment_variable(estimate, monkeypatch):
+def test_mcs_estimate_ignores_the_mcs_pool_environment_variable(estimate, monkeypatch):
     plain = estimate("steady", *SMALL)
     monkeypatch.setenv("MCS_POOL", "extra=16cpu,64Gi,max=6")
     assert estimate("steady", *SMALL) == plain
@@ -84,7 +84,7 @@ def test_json_has_the_same_figures_as_the_tables(estimate):
     assert needed["nodes"]["nodes"] == 4
 
 
-def test_there_is_one_row_for_each_policy(estimate):
+def test_mcs_estimate_prints_one_result_row_for_each_policy(estimate):
     policies = ["--policy", "most-replicas", "--policy", "binpack"]
     _, out, _ = estimate("steady", "--json", "--no-separate", *policies, *SMALL)
 
@@ -114,7 +114,7 @@ def test_autoscaled_clusters_are_compared_with_fixed_size_clusters(estimate):
     assert "\nNode time, until the last pod ends" in out
 
 
-def test_estimate_with_zero_trials_does_not_try_removing_nodes(estimate):
+def test_mcs_estimate_omits_the_table_of_required_nodes_if_the_trials_option_is_zero(estimate):
     _, out, _ = estimate("steady", *SMALL, "--trials", 0)
 
     assert "Utilization" in out
@@ -174,14 +174,14 @@ def test_a_workload_that_spans_days_can_be_simulated(estimate):
     assert estimate("steady", *SMALL, "--load", 0.001)[0] == 0
 
 
-def test_too_many_pods_are_rejected(estimate):
+def test_mcs_estimate_rejects_more_than_a_million_pods(estimate):
     code, _, errors = estimate("steady", "--pods", 10**9)
 
     assert code == 2
     assert "--pods 1000000000: the maximum is 1000000" in errors
 
 
-def test_an_overlong_file_name_is_rejected(estimate):
+def test_mcs_estimate_rejects_a_workload_file_name_that_is_too_long(estimate):
     code, _, errors = estimate("9" * 300)
 
     assert code == 2

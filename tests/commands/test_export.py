@@ -174,7 +174,7 @@ def test_a_relative_since_option_counts_back_from_the_end_of_an_export(run, fold
     assert 0 < len(lines) < len(run("log", "--json", "--log", folder)[1].splitlines())
 
 
-def test_an_export_cannot_be_followed(run, folder):
+def test_mcs_log_rejects_the_follow_option_for_an_exported_log(run, folder):
     code, _, error = run("log", "--follow", "--log", folder)
 
     assert code == 2

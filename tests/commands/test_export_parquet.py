@@ -84,7 +84,7 @@ async def test_parquet_tables_are_identical_whether_built_from_nats_or_from_an_e
     assert one == two
 
 
-def test_unreadable_events_are_counted(world, tmp_path, capsys):
+def test_a_parquet_export_reports_the_number_of_unreadable_events(world, tmp_path, capsys):
     world.store("mcs.obs.c1.capacity", b'{"new":')
     asyncio.run(export_to_folder(WorldLog(world).broker, tmp_path / "log"))
 

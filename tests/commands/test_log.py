@@ -53,7 +53,7 @@ def test_each_event_has_the_attributes_that_cloudevents_requires(printed):
             assert isinstance(value, str) and value and not CONTROL.search(value)
 
 
-def test_the_subject_of_a_placement_event_is_its_pod(printed):
+def test_the_cloudevents_subject_of_a_pod_placed_event_is_the_name_of_the_pod(printed):
     placed = [each for each in printed("--cloudevents") if each["type"].endswith(".pod.placed")]
 
     assert placed

@@ -67,7 +67,7 @@ def test_nats_init_creates_credentials_for_every_component_of_a_federation(run, 
     assert f"Start nats-server in {folder.server}" in text
 
 
-def test_commands_without_a_credentials_folder_suggest_nats_init(run):
+def test_mcs_nats_commands_suggest_mcs_nats_init_if_the_credentials_folder_is_missing(run):
     for command in (["add", "c3"], ["remove", "c3"], ["renew"], ["list"]):
         code, _, error = run("nats", *command)
         assert (code, "run `mcs nats init` first" in error) == (2, True)
@@ -90,7 +90,7 @@ def test_an_invalid_member_name_is_rejected(run, folder):
     assert set(folder.list_members()) == PROCESSES
 
 
-def test_manual_update_steps_are_printed_if_the_server_is_unreachable(run, folder):
+def test_mcs_nats_add_prints_how_to_update_the_server_manually_if_nats_is_unreachable(run, folder):
     run("nats", "init", "c1")
     (folder.get_member_path(NatsMember(NatsRole.ADMIN, "default")) / "url").write_text(
         "tls://127.0.0.1:1"
@@ -105,7 +105,7 @@ def test_manual_update_steps_are_printed_if_the_server_is_unreachable(run, folde
 
 
 @pytest.mark.live
-def test_removing_an_unknown_member_is_reported(run, server):
+def test_mcs_nats_remove_reports_a_name_that_is_not_a_member_of_the_federation(run, server):
     run("nats", "add", "ann", "--role", "operator")
 
     assert "cluster c2: no such member\n" in run("nats", "remove", "c2")[1]
@@ -162,7 +162,7 @@ WRONG = [
 
 @pytest.mark.live
 @pytest.mark.parametrize(("place", "command", "lacks", "better"), WRONG)
-def test_the_error_for_insufficient_credentials_suggests_the_right_ones(
+def test_the_error_for_credentials_that_lack_a_permission_suggests_which_credentials_to_use(
     run, folder, server, place, command, lacks, better
 ):
     code, _, error = run(*command.split(), "--nats-dir", str(folder.path / place))
@@ -180,7 +180,7 @@ def test_auditor_credentials_can_read_the_log(run, folder, server):
     assert run("status", "--nats-dir", str(folder.path / "auditors/default"))[0] == 0
 
 
-def test_nats_commands_reject_a_folder_with_only_one_members_credentials(run, folder):
+def test_mcs_nats_commands_reject_the_credentials_folder_of_a_single_cluster(run, folder):
     run("nats", "init", "c1")
     for command in (["list"], ["add", "c3"], ["init"], ["renew"]):
         code, _, error = run("nats", *command, "--nats-dir", str(folder.path / "clusters" / "c1"))
@@ -202,7 +202,9 @@ def copied(run, folder, tmp_path):
 
 
 @pytest.mark.live
-def test_success_is_reported_only_after_the_server_has_loaded_the_change(run, folder, copied):
+def test_mcs_nats_add_and_remove_report_success_only_after_nats_loads_the_new_member_list(
+    run, folder, copied
+):
     added = run("nats", "add", "c3")[1]
     again = run("nats", "add", "c3")[1]
     shutil.copytree(folder.server, copied, dirs_exist_ok=True)

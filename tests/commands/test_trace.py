@@ -63,7 +63,7 @@ def test_the_pod_and_since_options_filter_spans(folder, monkeypatch):
     assert names(collector) == ["ending", "ending", "running"]
 
 
-def test_an_exported_log_cannot_be_followed(folder, capsys):
+def test_mcs_trace_rejects_the_follow_option_for_an_exported_log(folder, capsys):
     assert trace("--log", folder, "--follow") == 2
     assert "leave out --follow" in capsys.readouterr().err
 

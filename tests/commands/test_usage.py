@@ -71,7 +71,7 @@ def test_markup_in_a_user_name_is_printed_literally(usage):
     assert "12" not in text.split(USER)[0].splitlines()[-1]
 
 
-def test_an_unknown_grouping_field_is_rejected(usage):
+def test_mcs_usage_rejects_an_unknown_field_in_the_by_option(usage):
     code, _, error = usage("--by", "team")
     assert code == 2
     assert "source, namespace, user, target" in error

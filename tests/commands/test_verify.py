@@ -136,7 +136,7 @@ def test_verify_exits_with_8_if_observations_were_trimmed(run, tmp_path):
     assert "chain only" in text
 
 
-def test_a_damaged_file_exits_with_4(run, good, tmp_path):
+def test_mcs_verify_exits_with_4_if_a_file_of_an_exported_log_is_damaged(run, good, tmp_path):
     folder, _ = good
     (segment,) = (tmp_path / "good").glob("decisions-*")
     segment.write_bytes(segment.read_bytes()[:-3])

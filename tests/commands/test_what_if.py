@@ -49,7 +49,7 @@ def test_the_simulation_reproduces_a_log_from_real_control_planes(what_if):
     assert again["figures"] == recorded["figures"]
 
 
-def test_the_simulation_reproduces_the_period_between_the_since_and_until_options(what_if, log):
+def test_mcs_what_if_simulates_only_the_period_between_the_since_and_until_options(what_if, log):
     _, text, _ = what_if("--log", log, "--since", "1m", "--until", "30s", "--json")
     answer = json.loads(text)
     recorded, again = (each["figures"] for each in answer["outcomes"])
@@ -59,7 +59,7 @@ def test_the_simulation_reproduces_the_period_between_the_since_and_until_option
     assert (spans[1] - spans[0]).total_seconds() == pytest.approx(30)
 
 
-def test_each_simulated_policy_is_combined_with_the_requested_cluster_changes(what_if, log):
+def test_mcs_what_if_applies_the_requested_cluster_changes_to_every_simulated_policy(what_if, log):
     more = ["--policy", "binpack", "--policy", "spread", "--without", "c1", "--add", "c2=3"]
     (code, text, _), again = (what_if("--log", log, "--json", *more) for _ in range(2))
     assert (code, text) == again[:2]

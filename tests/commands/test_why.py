@@ -12,7 +12,7 @@ from tests.planning.histories import RunningPodsWorld
 from tests.stored_log import exported
 
 
-def test_the_compare_option_names_the_pods_that_took_the_free_capacity(
+def test_mcs_why_with_the_compare_option_lists_the_pods_that_used_up_the_free_capacity(
     tmp_path, capsys, monkeypatch
 ):
     world = RunningPodsWorld()

@@ -133,7 +133,7 @@ async def test_the_outputs_of_an_argo_step_survive_an_outage_of_the_agent(federa
     check_outputs(await running)
 
 
-async def test_a_step_that_starts_while_the_agent_is_down_is_retried(federation):
+async def test_an_argo_step_succeeds_even_if_it_starts_while_the_agent_is_unresponsive(federation):
     workflow = example("silent-agent", initContainers=[{"name": "slow", **shell("sleep 10")}])
     agent = federation.federation.agents["away"]
 

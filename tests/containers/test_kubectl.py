@@ -217,7 +217,9 @@ def test_kubectl_port_forward_reaches_a_remote_pod(clusters):
         lease.release()
 
 
-def test_a_missing_role_gives_an_error_that_explains_how_to_grant_it(federation, clusters):
+def test_the_kubectl_exec_error_for_a_missing_role_binding_shows_the_command_that_creates_it(
+    federation, clusters
+):
     target = federation.planes["target"]
     role = ["rolebinding", "mcs-agent-exec", f"--namespace={NAMESPACE}"]
     asyncio.run(target.kubectl("delete", *role))
@@ -238,7 +240,9 @@ def test_kubectl_exec_into_a_remote_pod_is_recorded_in_the_event_log(federation,
     assert any("exec" in str(event) and "delegate.connected" in str(event) for event in events)
 
 
-def test_an_unresponsive_cluster_is_named_in_the_error(federation, clusters):
+def test_the_kubectl_logs_error_names_the_target_cluster_if_that_cluster_does_not_respond(
+    federation, clusters
+):
     machine = federation.planes["target"].machine
     machine.cut()
     try:

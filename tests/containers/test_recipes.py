@@ -25,7 +25,7 @@ def test_each_recipe_is_listed_in_the_index_and_shows_the_elect_annotation(tool)
 
 
 @pytest.mark.parametrize("tool", PAGES)
-def test_the_examples_of_a_recipe_are_complete(tool):
+def test_every_code_example_in_a_recipe_can_be_parsed(tool):
     for language, parse in PARSERS.items():
         for text in blocks(f"recipes/{tool}", language):
             assert parse(text)

@@ -51,7 +51,7 @@ def test_a_proxy_shows_the_same_fields_as_a_plain_pod_in_the_target(runs, name):
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_a_local_pod_equals_the_plain_pod(runs, name):
+def test_an_elected_pod_that_runs_locally_behaves_like_a_pod_that_is_not_elected(runs, name):
     plain, _, home = runs[name]
     assert home.refused == plain.refused
     assert not home.differs

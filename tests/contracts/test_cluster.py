@@ -72,7 +72,9 @@ async def test_creating_an_object_in_a_missing_namespace_fails(api):
             await api.cluster.create(LEASES, lease(), namespace="nowhere")
 
 
-async def test_a_manifest_cannot_name_another_namespace(api):
+async def test_creating_an_object_fails_if_its_namespace_differs_from_the_namespace_of_the_request(
+    api,
+):
     async with api:
         with pytest.raises(Invalid, match="does not match the namespace sent"):
             await api.cluster.create(LEASES, lease(namespace="other"), namespace=api.namespace)
@@ -141,7 +143,7 @@ async def test_lists_are_filtered_by_selectors(api):
         assert await names(fields=f"metadata.namespace={api.namespace},metadata.name=a") == ["a"]
 
 
-async def test_listing_applies_the_kinds_transform_function_to_each_object(api):
+async def test_a_list_request_can_apply_a_transform_function_to_each_returned_object(api):
     async with api:
         for name in "ab":
             await api.cluster.create(LEASES, lease(name), namespace=api.namespace)

@@ -47,7 +47,7 @@ async def read(api, kind, metadata):
 
 
 @pytest.mark.parametrize("kind", ["ConfigMap", "Secret"])
-async def test_an_update_replaces_all_content(api, kind):
+async def test_updating_a_configmap_or_secret_replaces_all_of_its_data(api, kind):
     async with api:
         made = await create(api, kind, data={"gone": ONE, "kept": ONE})
         typed = {"type": "Opaque"} if kind == "Secret" else {}
@@ -114,7 +114,7 @@ async def test_an_update_fails_if_the_secret_has_changed_since_it_was_read(api):
             await update(api, "Secret", made, data={"b": ONE})
 
 
-async def test_a_list_includes_the_metadata_of_each_copy(api):
+async def test_listing_copied_secrets_returns_the_metadata_of_each_secret(api):
     async with api:
         made = [await create(api, "Secret", name, data={"a": ONE}) for name in ("a", "b")]
 

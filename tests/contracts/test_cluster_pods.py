@@ -162,7 +162,7 @@ async def test_a_spec_is_immutable(api, change):
             await patch(api, {"spec": change})
 
 
-async def test_the_time_limit_of_a_toleration_may_change(api):
+async def test_the_toleration_seconds_of_an_existing_pod_can_be_changed(api):
     gpu = {"key": "gpu", "operator": "Exists", "effect": "NoExecute"}
     async with api:
         await create(api, pod(tolerations=[{**gpu, "tolerationSeconds": 5}]))
@@ -196,7 +196,7 @@ async def test_tolerations_and_images_may_change(api):
         assert whole["spec"]["containers"][0]["image"] == "busybox:2"
 
 
-async def test_status_is_written_separately(api):
+async def test_the_status_of_a_pod_can_be_changed_only_through_the_status_subresource(api):
     async with api:
         await create(api, pod())
         made = await patch(api, {"metadata": {"labels": {"l": "1"}}, "status": {"phase": "Failed"}})
@@ -228,7 +228,7 @@ async def test_a_status_patch_enforces_its_preconditions(api):
         await patch_status(api, {"phase": "Failed"}, metadata={"uid": made.metadata.uid})
 
 
-async def test_conditions_are_merged_by_type_and_containers_replaced(api):
+async def test_a_status_patch_merges_conditions_by_type_but_replaces_all_container_statuses(api):
     async with api:
         await create(api, pod())
         await patch_status(
@@ -372,7 +372,7 @@ async def test_an_unbound_pod_is_deleted_at_once(api):
         assert await gone(api)
 
 
-async def test_an_unbound_pod_waits_for_its_finalizer_only(api):
+async def test_a_deleted_unbound_pod_disappears_as_soon_as_its_finalizer_is_removed(api):
     async with api:
         await create(api, pod(metadata={"finalizers": ["mcs.test/x"]}))
         await delete(api)
@@ -404,7 +404,7 @@ async def test_a_deleted_bound_pod_stays_until_its_kubelet_removes_it(api, grace
         assert await gone(api)
 
 
-async def test_a_bound_pod_without_its_finalizer_stays_terminating(api):
+async def test_a_deleted_bound_pod_stays_terminating_after_its_finalizer_is_removed(api):
     async with api:
         await create(api, pod(metadata={"finalizers": ["mcs.test/x"]}))
         await bind(api, "a")

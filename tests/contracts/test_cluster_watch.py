@@ -138,7 +138,7 @@ async def test_a_watch_delivers_large_objects_completely(api):
         assert [len(event.object.metadata.annotations["k"]) for event in found] == [130_000] * 2
 
 
-async def test_an_outage_breaks_watches_and_keeps_objects(api):
+async def test_an_api_server_outage_ends_open_watches_but_loses_no_objects(api):
     async with api:
         made = await create(api, "a")
         since = await position(api)

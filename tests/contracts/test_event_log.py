@@ -162,7 +162,7 @@ async def _largest(log, most):
     return await read_all(await log.read(DEC), 3)
 
 
-async def test_a_batch_of_several_observation_messages_is_rejected(world):
+async def test_appending_more_than_one_observation_message_in_a_single_call_is_rejected(world):
     async with world:
         log = await world.connect()
         with pytest.raises(TooLarge):
@@ -249,7 +249,7 @@ async def test_a_filtered_reader_gets_messages_that_were_stored_before_it_starte
         assert await reader.next(timeout_s=0.05) == []
 
 
-async def test_readers_of_already_stored_messages_do_not_affect_each_other(stored_world):
+async def test_two_readers_of_the_same_stored_messages_keep_independent_positions(stored_world):
     async with stored_world as world:
         log = await world.connect()
         await log.append(decisions(10))
@@ -351,7 +351,7 @@ async def test_a_message_can_be_looked_up_by_sequence_or_as_the_last_on_a_subjec
         assert await log.get(OBS, 1) is None
 
 
-async def test_the_disconnect_counter_is_updated_before_the_next_append_succeeds(world):
+async def test_the_event_log_counts_a_lost_connection_before_the_next_append_succeeds(world):
     async with world:
         log = await world.connect()
         await observe(log, b"before")
@@ -361,7 +361,7 @@ async def test_the_disconnect_counter_is_updated_before_the_next_append_succeeds
         assert log.disconnects == 1
 
 
-async def test_a_reader_fails_when_its_position_was_trimmed(stored_world):
+async def test_a_reader_fails_if_its_next_message_was_trimmed_from_the_stream(stored_world):
     async with stored_world as world:
         log = await world.connect()
         await observe(log, b"1", b"2", b"3")
@@ -380,7 +380,7 @@ async def test_a_reader_beyond_the_end_of_the_stream_raises_log_lost(stored_worl
             await (await log.read(OBS, after=2)).next(timeout_s=SOON_S)
 
 
-async def test_trimming_messages_that_a_reader_has_read_or_filters_out_does_not_affect_it(world):
+async def test_a_reader_keeps_working_when_messages_that_it_does_not_need_are_trimmed(world):
     async with world:
         log = await world.connect()
         reader = await log.read(OBS)
@@ -421,7 +421,9 @@ async def test_a_truncated_stream_raises_log_lost(world):
 
 
 @pytest.mark.parametrize("subject", ["", "mcs.obs.*.cluster"])
-async def test_a_truncated_stream_with_new_messages_raises_log_lost(world, subject):
+async def test_a_reader_raises_log_lost_if_its_stream_is_truncated_and_then_refilled(
+    world, subject
+):
     async with world:
         log = await world.connect()
         await observe(log, b"1", b"2", b"3")

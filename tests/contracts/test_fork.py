@@ -37,7 +37,9 @@ async def test_several_forks_run_in_parallel(branch):
 
 
 @both
-async def test_an_exception_in_a_fork_raises_unavailable(branch, capfd):
+async def test_an_exception_in_a_forked_process_raises_an_unavailable_error_in_the_parent(
+    branch, capfd
+):
     def fail():
         raise ValueError
 
@@ -45,7 +47,7 @@ async def test_an_exception_in_a_fork_raises_unavailable(branch, capfd):
         await branch.start(fail)
 
 
-async def test_a_killed_fork_raises_unavailable():
+async def test_killing_a_forked_process_raises_an_unavailable_error_in_the_parent():
     with pytest.raises(Unavailable, match="SIGKILL"):
         await ProcessFork().start(lambda: os.kill(os.getpid(), 9) or b"")
 

@@ -56,7 +56,7 @@ async def test_a_request_fails_if_the_response_times_out(world):
         await stop()
 
 
-async def test_a_failed_handler_is_reported_and_the_next_request_works(world):
+async def test_an_exception_in_a_request_handler_fails_that_request_but_not_the_next_one(world):
     async with world:
         log = await world.connect()
 

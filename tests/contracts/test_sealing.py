@@ -30,7 +30,7 @@ def test_encrypted_data_does_not_contain_the_plaintext(sealing):
     assert b"hunter2" not in owner.seal(b"password=hunter2" * 9, owner.renew(), b"")
 
 
-def test_a_message_for_an_earlier_key_cannot_be_decrypted(sealing):
+def test_a_message_encrypted_before_a_key_renewal_cannot_be_decrypted_afterwards(sealing):
     owner = sealing("a")
     old = owner.renew()
     sealed = owner.seal(b"data", old, b"")

@@ -56,7 +56,7 @@ async def test_a_snapshot_can_be_deleted_twice(world):
         assert await subject.load("b") == b"2"
 
 
-async def test_a_snapshot_without_content_cannot_be_loaded(world):
+async def test_loading_a_snapshot_fails_if_its_stored_data_was_lost(world):
     async with world:
         subject = await world.snapshots()
         await subject.save("a", LARGE)

@@ -190,7 +190,7 @@ async def test_the_creator_cannot_be_changed_while_the_webhook_is_down(source, p
 
 
 @pytest.mark.parametrize("phase", PHASES)
-async def test_a_user_can_change_the_spec_in_every_phase(source, phase):
+async def test_a_user_can_set_the_active_deadline_of_an_elected_pod_in_every_phase(source, phase):
     place = await source.create_in_phase(phase)
 
     changed = await source.user.merge(place, {"spec": {"activeDeadlineSeconds": 600}})
@@ -218,7 +218,7 @@ async def test_an_ordinary_pod_cannot_be_marked_as_a_local_pod(source, namespace
     ],
     ids=["creator", "placement", "delegate"],
 )
-async def test_a_binding_cannot_add_metadata_to_a_pod_that_only_mcs_may_write(
+async def test_a_pod_binding_cannot_set_labels_or_annotations_that_are_reserved_for_mcs(
     source, resource, metadata
 ):
     name = (await source.create_in_phase("local")).rpartition("/")[2]
@@ -231,7 +231,7 @@ async def test_a_binding_cannot_add_metadata_to_a_pod_that_only_mcs_may_write(
 
 
 @pytest.mark.parametrize("key", FORGED)
-async def test_a_pod_that_bypasses_the_webhook_cannot_name_another_creator(source, key):
+async def test_a_user_cannot_forge_the_creator_annotation_by_bypassing_the_webhook(source, key):
     forged = {key: FORGED[key]}
     for namespace_name in (OPEN, CLOSED):
         with pytest.raises(ApiError, match="only mcs writes"):
@@ -243,7 +243,7 @@ async def test_a_pod_that_bypasses_the_webhook_cannot_name_another_creator(sourc
             await source.dry_run(elected(annotations=forged, schedulingGates=[{"name": GATE}]))
 
 
-async def test_a_pod_that_resembles_a_proxy_cannot_become_a_proxy(source):
+async def test_adding_the_tolerations_of_a_proxy_to_an_existing_ordinary_pod_is_rejected(source):
     similar = [{"key": VIRTUAL_NODE_TAINT, "operator": "Exists"}]
     place = await source.create(ordinary(schedulerName="mcs", tolerations=similar))
     tolerations = [*(await source.user.get(place))["spec"]["tolerations"], *PROXY_TOLERATIONS]
@@ -275,7 +275,9 @@ AVOIDS_OTHERS = {
 
 
 @pytest.mark.parametrize("rule", CLUSTER_RULES)
-async def test_a_pod_with_a_cluster_rule_is_refused_while_the_webhook_is_down(source, rule):
+async def test_a_pod_that_restricts_its_target_clusters_is_refused_while_the_webhook_is_down(
+    source, rule
+):
     with source.webhook_down(), pytest.raises(ApiError, match=r"failed calling|cluster label"):
         await source.dry_run(elected(**CLUSTER_RULES[rule]))
 
@@ -290,7 +292,9 @@ async def test_pods_that_may_run_locally_use_the_default_scheduler_while_the_web
     assert (made["spec"]["schedulerName"], gates(made)) == ("default-scheduler", [])
 
 
-async def test_only_pods_with_a_cluster_rule_wait_while_the_scheduler_is_down(source, monkeypatch):
+async def test_only_pods_that_restrict_their_target_clusters_wait_while_the_scheduler_is_down(
+    source, monkeypatch
+):
     monkeypatch.setattr(source.webhook, "away", "no mcs scheduler is active")
 
     for rules, scheduler in ((CLUSTER_RULES, "mcs"), (OTHER_RULES, "default-scheduler")):
@@ -299,7 +303,7 @@ async def test_only_pods_with_a_cluster_rule_wait_while_the_scheduler_is_down(so
             assert (made["spec"]["schedulerName"], gates(made)) == (scheduler, []), name
 
 
-async def test_cluster_rules_do_not_affect_pods_that_mcs_never_places(source):
+async def test_pods_that_mcs_never_places_are_admitted_even_if_they_select_cluster_labels(source):
     rule = CLUSTER_RULES["custom-not-in"]
     daemon = elected(**rule)
     owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "d", "uid": "u"}
@@ -383,7 +387,7 @@ async def test_an_administrator_can_force_the_removal_of_the_mcs_gate_and_gets_a
     assert (gates(opened), opened["metadata"].get("finalizers")) == ([], None)
 
 
-async def test_a_force_annotation_from_an_earlier_request_does_not_allow_removing_the_mcs_gate(
+async def test_forcing_removal_of_the_mcs_gate_requires_the_force_annotation_in_the_same_request(
     source,
 ):
     place = await source.create(elected(annotations=FORCE["metadata"]["annotations"]))

@@ -73,7 +73,7 @@ async def test_a_gpu_pod_without_tolerations_runs_on_a_tainted_gpu_node(
         assert await wait_for_real_node(federation, namespace, name, source, target) == "gpu-0"
 
 
-async def test_a_gpu_pod_runs_remotely_although_its_source_runs_toleration_admission_plugins(
+async def test_a_gpu_pod_runs_remotely_even_if_admission_plugins_in_its_source_add_tolerations(
     federation, namespace
 ):
     await federation.planes["c1"].kubectl("cordon", "gpu-0")
@@ -86,7 +86,9 @@ async def test_a_gpu_pod_runs_remotely_although_its_source_runs_toleration_admis
     assert proxy["spec"]["nodeName"] in {"mcs-c2", "mcs-c3"}
 
 
-async def test_mcs_ask_predicts_that_a_gpu_pod_starts(federation, tmp_path):
+async def test_mcs_ask_predicts_that_a_gpu_pod_without_tolerations_would_start(
+    federation, tmp_path
+):
     file = tmp_path / "pod.json"
     file.write_text(json.dumps(pod("p", namespace="default", container=LIMITS_ONLY)))
 

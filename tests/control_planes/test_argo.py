@@ -51,7 +51,7 @@ async def test_ten_parallel_steps_fill_both_clusters_without_overcommitting(exam
     assert await most_at_once(example, ran.name) == ROOM
 
 
-async def test_a_dag_over_two_clusters_keeps_its_order_and_pinned_step(example):
+async def test_an_argo_dag_across_two_clusters_runs_its_steps_in_dependency_order(example):
     ran = await example.run("multi-cluster-dag")
 
     assert ran.phase == "Succeeded"

@@ -44,7 +44,7 @@ def federation():
         federation.close()
 
 
-async def test_a_local_pod_equals_the_plain_pod(federation):
+async def test_an_elected_pod_that_runs_locally_has_the_same_spec_as_an_ordinary_pod(federation):
     home = federation.planes["c1"]
     await home.apply([plain("twin", "default"), pod("web", namespace="default", cluster="c1")])
     twin = await home.api.wait_pod("twin", "Running")
@@ -62,7 +62,7 @@ async def test_a_local_pod_equals_the_plain_pod(federation):
     await home.kubectl("delete", "pod", "twin", "web", "--grace-period=1")
 
 
-async def test_eligible_pods_run_locally_while_mcs_is_unavailable(federation):
+async def test_new_elected_pods_run_in_their_source_cluster_while_nats_is_down(federation):
     home = federation.planes["c1"]
     await home.apply([pod("early", namespace="default", cluster="c1")])
     await home.api.wait_pod("early", "Running")
@@ -108,7 +108,9 @@ async def test_a_pod_is_placed_after_its_user_removes_their_own_gate(federation)
     await home.kubectl("delete", "pod", "held", "--grace-period=1")
 
 
-async def test_a_gated_pod_that_runs_remotely_equals_the_plain_pod(federation):
+async def test_the_delegate_of_a_gated_pod_has_the_same_spec_as_an_ordinary_pod_in_the_target(
+    federation,
+):
     home, there = federation.planes["c1"], federation.planes["c2"]
     selector = {"kubernetes.io/os": "linux"}
     toleration = {"key": "spot", "operator": "Exists", "effect": "NoExecute"}
@@ -137,7 +139,9 @@ async def test_a_gated_pod_that_runs_remotely_equals_the_plain_pod(federation):
     await there.api.wait_gone(path("default", "c1-default-away"))
 
 
-async def test_a_pod_that_no_local_node_accepts_moves_to_another_cluster(federation):
+async def test_a_pod_moves_to_another_cluster_if_no_local_node_satisfies_its_pod_affinity(
+    federation,
+):
     home, there = federation.planes["c1"], federation.planes["c2"]
     near = {
         "labelSelector": {"matchLabels": {"app": "db"}},

@@ -335,7 +335,7 @@ async def test_mcs_check_reports_a_missing_virtual_node(federation):
     await well(federation)
 
 
-async def test_mcs_check_suggests_labelling_a_namespace_that_is_labelled_only_in_the_source(
+async def test_mcs_check_suggests_a_fix_if_a_namespace_has_the_mcs_label_only_in_the_source(
     federation,
 ):
     await label(federation.planes["c1"], "alone", ENABLED)
@@ -398,7 +398,7 @@ async def test_mcs_check_reports_a_quota_that_rejects_every_pod(federation):
         await remove(federation, "full")
 
 
-async def test_an_exhausted_quota_and_a_minimum_request_fail_no_check(federation):
+async def test_mcs_check_does_not_fail_for_an_exhausted_quota_or_a_limit_range_minimum(federation):
     """Existing pods keep running, and new pods run in other clusters."""
     for plane in federation.planes.values():
         await label(plane, "busy", OPEN_NAMESPACE)

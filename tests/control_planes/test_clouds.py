@@ -35,7 +35,9 @@ def federation():
         federation.close()
 
 
-async def test_remote_pods_survive_cloud_controllers_while_the_agent_is_down_i7(federation):
+async def test_cloud_controllers_do_not_cause_remote_pods_to_be_deleted_while_the_agent_is_down_i7(
+    federation,
+):
     source, target = (federation.planes[name] for name in ("c1", "c2"))
     await source.apply([pod("p", namespace="default", cluster="c2")])
     before = await source.api.wait_pod("p", "Running")
@@ -61,7 +63,9 @@ async def test_remote_pods_survive_cloud_controllers_while_the_agent_is_down_i7(
     assert "deletionTimestamp" not in delegate["metadata"]
 
 
-async def test_a_cloud_gives_virtual_nodes_no_region(federation):
+async def test_a_virtual_node_has_no_region_label_even_after_a_cloud_controller_initializes_it(
+    federation,
+):
     source = federation.planes["c1"]
     # Older versions of mcs set this label.
     old = "failure-domain.beta.kubernetes.io/region=c2"

@@ -110,7 +110,9 @@ async def test_a_remote_pod_gets_its_configmaps_and_secrets_and_their_updates(
         assert content not in lines
 
 
-async def test_clusters_that_exchange_pods_have_separate_copies(federation, namespace):
+async def test_configmaps_with_the_same_name_in_two_clusters_are_copied_without_conflict(
+    federation, namespace
+):
     for name, other in (("c1", "c2"), ("c2", "c1")):
         variables = {"envFrom": [{"configMapRef": {"name": "settings"}}]}
         plane = federation.planes[name]

@@ -13,7 +13,7 @@ pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 ATTEMPT = f"{DOMAIN}/attempt"
 
 
-async def test_cordoning_a_virtual_node_stops_new_placements_only_from_its_own_source(
+async def test_cordoning_a_virtual_node_in_one_source_does_not_block_pods_from_other_sources(
     federation, namespace
 ):
     source, other = federation.planes["c1"], federation.planes["c2"]
@@ -66,7 +66,7 @@ async def test_a_drain_respects_disruption_budgets_and_pods_are_replaced_elsewhe
         await wait_observed(federation, "c1", "mcs-c2", cordoned=False)
 
 
-async def test_a_drained_node_of_a_target_respects_the_sources_disruption_budgets(
+async def test_draining_a_node_in_a_target_respects_the_disruption_budgets_in_the_source(
     federation, namespace
 ):
     source, target = federation.planes["c1"], federation.planes["c2"]

@@ -78,7 +78,7 @@ async def placed(federation, namespace):
     return {each["name"]: each["target"] for each in events if each["namespace"] == namespace}
 
 
-async def test_a_burst_fills_all_capacity_of_both_clusters(federation, namespace):
+async def test_a_burst_of_pods_fills_all_free_capacity_in_both_clusters(federation, namespace):
     source = federation.planes["c1"]
     burst = [pod(f"p-{n}", namespace=namespace, cpu="1900m") for n in range(11)]
     await asyncio.gather(*(source.apply(each) for each in burst))

@@ -84,7 +84,7 @@ async def test_a_controller_in_the_target_does_not_adopt_delegates_with_matching
         ]
 
 
-async def test_a_drain_of_the_target_needs_no_force(federation, namespace):
+async def test_kubectl_drain_can_evict_a_delegate_without_the_force_option(federation, namespace):
     source, target = federation.planes["c1"], federation.planes["c2"]
     await source.apply(
         [
@@ -149,7 +149,9 @@ async def test_pod_anti_affinity_keeps_replicas_apart(federation, namespace, clu
 
 
 @pytest.mark.parametrize("cluster", ["c1", "c2"])
-async def test_an_indexed_job_reads_its_index(federation, namespace, cluster):
+async def test_each_pod_of_an_indexed_job_gets_its_own_completion_index(
+    federation, namespace, cluster
+):
     source, target = federation.planes["c1"], federation.planes[cluster]
     made = template(cluster=cluster, restartPolicy="Never")
     await source.apply(

@@ -10,7 +10,7 @@ pytestmark = pytest.mark.kubernetes
 API = "resource.k8s.io/v1"
 
 
-async def test_a_pod_runs_where_its_device_is_and_the_next_pod_waits_for_that_device(
+async def test_a_pod_with_a_resource_claim_runs_only_in_a_cluster_where_the_device_is_free(
     federation, namespace
 ):
     source, target = federation.planes["c1"], federation.planes["c2"]

@@ -81,7 +81,7 @@ async def cordoned(plane):
 
 
 @pytest.mark.parametrize("limit", LIMITS, ids=str)
-async def test_a_budget_allows_as_many_disruptions_for_delegates_as_for_plain_pods(
+async def test_a_disruption_budget_in_the_target_counts_delegates_like_ordinary_pods(
     federation, namespace, limit
 ):
     source, target = federation.planes["c1"], federation.planes["c2"]
@@ -118,7 +118,9 @@ async def test_a_disruption_budget_in_the_target_tracks_the_replicas_of_a_source
     assert table.splitlines()[0].split() == ["NAME", "CLUSTER", "WORKLOAD", "REPLICAS", "AGE"]
 
 
-async def test_a_node_is_drained_although_a_budget_selects_delegates(federation, namespace):
+async def test_a_target_node_can_be_drained_even_if_a_disruption_budget_selects_its_delegates(
+    federation, namespace
+):
     source, target = federation.planes["c1"], federation.planes["c2"]
     await target.apply([budget(namespace, maxUnavailable=1), deployment(namespace, "own", OWN)])
     await source.apply([deployment(namespace, "other", ELECTED, elected=True)])
@@ -134,7 +136,7 @@ async def test_a_node_is_drained_although_a_budget_selects_delegates(federation,
         await target.kubectl("uncordon", node)
 
 
-async def test_a_disruption_budget_counts_an_ownerless_pods_delegate_as_healthy_not_expected(
+async def test_the_delegate_of_a_bare_pod_does_not_count_in_a_disruption_budgets_expected_pods(
     federation, namespace
 ):
     """A bare pod counts towards `currentHealthy`, but not towards `expectedPods`."""
@@ -191,9 +193,7 @@ async def test_delegates_outlive_their_delegate_set(federation, namespace, casca
     await kept(federation, target, namespace, before)
 
 
-async def test_delegates_survive_the_deletion_of_the_delegate_set_crd_and_run_without_it(
-    federation, namespace
-):
+async def test_delegates_keep_running_when_the_delegate_set_crd_is_deleted(federation, namespace):
     target = federation.planes["c2"]
     before = await elected(federation, namespace)
     definition = build_delegate_set_crd(Keys())

@@ -203,7 +203,7 @@ async def test_new_annotations_of_a_delegate_are_copied_to_its_proxy(federation,
     assert after["metadata"]["annotations"]["mine"] == "changed"
 
 
-async def test_a_proxys_phase_is_never_ahead_of_the_phase_of_its_delegate(federation, namespace):
+async def test_a_proxy_never_reaches_a_pod_phase_before_its_delegate_does(federation, namespace):
     """Read the proxies first, then their delegates, whose phases only move forward."""
     source, target = federation.planes["c1"], federation.planes["c2"]
     count = 60

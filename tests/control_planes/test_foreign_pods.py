@@ -10,7 +10,9 @@ pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 EVERYTHING = {"operator": "Exists"}
 
 
-async def test_a_foreign_pod_on_a_virtual_node_is_rejected(federation, namespace):
+async def test_an_ordinary_pod_that_is_bound_to_a_virtual_node_is_marked_as_failed(
+    federation, namespace
+):
     """The pod fails as if a kubelet had refused to run it."""
     source = federation.planes["c1"]
     foreign = plain("foreign", namespace, nodeName="mcs-c2")
@@ -23,7 +25,9 @@ async def test_a_foreign_pod_on_a_virtual_node_is_rejected(federation, namespace
     await source.kubectl("delete", "pod", "foreign", "-n", namespace, "--timeout=30s")
 
 
-async def test_pods_that_tolerate_everything_get_no_virtual_node(federation, namespace):
+async def test_pods_that_tolerate_all_taints_are_not_scheduled_to_a_virtual_node(
+    federation, namespace
+):
     """Applies to delegates and foreign pods; kube-scheduler prefers the emptiest node."""
     source, target = federation.planes["c1"], federation.planes["c2"]
     load = [plain(f"load-{n}", namespace, cpu="1500m") for n in range(3)]
@@ -43,7 +47,7 @@ async def test_pods_that_tolerate_everything_get_no_virtual_node(federation, nam
             assert made["spec"]["nodeName"].startswith("node-")
 
 
-async def test_a_foreign_pod_of_high_priority_preempts_no_proxy(federation, namespace):
+async def test_an_ordinary_pod_with_a_high_priority_does_not_preempt_proxies(federation, namespace):
     """Otherwise kube-scheduler would preempt proxies for a pod of higher priority."""
     source = federation.planes["c1"]
     names = [f"p-{n}" for n in range(3)]

@@ -113,14 +113,14 @@ async def test_a_gang_waits_until_all_members_fit_in_one_cluster(federation, nam
         assert await placed_at_once(federation, members, namespace) == {"c2"}
 
 
-async def test_a_gang_that_allows_it_is_spread_over_both_clusters(federation, namespace):
+async def test_a_gang_that_allows_spreading_is_placed_across_both_clusters(federation, namespace):
     members = gang(4, namespace=namespace, cpu=A_NODE, spread=True)
     await federation.planes["c1"].apply(members)
 
     assert await placed_at_once(federation, members, namespace) == {"c1", "c2"}
 
 
-async def test_the_coscheduling_label_names_a_gang(federation, namespace):
+async def test_pods_with_the_same_coscheduling_label_form_a_gang(federation, namespace):
     source, target = federation.planes["c1"], federation.planes["c2"]
     sized = [
         pod(f"m-{n}", namespace=namespace, cluster="c2", annotations={SIZE: "2"}) for n in range(2)
@@ -149,7 +149,7 @@ async def test_a_pod_group_without_a_size_is_ignored_with_a_warning(federation, 
 
 
 @with_scheduling_groups
-async def test_a_pods_scheduling_group_forms_a_gang_even_if_the_api_server_drops_the_field(
+async def test_the_scheduling_group_field_defines_a_gang_even_if_the_api_server_drops_the_field(
     federation, namespace
 ):
     """The feature is off by default in Kubernetes 1.36: the API server drops the field."""
@@ -189,7 +189,7 @@ def alpha():
 
 
 @with_scheduling_groups
-async def test_the_scheduling_group_field_names_a_gang(alpha):
+async def test_pods_with_the_same_scheduling_group_field_form_a_gang(alpha):
     """The delegates do not name the PodGroup, so they run although the target lacks it."""
     source = alpha.planes["c1"]
     members = fielded("alpha", cluster="c2", cpu="1500m")

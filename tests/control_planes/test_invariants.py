@@ -102,7 +102,7 @@ def test_a_decision_that_differs_from_the_recomputed_one_is_detected():
         audit(made)
 
 
-def test_a_changed_observation_is_detected():
+def test_the_log_audit_detects_an_observation_that_was_modified_after_it_was_stored():
     made = world()
     made.proxies("c1", proxy("u1"))
     made.cycle()
@@ -197,7 +197,7 @@ def test_deleting_a_pod_after_a_withdrawal_or_at_a_users_request_is_not_a_violat
         (pair(delegate={"gone": True}), "is Running, with"),
     ],
 )
-def test_unfinished_pods_are_reported(records, problem):
+def test_the_invariant_checks_report_pods_that_have_not_finished(records, problem):
     (found,) = unfinished(seen(*records), "space")
 
     assert problem in found

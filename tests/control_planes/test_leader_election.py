@@ -18,7 +18,7 @@ from tools.polling import eventually
 pytestmark = pytest.mark.kubernetes
 
 
-async def test_a_lease_is_renewed_released_taken_over_and_lost(federation, namespace):
+async def test_leader_election_can_renew_release_take_over_and_lose_a_lease(federation, namespace):
     settings = LeaseSettings(namespace=namespace, retry_s=0.05)
     cluster = await connect(str(federation.planes["c1"].kubeconfig))
     try:

@@ -9,7 +9,7 @@ from tests.control_planes.pods import path, pod
 pytestmark = pytest.mark.kubernetes
 
 
-async def test_mcs_ask_why_usage_replay_and_verify_work_for_a_remote_pod(
+async def test_the_commands_ask_why_usage_replay_and_verify_work_for_a_remote_pod(
     federation, namespace, tmp_path
 ):
     source = federation.planes["c1"]

@@ -244,7 +244,7 @@ async def test_pods_of_a_lost_cluster_are_evicted_and_cleaned_up_on_its_return(
         await plane.kubectl("delete", "namespace", scene.namespace, "--wait=false")
 
 
-async def test_another_cluster_with_a_known_name_is_rejected(federation):
+async def test_an_agent_cannot_join_under_a_name_that_belongs_to_a_different_cluster(federation):
     """This happens when the agent of c2 is given the kubeconfig of c1 by mistake."""
     wrong = next(iter(federation.planes["c1"].folder.glob("mcs-system-mcs-agent.kubeconfig")))
     before = await federation.planes["c1"].api.items(WEBHOOKS)

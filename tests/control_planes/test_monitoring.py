@@ -91,7 +91,7 @@ def log_lines(federation):
             yield json.loads(line)
 
 
-def test_one_search_finds_a_pods_log_lines_in_all_processes(federation, elected):
+def test_every_process_sets_the_same_pod_field_in_its_log_lines_about_a_pod(federation, elected):
     pod_name, uid = f"{NAMESPACE}/a", elected["metadata"]["uid"]
     lines = list(log_lines(federation))
     found = [line for line in lines if line.get("pod") == pod_name]

@@ -46,7 +46,7 @@ async def test_deleting_a_source_namespace_deletes_its_delegates(federation, nam
     assert there["status"]["phase"] == "Active"
 
 
-async def test_deleting_a_target_namespace_makes_the_replacement_proxies_wait(
+async def test_after_a_target_namespace_is_deleted_new_pods_that_need_it_stay_pending(
     federation, namespace
 ):
     source, target = federation.planes["c1"], federation.planes["c2"]
@@ -73,7 +73,9 @@ async def test_deleting_a_target_namespace_makes_the_replacement_proxies_wait(
     assert proxy["status"]["phase"] == "Succeeded"
 
 
-async def test_a_namespace_that_waits_for_a_stopped_agent_can_be_released(federation, namespace):
+async def test_mcs_release_lets_a_namespace_deletion_finish_while_the_target_agent_is_down(
+    federation, namespace
+):
     source, target = federation.planes["c1"], federation.planes["c2"]
     running = await Pair(federation, namespace, "running").start(**QUICK)
     ended = await Pair(federation, namespace, "ended").start(

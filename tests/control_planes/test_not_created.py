@@ -42,7 +42,7 @@ def says_why(found):
     return any("failed calling webhook" in each.get("message", "") for each in conditions)
 
 
-async def test_a_pod_blocked_by_a_dead_webhook_shows_why_and_runs_once_it_is_removed(
+async def test_a_pod_blocked_by_a_broken_webhook_in_the_target_runs_once_the_webhook_is_removed(
     federation, namespace
 ):
     source, target = federation.planes["c1"], federation.planes["c2"]

@@ -77,7 +77,7 @@ async def delegate_of(plane, name, **spec):
     return await plane.api.create(PATH, manifest)
 
 
-async def test_a_delegate_is_admitted_and_gets_a_token_of_its_own(plane):
+async def test_a_delegate_gets_a_service_account_token_from_the_target_cluster(plane):
     made = await delegate_of(
         plane,
         "whole",
@@ -130,7 +130,7 @@ async def observed(cluster, name):
 
 
 @pytest.mark.parametrize("reachable", [False, True])
-async def test_a_proxys_status_needs_no_second_patch_in_any_phase(plane, reachable):
+async def test_one_patch_brings_the_status_of_a_proxy_up_to_date_in_every_phase(plane, reachable):
     name = f"fed-{reachable}".lower()
     spec = {"restartPolicy": "Never", "initContainers": [{"name": "i", "image": "none"}]}
     async with connected(plane) as cluster:
@@ -188,7 +188,7 @@ async def test_a_proxys_status_needs_no_second_patch_in_any_phase(plane, reachab
         assert proxy_status.build_proxy_status_patch(proxy, last, KEYS, at="later") is None
 
 
-async def test_a_patch_for_a_replaced_pod_is_rejected(plane):
+async def test_a_status_patch_is_rejected_if_the_pod_has_a_different_uid(plane):
     async with connected(plane) as cluster:
         proxy = await bound_proxy(plane, cluster, "replaced")
         patch = proxy_status.build_terminal_phase_patch(
@@ -200,7 +200,7 @@ async def test_a_patch_for_a_replaced_pod_is_rejected(plane):
             await write(cluster, "replaced", other)
 
 
-async def test_a_virtual_node_needs_no_second_patch_and_its_lease_can_be_renewed(plane):
+async def test_one_patch_brings_a_virtual_node_up_to_date_and_its_lease_can_be_renewed(plane):
     async with connected(plane) as cluster:
         await cluster.create(NODES, build_node_manifest("c2", KEYS))
 
@@ -223,7 +223,7 @@ async def test_a_virtual_node_needs_no_second_patch_and_its_lease_can_be_renewed
         assert renewed.spec.lease_duration_seconds == 40
 
 
-async def test_requests_of_a_pod_equal_those_that_its_node_reports(plane):
+async def test_mcs_computes_the_same_pod_requests_as_kubectl_describe_node_shows(plane):
     containers = [
         {"name": "a", "image": "none", "resources": {"requests": {"cpu": "100m"}}},
         {"name": "b", "image": "none", "resources": {"limits": {"memory": "1Gi"}}},

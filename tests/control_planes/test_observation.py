@@ -63,7 +63,7 @@ async def test_a_node_is_observed_with_everything_that_placement_needs(federatio
         await log.read_to("its end", lambda state: "rich-0" not in nodes(state, "c2"))
 
 
-async def test_a_node_is_ready_while_its_kubelet_reports(federation):
+async def test_a_node_is_observed_as_ready_only_while_its_ready_condition_is_true(federation):
     plane = federation.planes["c2"]
     body = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "silent"}}
     await plane.api.create("/api/v1/nodes", body)
@@ -83,7 +83,7 @@ async def test_a_node_is_ready_while_its_kubelet_reports(federation):
         await plane.kubectl("delete", "node", "silent")
 
 
-async def test_a_node_pool_is_read_from_any_of_four_labels(federation):
+async def test_the_node_pool_of_a_node_is_read_from_any_of_the_four_supported_labels(federation):
     plane = federation.planes["c2"]
     async with contextlib.AsyncExitStack() as stack, replayed_log(federation) as log:
         for label, name in POOLS.items():

@@ -208,7 +208,7 @@ async def test_a_proxy_can_be_replaced_with_an_edited_version_of_its_manifest(pl
     assert after == {**after, **before}
 
 
-async def test_a_kubectl_debug_copy_of_a_proxy_is_elected_or_rejected_with_instructions(
+async def test_kubectl_debug_either_copies_a_proxy_as_an_elected_pod_or_fails_with_instructions(
     plane, webhook
 ):
     await plane.api.create(pods("elected"), pod("simple", annotations=ELECTED, **CONSTRAINED))
@@ -230,7 +230,7 @@ async def test_a_kubectl_debug_copy_of_a_proxy_is_elected_or_rejected_with_instr
     assert (await users_spec(plane, "complex-copy"))["schedulerName"] == "volcano"
 
 
-async def test_a_pod_created_from_a_proxys_manifest_with_a_node_name_is_an_ordinary_pod(
+async def test_a_copy_of_a_proxy_manifest_that_sets_a_node_name_creates_an_ordinary_pod(
     plane, webhook
 ):
     await plane.api.create(pods("elected"), pod("original", annotations=ELECTED, **ACTING))
@@ -327,7 +327,9 @@ async def test_a_controllers_changes_to_a_gated_pod_reach_its_delegate(plane, we
     assert (await users_spec(plane, "gated"))["nodeSelector"] == {"flavor": "spot"}
 
 
-async def test_pods_of_a_replica_set_declare_the_same_fields_as_its_template(plane, webhook):
+async def test_the_recorded_spec_of_a_replica_set_pod_omits_defaults_that_admission_added(
+    plane, webhook
+):
     labels = {"app": "web"}
     template = {"metadata": {"labels": labels, "annotations": ELECTED}, "spec": pod("x")["spec"]}
     await plane.apply(

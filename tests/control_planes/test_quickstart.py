@@ -28,7 +28,7 @@ def blocks():
         yield found["note"] or "", [line[2:] for line in lines if line.startswith("$ ")]
 
 
-def test_every_code_block_of_the_quickstart_has_commands_and_only_valid_test_directives():
+def test_every_code_block_in_the_quickstart_can_be_parsed_by_the_test_runner():
     assert list(blocks())
     for note, commands in blocks():
         assert commands

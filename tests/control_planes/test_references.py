@@ -140,7 +140,9 @@ async def test_a_pod_waits_until_its_namespace_accepts_delegates(federation):
     await remove(federation, name)
 
 
-async def test_a_pod_waits_for_a_configmap_that_its_own_cluster_lacks(federation, namespace):
+async def test_a_pod_waits_until_a_missing_configmap_is_created_in_its_source_cluster(
+    federation, namespace
+):
     reference = [{"configMapRef": {"name": "settings"}}]
     elected = pod("p", namespace=namespace, cluster="c2", container={"envFrom": reference})
     await federation.planes["c1"].apply([elected])

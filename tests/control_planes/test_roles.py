@@ -31,7 +31,7 @@ def federation():
     made.close()
 
 
-async def test_pods_with_one_name_from_two_sources_run_in_one_target(federation):
+async def test_pods_with_the_same_name_from_two_sources_can_run_in_the_same_target(federation):
     sources = [federation.planes[name] for name in ("left", "right")]
     asked = pod("same", namespace=NAMESPACE, cluster="work", cpu="1500m", run_for="2s")
     await asyncio.gather(*(source.apply(asked) for source in sources))

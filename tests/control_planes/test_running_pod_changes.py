@@ -26,7 +26,9 @@ class Changed(Pair):
         return await self.target.api.wait(self.delegate, holds)
 
 
-async def test_a_pod_that_waits_for_an_annotation_gets_it(federation, namespace):
+async def test_annotation_changes_on_a_running_proxy_are_copied_to_its_delegate(
+    federation, namespace
+):
     pair = await Changed(federation, namespace).start()
 
     await pair.kubectl("annotate", "pod", "p", "ci.example/ready=yes")
@@ -71,7 +73,9 @@ async def test_every_change_that_kubernetes_allows_reaches_the_delegate(federati
         await pair.reaches(changed)
 
 
-async def test_a_readiness_gate_is_opened_by_a_controller_of_the_source(federation, namespace):
+async def test_a_readiness_gate_condition_that_is_set_on_a_proxy_is_copied_to_its_delegate(
+    federation, namespace
+):
     pair = Changed(federation, namespace)
     await pair.start(readinessGates=[{"conditionType": GATE}])
 

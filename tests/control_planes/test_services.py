@@ -34,7 +34,7 @@ def service(namespace):
     }
 
 
-async def test_a_deployment_behind_a_service_keeps_its_pods_when_pinned_to_another_cluster(
+async def test_a_rollout_keeps_the_old_pods_while_a_service_cannot_reach_the_new_remote_pod(
     federation, namespace
 ):
     source = federation.planes["c1"]

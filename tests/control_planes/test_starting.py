@@ -82,7 +82,9 @@ async def test_a_pod_that_cannot_start_shows_why_and_moves_to_another_cluster(fe
     assert left == f"leaves cluster c2: CreateContainerConfigError: {MISSING}"
 
 
-async def test_a_pod_without_another_eligible_cluster_starts_once_the_cause_is_fixed(federation):
+async def test_a_pinned_pod_that_cannot_start_stays_in_its_target_until_the_problem_is_fixed(
+    federation,
+):
     source, target = federation.planes["c1"], federation.planes["c2"]
     await opt_in(federation, "stays", "c1", "c2")
     await source.apply(pod("p", namespace="stays", cluster="c2", annotations=SLOW))

@@ -56,7 +56,9 @@ async def take_over_services(target, namespace):
     await target.kubectl("annotate", "service", "helm", "-n", namespace, release)
 
 
-async def test_a_copied_service_that_the_target_takes_over_is_left_alone(federation, namespace):
+async def test_mcs_stops_managing_a_copied_service_after_a_user_in_the_target_takes_it_over(
+    federation, namespace
+):
     source, target = federation.planes["c1"], federation.planes["c2"]
     owned = {"apply", "server-side", "gitops", "replace", "edit", "patch", "helm"}
     names = [*owned, "kubernetes", "kubernetes-service", "watched"]
@@ -115,7 +117,7 @@ def shows(words):
     return lambda item: words in condition(item, "PodScheduled").get("message", "")
 
 
-async def test_a_system_priority_class_preempts_only_with_the_consent_of_the_target(
+async def test_a_remote_pod_can_use_a_system_priority_class_only_if_the_target_allows_it(
     federation, namespace
 ):
     source, target = federation.planes["c1"], federation.planes["c2"]

@@ -19,7 +19,7 @@ async def described(federation, name, namespace):
     return await federation.wait("the pod says why it is not elected", explained)
 
 
-async def test_an_event_explains_a_pod_with_the_mcs_scheduler_name_but_no_annotation(
+async def test_a_pod_with_the_mcs_scheduler_name_but_no_elect_annotation_gets_a_warning(
     federation, namespace
 ):
     await federation.planes["c1"].apply([plain("a", namespace, schedulerName="mcs")])
@@ -29,7 +29,9 @@ async def test_an_event_explains_a_pod_with_the_mcs_scheduler_name_but_no_annota
     assert "PodScheduled False" in text
 
 
-async def test_an_event_explains_an_annotated_pod_in_an_unlabelled_namespace(federation, namespace):
+async def test_an_annotated_pod_gets_a_warning_if_its_namespace_lacks_the_mcs_label(
+    federation, namespace
+):
     source = federation.planes["c1"]
     await source.kubectl("label", "namespace", namespace, f"{NAMESPACE_LABEL}-")
     await source.apply([pod("a", namespace=namespace)])
@@ -37,7 +39,9 @@ async def test_an_event_explains_an_annotated_pod_in_an_unlabelled_namespace(fed
     assert "label the namespace" in await described(federation, "a", namespace)
 
 
-async def test_an_event_explains_a_pod_that_was_annotated_after_its_creation(federation, namespace):
+async def test_a_pod_gets_a_warning_if_the_elect_annotation_is_added_after_its_creation(
+    federation, namespace
+):
     source = federation.planes["c1"]
     await source.apply([plain("a", namespace)])
     await source.api.wait_pod("a", "Running", namespace=namespace)

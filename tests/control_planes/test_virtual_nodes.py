@@ -96,7 +96,9 @@ async def test_a_virtual_nodes_lease_is_renewed_and_deleted_with_it(federation):
     await source.api.wait(LEASE, lambda lease: lease["spec"]["renewTime"] > before)
 
 
-async def test_removed_fields_of_a_virtual_node_are_restored_and_added_ones_kept(federation):
+async def test_the_agent_restores_its_labels_and_taints_on_a_virtual_node_and_keeps_user_changes(
+    federation,
+):
     source = federation.planes["c1"]
     await source.kubectl("label", "node", "mcs-c2", "mine=x")
     await source.kubectl("taint", "node", "mcs-c2", "mine=x:PreferNoSchedule")
@@ -123,7 +125,9 @@ async def test_removed_fields_of_a_virtual_node_are_restored_and_added_ones_kept
         await source.kubectl("taint", "node", "mcs-c2", "mine-")
 
 
-async def test_a_proxy_is_bound_only_after_its_delegate(federation, namespace):
+async def test_a_proxy_is_bound_to_a_virtual_node_only_after_its_delegate_is_bound(
+    federation, namespace
+):
     source, target = federation.planes["c1"], federation.planes["c2"]
     delegate = path(namespace, f"c1-{namespace}-p")
     target.processes["scheduler"].pause()

@@ -213,7 +213,9 @@ async def inject(body):
     return 200, json.dumps(answer).encode()
 
 
-async def test_reinvocation_keeps_what_another_webhook_added(plane, webhook):
+async def test_a_second_call_of_the_mcs_webhook_keeps_the_changes_made_by_another_webhook(
+    plane, webhook
+):
     data = CertificateAuthority(["127.0.0.1"]).renew_if_due({}, SystemClock().now())
 
     async def is_registered(path):

@@ -68,7 +68,7 @@ async def test_a_job_completes_with_delegates_in_any_cluster(federation, namespa
         assert item["spec"]["nodeName"] == node
 
 
-async def test_a_failed_delegate_fails_its_jobs_pod_and_the_job_retries(federation, namespace):
+async def test_a_job_counts_a_failed_delegate_as_a_failed_pod_and_retries(federation, namespace):
     source = federation.planes["c1"]
     notes = {"kwok.mcs/exit-code": "3", "kwok.mcs/message": "disk full"}
     await source.apply(job(namespace, template(annotations=notes), backoffLimit=1))

@@ -41,7 +41,7 @@ def federation(containers):
     lease.release()
 
 
-async def test_workers_of_the_recipe_find_their_scheduler_and_compute(federation):
+async def test_the_dask_recipe_completes_its_job_successfully(federation):
     [job] = recipe("dask")
     cluster = job["spec"]["cluster"]["spec"]
     for part in (cluster["scheduler"], cluster["worker"], job["spec"]["job"]):

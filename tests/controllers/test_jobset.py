@@ -37,7 +37,7 @@ async def completed(plane, name):
     return await plane.api.wait(f"{JOB_SETS}/{name}", is_completed, LIMIT_S)
 
 
-async def test_the_jobset_recipe_computes_its_sum_in_another_cluster(federation):
+async def test_the_jobset_recipe_runs_successfully_in_another_cluster(federation):
     [job_set] = recipe("jobset")
     for each in job_set["spec"]["replicatedJobs"]:
         pod_template(each)["spec"] = with_python(pod_template(each)["spec"])
@@ -61,7 +61,7 @@ while True:
 """
 
 
-async def test_the_leader_starts_first_and_all_jobs_restart_when_it_fails(federation):
+async def test_a_jobset_restarts_all_of_its_jobs_when_its_leader_job_fails(federation):
     """The workers keep serving until the leader has finished."""
     attempt = {"fieldRef": {"fieldPath": "metadata.labels['jobset.sigs.k8s.io/restart-attempt']"}}
     leader = {

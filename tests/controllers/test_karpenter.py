@@ -50,7 +50,7 @@ async def machines(federation, cluster):
     return await federation.planes[cluster].api.items(NODE_CLAIMS_PATH)
 
 
-async def test_a_gpu_job_scales_a_cluster_up_from_zero_once(growing):
+async def test_a_gpu_job_makes_karpenter_provision_exactly_one_node_in_the_target(growing):
     job = {
         "apiVersion": "batch/v1",
         "kind": "Job",
@@ -66,7 +66,9 @@ async def test_a_gpu_job_scales_a_cluster_up_from_zero_once(growing):
     assert await machines(growing, "c1") == [], "its own Karpenter buys nothing for a proxy"
 
 
-async def test_a_node_provisioned_for_another_pod_is_not_provisioned_again(growing):
+async def test_karpenter_provisions_exactly_three_gpu_nodes_for_three_pods_from_two_clusters(
+    growing,
+):
     """Three pods need three GPUs, in whichever cluster they were created."""
     options = {"namespace": "default", "container": WITH_GPU}
     there = growing.planes["c2"]

@@ -53,7 +53,7 @@ async def printed(plane, job):
     return (await plane.kubectl("logs", pod["metadata"]["name"])).splitlines()
 
 
-async def test_the_ray_recipe_computes_its_sum_on_remote_workers(containers):
+async def test_the_ray_recipe_runs_successfully_on_remote_workers(containers):
     """The head computes nothing. Its dashboard, half of Ray's processes, is left out."""
     source = containers.planes["source"]
     ray, job = recipe_with_ray()
@@ -74,7 +74,7 @@ async def test_the_ray_recipe_computes_its_sum_on_remote_workers(containers):
     await source.kubectl("delete", "raycluster/ray", "job/squares", "--cascade=foreground")
 
 
-async def test_a_ray_job_ends_with_the_result_of_its_remote_head(containers):
+async def test_a_ray_job_succeeds_when_its_head_pod_runs_in_another_cluster(containers):
     source, target = containers.planes["source"], containers.planes["target"]
     await allow_exec(target)
     containers.extra["source-dns"] = cluster_dns(source)

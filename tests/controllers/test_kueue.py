@@ -99,7 +99,9 @@ async def test_a_pod_without_a_queue_name_counts_in_the_default_queue(
     assert [admitted(each) for each in there.values()] == [True] * (cluster == "c2")
 
 
-async def test_a_pod_that_the_targets_queue_holds_moves_to_another_cluster(federation, namespace):
+async def test_a_pod_moves_to_another_cluster_if_kueue_in_its_target_does_not_admit_it(
+    federation, namespace
+):
     """c2 is emptier, so it is tried first."""
     await federation.planes["c2"].apply(queue(namespace, 0, name="default"))
     await federation.planes["c2"].add_nodes(1, cpu="16", prefix="large")
@@ -183,7 +185,9 @@ async def test_a_deployment_runs_within_its_quota(federation, namespace, cluster
     await running(federation, namespace, cluster, 1)
 
 
-async def test_a_remote_job_behind_a_service_keeps_running(federation, namespace):
+async def test_kueue_does_not_evict_a_remote_job_whose_pods_are_selected_by_a_service(
+    federation, namespace
+):
     """Kueue would evict the Job if its pods were not ready."""
     plane = federation.planes["c1"]
     await plane.apply([job("a", namespace, cluster="c2", run_for=f"{3 * READY_S}s")])

@@ -78,7 +78,7 @@ async def running_pods(federation, job):
     return found
 
 
-async def test_two_teams_share_all_clusters(federation):
+async def test_kueue_shares_the_capacity_of_all_clusters_between_two_teams(federation):
     plane = federation.planes["c1"]
     await plane.apply(example("Shares for teams"))
     await plane.apply([train("here", cluster="c1"), train("there", cluster="c2")])
@@ -105,7 +105,9 @@ async def test_a_high_priority_job_preempts_a_running_job(federation):
     assert sorted(left) == [0, 4]
 
 
-async def test_a_resource_flavor_limits_the_nodes_with_its_labels(federation):
+async def test_a_resource_flavor_quota_applies_only_to_nodes_that_match_the_flavors_labels(
+    federation,
+):
     """The large nodes are in c2."""
     plane = federation.planes["c1"]
     await plane.apply(example("A quota for some machines"))

@@ -37,7 +37,7 @@ async def ended(plane, name):
     return condition(await plane.api.wait(f"{RUNS}/{name}", has_ended, LIMIT_S), "Succeeded")
 
 
-async def test_the_tekton_recipe_passes_a_sidecars_data_between_tasks(federation):
+async def test_the_tekton_recipe_passes_data_from_one_task_to_the_next(federation):
     source = federation.planes["source"]
     await source.apply(recipe("tekton"))
 

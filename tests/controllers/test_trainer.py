@@ -42,7 +42,7 @@ def source(containers):
             each.close()
 
 
-async def test_the_trainer_recipe_computes_its_sum_in_another_cluster(source):
+async def test_the_kubeflow_trainer_recipe_runs_successfully_in_another_cluster(source):
     await source.apply(recipe("trainer"))
 
     def is_complete(found):

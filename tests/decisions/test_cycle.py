@@ -115,7 +115,7 @@ def test_pods_are_ordered_by_priority_then_by_arrival():
     assert list(placed(world.cycle())) == ["pod-c"]
 
 
-def test_a_waiting_pod_is_deferred_again_only_when_its_reasons_change():
+def test_a_waiting_pod_gets_a_new_deferral_decision_only_when_its_reasons_for_waiting_change():
     world = World()
     world.join("c1", node(cpu=100))
     world.proxies("c1", proxy())
@@ -173,7 +173,7 @@ def test_cordoning_a_virtual_node_affects_only_pods_of_that_source():
     assert (where["pod-u1"][0], where["pod-u2"][0]) == ("c1", "c2")
 
 
-def test_after_a_rejection_the_pod_is_placed_elsewhere_and_the_cluster_backs_off():
+def test_a_pod_that_one_target_rejects_is_placed_in_another_cluster():
     world = two_clusters(backoff_s=10, max_gap_s=100)
     world.proxies("c1", proxy())
     world.cycle()
@@ -190,7 +190,7 @@ def test_after_a_rejection_the_pod_is_placed_elsewhere_and_the_cluster_backs_off
     assert world.cycle()[0].placement == "u1.3"
 
 
-def test_a_delegate_that_cannot_start_is_withdrawn_unless_it_has_started_meanwhile():
+def test_a_delegate_that_cannot_start_within_the_relocation_timeout_is_withdrawn():
     world = two_clusters(stuck_after_s=30, max_gap_s=100)
     world.proxies("c1", proxy())
     world.cycle()
@@ -221,7 +221,7 @@ def test_a_pod_is_placed_again_only_after_its_withdrawn_delegate_is_gone_i1():
     assert world.cycle()[0].target == "c1"
 
 
-def test_a_delegate_that_started_before_its_withdrawal_stays():
+def test_a_delegate_keeps_running_if_it_starts_before_its_withdrawal_takes_effect():
     world = two_clusters(stuck_after_s=30, max_gap_s=100)
     world.proxies("c1", proxy())
     world.cycle()
@@ -237,7 +237,7 @@ def test_a_delegate_that_started_before_its_withdrawal_stays():
     assert world.cycle() == ()  # it ran: never placed again
 
 
-def test_a_deleted_proxys_placement_is_withdrawn_then_the_proxy_released():
+def test_deleting_a_proxy_first_withdraws_its_placement_and_then_releases_the_proxy():
     world = two_clusters()
     running(world)
     world.proxies("c1", deleted(grace_s=7))
@@ -271,7 +271,7 @@ def test_a_shortened_grace_period_is_passed_to_the_delegate_once():
     assert world.cycle() == ()
 
 
-def test_the_delegate_of_a_never_bound_proxy_keeps_its_own_grace_period():
+def test_deleting_an_unbound_proxy_does_not_override_the_grace_period_of_its_delegate():
     world = two_clusters()
     running(world)
     world.proxies("c1", deleted(grace_s=None))
@@ -293,7 +293,7 @@ def test_a_deleted_proxy_without_a_placement_is_released_at_once():
     assert release.placement == ""
 
 
-def test_the_placement_of_a_vanished_proxy_is_withdrawn_without_a_release():
+def test_a_placement_is_withdrawn_if_its_proxy_is_missing_from_a_full_resync():
     world = two_clusters()
     running(world)
     world.resync("c1", "proxy")
@@ -306,7 +306,7 @@ def test_the_placement_of_a_vanished_proxy_is_withdrawn_without_a_release():
     assert world.state.ledger.placements == {}
 
 
-def test_a_delegate_deleted_by_others_evicts_its_proxy_once():
+def test_a_proxy_is_evicted_once_if_its_delegate_is_deleted_outside_of_mcs():
     world = two_clusters()
     running(world)
     world.delegates("c2", "c1", delegate("u1.1", node="n1", deleting=True))
@@ -321,7 +321,7 @@ def test_a_delegate_deleted_by_others_evicts_its_proxy_once():
     assert [type(e) for e in world.cycle()] == [ProxyReleased]
 
 
-def test_a_proxy_is_evicted_when_its_delegate_is_reported_gone_after_a_deletion():
+def test_a_proxy_is_evicted_if_its_running_delegate_is_reported_as_deleted():
     world = two_clusters()
     running(world)
     world.delegates("c2", "c1", gone("u1.1"))
@@ -355,14 +355,14 @@ def test_a_cluster_is_lost_without_heartbeats_and_recovers_with_them():
     assert world.cycle() == (ClusterRecovered(cluster="c2"),)
 
 
-def test_time_limits_do_not_count_outages_of_the_log_i8():
+def test_no_cluster_is_marked_as_lost_because_of_an_outage_of_the_event_log_i8():
     world = two_clusters(lost_after_s=40, max_gap_s=5)
     world.tick(80_000)
 
     assert world.cycle() == ()
 
 
-def test_removing_a_cluster_releases_pods_sent_to_it_and_withdraws_pods_sent_from_it():
+def test_removing_a_cluster_ends_all_placements_that_have_it_as_their_source_or_target():
     world = two_clusters()
     running(world, "u1")
     world.proxies("c2", proxy("u2", pinned_to="c1"))
@@ -377,7 +377,7 @@ def test_removing_a_cluster_releases_pods_sent_to_it_and_withdraws_pods_sent_fro
     assert world.cycle() == ()
 
 
-def test_proxies_of_a_removed_target_are_released_even_if_it_returns_i2():
+def test_proxies_placed_in_a_removed_cluster_are_released_even_if_that_cluster_rejoins_i2():
     world = World(Policy(cycle_frames=2))
     world.join("c1", roles=("source",))
     world.join("c2", node())
@@ -420,7 +420,7 @@ def test_a_cycle_that_removes_a_cluster_places_nothing_there():
     assert world.cycle() == ()
 
 
-def test_pods_of_a_removed_source_are_not_placed_again_when_it_returns_i1():
+def test_pods_from_a_removed_source_are_not_placed_again_when_that_source_rejoins_i1():
     world = two_clusters()
     world.proxies("c2", proxy("placed", pinned_to="c1"), proxy("home", pinned_to="c2"))
     world.cycle()
@@ -446,7 +446,7 @@ def test_pods_of_a_removed_source_are_not_placed_again_when_it_returns_i1():
     assert set(world.state.backlog.proxies) == {"new"}
 
 
-def test_a_proxy_missing_when_its_removed_cluster_returns_is_dropped():
+def test_a_proxy_is_forgotten_if_its_removed_source_rejoins_without_reporting_that_proxy():
     world = two_clusters()
     world.proxies("c2", proxy("u2", pinned_to="c1"))
     world.cycle()
@@ -462,7 +462,7 @@ def test_a_proxy_missing_when_its_removed_cluster_returns_is_dropped():
     assert world.state.ledger.list_attempts("u2") == []
 
 
-def test_an_operators_release_applies_only_to_a_proxy_being_deleted():
+def test_mcs_release_takes_effect_only_once_the_proxy_is_being_deleted():
     world = two_clusters()
     running(world)
     world.command(id="1", verb=Verb.RELEASE, cluster="c1", namespace="default", name="pod-u1")
@@ -485,7 +485,7 @@ def test_a_second_pod_with_the_same_name_gets_another_delegate_name():
     assert names[0].startswith("c1-default-pod-u1-")
 
 
-def test_decisions_beyond_the_budget_follow_in_the_next_cycle():
+def test_decisions_that_exceed_the_size_limit_of_a_cycle_are_made_in_the_next_cycle():
     world = two_clusters(cycle_bytes=1)
     world.proxies("c1", proxy("u1"), proxy("u2"))
 
@@ -499,7 +499,7 @@ POD = st.tuples(
 
 @settings(max_examples=60, deadline=None)
 @given(st.lists(POD, max_size=12))
-def test_deciding_is_deterministic_and_reaches_a_fixed_point(pods):
+def test_scheduling_is_deterministic_and_a_second_cycle_without_new_events_decides_nothing(pods):
     world = two_clusters()
     world.proxies(
         "c2", *[proxy(f"u{i}", cpu=c, priority=p, pinned_to=w) for i, (c, p, w) in enumerate(pods)]

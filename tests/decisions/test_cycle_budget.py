@@ -10,7 +10,7 @@ from tests.decisions.placements import placed
 SIZE = len(msgspec.json.encode(placed())) + 1
 
 
-def test_the_first_decision_always_fits():
+def test_the_cycle_budget_accepts_the_first_decision_even_if_it_exceeds_the_size_limit():
     budget = CycleBudget(Policy(cycle_bytes=10))
 
     assert budget.take(placed())
@@ -19,7 +19,7 @@ def test_the_first_decision_always_fits():
 
 
 @pytest.mark.parametrize(("room", "fits"), [(3 * SIZE, True), (3 * SIZE - 1, False)])
-def test_a_budget_takes_all_decisions_of_a_gang_or_none(room, fits):
+def test_the_cycle_budget_accepts_either_all_decisions_for_a_gang_or_none_of_them(room, fits):
     budget = CycleBudget(Policy(cycle_bytes=room))
     budget.take(placed())
 
@@ -28,7 +28,7 @@ def test_a_budget_takes_all_decisions_of_a_gang_or_none(room, fits):
     assert budget.take(placed()) == (not fits)
 
 
-def test_decisions_of_a_gang_count_against_the_budget():
+def test_decisions_for_a_gang_count_toward_the_size_limit_of_a_cycle():
     budget = CycleBudget(Policy(cycle_bytes=3 * SIZE))
 
     assert budget.take_all([placed()] * 2)
@@ -36,14 +36,14 @@ def test_decisions_of_a_gang_count_against_the_budget():
     assert not budget.take(placed())
 
 
-def test_a_gang_counts_one_frame_per_target_against_the_cycle_budget():
+def test_a_gang_counts_as_one_frame_per_target_toward_the_frame_limit_of_a_cycle():
     gang = [msgspec.structs.replace(placed(), target=f"c{number}") for number in range(3)]
 
     assert not CycleBudget(Policy(cycle_frames=2)).take_all(gang)
     assert CycleBudget(Policy(cycle_frames=3)).take_all(gang)
 
 
-def test_a_budget_reports_whether_decisions_fit_into_an_empty_cycle():
+def test_the_cycle_budget_reports_whether_decisions_would_fit_in_an_empty_cycle():
     budget = CycleBudget(Policy(cycle_bytes=3 * SIZE))
     budget.take(placed())
 

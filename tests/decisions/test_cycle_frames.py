@@ -26,7 +26,7 @@ def placed(target, source, size=0):
     )
 
 
-def test_frames_of_a_cycle_are_sorted_by_subject_and_chained():
+def test_frames_of_a_cycle_are_sorted_by_subject_and_each_has_the_digest_of_the_previous_frame():
     world = World()
     before = world.state.decided
 
@@ -54,7 +54,7 @@ def test_a_frame_refers_to_the_previous_frame_on_its_nats_subject():
     assert frame.previous_on_subject == LogPosition(sequence=sequence, digest=digest(subject, data))
 
 
-def test_large_cycles_are_split_between_events():
+def test_the_decisions_of_a_large_cycle_are_split_into_several_frames():
     world = World()
     events = tuple(placed("c1", "c1", FRAME_BYTES // 3) for _ in range(5))
 
@@ -66,5 +66,5 @@ def test_large_cycles_are_split_between_events():
     assert lasts == ["", *(digest(*message) for message in cycle.messages[:-1])]
 
 
-def test_decisions_about_clusters_have_the_global_subject():
+def test_decisions_about_a_whole_cluster_are_published_on_the_global_nats_subject():
     assert get_decision_subject(ClusterLost(cluster="c1")) == "mcs.dec._._"

@@ -44,13 +44,13 @@ def delegate(node=None, deleting=False, grace_s=None, phase="Pending") -> Pod:
     )
 
 
-def test_a_wanted_delegate_that_was_never_seen_is_created():
+def test_a_delegate_is_created_for_a_new_placement():
     step = reconcile(folded(placed()), UNSEEN)
 
     assert step == CreateDelegatePod()
 
 
-def test_a_create_request_with_an_unknown_outcome_is_awaited_even_after_a_withdrawal():
+def test_the_reconciler_waits_while_the_outcome_of_a_request_to_create_a_delegate_is_unknown():
     sight = DelegateView(creation=CreationState.OPEN)
 
     assert isinstance(reconcile(folded(placed()), sight), WaitForChange)
@@ -66,14 +66,14 @@ def test_a_delegate_withdrawn_before_its_creation_is_reported_as_never_created()
         assert (step.event.placement, step.event.name) == (ID, "c1-default-a")
 
 
-def test_a_withdrawal_of_a_trimmed_placement_reports_an_unknown_end():
+def test_withdrawing_a_placement_that_was_trimmed_from_the_log_reports_its_outcome_as_unknown():
     step = reconcile(folded(withdrawn()), UNSEEN)
 
     assert isinstance(step, ReportDelegateGone)
     assert step.event.end is End.UNKNOWN
 
 
-def test_the_observer_reports_the_end_of_an_observed_delegate():
+def test_the_reconciler_does_not_report_a_delegate_as_gone_if_the_observer_has_seen_it():
     for phase in Phase:
         record = folded(placed(), observed(phase=phase, node="n1"))
 
@@ -88,21 +88,21 @@ def test_a_created_delegate_that_the_watch_has_not_shown_yet_is_not_created_agai
     )
 
 
-def test_a_created_delegate_that_vanished_unseen_is_reported_gone():
+def test_a_delegate_that_disappears_before_it_is_ever_observed_is_reported_as_gone():
     step = reconcile(folded(placed()), DelegateView(creation=CreationState.LOST))
 
     assert isinstance(step, ReportDelegateGone)
     assert step.event.end is End.UNKNOWN
 
 
-def test_a_delegate_placed_before_the_cluster_was_removed_is_not_created():
+def test_no_delegate_is_created_for_a_placement_made_before_its_cluster_was_removed():
     record = folded(placed())
 
     assert isinstance(reconcile(record, UNSEEN, removed=5), WaitForChange)
     assert isinstance(reconcile(record, UNSEEN, removed=0), CreateDelegatePod)
 
 
-def test_a_delegate_of_an_unknown_placement_is_kept():
+def test_a_delegate_is_not_deleted_if_the_log_has_no_decision_about_its_placement():
     record = folded(observed(node="n1"))
 
     assert isinstance(reconcile(record, DelegateView(pod=delegate("n1"))), WaitForChange)
@@ -116,14 +116,14 @@ def test_a_withdrawn_delegate_is_deleted_with_the_proxys_grace_period():
     )
 
 
-def test_a_late_delegate_of_an_ended_placement_is_deleted():
+def test_a_delegate_that_appears_after_its_placement_has_ended_is_deleted():
     for event in withdrawn(), withdrawn(unstarted_only=True), released():
         record = folded(placed(), event, gone(End.NEVER_CREATED))
 
         assert isinstance(reconcile(record, DelegateView(pod=delegate("n1"))), DeleteDelegatePod)
 
 
-def test_a_conditional_withdrawal_deletes_only_an_unstarted_and_unchanged_delegate():
+def test_a_withdrawal_limited_to_unstarted_delegates_does_not_delete_a_running_delegate():
     record = folded(placed(), observed(), withdrawn(unstarted_only=True))
 
     assert isinstance(
@@ -180,7 +180,9 @@ sights = st.builds(
 
 
 @given(histories, sights, st.integers(0, 8))
-def test_a_delegate_is_created_at_most_once_and_only_when_asked_for(history, sight, removed):
+def test_a_delegate_is_created_at_most_once_and_only_for_an_active_placement(
+    history, sight, removed
+):
     record = folded(*history)
 
     step = reconcile(record, sight, removed=removed)

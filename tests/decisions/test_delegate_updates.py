@@ -59,7 +59,7 @@ def test_a_delegate_that_is_gone_gets_no_changes():
 
 
 @pytest.mark.parametrize("changed", [{"ended": True}, {"problem": "unreadable manifest"}])
-def test_a_proxy_without_a_digest_changes_no_delegate(changed):
+def test_a_delegate_is_not_updated_if_its_proxy_is_reported_without_a_digest(changed):
     world = running()
     world.proxies("c1", proxy(digest="", **changed))
 

@@ -170,7 +170,7 @@ def test_a_gangs_cluster_passes_the_filters_for_all_members():
     assert place_gang(members, room, spread=False) is None
 
 
-def test_an_empty_gang_fits():
+def test_placing_a_gang_with_no_members_succeeds():
     assert place_gang([], Nodes({}), spread=False) == ()
 
 
@@ -187,18 +187,18 @@ def test_an_empty_gang_fits():
         (1, 0, 1, 1),
     ],
 )
-def test_only_the_members_missing_from_the_group_size_are_placed_together(
+def test_a_gang_needs_only_as_many_more_members_as_it_takes_to_reach_its_size(
     size, placed, waiting, expected
 ):
     assert count_needed_members(size, placed=placed, waiting=waiting) == expected
 
 
-def test_later_members_go_to_the_cluster_that_runs_most_of_the_group():
+def test_new_members_of_a_pod_group_go_to_the_cluster_that_runs_most_of_its_members():
     assert choose_group_cluster({}) == ""
     assert choose_group_cluster({"c1": 1, "c3": 2, "c2": 2}) == "c2"
 
 
-def test_capacity_is_counted_once_for_identical_members_of_a_gang():
+def test_free_capacity_is_computed_once_for_all_identical_members_of_a_gang():
     """With preemption, each count examines every node and pod of the cluster."""
 
     class Counted(Nodes):

@@ -86,7 +86,7 @@ def test_a_group_that_fits_nowhere_is_tried_again_when_something_changed(monkeyp
     assert len(targets(world.cycle())) == 3
 
 
-def test_a_member_that_fits_in_no_cluster_shows_its_own_reasons():
+def test_a_gang_member_that_is_too_large_for_every_cluster_is_deferred_for_insufficient_cpu():
     world = two_clusters()
     world.proxies("c1", member(0), member(1), member(2, cpu=9000))
     events = world.cycle()
@@ -133,7 +133,7 @@ def test_a_group_too_large_for_one_cycle_delays_no_other_pod(group):
     assert set(deferrals(events).values()) <= {BeyondBudget()}
 
 
-def test_a_group_that_does_not_fit_into_the_rest_of_a_cycle_is_placed_in_the_next():
+def test_a_pod_group_that_would_exceed_the_size_limit_of_a_cycle_is_placed_in_a_later_cycle():
     world = two_clusters(first=9000, second=9000, cycle_bytes=1500)
     world.proxies("c1", *[proxy(f"a{number}") for number in range(5)])
     world.proxies("c1", *[member(number, size=4) for number in range(4)])
@@ -147,7 +147,7 @@ def test_a_group_that_does_not_fit_into_the_rest_of_a_cycle_is_placed_in_the_nex
     assert world.replay().digest() == world.state.digest()
 
 
-def test_a_group_may_exceed_a_cycles_size_limit_for_ungrouped_pods(monkeypatch):
+def test_the_per_cycle_size_limit_for_single_pods_does_not_apply_to_pod_groups(monkeypatch):
     monkeypatch.setattr("mcs.decisions.placement.PLACING_BYTES", 500)
     world = two_clusters(first=9000, second=9000)
     world.proxies("c1", *[proxy(f"a{number}") for number in range(5)])
@@ -170,7 +170,7 @@ def test_capacity_used_by_others_is_not_free_for_a_group():
     assert world.state.inventory.get_used("c2", "n1") == {"cpu": 200, "pods": 1}
 
 
-def test_releasing_a_pod_that_is_not_being_deleted_keeps_it_in_its_group():
+def test_mcs_release_does_not_remove_a_pod_from_its_group_unless_the_pod_is_being_deleted():
     """A release applies only to a pod being deleted (simulator seed 78)."""
     world = two_clusters()
     world.proxies("c1", member(0), member(1))
@@ -182,7 +182,7 @@ def test_releasing_a_pod_that_is_not_being_deleted_keeps_it_in_its_group():
     assert len(targets(world.cycle())) == 3
 
 
-def test_releasing_a_group_member_that_is_not_being_deleted_does_not_stop_the_cycle():
+def test_mcs_release_of_a_waiting_group_member_does_not_crash_the_scheduling_cycle():
     world = two_clusters()
     world.proxies("c1", member(0))
     name = {"namespace": "default", "name": "pod-m0"}
@@ -214,7 +214,7 @@ def test_a_member_that_is_placed_again_goes_to_the_cluster_of_the_running_member
     assert deferrals(events)["m2"]["c1"] == excluded("group-runs-elsewhere", "c2")
 
 
-def test_members_created_after_all_others_ended_run_in_one_cluster():
+def test_new_members_of_a_group_share_one_cluster_even_if_all_earlier_members_have_finished():
     world = two_clusters(first=300, second=500)
     world.proxies("c1", member(0, size=1))
     world.cycle()

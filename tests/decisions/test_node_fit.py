@@ -62,7 +62,9 @@ def test_a_prefer_no_schedule_taint_excludes_no_node():
         ({}, None),
     ],
 )
-def test_readiness_cordon_and_selector_exclude_a_node(fields, reason):
+def test_a_node_is_excluded_if_it_is_not_ready_is_cordoned_or_does_not_match_the_node_selector(
+    fields, reason
+):
     assert find_node_exclusion(Constraints(selector={"disk": "ssd"}), node(**fields)) == reason
 
 

@@ -193,7 +193,7 @@ def test_placement_matches_the_reference_implementation_under_every_policy(
     assert market.world.replay().digest() == market.world.state.digest()
 
 
-def test_a_decision_that_was_not_folded_has_no_effect():
+def test_computing_placements_does_not_change_the_state_until_the_decisions_are_folded():
     world = World()
     world.join("c1", node(cpu=400))
     world.proxies("c1", proxy("u1"), proxy("u2"), proxy("u3"))
@@ -205,7 +205,7 @@ def test_a_decision_that_was_not_folded_has_no_effect():
     assert [type(event) for event in twice[0].taken] == [PodPlaced, PodPlaced, PodDeferred]
 
 
-def test_under_prefer_home_pods_run_locally_while_they_fit():
+def test_the_prefer_home_policy_places_pods_in_their_source_cluster_until_it_is_full():
     world = World(Policy(score="prefer-home"))
     for name, nodes in (("c1", 1), ("c2", 1), ("c3", 5)):
         world.join(name, *[node(f"n{number}", cpu=200) for number in range(nodes)])
@@ -235,7 +235,7 @@ def in_namespace(namespace, count, **fields):
     return [msgspec.structs.replace(event, namespace=namespace) for event in each]
 
 
-def test_each_namespace_has_its_share_of_a_cycle_however_much_others_submit():
+def test_many_pods_in_other_namespaces_do_not_delay_the_pods_of_a_small_namespace():
     world = World(Policy(cycle_bytes=20_000))
     world.join("c1", node(cpu=1_000_000, pods=10_000), *HOMES)
     early, late = "2026-01-01T00:00:00Z", "2026-01-02T00:00:00Z"
@@ -249,7 +249,7 @@ def test_each_namespace_has_its_share_of_a_cycle_however_much_others_submit():
     assert len(first) > 20  # the rest of the smaller namespace's share is used
 
 
-def test_a_cycle_places_single_pods_only_up_to_a_limit_of_bytes(monkeypatch):
+def test_a_cycle_stops_placing_ungrouped_pods_when_its_decisions_reach_the_size_limit(monkeypatch):
     monkeypatch.setattr("mcs.decisions.placement.PLACING_BYTES", 20_000)
     small, large = World(Policy(cycle_bytes=20_000)), World()
     for world in (small, large):
@@ -277,7 +277,7 @@ def test_a_namespaces_unused_share_of_a_cycle_goes_to_the_other_namespaces():
     assert len(placed(other.cycle())) == alone
 
 
-def test_a_cluster_that_changes_constantly_delays_no_pod_of_another():
+def test_constant_changes_in_one_cluster_do_not_delay_placements_in_another_cluster():
     world = World()
     world.join("c1", node(cpu=300), *HOMES)
     world.join("c2", node(cpu=1000))
@@ -290,7 +290,9 @@ def test_a_cluster_that_changes_constantly_delays_no_pod_of_another():
         assert placed(world.cycle()) == [f"u{number}"]
 
 
-def test_a_thousand_kinds_of_pods_delay_no_pod_of_another_namespace(monkeypatch):
+def test_many_equivalence_classes_in_one_namespace_do_not_delay_pods_of_another_namespace(
+    monkeypatch,
+):
     monkeypatch.setattr("mcs.decisions.placement.MAX_CLASSES", 10)
     world = World()
     world.join("c1", node(cpu=100_000, pods=1000), *HOMES)
@@ -320,7 +322,7 @@ def prefers(uid, weight, **labels):
     return proxy(uid, cpu=1000, constraints=Constraints(preferred=preferred))
 
 
-def test_a_preference_is_weighed_against_the_policy_and_excludes_no_cluster():
+def test_a_preferred_node_affinity_favors_matching_clusters_but_does_not_exclude_the_others():
     world = World()
     world.join("large", *[node(f"n{n}", cpu=9000) for n in range(9)])
     world.join("near", node("n", cpu=2000, labels={"region": "north"}))
@@ -332,7 +334,7 @@ def test_a_preference_is_weighed_against_the_policy_and_excludes_no_cluster():
     assert [event.target for event in world.cycle()] == ["large"]
 
 
-def test_preferences_consider_only_nodes_that_the_pod_may_use():
+def test_a_preferred_node_affinity_ignores_nodes_whose_taints_the_pod_does_not_tolerate():
     taint = Taint(key="gpu", effect="NoSchedule")
     world = World()
     world.join("a", node("n1"), node("n2", labels={"disk": "ssd"}, taints=(taint,)))

@@ -91,7 +91,7 @@ def test_a_clusters_score_does_not_depend_on_other_clusters(text, seen, asked):
 
 
 @given(texts(), candidates(), requests())
-def test_scores_are_integers_and_inputs_stay_unchanged(text, seen, asked):
+def test_every_policy_returns_integer_scores_and_does_not_modify_its_inputs(text, seen, asked):
     before = [each.copy() for each in (seen.replicas, *seen.totals.values(), *seen.free.values())]
 
     scores = scoring(text).score(seen, asked)
@@ -198,7 +198,7 @@ def test_utilization_for_a_pod_without_requests_is_measured_in_pod_slots():
     assert Spread().score(seen, {}).tolist() == [800, 73]
 
 
-def test_utilization_is_exact_until_amounts_would_overflow():
+def test_utilization_is_computed_without_overflow_for_very_large_resource_amounts():
     parts = column(0, 1, 2, 3, 0, 2**53 - 1, 2**53, MAX_AMOUNT - 1, MAX_AMOUNT)
     wholes = column(3, 3, 3, 3, 0, 2**53, 2**53, MAX_AMOUNT, MAX_AMOUNT)
 
@@ -213,7 +213,7 @@ def test_each_doubling_of_replicas_raises_the_scaled_score_by_the_same_amount():
     assert scaled.tolist() == [0, 50, 75, 100, 150, 500, 1000, 1000]
 
 
-def test_clusters_listed_in_the_prefer_policy_get_scaled_scores_above_500():
+def test_the_prefer_policy_scores_every_listed_cluster_higher_than_an_unlisted_cluster():
     policy = Prefer(tuple(f"p{number}" for number in range(MAX_CLUSTERS)))
     seen = federation(
         other=(MAX_AMOUNT, 1, 1), p0=(1, 1, 1), p1=(1, 1, 1), **{f"p{MAX_CLUSTERS - 1}": (1, 1, 1)}
@@ -266,7 +266,7 @@ def test_policy_names_and_weighted_sums_of_policies_are_parsed():
         ("+".join(["spread"] * 17), "blends 17 policies, but the limit is 16"),
     ],
 )
-def test_an_invalid_policy_is_rejected_with_its_invalid_part(text, message):
+def test_the_error_for_an_invalid_policy_says_which_part_of_the_policy_is_invalid(text, message):
     with pytest.raises(BadSettings) as caught:
         scoring(text)
 

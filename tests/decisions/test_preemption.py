@@ -88,7 +88,7 @@ def test_a_pod_preempts_only_lower_priorities_and_only_if_its_priority_class_all
     assert placed(world, urgent(name=name)) == {}
 
 
-def test_a_priority_class_that_never_preempts_in_the_source_does_not_preempt_remotely():
+def test_preemption_policy_never_in_the_source_also_prevents_preemption_in_a_target():
     world = federation((), full(0, 0, 0, 0))
     world.capacity("c1", *classes(urgent="1000;Never"), pod("p", "n1", 4000))
     assert placed(world, urgent()) == {}
@@ -107,7 +107,7 @@ def test_nothing_is_preempted_where_the_value_of_the_priority_class_is_unknown(v
     assert placed(world, urgent()) == {}
 
 
-def test_capacity_freed_by_preemption_is_shared_by_pods_of_the_same_and_later_cycles():
+def test_several_pods_can_share_the_capacity_that_preempting_one_large_pod_frees():
     world = federation([pod("big", "n1", 4000)], [pod("other", "n1", 4000, priority=1)])
     assert placed(world, urgent("a", 1000), urgent("b", 1000)) == {
         "a": ("c1", ("big",)),
@@ -138,7 +138,7 @@ def test_a_group_preempts_for_all_members_or_for_none():
     assert placed(world, *members) == {}
 
 
-def test_a_pod_moves_to_another_cluster_if_its_target_preempts_nothing_for_it():
+def test_a_pod_moves_to_another_cluster_if_the_planned_preemption_does_not_happen_in_its_target():
     world = federation(full(0, 0, 0, 0), full(0, 0, 0, 0))
     assert placed(world, urgent()) == {"u": ("c1", ("p2", "p3"))}
     world.delegates("c1", "c1", delegate("u.1", problem="No preemption victims found"))
@@ -154,7 +154,7 @@ def test_a_pod_moves_to_another_cluster_if_its_target_preempts_nothing_for_it():
     assert (again.target, again.victims) == ("c2", ("p2", "p3"))
 
 
-def test_an_older_scheduler_ignores_priorities():
+def test_a_scheduler_without_priority_support_is_outdated_for_a_log_with_priorities():
     """Its decisions on the log of a newer scheduler therefore cannot be recomputed."""
     world = federation(())
     assert world.state.is_schema_outdated(SCHEMA_WITH_PRIORITIES - 1)
@@ -169,14 +169,16 @@ def test_a_pod_that_cannot_preempt_is_deferred_with_a_reason():
     assert world.cycle() == ()
 
 
-def test_every_cluster_is_eventually_searched_for_victims_even_without_changes(monkeypatch):
+def test_a_search_for_preemption_victims_continues_across_cycles_until_it_covers_every_cluster(
+    monkeypatch,
+):
     monkeypatch.setattr(preemption, "MAX_PODS", 4)
     world = federation(full(2000, 2000, 0, 2000), full(2000, 2000, 2000, 0), full(0, 0, 0, 2000))
     world.proxies("c1", urgent())
     assert cycle_to_event(world, PodPlaced).target == "c3"
 
 
-def test_a_cycle_examines_a_limited_number_of_nodes_but_places_whole_groups(monkeypatch):
+def test_the_per_cycle_limit_on_nodes_searched_for_preemption_never_splits_a_pod_group(monkeypatch):
     monkeypatch.setattr(preemption, "MAX_NODES", 0)
     world = federation(full(0, 0, 0, 0), full(0, 0, 0, 0))
     group = {"group": Group(name="g", size=2)}
@@ -192,7 +194,7 @@ def test_unschedulable_high_priority_pods_do_not_block_later_pods(monkeypatch):
     assert cycle_to_event(world, PodPlaced).uid == "b"
 
 
-def test_relocation_does_not_depend_on_earlier_cycles_without_decisions(monkeypatch):
+def test_a_cycle_that_moves_preempting_pods_can_be_recomputed_from_the_log(monkeypatch):
     monkeypatch.setattr(preemption, "MAX_NODES", 4)
     world = federation(full(0, 0, 0, 0), full(0, 0, 0, 0))
     assert len(placed(world, urgent("u"), urgent("v"))) == 2
@@ -209,7 +211,9 @@ def test_relocation_does_not_depend_on_earlier_cycles_without_decisions(monkeypa
     assert recompute_cycle(before, frame).messages == ((subject, data),)
 
 
-def test_unschedulable_high_priority_pods_do_not_block_relocation(monkeypatch):
+def test_unschedulable_high_priority_pods_do_not_keep_a_stuck_pod_from_moving_to_another_cluster(
+    monkeypatch,
+):
     monkeypatch.setattr(preemption, "MAX_NODES", 1)
     world = federation(full(0, 0, 0, 0), full(0, 0, 0, 0))
     assert placed(world, urgent()) == {"u": ("c1", ("p2", "p3"))}

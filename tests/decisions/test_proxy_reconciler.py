@@ -95,7 +95,7 @@ def test_a_proxy_shows_why_its_delegate_cannot_start():
     assert step.waits.endswith('FailedMount: configmap "x" not found')
 
 
-def test_a_delegate_that_a_kubelet_refused_does_not_end_its_proxy():
+def test_a_proxy_does_not_fail_when_a_kubelet_refuses_to_admit_its_delegate():
     refused = observed(phase=Phase.FAILED, node="n1", started=False, problem="OutOfcpu")
     leaving = observed(phase=Phase.FAILED, node="n1", started=False, deleting=True)
 
@@ -107,7 +107,7 @@ def test_a_bound_proxy_is_not_bound_again():
     assert steps(proxy(NODE), placed(), RUNNING) == (ShowDelegateStatus(RUNNING, urgent=True),)
 
 
-def test_a_conditional_withdrawal_that_came_too_late_changes_nothing():
+def test_a_proxy_is_still_bound_if_its_delegate_starts_before_a_withdrawal_takes_effect():
     events = placed(), withdrawn(unstarted_only=True), RUNNING
 
     assert steps(proxy(), *events) == (BindProxy(NODE), ShowDelegateStatus(RUNNING, urgent=True))
@@ -117,7 +117,7 @@ def test_a_proxy_is_not_bound_after_its_placement_was_withdrawn():
     assert BindProxy(NODE) not in steps(proxy(), placed(), observed(node="n1"), withdrawn())
 
 
-def test_an_older_attempts_observations_are_ignored():
+def test_observations_of_a_delegate_from_an_earlier_placement_do_not_change_the_proxy():
     events = placed(), withdrawn(), gone(End.NEVER_CREATED), placed(2, "c3"), RUNNING
 
     assert steps(proxy(), *events) == ()
@@ -156,7 +156,7 @@ def test_an_eviction_deletes_the_proxy_once():
     )
 
 
-def test_a_proxy_being_deleted_shows_its_delegates_last_status_without_urgency():
+def test_status_updates_for_a_terminating_proxy_are_not_marked_as_urgent():
     ended = observed(phase=Phase.FAILED, node="n1", deleting=True)
 
     assert steps(proxy(NODE, "Running", deleting=30), placed(), withdrawn(), ended) == (
@@ -177,7 +177,7 @@ def test_a_proxy_being_deleted_shows_its_delegates_last_status_without_urgency()
         ((withdrawn(), gone(End.NEVER_CREATED)), False),
     ],
 )
-def test_a_vanished_delegate_fails_its_proxy_unless_it_was_withdrawn_or_had_ended(events, fails):
+def test_a_proxy_fails_if_its_delegate_disappears_unexpectedly(events, fails):
     found = steps(proxy(NODE, "Running"), placed(), *events)
 
     assert (
@@ -185,7 +185,7 @@ def test_a_vanished_delegate_fails_its_proxy_unless_it_was_withdrawn_or_had_ende
     )
 
 
-def test_a_delegate_that_ended_without_an_observed_status_ends_its_proxy():
+def test_a_proxy_succeeds_if_its_delegate_succeeded_but_the_final_status_was_never_observed():
     (step,) = steps(proxy(NODE, "Running"), placed(), RUNNING, gone(End.SUCCEEDED))
 
     assert (type(step), step.phase) == (FinishProxy, Phase.SUCCEEDED)
@@ -202,7 +202,7 @@ def test_a_proxy_shows_the_final_status_of_a_delegate_that_was_deleted_after_it_
     "ended",
     [(SUCCEEDED,), (observed(phase=Phase.FAILED, node="n1"),), (RUNNING, gone(End.SUCCEEDED))],
 )
-def test_a_proxy_does_not_end_before_its_results_reach_the_source(ended):
+def test_a_proxy_does_not_finish_until_its_workflow_results_have_reached_the_source(ended):
     due = WorkflowResultsState(due=True)
 
     assert steps(proxy(NODE, "Running"), placed(), *ended, results=due) == (
@@ -268,14 +268,16 @@ def test_proxies_placed_in_a_lost_cluster_show_the_last_observed_status():
         (proxy(NODE, "Succeeded"), (SUCCEEDED,), End.UNKNOWN, False),
     ],
 )
-def test_a_release_shows_the_delegates_end_and_completes_a_deletion(pod, events, end, delete):
+def test_a_released_proxy_gets_the_final_status_of_its_delegate_and_its_deletion_completes(
+    pod, events, end, delete
+):
     (step,) = steps(pod, placed(), *events, released=released())
 
     seen = [event for event in events if isinstance(event, DelegateObserved)]
     assert step == ReleaseProxy(seen[0] if seen else None, end, "proxy deleted", delete)
 
 
-def test_a_released_proxy_with_other_finalizers_is_left_alone():
+def test_a_proxy_is_not_changed_again_after_the_mcs_finalizer_has_been_removed():
     pod = proxy(NODE, "Failed", deleting=0, held=False, others=("example.com/keep",))
     assert steps(pod, released=released()) == ()
     assert steps(proxy(NODE, "Succeeded", held=False), released=released()) == ()

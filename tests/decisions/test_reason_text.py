@@ -53,7 +53,7 @@ def test_every_reason_has_its_own_text():
     assert format_reason(Cause.PROXY_DELETED) == "proxy deleted"
 
 
-def test_a_pod_pinned_to_an_unknown_cluster_is_shown_the_known_clusters():
+def test_the_message_for_a_pod_pinned_to_an_unknown_cluster_lists_the_known_clusters():
     elsewhere = excluded("pinned-elsewhere", "c9")
     event = deferred(c1=elsewhere, c2=elsewhere, c9=excluded("no-such-target-cluster"))
 

@@ -55,7 +55,7 @@ def test_a_cycle_is_recomputed_byte_for_byte(score, target):
     assert recompute_cycle(before, frame).messages == ((subject, data),)
 
 
-def test_cycles_of_a_scheduler_that_replaced_a_newer_one_are_not_recomputed():
+def test_cycles_written_after_a_scheduler_downgrade_are_not_recomputed():
     made = world()
     made.mark()
     _, _, _, frame = made.decisions[-1]
@@ -67,7 +67,7 @@ def test_cycles_of_a_scheduler_that_replaced_a_newer_one_are_not_recomputed():
     assert get_cycle_reproducibility(made.state, frame) is CycleReproducibility.DECIDED
 
 
-def test_a_cycle_without_decisions_is_recomputed_as_a_heartbeat():
+def test_recomputing_a_cycle_without_decisions_produces_the_same_scheduler_heartbeat():
     made = World()
     before = made.replay()
     made.mark()
@@ -77,7 +77,7 @@ def test_a_cycle_without_decisions_is_recomputed_as_a_heartbeat():
     assert message == made.decisions[-1][1:3]
 
 
-def test_a_leadership_claim_is_copied_and_the_rest_of_its_frame_is_recomputed():
+def test_recomputing_the_frame_in_which_a_scheduler_claims_leadership_gives_the_same_bytes():
     _, subject, data, frame = World().decisions[0]
 
     assert get_cycle_reproducibility(State(), frame) is CycleReproducibility.CLAIMED
@@ -85,7 +85,7 @@ def test_a_leadership_claim_is_copied_and_the_rest_of_its_frame_is_recomputed():
 
 
 @pytest.mark.parametrize("newer", [{"rules": RULES + 1}, {"schema": SCHEMA + 1}])
-def test_decisions_by_newer_rules_cannot_be_recomputed(newer):
+def test_decisions_made_by_a_newer_version_of_the_scheduling_rules_cannot_be_recomputed(newer):
     state = world().state
     frame = claim(activated(**newer))
     assert get_cycle_reproducibility(state, frame) is CycleReproducibility.FOREIGN_RULES
@@ -106,7 +106,7 @@ def test_decisions_made_under_an_unknown_policy_cannot_be_recomputed():
     assert get_cycle_reproducibility(state, claim(activated())) is CycleReproducibility.CLAIMED
 
 
-def test_a_leadership_claim_that_reactivates_the_current_rules_is_recomputed():
+def test_a_leadership_claim_that_switches_back_to_the_current_rules_version_can_be_recomputed():
     state = world().state
     state.rules = RULES + 1
 

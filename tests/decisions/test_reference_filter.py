@@ -54,7 +54,7 @@ def test_a_pod_waits_for_its_service_account():
     assert made.result() == "c1"
 
 
-def test_a_workflow_step_with_results_goes_only_to_clusters_that_accept_results():
+def test_a_step_with_workflow_results_is_placed_only_in_clusters_that_have_the_mcs_results_role():
     made = Federation().create(needed("Role", "mcs-results"), pinned_to="c2")
     why = {
         "c1": excluded("pinned-elsewhere", "c2"),
@@ -90,7 +90,7 @@ def test_the_target_namespace_must_be_enabled_for_delegates():
 
 
 @pytest.mark.parametrize("opened", ["", "c3", "c3;c1", ";ALL"])
-def test_a_target_takes_only_pods_of_the_clusters_that_its_namespace_names(opened):
+def test_a_target_accepts_pods_only_from_sources_that_its_namespace_labels_allow(opened):
     made = Federation().create(pinned_to="c2")
     made.capacity("c2", namespace(value=opened))
     label = "from.multicluster-scheduler/c1=enabled"
@@ -110,7 +110,7 @@ def test_local_pods_need_no_permission_to_use_their_namespace():
     assert made.result() == "c1"
 
 
-def test_a_service_account_must_be_open_to_the_pods_cluster():
+def test_a_remote_pod_can_use_a_service_account_only_if_its_labels_allow_the_pods_source():
     made = Federation().create(needed("ServiceAccount", "build"), pinned_to="c2")
     made.capacity("c2", there("ServiceAccount", "build"))
     label = "from.multicluster-scheduler/c1=enabled"
@@ -129,7 +129,9 @@ def test_a_pod_with_a_pvc_stays_in_its_source_cluster():
 @pytest.mark.parametrize(
     ("shared", "target"), [("c1", "c2"), ("a,c1", "c2"), ("ALL", "c2"), ("c3", "c1")]
 )
-def test_a_pod_with_a_pvc_may_go_to_a_cluster_whose_pvc_has_the_same_data(shared, target):
+def test_a_pod_with_a_pvc_can_run_remotely_if_the_pvc_in_the_target_is_labelled_as_shared(
+    shared, target
+):
     made = Federation().create(needed("PersistentVolumeClaim", "data"))
     made.capacity("c2", there("PersistentVolumeClaim", "data", value=shared))
 
@@ -143,7 +145,7 @@ def test_a_pod_pinned_to_a_cluster_without_its_pvc_waits_with_a_reason_naming_th
     assert made.result() == {"c1": excluded("pinned-elsewhere", "c2"), "c2": why}
 
 
-def test_a_pod_with_a_pvc_waits_with_a_reason_if_its_source_is_not_a_target():
+def test_a_pod_with_a_pvc_waits_if_its_source_cluster_does_not_have_the_target_role():
     made = Federation(roles=("source",)).create(needed("PersistentVolumeClaim", "data"))
 
     reasons = made.result()
@@ -159,13 +161,13 @@ def test_referring_to_an_object_that_mcs_does_not_copy_keeps_a_pod_local(kind):
     assert Federation().create(needed(kind), pinned_to="c2").result()["c2"] == why
 
 
-def test_configmaps_and_secrets_are_copied_and_optional_objects_may_be_missing():
+def test_a_target_does_not_need_to_have_a_pods_configmaps_secrets_or_optional_objects():
     optional = needed("ClusterTrustBundle", optional=True)
 
     assert Federation().create(needed("ConfigMap"), needed("Secret"), optional).result() == "c2"
 
 
-def test_a_pod_waits_for_objects_that_its_source_lacks():
+def test_a_pod_waits_while_a_configmap_that_it_uses_is_missing_in_its_source():
     lacking = needed("ConfigMap", "settings")
     made = Federation().create(lacking, missing=(lacking,))
     why = excluded("missing-in-its-own-cluster", "ConfigMap default/settings of c1")
@@ -200,7 +202,7 @@ def rejected(made):
         namespace(value="ALL;privileged"),
     ],
 )
-def test_a_targets_back_off_ends_when_objects_for_the_pods_namespace_change(mended):
+def test_a_rejected_pod_is_retried_at_once_when_objects_in_its_target_namespace_change(mended):
     made = Federation().create(pinned_to="c2")
     assert rejected(made)["c2"] == excluded("backing-off", "Forbidden")
     made.capacity("c2", namespace())  # as before
@@ -212,7 +214,7 @@ def test_a_targets_back_off_ends_when_objects_for_the_pods_namespace_change(mend
     assert made.result() == "c2"
 
 
-def test_creating_a_missing_object_in_the_source_ends_all_back_offs():
+def test_a_rejected_pod_is_retried_at_once_when_its_missing_secret_is_created_in_the_source():
     lacking = needed("Secret", "key")
     made = Federation().create(lacking, pinned_to="c2")
     assert rejected(made)["c2"] == excluded("backing-off", "Forbidden")

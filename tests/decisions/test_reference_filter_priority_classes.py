@@ -73,7 +73,7 @@ def test_a_pod_waits_if_the_target_does_not_let_it_use_its_priority_class(value,
     assert [event.target for event in world.cycle()] == ["c2"]
 
 
-def test_a_local_pod_preempts_with_a_priority_class_that_remote_pods_may_not_use():
+def test_a_local_pod_can_preempt_with_a_priority_class_that_is_disabled_for_remote_pods():
     world = create_full_clusters(observe_class(SYSTEM, {"ALL": "disabled"}))
     world.proxies("c1", proxy(cpu=1000, dependencies=NEEDS_CLASS, may_stay=True))
 
@@ -82,7 +82,7 @@ def test_a_local_pod_preempts_with_a_priority_class_that_remote_pods_may_not_use
     assert (placed.target, placed.victims) == ("c1", ("in-c1",))
 
 
-def test_a_group_does_not_preempt_with_a_priority_class_that_it_may_not_use():
+def test_a_pod_group_cannot_preempt_with_a_priority_class_that_the_target_does_not_allow():
     world = create_full_clusters(observe_class(SYSTEM, {}))
     group = Group(name="g", size=2, spread=True)
     world.proxies(
@@ -95,7 +95,7 @@ def test_a_group_does_not_preempt_with_a_priority_class_that_it_may_not_use():
     assert events[0].reasons["c2"] == CLOSED
 
 
-def test_a_pod_does_not_get_a_default_priority_class_that_it_may_not_use():
+def test_a_pod_waits_if_the_default_priority_class_of_its_target_is_disabled_for_remote_pods():
     world = create_full_clusters(observe_class(1000, {"ALL": "disabled"}, global_default=True))
     world.proxies("c1", proxy(cpu=1000, pinned_to="c2"))
 

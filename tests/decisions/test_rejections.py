@@ -34,7 +34,9 @@ TERMINATING = (
         (Invalid("spec.containers: Required value"), "Invalid"),
     ],
 )
-def test_a_definite_error_is_a_rejection_with_the_api_servers_message(error, reason):
+def test_a_permanent_api_error_is_reported_as_a_rejection_with_the_api_servers_message(
+    error, reason
+):
     event = reject_for_error(PLACEMENT, error)
 
     assert (event.reason, event.message) == (reason, error.message)
@@ -48,7 +50,7 @@ def test_a_temporary_error_is_not_a_rejection(error):
     assert reject_for_error(PLACEMENT, error) is None
 
 
-def test_a_namespace_accepts_delegates_only_with_the_label():
+def test_a_namespace_accepts_delegates_only_if_it_has_the_multicluster_scheduler_label():
     def named(labels):
         return Namespace(metadata=Metadata(name="default", labels=labels))
 
@@ -61,7 +63,7 @@ def test_a_namespace_accepts_delegates_only_with_the_label():
     assert check_namespace(PLACEMENT, None).reason == "NamespaceMissing"
 
 
-def test_a_namespace_accepts_local_pods_and_pods_from_the_clusters_in_its_labels():
+def test_a_namespace_rejects_remote_pods_from_sources_that_its_labels_do_not_allow():
     closed = Namespace(
         metadata=Metadata(name="default", labels={"multicluster-scheduler": "enabled"})
     )
@@ -74,5 +76,5 @@ def test_a_namespace_accepts_local_pods_and_pods_from_the_clusters_in_its_labels
     assert check_namespace(msgspec.structs.replace(PLACEMENT, source="c2"), closed) is None
 
 
-def test_a_name_used_by_another_pod_is_a_rejection():
+def test_a_placement_is_rejected_if_another_pod_already_has_the_name_of_its_delegate():
     assert reject_name_taken(PLACEMENT).reason == "NameTaken"

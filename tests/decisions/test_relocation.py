@@ -54,7 +54,7 @@ def test_a_bound_delegate_that_cannot_start_is_withdrawn(world):
     assert (withdrawal.reason, withdrawal.unstarted_only) == (Cause.CANNOT_START, True)
 
 
-def test_a_pod_that_starts_slowly_stays(world):
+def test_a_pod_that_starts_slowly_but_reports_no_problem_is_not_moved(world):
     placed(world, proxy())
     world.delegates("c2", "c1", delegate("u1.1", node="n1"))
     world.tick(90, times=10)
@@ -85,7 +85,7 @@ def test_a_pod_stays_if_no_other_cluster_takes_it(world):
     assert len(world.cycle()) == 1
 
 
-def test_only_as_many_pods_move_as_fit_elsewhere(world):
+def test_the_scheduler_withdraws_only_as_many_stuck_pods_as_fit_in_other_clusters(world):
     pods = [proxy(f"u{number}", cpu=1500) for number in range(1, 5)]
     placed_in = {event.uid: event.target for event in placed(world, *pods)}
     there = sorted(uid for uid, target in placed_in.items() if target == "c2")
@@ -120,7 +120,7 @@ def test_the_relocation_timeout_doubles_with_each_attempt(world):
     assert len(world.cycle()) == 1
 
 
-def test_a_delegate_that_started_although_it_was_withdrawn_is_not_placed_again_i1(world):
+def test_a_pod_is_not_placed_again_if_its_withdrawn_delegate_had_already_started_i1(world):
     placed(world, proxy())
     stuck(world, "u1.1")
     ended = delegate("u1.1", node="n1", phase=Phase.FAILED, deleting=True)
@@ -131,7 +131,7 @@ def test_a_delegate_that_started_although_it_was_withdrawn_is_not_placed_again_i
     assert world.state.backlog.proxies["u1"].ended
 
 
-def test_a_pod_that_a_kubelet_refused_is_placed_again(world):
+def test_a_pod_is_placed_again_if_a_kubelet_refuses_to_admit_its_delegate(world):
     placed(world, proxy())
     refused = {"phase": Phase.FAILED, "started": False, "problem": "OutOfcpu", "requests": {}}
     world.delegates("c2", "c1", delegate("u1.1", node="n1", **refused))
@@ -145,7 +145,7 @@ def test_a_pod_that_a_kubelet_refused_is_placed_again(world):
     assert (type(again), again.target) == (PodPlaced, "c1")
 
 
-def test_a_group_that_shares_a_cluster_moves_as_a_whole_or_not_at_all(world):
+def test_all_members_of_a_pod_group_are_withdrawn_when_one_member_cannot_start(world):
     group = Group(name="g", size=2)
     first = placed(world, proxy(cpu=1000, group=group), proxy("u2", cpu=1000, group=group))
     assert {event.target for event in first} == {"c2"}
@@ -180,7 +180,9 @@ def targets(events):
     return [event.target for event in events if isinstance(event, PodPlaced)]
 
 
-def test_a_delayed_pod_moves_once_its_target_confirms_it_was_never_created(world):
+def test_a_pod_whose_creation_is_delayed_moves_only_after_the_target_confirms_it_does_not_exist(
+    world,
+):
     placed(world, proxy())
     delayed(world, "u1.1")
     assert world.cycle() == ()
@@ -195,7 +197,7 @@ def test_a_delayed_pod_moves_once_its_target_confirms_it_was_never_created(world
     assert targets(world.cycle()) == ["c1"]
 
 
-def test_a_pod_that_no_other_cluster_takes_waits_where_it_cannot_be_created(world):
+def test_a_pinned_pod_is_not_withdrawn_when_the_creation_of_its_delegate_is_delayed(world):
     placed(world, proxy(pinned_to="c2"))
     delayed(world, "u1.1")
     world.tick(60)
@@ -216,7 +218,7 @@ def test_a_target_that_cannot_create_pods_backs_off_for_longer_each_time(world):
     assert targets(placed(world, proxy("u5"))) == ["c1"]
 
 
-def test_a_cluster_is_chosen_again_once_it_has_created_a_pod(world):
+def test_a_targets_back_off_ends_as_soon_as_it_creates_a_delegate_successfully(world):
     placed(world, proxy("u1"))
     delayed(world, "u1.1")
     world.delegates("c2", "c1", delegate("u1.1"))
@@ -279,7 +281,7 @@ def test_a_local_pod_withdrawn_by_an_older_scheduler_moves_after_the_upgrade(wor
     assert world.cycle() == ()
 
 
-def test_compaction_preserves_the_virtual_node_of_a_local_pod_that_is_moving(world):
+def test_compaction_keeps_the_destination_of_a_local_pod_that_is_moving_to_another_cluster(world):
     at_home(world)
     world.tick(100, times=900)
     while not world.state.compaction.completed:

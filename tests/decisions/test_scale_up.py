@@ -91,7 +91,7 @@ def test_a_pool_scales_up_only_to_its_limit():
     assert places(world.cycle()) == {"u2": ("c2", "+a100/2")}
 
 
-def test_a_pool_without_a_limit_has_nodes_of_any_size():
+def test_a_node_pool_without_a_node_limit_offers_its_remaining_capacity_as_one_large_node():
     world = federation(c2=[pool(limit=0, gpus=20)])
 
     assert len(placed(world, gpus("u1", 16), gpus("u2", 4), gpus("u3", 4))) == 2
@@ -104,7 +104,7 @@ def test_a_pod_must_tolerate_the_taints_of_a_new_node():
     assert placed(world, gpus("u1"), gpus("u2", constraints=tolerant)).keys() == {"u2"}
 
 
-def test_new_nodes_default_to_linux_and_enough_disk():
+def test_prospective_nodes_are_assumed_to_run_linux_and_to_have_enough_ephemeral_storage():
     linux = Constraints(selector={"kubernetes.io/os": "linux"})
     asks = {"cpu": 1000, GPU: 1, "ephemeral-storage": 10 << 30}
     wants = proxy("u1", requests=asks, constraints=linux)
@@ -141,7 +141,7 @@ def test_a_delegate_that_waits_for_a_new_node_uses_no_existing_capacity():
     assert placed(world, proxy("u2", cpu=3900, pinned_to="c2")) == {"u2": ("c2", "n1")}
 
 
-def test_binding_a_delegate_to_its_new_node_moves_its_usage_off_the_prospective_node():
+def test_a_delegates_requests_move_from_the_prospective_node_to_the_real_node_when_it_is_bound():
     world = federation(c2=[pool()])
     placed(world, gpus("u1", 8), gpus("u2", 8))
     new = node("real", cpu=96_000, more={GPU: 8})
@@ -154,7 +154,7 @@ def test_binding_a_delegate_to_its_new_node_moves_its_usage_off_the_prospective_
     assert world.state.inventory.get_used("c2", "real")[GPU] == 8
 
 
-def test_binding_a_delegate_to_its_new_node_does_not_update_other_prospective_nodes():
+def test_binding_a_delegate_to_a_new_node_does_not_recompute_every_prospective_node():
     world = federation(c2=[pool(limit=100)])
     placed(world, gpus("u1"), gpus("u2"))
     usage = world.state.inventory.usage["c2"]
@@ -189,7 +189,7 @@ def refused(world):
     return withdrawals
 
 
-def test_a_pod_moves_to_the_next_node_pool_soon_after_the_autoscaler_refuses_a_node():
+def test_a_pod_moves_to_another_node_pool_if_the_autoscaler_refuses_to_add_a_node():
     world = federation(c2=[pool()], c3=[pool()])
 
     assert [type(event) for event in refused(world)] == [PlacementWithdrawn]
@@ -202,7 +202,7 @@ def test_a_pod_whose_scale_up_was_refused_stays_if_it_fits_in_no_other_cluster()
     assert refused(world) == ()
 
 
-def test_a_pool_that_refuses_a_node_backs_off_for_longer_each_time():
+def test_the_back_off_of_a_node_pool_grows_each_time_its_scale_up_fails():
     world = federation(c2=[pool()], c3=[pool(limit=1)])
     refused(world)
     world.cycle()
@@ -214,7 +214,7 @@ def test_a_pool_that_refuses_a_node_backs_off_for_longer_each_time():
     assert world.state.rests.known["c2/+a100/"].wait_ms == 80_000
 
 
-def test_a_pool_back_off_ends_with_the_first_pod_on_a_new_node():
+def test_the_back_off_of_a_node_pool_ends_when_a_pod_is_bound_to_a_new_node_in_that_pool():
     world = federation(c2=[pool()], c3=[pool(limit=1)])
     placed(world, gpus("early", 8))
     refused(world)
@@ -236,7 +236,7 @@ def test_a_pod_that_cannot_start_on_its_node_causes_no_scale_up_elsewhere():
     assert world.cycle() == ()
 
 
-def test_an_unbound_pod_moves_even_if_an_identical_bound_pod_cannot():
+def test_a_pod_waiting_for_a_new_node_can_move_even_if_an_identical_bound_pod_cannot():
     world = federation(c2=[node("gpu", cpu=9000, more={GPU: 1}), pool()])
     assert placed(world, gpus("u1"), gpus("u2")) == {"u1": ("c2", "gpu"), "u2": ("c2", "+a100/1")}
     broken = delegate("u1.1", node="gpu", problem="ErrImagePull", started=False)
@@ -248,7 +248,7 @@ def test_an_unbound_pod_moves_even_if_an_identical_bound_pod_cannot():
 
 
 @pytest.mark.parametrize("created", ["", "now", "today", "yesterday"])
-def test_an_invalid_creation_time_does_not_delay_a_scale_up(created):
+def test_a_pod_with_an_invalid_creation_timestamp_triggers_a_scale_up_without_delay(created):
     world = federation(Policy(grow_after_s=60), c2=[pool()])
 
     assert placed(world, gpus("u1", created=created)) == {"u1": ("c2", "+a100/1")}
@@ -266,7 +266,7 @@ def test_the_scale_up_delay_gives_running_pods_time_to_end():
     assert places(world.cycle()) == {"u1": ("c2", "+a100/1")}
 
 
-def test_the_time_of_a_scale_up_does_not_depend_on_cached_results_i4():
+def test_a_scheduler_restored_from_a_snapshot_decides_to_scale_up_at_the_same_time_i4():
     world = World(Policy(grow_after_s=3, max_gap_s=1000, lost_after_s=10_000))
     world.now_ns += 500_000_000  # log time begins between two seconds
     world.join("c1", pool())
@@ -287,7 +287,7 @@ def test_a_snapshot_preserves_the_node_pools():
     assert again.inventory.prospects.nodes == world.state.inventory.prospects.nodes
 
 
-def test_an_older_scheduler_sees_no_scalable_pool():
+def test_node_pools_are_ignored_while_a_scheduler_without_autoscaling_support_is_active():
     world = federation(c2=[pool()])
     older = PolicyActivated(
         rules=RULES, schema=SCHEMA_WITH_AUTOSCALING - 1, version="old", policy=POLICY

@@ -32,7 +32,7 @@ def test_a_rejection_has_the_api_servers_message():
     assert notice.message == "cluster c2 rejected it: QuotaExceeded: exceeded quota: small"
 
 
-def test_the_events_of_withdrawals_and_evictions_have_the_cause():
+def test_the_kubernetes_event_for_a_withdrawal_or_eviction_states_the_cause():
     evicted = ProxyEvicted(
         uid=UID,
         source="c1",

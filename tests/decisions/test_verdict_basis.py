@@ -80,7 +80,9 @@ def refused(world):
         ),
     ],
 )
-def test_the_verdict_about_an_excluded_cluster_is_based_on_its_cause(happens, fields, text, facts):
+def test_the_verdict_for_an_excluded_cluster_cites_the_event_that_excluded_the_cluster(
+    happens, fields, text, facts
+):
     world = world_of_two(**fields)
     if happens is not None:
         happens(world)
@@ -92,19 +94,19 @@ def test_the_verdict_about_an_excluded_cluster_is_based_on_its_cause(happens, fi
     assert row.basis.bookings == ()
 
 
-def test_the_verdict_for_a_pinned_pod_is_explained_by_the_pods_observation():
+def test_the_verdict_for_a_pinned_pod_cites_the_observation_of_its_proxy():
     world = world_of_two()
 
     assert verdict(world, "c1").basis.facts == (("proxy", "u1"),)
 
 
-def test_the_verdict_on_an_unknown_pinned_cluster_is_explained_by_the_pod_and_the_join():
+def test_the_verdict_for_a_pod_pinned_to_an_unknown_cluster_cites_the_proxy_and_the_missing_join():
     world = world_of_two(proxy("u1", pinned_to="c9"))
 
     assert verdict(world, "c9").basis.facts == (("proxy", "u1"), ("joined", "c9"))
 
 
-def test_the_verdict_about_a_cluster_without_nodes_is_based_on_its_resync():
+def test_the_verdict_for_a_cluster_without_nodes_cites_the_resync_of_its_capacity():
     world = World()
     world.join("c1")
     world.proxies("c1", proxy("u1"))
@@ -112,13 +114,13 @@ def test_the_verdict_about_a_cluster_without_nodes_is_based_on_its_resync():
     assert verdict(world, "c1").basis.facts == (("capacity", "c1"),)
 
 
-def test_a_node_selector_verdict_is_explained_by_the_pod_and_the_node():
+def test_a_node_selector_verdict_cites_the_observations_of_the_pod_and_the_node():
     world = world_of_two(proxy("u1", constraints=Constraints(selector={"gpu": "yes"})))
 
     assert verdict(world, "c2").basis.facts == (("proxy", "u1"), ("node", "c2", "n9"))
 
 
-def test_the_verdict_about_capacity_is_based_on_one_node_and_its_pods():
+def test_a_capacity_verdict_cites_the_best_node_and_the_pods_on_that_node():
     world = World()
     world.join("c1", node("n1", cpu=500), node("n2", cpu=900), pod("a", "n2", 300))
     world.proxies("c1", proxy("u1"), proxy("u2", cpu=700))

@@ -35,7 +35,7 @@ def test_hidden_options_are_not_in_the_help(command):
 
 
 @pytest.mark.parametrize("by_variable", [False, True])
-def test_hidden_login_options_set_the_credentials(by_variable):
+def test_login_options_that_are_hidden_from_the_help_still_set_the_nats_credentials(by_variable):
     found = []
 
     @click.command()

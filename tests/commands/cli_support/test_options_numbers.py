@@ -33,7 +33,7 @@ def test_every_numeric_option_rejects_nan_infinity_and_huge_values(typed):
             option.process_value(click.Context(command), typed)
 
 
-def test_the_maximum_option_value_fits_in_a_64_bit_count_of_milliseconds():
+def test_the_largest_number_of_seconds_that_an_option_accepts_fits_in_64_bits_as_milliseconds():
     assert MAX_NUMBER * 1000 < 2**63
     assert Policy(lost_after_s=MAX_NUMBER).lost_after_s == MAX_NUMBER
 
@@ -49,7 +49,7 @@ def test_the_maximum_option_value_fits_in_a_64_bit_count_of_milliseconds():
     ],
     ids=lambda typed: typed[-20:],
 )
-def test_extreme_times_can_be_formatted(typed):
+def test_an_extreme_value_of_the_since_option_can_be_formatted_as_a_date(typed):
     assert format_clock_time(parse_since_ns(typed, 1e9), date=True)
 
 

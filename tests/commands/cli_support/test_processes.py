@@ -44,7 +44,7 @@ def invoke(command, *options):
     CliRunner().invoke(command, words, catch_exceptions=False, standalone_mode=False)
 
 
-def test_a_schedulers_options_reach_its_settings(called):
+def test_command_line_options_are_passed_to_the_scheduler_settings(called):
     words = (
         "--score spread --lost-after 11 --stuck-after 12 --backoff 13 --backoff-max 14 "
         "--snapshot-every 15 --keep 2 --log-limit 3 --grow-after 16 --grow-within 17"
@@ -66,13 +66,13 @@ def test_a_schedulers_options_reach_its_settings(called):
     assert process == ProcessSettings(metrics_port=8080, log_format="json", log_level="debug")
 
 
-def test_an_empty_rehearse_option_does_not_start_a_scheduler(called):
+def test_the_scheduler_command_rejects_an_empty_policy_in_the_rehearse_option(called):
     with pytest.raises(BadSettings, match="'' is not a valid policy"):
         invoke(scheduler, "--rehearse=")
     assert called == []
 
 
-def test_an_agents_options_reach_its_settings(called):
+def test_command_line_options_are_passed_to_the_agent_settings(called):
     words = (
         "--webhook-port 1234 --foreign-certificate --node-address 127.0.0.1 --node-port 2345 "
         "--joined-network c2 --joined-network c3 --heartbeat 2 --log-budget 7"
@@ -101,7 +101,7 @@ def test_an_agents_options_reach_its_settings(called):
     assert (kubeconfig, context) == ("file", "ctx")
 
 
-def test_a_cert_controllers_options_reach_its_settings(called):
+def test_command_line_options_are_passed_to_the_cert_controller_settings(called):
     invoke(cert_controller, PLACE, PROCESS)
     settings, webhook, process, kubeconfig, context = called
     assert (settings.cluster, settings.roles) == ("c1", ("target",))

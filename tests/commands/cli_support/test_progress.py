@@ -72,7 +72,7 @@ def test_a_terminal_shows_a_progress_bar(monkeypatch):
     assert "3/3" in screen.getvalue()
 
 
-def test_the_progress_bar_appears_only_after_the_delay(clock, monkeypatch):
+def test_the_progress_bar_is_hidden_until_the_configured_delay_has_passed(clock, monkeypatch):
     screen = Terminal()
     monkeypatch.setattr(progress.sys, "stderr", screen)
     with ProgressDisplay("messages", delay_s=1.0) as display:
@@ -85,7 +85,7 @@ def test_the_progress_bar_appears_only_after_the_delay(clock, monkeypatch):
     assert "8/10" in screen.getvalue()
 
 
-def test_steps_are_printed_when_they_are_done(clock, capsys):
+def test_the_install_progress_display_prints_each_completed_step(clock, capsys):
     with InstallProgressDisplay() as steps:
         steps.waiting("c1", "0 of 1 pods are ready")
         steps.done("mcs runs in c1\x1b[2J")
@@ -93,7 +93,7 @@ def test_steps_are_printed_when_they_are_done(clock, capsys):
     assert capsys.readouterr() == ("", "✓ mcs runs in c1�[2J\n")
 
 
-def test_a_wait_reason_is_printed_once_after_a_delay(clock, capsys):
+def test_the_install_progress_display_prints_each_reason_for_a_long_wait_only_once(clock, capsys):
     with InstallProgressDisplay() as steps:
         for _ in range(10):
             clock[0] += 2

@@ -113,7 +113,7 @@ async def test_a_daemon_set_that_is_deleted_leaves_no_pod(zoo):
     assert await zoo.compare(behaviour) == []
 
 
-async def test_a_daemon_sets_pod_on_a_virtual_node_says_that_nothing_runs_there(zoo):
+async def test_a_daemon_set_pod_on_a_virtual_node_has_a_status_message_that_nothing_is_running(zoo):
     plane = zoo.joined
     await plane.apply(workload("DaemonSet", "default", name="honest", pod=NETWORK))
     try:

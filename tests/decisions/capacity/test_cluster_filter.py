@@ -30,7 +30,7 @@ def test_targets_are_sorted_by_name():
     assert ClusterFilter(world(c2=("source",)).state).clusters == ("c1", "c3")
 
 
-def test_only_the_named_cluster_passes_the_filters_for_a_pinned_pod():
+def test_the_cluster_filter_allows_a_pinned_pod_only_in_the_cluster_that_it_is_pinned_to():
     filter = ClusterFilter(world().state)
 
     assert filter.get_allowed_target_flags(kind(pin="c2")).tolist() == [False, True, False]
@@ -101,7 +101,7 @@ def test_a_cluster_that_is_removed_in_this_cycle_is_excluded():
     assert filter.key != ClusterFilter(world().state).key
 
 
-def test_a_lost_source_is_not_reachable():
+def test_the_cluster_filter_reports_a_lost_or_unknown_cluster_as_unreachable():
     made = world()
     made.state.membership.members["c2"].lost = True
     filter = ClusterFilter(made.state)
@@ -109,5 +109,5 @@ def test_a_lost_source_is_not_reachable():
     assert [filter.is_reachable(name) for name in ("c1", "c2", "stranger")] == [True, False, False]
 
 
-def test_cluster_filters_of_equal_states_have_equal_cache_keys():
+def test_two_cluster_filters_built_from_the_same_state_have_the_same_cache_key():
     assert ClusterFilter(world().state).key == ClusterFilter(world().state).key

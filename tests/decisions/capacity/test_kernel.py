@@ -56,7 +56,9 @@ def choice(rooms, points, among=None, owed=None, **worth):
 
 @pytest.mark.parametrize("name", KERNELS)
 @pytest.mark.parametrize("room", [1, 2, 3, 6, 7, 1000, 2**20 - 2, 2**20 - 1, 2**20, 2**39])
-def test_the_kernel_scales_replicas_like_the_most_replicas_policy(room, name, monkeypatch):
+def test_the_scoring_kernel_computes_the_same_scaled_scores_as_the_most_replicas_policy(
+    room, name, monkeypatch
+):
     use(monkeypatch, name)
     more, one = MostReplicas().scale(np.array([room, 1])).tolist()
 
@@ -65,7 +67,9 @@ def test_the_kernel_scales_replicas_like_the_most_replicas_policy(room, name, mo
 
 
 @pytest.mark.parametrize("name", KERNELS)
-def test_a_clusters_score_is_its_fixed_points_plus_the_number_of_pods_that_fit(name, monkeypatch):
+def test_the_scoring_kernel_adds_the_number_of_pods_that_fit_to_each_clusters_base_score(
+    name, monkeypatch
+):
     use(monkeypatch, name)
 
     assert choice((9, 3, 4), (0, 0, 0), most=100) == 0
@@ -111,7 +115,7 @@ def extreme(chance):
 
 @NEEDS_COMPILER
 @pytest.mark.parametrize("seed", range(20))
-def test_the_c_and_numpy_counters_agree_on_extreme_resource_amounts(seed):
+def test_the_c_and_numpy_replica_counters_agree_for_extreme_resource_amounts(seed):
     chance = random.Random(seed)
     for _ in range(50):
         table = extreme(chance)

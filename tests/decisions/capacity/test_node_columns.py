@@ -74,7 +74,7 @@ def test_a_change_in_a_nodes_resources_updates_only_that_nodes_row():
     assert subject.end == end + 1
 
 
-def test_reservations_beyond_64_bits_are_undone_exactly():
+def test_reservations_whose_sum_exceeds_64_bits_can_be_undone_without_error():
     subject = columns(node(cpu=MAX_AMOUNT))
     before = subject.get_used("c1", "n1")
     for sign in (1, 1, 1, -1, -1, -1):
@@ -83,7 +83,7 @@ def test_reservations_beyond_64_bits_are_undone_exactly():
     assert subject.get_used("c1", "n1") == before == {}
 
 
-def test_capacity_arrays_are_reloaded_if_the_inventory_dropped_unread_changes():
+def test_capacity_arrays_are_rebuilt_if_the_inventory_discarded_changes_before_they_were_read():
     stock = RandomInventory(0)
     subject = CapacityColumns(stock.inventory, CLUSTERS)
     stock.inventory.observe_pod("c1", "p", "n7", {"odd": 7}, 1)
@@ -108,7 +108,7 @@ def test_nodes_are_ranked_by_name_regardless_of_their_row_order():
         assert names == sorted(inventory.nodes["c1"])
 
 
-def test_a_reservation_counts_at_once_until_the_next_refresh():
+def test_a_reservation_counts_as_used_capacity_until_the_capacity_arrays_are_refreshed():
     subject = columns(*[node(f"n{number}", cpu=1000) for number in range(40)])
     before = sums(subject)
     subject.reserve("c1", "n5", {"cpu": 300})
@@ -128,7 +128,7 @@ def test_undoing_a_reservation_restores_the_free_capacity():
     assert subject.get_used("c1", "n1") == {}
 
 
-def test_a_refresh_undoes_only_reservations_whose_decision_was_not_folded():
+def test_refreshing_the_capacity_arrays_keeps_only_reservations_that_the_inventory_contains():
     inventory = small(node("n1", cpu=1000), node("n2", cpu=1000))
     subject = CapacityColumns(inventory, ["c1"])
     for name in ("n1", "n2"):
@@ -155,7 +155,7 @@ def test_an_overcommitted_node_does_not_reduce_the_free_total_of_others():
     assert sums(CapacityColumns(inventory, ["c1"]))[1]["cpu"] == 100
 
 
-def test_totals_of_a_cluster_are_limited_to_64_bits():
+def test_the_total_capacity_of_a_cluster_is_capped_instead_of_overflowing_64_bits():
     totals, free = sums(columns(*[node(f"n{number}", cpu=MAX_AMOUNT) for number in range(3)]))
 
     assert totals["cpu"] == free["cpu"] == MAX_AMOUNT

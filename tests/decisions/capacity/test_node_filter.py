@@ -18,7 +18,9 @@ def nodes(seed):
 
 
 @pytest.mark.parametrize("constraints", CONSTRAINTS)
-def test_filtering_one_example_node_gives_the_same_result_as_filtering_each_node(constraints):
+def test_filtering_nodes_in_groups_of_similar_nodes_gives_the_same_result_as_filtering_each_node(
+    constraints,
+):
     kinds, node_filter, each = NodeKinds(), None, [None, *nodes(1)]
     numbers = np.array([kinds.get_number(node) for node in each[:40]], np.int64)
     node_filter = NodeFilter(constraints, kinds)
@@ -40,14 +42,14 @@ def test_constraints_on_node_names_are_evaluated_for_each_node():
     assert by_kind == [True, True, True, False, False, False]
 
 
-def test_nodes_that_differ_only_in_their_name_share_a_kind_number():
+def test_the_node_filter_groups_nodes_that_differ_only_in_their_name():
     kinds, each = NodeKinds(), nodes(2)
     numbers = {kinds.get_number(node) for node in each}
 
     assert len(numbers) == len(kinds.examples) - 1 < len(each) / 5
 
 
-def test_a_hostname_label_that_differs_from_the_node_name_gives_a_new_kind_number():
+def test_a_node_is_filtered_in_a_separate_group_if_its_hostname_label_differs_from_its_name():
     kinds, node = NodeKinds(), nodes(2)[0]
     before = kinds.get_number(node)
     node.labels = {**node.labels, "kubernetes.io/hostname": "elsewhere"}
@@ -55,7 +57,7 @@ def test_a_hostname_label_that_differs_from_the_node_name_gives_a_new_kind_numbe
     assert kinds.get_number(node) != before
 
 
-def test_an_unused_row_of_the_node_arrays_passes_no_filter():
+def test_the_node_filter_rejects_an_array_row_that_holds_no_node():
     kinds = NodeKinds()
     node_filter = NodeFilter(CONSTRAINTS[0], kinds)
 

@@ -16,7 +16,7 @@ def burst(world, *, first, count, **fields):
     return {e.placement: e.node for e in world.cycle() if isinstance(e, PodPlaced)}
 
 
-def test_the_shortfall_of_an_overcommitted_node_is_subtracted_from_other_nodes():
+def test_capacity_missing_on_an_overcommitted_node_is_subtracted_from_the_clusters_free_capacity():
     world = World()
     world.join("c1", node("n1", cpu=400), node("n2", cpu=400))
     booked = burst(world, first=1, count=3)
@@ -35,7 +35,7 @@ def test_the_shortfall_of_an_overcommitted_node_is_subtracted_from_other_nodes()
     assert world.cycle() == ()
 
 
-def test_overcommitment_is_measured_in_pods_of_the_size_being_placed():
+def test_an_overcommitted_node_blocks_only_pods_that_request_the_overcommitted_resource():
     world = World()
     world.join("c1", node("n1", cpu=400), node("n2", cpu=400), node("n3", cpu=400))
     booked = burst(world, first=1, count=3, cpu=400)
@@ -47,7 +47,7 @@ def test_overcommitment_is_measured_in_pods_of_the_size_being_placed():
     assert burst(world, first=5, count=1, cpu=0, requests={"memory": 1}) != {}
 
 
-def test_a_node_that_shrank_without_reservations_is_not_overcommitted():
+def test_a_node_that_shrinks_below_its_bound_pods_does_not_reduce_the_capacity_of_other_nodes():
     world = World()
     world.join("c1", node("n1", cpu=400), node("n2", cpu=400))
     booked = burst(world, first=1, count=1)
@@ -84,7 +84,7 @@ def test_bursts_of_identical_pods_never_exceed_the_clusters_capacity(data):
     assert world.replay().digest() == world.state.digest()
 
 
-def test_overcommitment_may_exceed_the_largest_integer():
+def test_a_cluster_that_is_overcommitted_by_more_than_the_largest_integer_gets_no_pods():
     world = World()
     names = ("n1", "n2", "n3")
     world.join("c1", *[node(name, cpu=MAX_AMOUNT) for name in names])

@@ -43,7 +43,7 @@ def test_each_pod_goes_to_the_cluster_that_fits_most_replicas_until_all_are_full
     assert found == [n1, n2, n1, n2, one, n1, one, n2, None]
 
 
-def test_a_choice_can_be_limited_to_some_clusters():
+def test_the_cluster_selector_can_be_restricted_to_a_given_list_of_clusters():
     made = world()
     choosing = ClusterSelector(made.state)
 
@@ -65,7 +65,7 @@ def test_undone_reservations_free_their_capacity():
 
 
 @pytest.mark.parametrize("score", ["most-replicas", "cheapest"])
-def test_a_preferred_cluster_is_chosen_again_once_its_reservations_are_canceled(score):
+def test_a_full_preferred_cluster_is_chosen_again_after_a_reservation_in_it_is_canceled(score):
     there = Requirement(key="zone", operator="In", values=("a",))
     preferred = (Preference(weight=100, term=Term(labels=(there,))),)
     made = world(proxy(requests=BIG, constraints=Constraints(preferred=preferred)), score=score)
@@ -79,7 +79,9 @@ def test_a_preferred_cluster_is_chosen_again_once_its_reservations_are_canceled(
 
 
 @pytest.mark.parametrize("kernel", KERNELS)
-def test_a_preferred_node_affinity_of_any_weight_affects_the_choice(kernel, monkeypatch):
+def test_a_preferred_node_affinity_with_the_maximum_weight_selects_the_matching_cluster(
+    kernel, monkeypatch
+):
     use(monkeypatch, kernel)
     there = Term(labels=(Requirement(key="zone", operator="In", values=("a",)),))
     preferred = (Preference(weight=MAX_AMOUNT, term=there),) * 2
@@ -90,7 +92,7 @@ def test_a_preferred_node_affinity_of_any_weight_affects_the_choice(kernel, monk
     assert [choice.target for choice in found] == ["c3", "c3", "c2"]
 
 
-def test_a_private_selector_does_not_share_reservations():
+def test_reservations_in_an_isolated_cluster_selector_do_not_affect_other_selectors():
     made = world()
     choosing, apart = ClusterSelector(made.state), ClusterSelector(made.state, apart=True)
     places(choosing, line(made), 3)
@@ -100,7 +102,7 @@ def test_a_private_selector_does_not_share_reservations():
     assert made.state.inventory.cache is choosing.scores
 
 
-def test_reservations_are_dropped_after_their_cycle():
+def test_a_new_cluster_selector_does_not_see_the_reservations_of_the_previous_selector():
     made = world()
     places(ClusterSelector(made.state), line(made), 9)
 
@@ -142,7 +144,7 @@ def test_verdicts_reflect_changes_between_cycles():
     assert ClusterSelector(made.state).get_verdicts(line(made))["c2"] == excluded("cluster-lost")
 
 
-def test_a_pin_to_an_unknown_cluster_has_its_own_reason():
+def test_a_pod_pinned_to_an_unknown_cluster_gets_the_verdict_no_such_target_cluster():
     made = world(proxy(requests=BIG, pinned_to="c9"))
     reasons = ClusterSelector(made.state).get_verdicts(line(made))
 
@@ -151,7 +153,7 @@ def test_a_pin_to_an_unknown_cluster_has_its_own_reason():
     assert ClusterSelector(made.state).list_allowed_clusters(line(made)) == ()
 
 
-def test_the_version_changes_with_everything_that_affects_placement():
+def test_the_cluster_selectors_version_changes_when_capacity_pods_cordons_or_the_policy_change():
     made = world()
 
     def stands():

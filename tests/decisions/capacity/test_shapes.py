@@ -82,7 +82,7 @@ def test_incrementally_updated_replica_counts_equal_a_full_recount(seed, listed,
         counted.check()
 
 
-def test_only_the_requested_clusters_are_counted():
+def test_replica_counts_are_updated_only_for_the_requested_clusters():
     counted = Counted(RandomInventory(1).inventory, [({"cpu": 100}, Constraints())])
     (shape,) = counted.kept
     shape.update((1,))
@@ -100,7 +100,7 @@ def single(requests, *nodes, constraints=CONSTRAINTS[0]):
     return counted.kept[0]
 
 
-def test_a_tie_between_nodes_goes_to_the_first_name():
+def test_among_equally_good_nodes_the_node_whose_name_sorts_first_is_chosen():
     names = [*[f"n{number}" for number in range(10, 50)], "a", "n00", "Z"]
     for count in range(1, len(names)):
         there = names[:count]
@@ -131,14 +131,14 @@ def test_if_several_resources_are_insufficient_the_scarcest_is_reported():
     assert shape.get_verdict(0) == Insufficient(resource="gpu")
 
 
-def test_the_number_of_pods_without_requests_that_fit_on_a_node_is_bounded():
+def test_the_number_of_replicas_that_fit_on_a_node_is_capped_at_a_maximum():
     nodes = [node(name, cpu=MAX_AMOUNT, pods=MAX_AMOUNT) for name in ("n1", "n2")]
 
     for requests in ({}, {"cpu": 1}):
         assert single(requests, *nodes).rooms.tolist() == [2 * MAX_REPLICAS]
 
 
-def test_overcommitment_beyond_the_free_capacity_leaves_no_replicas():
+def test_no_replicas_fit_in_a_cluster_whose_overcommitment_exceeds_its_free_capacity():
     inventory = Inventory()
     inventory.observe_node("c1", node("n1", cpu=1000), 1)
     inventory.observe_node("c1", node("n2", cpu=300), 1)
