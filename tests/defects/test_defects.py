@@ -23,12 +23,12 @@ def test_the_simulator_catches_each_planted_defect(name):
     assert catch.invariant in defect.caught_by
 
 
-def test_seeds_that_catch_planted_defects_are_also_run_without_the_defects():
+def test_the_regular_simulator_tests_include_every_seed_that_catches_a_planted_defect():
     """`tests/seeds` runs all seeds up to its own number, without defects."""
     assert max(catch.seed for catch in FOUND.values()) < SEEDS
 
 
-def test_a_defect_is_undone_after_its_test():
+def test_switching_off_a_planted_defect_restores_the_original_code():
     defect = DEFECTS["the pods of one cycle ignore each other's bookings"]
     function = defect.edits[0].function
     before = function.__code__
@@ -59,6 +59,6 @@ def test_the_documented_table_of_defects_is_current():
     assert section() in PAGE.read_text()
 
 
-def test_every_planted_defect_is_caught_by_an_invariant_that_is_expected_to_catch_it():
+def test_each_planted_defect_violates_one_of_the_invariants_listed_for_it():
     assert [name for name in DEFECTS if name not in FOUND] == []
     assert [n for n, c in FOUND.items() if c.invariant not in DEFECTS[n].caught_by] == []

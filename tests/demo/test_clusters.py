@@ -29,7 +29,7 @@ async def furnished(name="cluster1"):
 
 
 @pytest.mark.parametrize(("name", "free"), [("cluster1", 980), ("cluster2", 1080)])
-async def test_the_demo_clusters_have_the_free_capacity_of_the_admiralty_example(name, free):
+async def test_each_demo_cluster_has_three_nodes_and_the_expected_free_cpu(name, free):
     cluster = await furnished(name)
     pods = (await cluster.api.list(PODS, namespace="kube-system")).items
     nodes = (await cluster.api.list(NODES)).items
@@ -59,7 +59,7 @@ async def test_the_webhook_ignores_unelected_pods_and_namespaces_that_are_not_en
     assert plain.spec.scheduler_name == elsewhere.spec.scheduler_name == "default-scheduler"
 
 
-async def test_a_pod_that_the_webhook_rejects_raises_forbidden():
+async def test_creating_a_pod_that_the_webhook_rejects_raises_a_forbidden_error():
     cluster = await furnished()
 
     with pytest.raises(Forbidden):

@@ -105,7 +105,7 @@ def test_demo_runs_are_sorted_numerically_so_that_run_10_follows_run_9(tmp_path)
     assert find_newest_demo_run(tmp_path / "run-3").name == "run-3"
 
 
-def test_a_folder_without_a_demo_is_refused_with_a_remedy(tmp_path):
+def test_the_error_for_a_folder_without_demo_runs_suggests_running_mcs_demo(tmp_path):
     with pytest.raises(BadSettings, match="run `mcs demo --dir"):
         find_newest_demo_run(tmp_path)
 

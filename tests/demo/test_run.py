@@ -37,7 +37,7 @@ def played(tmp_path_factory):
     return asyncio.run(play_demo(settings, console)), console.file.getvalue(), folder
 
 
-def test_every_step_succeeds(played):
+def test_every_workflow_step_in_the_demo_succeeds(played):
     scenarios, _, _ = played
 
     assert [len(each.outcomes) for each in scenarios] == [10, 10, 3]
@@ -53,13 +53,13 @@ def test_cluster_capacities_match_the_admiralty_example(played):
     assert found == [{**both, "cluster2": (0, 0)}, both, both]  # cluster2 joins after scenario 1.
 
 
-def test_no_scenario_finishes_faster_than_its_computed_shortest_duration(played):
+def test_no_demo_scenario_finishes_faster_than_its_theoretical_minimum_duration(played):
     assert [each.fastest_s for each in played[0]] == [4 * STEP_S, 2 * STEP_S, 10.0]
     # Kubelets round to whole seconds, so a step may seem up to one second shorter.
     assert all(each.took_s > each.fastest_s - 1 for each in played[0])
 
 
-def test_both_clusters_are_used_when_steps_are_elected(played):
+def test_the_demo_runs_elected_pods_in_both_clusters(played):
     alone, elected, dag = played[0]
 
     assert {work.location[0] for work in alone.step_runs} == {"cluster1"}
@@ -101,7 +101,7 @@ def test_the_summary_suggests_commands_to_try_next(played):
     assert text.count("at best") >= 3
 
 
-async def test_the_demos_log_can_be_read_and_folded(played):
+async def test_the_event_log_of_the_demo_can_be_read_and_folded(played):
     folder = played[2]
     source = LogSource(url="nats://127.0.0.1:1", demo_dir=str(folder))
     async with open_log(source, name="test") as log:
@@ -138,7 +138,7 @@ def test_the_demos_log_passes_verification(played, capsys):
     assert "every decision was recomputed" in text
 
 
-def test_simulating_the_demos_log_reproduces_the_actual_outcome(played, capsys):
+def test_mcs_what_if_reproduces_the_placements_of_the_demo_from_its_event_log(played, capsys):
     with pytest.raises(SystemExit) as end:
         cli.main(["what-if", "--demo-dir", str(played[2]), "--json"])
     assert not end.value.code

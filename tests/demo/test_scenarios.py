@@ -23,7 +23,9 @@ def room(**slots):
 @pytest.mark.parametrize(
     ("steps", "slots", "fastest"), [(10, 3, 40.0), (10, 7, 20.0), (10, 10, 10.0), (1, 5, 10.0)]
 )
-def test_parallel_steps_run_in_waves_limited_by_capacity(steps, slots, fastest):
+def test_the_minimum_duration_of_parallel_demo_steps_depends_on_how_many_fit_at_once(
+    steps, slots, fastest
+):
     many = tuple(Step(name=f"s{number}", run_for_s=10.0) for number in range(steps))
     scenario = DemoScenario(run="r", title="t", clusters=("c",), steps=many)
 
@@ -40,7 +42,7 @@ def test_the_shortest_duration_is_infinite_without_free_capacity():
     assert compute_shortest_duration_s(build_scenarios(Keys())[0], room(cluster1=0)) == math.inf
 
 
-def test_capacity_counts_the_steps_that_fit_on_each_node():
+def test_the_capacity_of_a_demo_cluster_is_the_sum_of_the_pods_that_fit_on_each_node():
     world = World()
     world.join("c1", node("n1", cpu=940), node("n2", cpu=940), pod("p", "n1", 550))
 

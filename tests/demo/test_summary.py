@@ -50,7 +50,7 @@ def text_of(renderable, width=100):
     return console.file.getvalue()
 
 
-def test_a_steps_bar_in_the_chart_begins_where_its_wait_ends():
+def test_the_demo_chart_shows_the_waiting_time_of_a_step_before_its_running_time():
     first, second = text_of(render_step_chart(played())).splitlines()
 
     assert first.split() == ["a", "━" * 22, "cluster1", "cluster1-n1"]
@@ -71,7 +71,7 @@ def test_numbers_are_not_truncated_on_a_narrow_terminal():
     assert "20.5 s" in text
 
 
-def test_the_suggested_commands_use_the_pod_that_waited_longest():
+def test_the_demo_summary_suggests_mcs_why_for_the_pod_that_waited_longest():
     text = text_of(render_suggested_commands([played()], Path("mcs-demo")))
 
     assert "mcs why --demo-dir mcs-demo default/r-b" in text

@@ -39,7 +39,7 @@ def list_builds():
     return builds + [(platform, python) for platform in platforms.split(",")]
 
 
-def test_the_builds_cover_exactly_the_supported_platforms():
+def test_the_list_of_builds_contains_exactly_the_supported_platforms():
     assert {name for name, _ in list_builds()} == PLATFORMS.keys()
 
 

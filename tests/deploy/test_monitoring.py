@@ -27,7 +27,7 @@ def read_documented_metrics():
     return {code(name): set(re.findall(r"`(\w+)`", labels)) for name, labels, *_ in rows}
 
 
-def test_every_query_uses_metrics_and_labels_that_are_documented():
+def test_monitoring_queries_use_only_documented_metrics_and_labels():
     metrics = read_documented_metrics()
 
     for title, query in queries():

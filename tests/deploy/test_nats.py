@@ -58,7 +58,7 @@ def jetstream_config(monitor_port):
         return json.load(answer)["config"]
 
 
-async def test_generated_config_supports_the_streams_and_syncs_every_write(nats):
+async def test_the_generated_nats_config_allows_the_mcs_streams_and_syncs_every_write_to_disk(nats):
     port = reserve_port().port
     conf = nats.server / "nats.conf"
     async with embedded_server(nats.server, config=conf, extra=["-m", str(port)]) as server:
@@ -113,7 +113,7 @@ def test_network_policy_exposes_only_the_client_port(nats):
         assert all(peers == [{"podSelector": policy["podSelector"]}] for peers in others)
 
 
-def test_production_values_run_three_always_syncing_servers_on_separate_nodes(nats):
+def test_production_helm_values_run_three_nats_servers_on_separate_nodes_and_sync_every_write(nats):
     config, pods = values(nats)["config"], values(nats)["podTemplate"]
     assert config["cluster"]["replicas"] == 3
     assert config["jetstream"]["merge"]["sync_interval"] == "always"
@@ -225,7 +225,9 @@ async def read_until(reader, last):
     return found
 
 
-async def test_reload_succeeds_only_when_all_three_servers_have_the_new_member(tmp_path, nats):
+async def test_a_nats_reload_fails_until_the_config_of_every_server_includes_the_new_user(
+    tmp_path, nats
+):
     nats.update(dt.datetime.now(dt.UTC), add=[NatsMember(NatsRole.OPERATOR, "zoe")])
     async with AsyncExitStack() as stack:
         servers = cluster_of_three(tmp_path, nats)

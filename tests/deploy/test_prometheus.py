@@ -99,7 +99,7 @@ def unit_test(alert, series, *, fires):
     }
 
 
-def test_every_alert_fires_only_for_its_failure(tmp_path):
+def test_each_alert_fires_on_metrics_that_show_its_failure_but_not_on_healthy_metrics(tmp_path):
     assert sorted(CASES) == sorted(rule["alert"] for rule in rules())
     tests = [
         unit_test(alert, series, fires=fires)

@@ -9,7 +9,7 @@ from mcs.deployment.workloads import DeploymentSettings
 SETTINGS = DeploymentSettings(image="r/mcs:1", namespace="mcs-system", nats="", nats_secret="")
 
 
-def test_derived_kinds_have_the_api_paths_of_kubernetes():
+def test_the_correct_kubernetes_api_path_is_derived_for_each_object_in_the_manifests():
     objects = [
         *build_agent_objects(SETTINGS, cluster="c1"),
         *yaml.safe_load_all(render_task_result_manifests(["ml"])),

@@ -50,7 +50,7 @@ def container(text, command):
         (("target",), ["get", "list", "create", "patch", "delete"]),
     ],
 )
-def test_the_role_for_configmaps_and_secrets_has_no_binding_in_the_manifests(roles, verbs):
+def test_the_manifests_do_not_bind_the_cluster_role_for_configmaps_and_secrets(roles, verbs):
     text = render_agent_manifests(SETTINGS, cluster="c1", roles=roles)
 
     found = cluster_role(text, "mcs-copies")["rules"]
@@ -82,7 +82,7 @@ def test_the_agent_manifests_contain_the_expected_kinds():
     ]
 
 
-def test_a_target_only_cluster_registers_only_the_eviction_and_result_webhooks():
+def test_a_target_only_cluster_has_webhooks_only_for_evictions_and_argo_task_results():
     text = render_agent_manifests(SETTINGS, cluster="c1", roles=("target",))
 
     (registered,) = of_kind(text, "MutatingWebhookConfiguration")
@@ -109,7 +109,9 @@ def test_the_scheduler_has_no_rbac_permissions_and_no_token():
 
 
 @pytest.mark.parametrize("clients", [[], ["10.0.0.0/28"]])
-def test_network_policies_open_only_declared_ports_and_limit_the_webhook_to_api_servers(clients):
+def test_network_policies_open_only_container_ports_and_let_only_api_servers_reach_the_webhook(
+    clients,
+):
     agent = render_agent_manifests(SETTINGS, cluster="c1", api_servers=clients)
     for text in (agent, render_scheduler_manifests(SETTINGS)):
         policies = [each["spec"] for each in of_kind(text, "NetworkPolicy")]
@@ -224,7 +226,7 @@ def test_a_service_monitor_selects_the_metrics_service_of_the_scheduler():
     assert service["spec"]["selector"].items() <= labels
 
 
-def test_every_environment_variable_is_an_option_of_the_command():
+def test_each_environment_variable_in_a_deployment_sets_an_option_of_its_mcs_command():
     from mcs.commands import agent, cert_controller, scheduler, ui
 
     commands = {"agent": agent.agent, "scheduler": scheduler.scheduler, "ui": ui.ui}

@@ -30,7 +30,7 @@ def imported(name, exporter):
     return {each["subject"] for each in services if each["account"] == exporter}
 
 
-def test_each_member_logs_in_to_one_account_by_the_name_in_its_certificate():
+def test_the_name_in_each_client_certificate_maps_to_exactly_one_nats_account():
     users = {
         each["user"]: name
         for name, account in build_nats_accounts(MEMBERS).items()

@@ -59,7 +59,7 @@ def test_the_manifests_grant_exactly_the_permissions_in_the_table():
     assert "*" not in json.dumps(build_agent_rbac("mcs-system", KEYS))
 
 
-def test_every_write_permission_outside_opted_in_namespaces_is_restricted():
+def test_admission_policies_limit_the_cluster_wide_write_permissions_of_the_agent():
     settings = DeploymentSettings(image="i", namespace="mcs-system", nats="n")
     manifests = yaml.safe_load_all(render_agent_manifests(settings, cluster="c1"))
     policies = {

@@ -25,7 +25,9 @@ def printed(capsys):
     return run
 
 
-def test_a_queue_gets_its_share_of_the_federation_capacity(printed):
+def test_the_generated_kueue_cluster_queue_gets_the_given_percentage_of_the_federation_capacity(
+    printed,
+):
     found = printed("--namespace", "ml", "--share", "50")
 
     [group] = found["ClusterQueue"]["spec"]["resourceGroups"]

@@ -9,7 +9,7 @@ def objects(*namespaces, **options):
     return list(yaml.safe_load_all(render_task_result_manifests(namespaces, **options)))
 
 
-def test_service_accounts_in_the_given_namespaces_may_write_only_task_results():
+def test_the_generated_roles_allow_only_creating_and_patching_argo_task_results():
     found = objects("ml", "etl")
 
     roles = [each for each in found if each["kind"] == "Role"]

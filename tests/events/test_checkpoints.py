@@ -32,7 +32,7 @@ def test_a_checkpoint_holds_the_positions_up_to_which_the_state_was_folded():
     )
 
 
-def test_a_checkpoint_reads_back_as_it_was_printed():
+def test_a_printed_checkpoint_is_parsed_back_to_the_same_checkpoint():
     checkpoint = checkpoint_of(world())
     assert Checkpoint.parse(str(checkpoint)) == checkpoint
     assert Checkpoint.parse(f" {checkpoint}\n") == checkpoint

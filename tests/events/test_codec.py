@@ -44,7 +44,7 @@ def test_a_frame_is_unchanged_by_encoding_and_decoding():
     assert (read, unknown) == (written, ())
 
 
-def test_a_frame_is_one_line_that_people_can_read():
+def test_a_frame_is_encoded_as_one_line_of_json():
     assert codec.encode(frame(PodGone(uid="1"))) == (
         b'{"schema":6,"cluster":"c1","epoch":0,"channel":"capacity","number":0,"previous":"",'
         b'"at":"","events":[{"type":"pod.gone","uid":"1"}]}'
@@ -80,7 +80,7 @@ def test_waiting_reasons_are_encoded_as_structured_fields():
         (b"[]", ""),
     ],
 )
-def test_an_unreadable_event_does_not_hide_the_others_of_its_frame_i8(raw, tag):
+def test_the_other_events_of_a_frame_are_decoded_if_one_event_is_unreadable_i8(raw, tag):
     data = with_events(b'{"type":"pod.gone","uid":"1"},' + raw + b',{"type":"clock.ticked"}')
 
     read, unknown = codec.decode_observation(SUBJECT, data)
@@ -96,7 +96,7 @@ def test_an_unknown_field_in_an_event_is_ignored():
 
 
 @pytest.mark.parametrize("data", [b"", b"{", b"\xff\xfe", b"[]", b'{"cluster":"c1"}', b"null"])
-def test_bytes_without_a_header_are_rejected_as_a_frame(data):
+def test_decoding_data_without_a_frame_header_raises_bad_frame(data):
     with pytest.raises(BadFrame):
         codec.decode_observation(SUBJECT, data)
     with pytest.raises(BadFrame):
@@ -109,7 +109,7 @@ def test_a_frame_is_rejected_if_its_header_does_not_match_its_subject_i9(fields)
         codec.decode_observation(SUBJECT, codec.encode(frame(**fields)))
 
 
-def test_an_unknown_decision_is_returned_beside_its_frame():
+def test_decoding_a_frame_returns_decisions_of_unknown_types_in_a_separate_list():
     written = DecisionFrame(
         term=1,
         cycle=1,

@@ -57,7 +57,7 @@ WRITTEN = {
 
 
 @pytest.mark.parametrize("text", WRITTEN)
-def test_fields_keep_their_order_in_the_log(text):
+def test_the_fields_of_each_decision_are_encoded_in_a_fixed_order(text):
     placement = (
         '"placement":"u1.2","uid":"u1","source":"c1","target":"c2","namespace":"ns","name":"p",'
         '"delegate":"d"'

@@ -27,7 +27,7 @@ def newer(monkeypatch):
     monkeypatch.setitem(downgrades.DOWNGRADES, SCHEMA + 2, one_by_one)
 
 
-def test_events_for_the_current_schema_are_not_converted():
+def test_downgrading_events_to_the_current_schema_leaves_them_unchanged():
     assert downgrade(MANY, SCHEMA) == (MANY,)
 
 
@@ -37,7 +37,7 @@ def test_a_new_event_type_is_downgraded_to_events_that_older_schedulers_know(new
     assert downgrade(proxy(), schema) == (proxy(),)
 
 
-def test_the_newest_schema_needs_no_downgrade(newer):
+def test_downgrading_leaves_events_unchanged_if_the_requested_schema_is_newer(newer):
     assert downgrade(MANY, SCHEMA + 2) == (MANY,)
 
 

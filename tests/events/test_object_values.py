@@ -30,7 +30,9 @@ def test_a_priority_class_value_decodes_into_its_fields(value, fields):
     ("value", "is_open"),
     [("7", True), ("", True), ("7;only=", False), ("7;only=c1", True), ("7;except=c1", False)],
 )
-def test_a_priority_class_is_open_unless_its_sources_exclude_the_cluster(value, is_open):
+def test_a_cluster_may_use_a_priority_class_unless_the_list_of_allowed_sources_omits_it(
+    value, is_open
+):
     assert parse_priority_class(value).is_open_to("c1") is is_open
 
 

@@ -57,7 +57,9 @@ def without_wording(status):
 
 @every
 @pytest.mark.parametrize(("name", "by"), [("RULES", 0), ("RULES", 1), ("RULES", 2), ("SCHEMA", 10)])
-def test_an_old_export_shows_the_same_status_as_when_it_was_written(export, name, by, monkeypatch):
+def test_mcs_status_gives_the_recorded_output_for_a_log_exported_by_an_older_version(
+    export, name, by, monkeypatch
+):
     raise_number(monkeypatch, name, by)
 
     before = json.loads(export.with_name(f"{export.name}.status.json").read_text())

@@ -61,7 +61,7 @@ def test_a_recorded_log_exists_for_the_current_version_of_the_scheduling_rules()
 
 
 @every
-def test_a_recorded_log_has_no_gaps_and_each_frame_keeps_its_digest(path):
+def test_each_recorded_log_has_consecutive_sequences_and_matches_its_recorded_digests(path):
     last = dict.fromkeys(Stream, 0)
     for stream, stored, known in read(path):
         assert stored.sequence == last[stream] + 1
@@ -83,7 +83,7 @@ def test_frames_of_the_current_schema_are_reencoded_byte_for_byte(path):
 
 
 @every
-def test_folding_a_recorded_log_gives_the_recorded_states(path):
+def test_folding_a_recorded_log_gives_the_same_states_as_when_it_was_recorded(path):
     recorded = states_of(path)
     assert recorded.exists(), (
         f"nothing is recorded of what rules {RULES} fold from {path.name}: {HOW}, and commit "
@@ -97,7 +97,9 @@ def test_folding_a_recorded_log_gives_the_recorded_states(path):
 
 
 @every
-def test_cycles_recorded_with_the_current_rules_version_are_recomputed_byte_for_byte_i4(path):
+def test_recomputing_cycles_recorded_with_the_current_scheduling_rules_gives_identical_frames_i4(
+    path,
+):
     history = log(path)
     frames = {}
     for stream, stored, frame, _ in decoded(path):
@@ -122,7 +124,7 @@ def test_cycles_recorded_with_the_current_rules_version_are_recomputed_byte_for_
 
 
 @every
-async def test_every_recorded_log_verifies_and_is_recomputed_if_its_rules_version_is_current(path):
+async def test_verification_finds_no_differences_in_any_recorded_log(path):
     history = log(path)
     streams = ([each for name, each in history if name is stream] for stream in Stream)
 

@@ -114,7 +114,7 @@ def facts(state):
     return members, parts, state.policy, state.term, state.commands
 
 
-def test_fields_of_a_newer_version_are_ignored(history):
+def test_folding_ignores_event_fields_that_a_newer_mcs_version_added(history):
     newer, before = fold(Newer(history).log), fold(history)
 
     assert facts(newer) == facts(before)
@@ -130,7 +130,7 @@ def test_an_unknown_event_type_is_skipped_and_the_rest_of_its_frame_is_folded(hi
     assert skipped.subject.startswith("mcs.obs.")
 
 
-async def test_digest_chains_stay_valid_across_unknown_events(history):
+async def test_events_of_unknown_types_do_not_break_the_digest_checks_of_the_log(history):
     newer = Newer(history, decision=DOUBTED, observation=MELTED)
     reading = MergedStreams(newer.broker().connect(), State(), strict=True)
     await reading.open()
@@ -193,7 +193,7 @@ async def test_agents_keep_tracking_placements_after_events_of_unknown_types(
     assert after.decisions.last.sequence == before.decisions.last.sequence
 
 
-def test_the_formatted_log_shows_all_known_events_beside_unknown_ones(history):
+def test_the_log_formatter_shows_every_known_event_even_if_the_log_has_unknown_events(history):
     newer = Newer(history, decision=DOUBTED, observation=MELTED)
     teller, before = LogFormatter(), LogFormatter()
 

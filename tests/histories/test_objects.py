@@ -91,7 +91,7 @@ FOLDERS = sorted(Path(__file__).parent.glob("credentials-*.json"))
 
 
 @pytest.mark.parametrize("path", FOLDERS, ids=lambda path: path.stem)
-def test_members_keep_the_credentials_of_an_earlier_version(path, tmp_path):
+def test_nats_certificates_issued_by_an_earlier_mcs_version_remain_valid(path, tmp_path):
     """The sample has no private keys. A real folder may lack all of them except the CA's."""
     for name, text in json.loads(path.read_text()).items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)

@@ -93,7 +93,7 @@ def federation():
     return world
 
 
-async def test_a_federation_without_a_kubeconfig_passes_with_a_warning(tmp_path):
+async def test_the_diagnosis_warns_about_a_cluster_that_has_no_kubeconfig_context(tmp_path):
     async with served(tmp_path, world=federation()) as found:
         (name, (level, text, _)), *others = (await found.problems()).items()
 
@@ -101,7 +101,7 @@ async def test_a_federation_without_a_kubeconfig_passes_with_a_warning(tmp_path)
         assert text == "no kubeconfig context points to c2, so its API server was not checked"
 
 
-async def test_an_unreachable_nats_server_is_the_only_reported_problem(tmp_path):
+async def test_if_nats_is_unreachable_the_diagnosis_reports_no_other_problem(tmp_path):
     async with served(tmp_path) as found:
         away = LogSource(url=f"tls://127.0.0.1:{free_port()}", nats_dir=found.source.nats_dir)
 

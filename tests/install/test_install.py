@@ -86,7 +86,7 @@ async def test_install_repairs_a_failed_installation_and_is_idempotent(clusters)
     assert await state() == repaired
 
 
-async def test_commands_reach_nats_by_port_forwarding(clusters):
+async def test_mcs_status_can_connect_to_nats_through_kubernetes_port_forwarding(clusters):
     options = "--nats-dir .config/mcs/nats --nats kubernetes://kind-c1/mcs-nats/nats-0/4222"
 
     assert "kind-c2" in await succeed(clusters, f"mcs status {options}")
@@ -125,7 +125,9 @@ def answers(clusters, command, *paths):
             lease.release()
 
 
-async def test_uninstall_refuses_a_cluster_with_elected_pods_or_a_shared_nats_server(clusters):
+async def test_uninstall_fails_if_the_cluster_runs_delegates_or_hosts_nats_for_other_clusters(
+    clusters,
+):
     image = "--image busybox:1.37"
     await succeed(clusters, f"kubectl --context kind-c1 run stays {image} {ELECT} {THERE}")
     await clusters.planes["c1"].api.wait_pod("stays", "Running")

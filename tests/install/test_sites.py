@@ -32,7 +32,7 @@ def test_a_cluster_argument_may_include_an_explicit_name():
     assert parse_cluster_argument("kind-c1") == ("", "kind-c1")
 
 
-def test_an_installed_cluster_keeps_its_name():
+def test_reinstalling_mcs_cannot_change_the_name_of_a_cluster():
     assert resolve_cluster_name("", "old", "kind-c1") == "old"
     assert resolve_cluster_name("old", "old", "kind-c1") == "old"
     assert resolve_cluster_name("new", "", "kind-c1") == "new"

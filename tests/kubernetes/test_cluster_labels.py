@@ -31,7 +31,7 @@ DEAR = expression("price", "Gt", "5")
 FAST = expression("disk", "In", "ssd")
 
 
-def test_satisfied_cluster_labels_are_removed_from_a_node_selector():
+def test_node_selector_entries_that_match_the_labels_of_the_cluster_are_removed():
     spec = {"nodeSelector": {CLUSTER_NAME_LABEL: "onprem", "disk": "ssd"}, "containers": []}
     assert remove_satisfied_requirements(spec, LABELS) == {
         "nodeSelector": {"disk": "ssd"},
@@ -52,7 +52,7 @@ def test_satisfied_cluster_labels_are_removed_from_a_node_selector():
         ([[expression(CLUSTER_NAME_LABEL, "NotIn", "west")]], None),
     ],
 )
-def test_satisfied_cluster_labels_are_removed_from_node_affinity(terms, left):
+def test_node_affinity_requirements_that_match_the_labels_of_the_cluster_are_removed(terms, left):
     made = remove_satisfied_requirements({"affinity": required(*terms)}, LABELS)["affinity"]
     assert made == (required(*left) if left else {"nodeAffinity": {}})
 
@@ -74,7 +74,7 @@ def test_a_pod_without_cluster_label_rules_is_unchanged():
         ([HERE, expression("price", "In", "1")], [[expression("price", "In", "1")]]),
     ],
 )
-def test_a_requirement_that_only_some_nodes_satisfy_is_kept(term, left):
+def test_a_label_requirement_is_kept_if_only_some_nodes_of_the_cluster_satisfy_it(term, left):
     spot = {"price": "1"}
     made = remove_satisfied_requirements({"affinity": required(term)}, LABELS, [{}, spot])[
         "affinity"

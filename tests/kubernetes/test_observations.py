@@ -46,7 +46,7 @@ def node(*, labels=None, conditions=(READY,), **spec):
     )
 
 
-def test_a_node_is_observed_with_the_fields_for_placement():
+def test_a_node_observation_contains_the_resources_labels_and_taints_of_the_node():
     seen = node(
         labels={"b": "2", "a": "1"},
         unschedulable=True,
@@ -85,7 +85,7 @@ def test_a_node_is_ready_only_if_its_ready_condition_is_true(status):
         ({"multicluster.admiralty.io/nodepool": "mine", "agentpool": "aks"}, "mine"),
     ],
 )
-def test_pools_are_read_from_labels(labels, expected):
+def test_the_pool_of_a_node_is_read_from_its_labels(labels, expected):
     assert find_node_pool(labels, KEYS) == expected
 
 
@@ -119,13 +119,13 @@ def pod(*, labels=None, annotations=None, deleted=None, status=None, **spec):
     )
 
 
-def test_a_bound_pod_uses_its_node():
+def test_the_observation_of_a_bound_pod_contains_its_node_and_resource_requests():
     assert observe_pod(pod(nodeName="n1", status={"phase": "Running"})) == PodObserved(
         uid="u-1", namespace="default", name="a", node="n1", requests={"cpu": 200}
     )
 
 
-def test_a_terminating_pod_still_uses_its_node():
+def test_a_terminating_pod_still_counts_as_using_resources_on_its_node():
     seen = pod(nodeName="n1", deleted={"deletionTimestamp": "2026-01-01T00:00:00Z"})
 
     assert observe_pod(seen) is not None
@@ -160,7 +160,7 @@ def proxy(*, annotations=None, labels=None, status=None, **spec):
     return as_read_proxy({**made, "status": status or {}})
 
 
-def test_a_proxy_is_observed_as_its_user_wrote_it():
+def test_a_proxy_observation_contains_the_requests_and_constraints_of_the_original_pod():
     spec = {
         "containers": [
             {
@@ -206,7 +206,7 @@ def test_whitespace_around_a_pinned_cluster_name_is_ignored():
         assert observe_proxy(proxy(annotations={KEYS.clustername: typed}), KEYS).pinned_to == "c2"
 
 
-def test_no_environment_argument_or_annotation_is_in_an_observation_i10():
+def test_a_proxy_observation_contains_no_env_values_container_arguments_or_annotations_i10():
     hidden = {"args": ["hunter2"], "env": [{"name": "A", "value": "hunter2"}]}
     shown = proxy(annotations={"note": "hunter2"}, containers=[{"name": "c", **hidden}])
 
@@ -280,7 +280,7 @@ def test_an_ended_proxy_is_observed_as_ended():
     assert observe_proxy(proxy(status={"phase": "Failed"}), KEYS).ended
 
 
-def test_a_deletion_is_observed_with_its_grace_period():
+def test_the_observation_of_a_proxy_deletion_contains_the_grace_period():
     deleted = {"deletionTimestamp": "2026-01-01T00:00:00Z", "deletionGracePeriodSeconds": 30}
 
     expected = ProxyDeleting(uid="u-1", namespace="default", name="a", grace_s=30)
@@ -288,7 +288,7 @@ def test_a_deletion_is_observed_with_its_grace_period():
     assert observe_proxy_deletion(pod()) is None
 
 
-def test_a_delegate_is_observed_with_its_placement():
+def test_a_delegate_observation_contains_the_placement_id_and_the_pod_status():
     seen = pod(
         labels=DELEGATE,
         annotations={"b": "2", "a": "1", KEYS.proxy_name: "a"},
@@ -337,7 +337,7 @@ def test_a_delegate_with_a_foreign_scheduling_gate_has_a_start_problem():
     assert observed.problem == "held there by scheduling gate kueue.x-k8s.io/admission"
 
 
-def test_an_ended_delegate_uses_nothing():
+def test_the_observation_of_a_completed_delegate_has_no_resource_requests():
     observed = observe_delegate(
         pod(labels=DELEGATE, nodeName="n1", status={"phase": "Succeeded"}), "u-0.1", KEYS
     )

@@ -48,7 +48,7 @@ def test_a_pod_without_three_valid_ownership_labels_is_not_a_delegate(labels):
     assert classify_pod(pod(labels), KEYS) is PodRole.OTHER
 
 
-def test_a_proxy_has_the_scheduler_of_mcs_and_the_toleration_of_virtual_nodes():
+def test_a_pod_with_the_mcs_scheduler_name_and_the_proxy_tolerations_is_classified_as_a_proxy():
     ours = list(PROXY_TOLERATIONS)
 
     assert classify_pod(pod(schedulerName="mcs", tolerations=ours), KEYS) is PodRole.PROXY
@@ -74,7 +74,7 @@ def test_a_non_proxy_pod_on_a_virtual_node_is_classified_as_foreign():
     assert classify_pod(pod(), KEYS, virtual_nodes=here) is PodRole.OTHER
 
 
-def test_a_daemon_sets_pod_belongs_to_the_node_in_its_affinity():
+def test_the_node_of_an_unbound_daemon_set_pod_is_read_from_its_node_affinity():
     unbound = daemon_pod("mcs-c2")
 
     assert find_node_name(unbound) == "mcs-c2"

@@ -118,7 +118,7 @@ def test_exponentially_expanding_aliases_are_refused():
         found("\n".join(lines))
 
 
-def test_aliased_lists_are_searched_only_once():
+def test_deeply_nested_yaml_aliases_of_lists_exceed_the_limit_on_yaml_values():
     lines = ["a: &a {items: [1]}"]
     lines += [
         f"{b}: &{b} {{items: [*{a}, *{a}]}}" for a, b in pairwise("abcdefghijklmnopqrstuvwxyz")
@@ -132,7 +132,7 @@ def test_a_recursive_alias_is_refused():
         found("&a {kind: List, items: [*a]}")
 
 
-def test_a_pod_has_the_requests_that_the_api_server_would_fill_in():
+def test_missing_requests_in_a_pod_template_default_to_the_limits():
     spec = (
         "{containers: [{name: m, resources: {limits: {cpu: 2, memory: 1Gi}, requests: {cpu: 1}}}]}"
     )
@@ -164,7 +164,7 @@ def _deployment(name, **spec):
     return {**head, "spec": {"replicas": 10_000, "template": template}}
 
 
-def test_a_long_name_is_refused_before_it_is_copied_for_each_pod():
+def test_a_workload_with_an_extremely_long_name_is_refused():
     with pytest.raises(BadManifest, match="more than 1,000 characters"):
         find_pod_templates([_deployment("x" * 100_000)])
 

@@ -42,13 +42,15 @@ EXCESSIVE = {
 
 
 @pytest.mark.parametrize(("text", "limit"), EXCESSIVE.values(), ids=EXCESSIVE)
-def test_a_manifest_beyond_a_limit_is_refused_with_its_line_and_the_limit(text, limit):
+def test_the_error_for_a_manifest_that_exceeds_a_yaml_limit_names_the_line_and_the_limit(
+    text, limit
+):
     with pytest.raises(BadManifest, match=rf"job.yaml: line \d+: .*{limit}"):
         parse_yaml_documents(text.encode(), "job.yaml")
 
 
 @pytest.mark.parametrize(("text", "limit"), EXCESSIVE.values(), ids=EXCESSIVE)
-def test_a_kubeconfig_beyond_a_limit_is_refused(tmp_path, text, limit):
+def test_a_kubeconfig_that_exceeds_a_yaml_limit_is_refused(tmp_path, text, limit):
     (tmp_path / "config").write_text(text)
     with pytest.raises(BadSettings, match=rf"config: line \d+: .*{limit}"):
         Kubeconfig(str(tmp_path / "config"))
@@ -62,7 +64,7 @@ def test_a_kubeconfig_beyond_a_limit_is_refused(tmp_path, text, limit):
     ],
     ids=["documents", "values"],
 )
-def test_the_limits_apply_to_all_documents_together(text, limit):
+def test_the_yaml_limits_apply_to_the_total_of_all_documents_in_a_file(text, limit):
     with pytest.raises(BadManifest, match=limit):
         parse_yaml_documents(text.encode(), "job.yaml")
 
@@ -106,7 +108,7 @@ def test_mcs_ask_refuses_an_alias_bomb_in_a_pod_without_running_out_of_memory(tm
     assert VALUES in done.stderr
 
 
-def test_no_other_module_loads_yaml():
+def test_only_the_yaml_loading_module_calls_the_yaml_parser():
     loads = re.compile(r"yaml\.(\w*load\w*|compose\w*|\w*Loader)\(|from yaml import")
     files = Path(mcs.__file__).parent.rglob("*.py")
 

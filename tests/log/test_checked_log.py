@@ -87,7 +87,7 @@ async def test_a_log_that_shrank_since_the_last_check_is_rejected():
         await bench.check()
 
 
-async def test_a_log_that_lost_its_end_and_grew_again_is_rejected():
+async def test_a_log_whose_newest_messages_were_replaced_by_other_messages_is_rejected():
     bench = Bench()
     for _ in range(3):
         bench.decide(SchedulerHeartbeat())
@@ -98,7 +98,7 @@ async def test_a_log_that_lost_its_end_and_grew_again_is_rejected():
         await bench.check()
 
 
-async def test_losing_a_message_read_since_the_last_check_is_detected():
+async def test_the_log_check_detects_the_loss_of_a_message_that_was_read_after_the_last_check():
     bench = Bench()
     await bench.logs.check()
     for _ in range(3):
@@ -111,7 +111,7 @@ async def test_losing_a_message_read_since_the_last_check_is_detected():
         await bench.check()
 
 
-async def test_a_loss_during_an_idle_period_is_detected_despite_newer_messages():
+async def test_the_log_check_detects_lost_messages_even_after_a_newer_message_was_read():
     """The log loses its end while the agent is idle, and the next message arrives."""
     bench = Bench()
     for _ in range(3):
@@ -167,7 +167,7 @@ async def test_messages_read_at_intervals_during_a_check_are_not_reported_as_los
     await asyncio.wait_for(bench.logs.check(), 5)
 
 
-async def test_an_identical_message_with_a_different_timestamp_is_detected_as_a_loss():
+async def test_the_log_check_detects_a_message_replaced_by_a_copy_with_another_timestamp():
     """All ticks have equal bytes, but decisions depend on their times."""
     bench = Bench()
     await bench.logs.check()
@@ -203,7 +203,7 @@ async def test_a_log_with_missing_messages_is_rejected():
         await bench.check()
 
 
-async def test_a_log_without_the_observations_of_its_decisions_is_rejected():
+async def test_a_log_is_rejected_if_a_decision_is_based_on_an_observation_that_is_missing():
     bench = Bench()
     bench.decide(SchedulerHeartbeat())
     (stored,) = bench.broker.streams[Stream.DECISIONS].messages
@@ -244,7 +244,7 @@ async def test_appended_messages_are_recorded_for_later_checks():
 
 
 @pytest.mark.parametrize("stream", list(Stream))
-async def test_nothing_is_appended_to_a_log_that_lost_known_messages(stream):
+async def test_appending_fails_if_the_log_has_lost_messages_that_were_seen_earlier(stream):
     """An operator may restore the log from a backup, which would lack the new message."""
     bench = Bench()
     for _ in range(3):

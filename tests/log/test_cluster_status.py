@@ -27,7 +27,7 @@ async def read(log, set_schema=lambda _: None):
         yield cluster_status
 
 
-async def test_a_lost_cluster_is_lost_until_it_recovers():
+async def test_a_lost_cluster_leaves_the_set_of_lost_clusters_when_it_recovers():
     log = Log()
     log.decide(ClusterLost(cluster="c2"), ClusterLost(cluster="c3"))
     log.decide(ClusterRecovered(cluster="c2"))
@@ -35,7 +35,7 @@ async def test_a_lost_cluster_is_lost_until_it_recovers():
         assert cluster_status.lost == {"c3"}
 
 
-async def test_a_removal_clears_the_lost_status_and_records_its_position():
+async def test_removing_a_cluster_clears_its_lost_status_and_records_the_log_position():
     log = Log()
     log.decide(ClusterLost(cluster="c2"))
     sequence = log.decide(ClusterRemoved(cluster="c2"), based_on=17)
@@ -44,7 +44,7 @@ async def test_a_removal_clears_the_lost_status_and_records_its_position():
         assert cluster_status.removed == {"c2": ClusterRemoval(sequence=sequence, based_on=17)}
 
 
-async def test_handlers_are_called_for_events_about_clusters_only():
+async def test_cluster_status_subscribers_are_notified_only_of_events_about_a_cluster():
     log, calls = Log(), []
     async with read(log) as cluster_status:
         cluster_status.subscribe(calls.append)
@@ -74,7 +74,9 @@ async def test_an_agent_warns_if_the_scheduler_supports_only_an_older_schema(
     assert "upgrade the schedulers" not in caplog.text
 
 
-async def test_the_schema_version_is_reported_after_catching_up_and_at_each_change(monkeypatch):
+async def test_the_schema_version_is_passed_to_a_callback_at_startup_and_whenever_it_changes(
+    monkeypatch,
+):
     monkeypatch.setattr("mcs.log.cluster_status.SCHEMA", 2)
     log, schemas = Log(), []
     activated = PolicyActivated(rules=1, schema=1, version="old", policy=Policy())
@@ -87,7 +89,7 @@ async def test_the_schema_version_is_reported_after_catching_up_and_at_each_chan
     assert schemas == [1, 2]
 
 
-async def test_no_schema_is_set_before_a_policy_is_activated():
+async def test_the_schema_version_callback_is_not_called_before_a_policy_activated_event():
     log, schemas = Log(), []
     async with read(log, set_schema=schemas.append):
         log.decide(SchedulerHeartbeat())

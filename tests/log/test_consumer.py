@@ -58,7 +58,7 @@ def gone(uid):
     return PodGone(uid=uid)
 
 
-async def test_only_frames_of_the_subject_are_delivered_and_in_order():
+async def test_a_consumer_delivers_only_the_frames_on_its_subject_in_log_order():
     log = Log()
     for uid in "abc":
         log.observe("c1", "capacity", gone(uid))
@@ -73,7 +73,7 @@ async def test_only_frames_of_the_subject_are_delivered_and_in_order():
         await eventually(lambda: len(reading.frames) == 4)
 
 
-async def test_a_consumer_continues_after_its_position():
+async def test_a_consumer_delivers_only_the_messages_after_its_start_position():
     log = Log()
     for uid in "abc":
         log.observe("c1", "capacity", gone(uid))
@@ -273,7 +273,7 @@ async def test_a_consumer_stops_if_the_log_ends_before_its_start_position():
         assert "9 was read earlier" in await reading.fails()
 
 
-async def test_a_log_that_loses_its_end_stops_the_consumer():
+async def test_a_consumer_stops_with_an_error_if_the_log_loses_its_newest_messages():
     log = Log()
     for _ in range(3):
         log.decide(SchedulerHeartbeat(), target="c2", source="c1")
@@ -297,7 +297,7 @@ async def test_a_handler_error_stops_the_consumer_without_advancing_its_position
     assert consumer.position == 0
 
 
-async def test_after_one_wrong_frame_number_later_frames_are_still_read_i8():
+async def test_a_consumer_keeps_delivering_frames_after_a_frame_with_a_wrong_number_i8():
     log = Log()
     log.observe("c1", "capacity", gone("a"))
     log._numbers["c1", "capacity"] = 10**9
@@ -312,7 +312,7 @@ async def test_after_one_wrong_frame_number_later_frames_are_still_read_i8():
     assert reading.consumer.gaps == 1
 
 
-async def test_after_a_gap_frame_numbers_continue_from_the_next_full_resync():
+async def test_a_consumer_continues_from_the_frame_number_of_a_full_resync_after_a_gap():
     log = Log()
     log.observe("c1", "capacity", gone("a"))
     log._numbers["c1", "capacity"] = 7
@@ -327,7 +327,7 @@ async def test_after_a_gap_frame_numbers_continue_from_the_next_full_resync():
     assert reading.consumer.gaps == 1
 
 
-async def test_frames_of_an_epoch_without_a_join_are_skipped():
+async def test_a_consumer_skips_frames_from_an_epoch_that_no_join_event_started():
     log = Log()
     log.observe("c1", "capacity", gone("a"), epoch=2**62)
     log.observe("c1", "capacity", gone("b"))

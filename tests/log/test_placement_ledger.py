@@ -28,7 +28,7 @@ def record_placements(log):
     log.observe("c3", delegate_channel("c9"), observed(7))
 
 
-async def test_a_target_follows_its_own_placements():
+async def test_the_ledger_of_a_target_contains_only_the_placements_in_that_cluster():
     log = Log()
     record_placements(log)
     async with read(PlacementLedger.for_target(log.broker.connect(), "c2")) as ledger:
@@ -43,14 +43,14 @@ async def test_updating_a_delegate_changes_the_pod_digest_of_its_placement():
         assert ledger.placements[ID].digest == "d2"
 
 
-async def test_a_source_follows_all_placements_of_its_proxies():
+async def test_the_ledger_of_a_source_contains_the_placements_of_its_proxies_in_all_targets():
     log = Log()
     record_placements(log)
     async with read(PlacementLedger.for_source(log.broker.connect(), "c1")) as ledger:
         assert [placement.target for placement in ledger.placements.values()] == ["c2", "c3"]
 
 
-async def test_the_sources_of_placements_are_known_from_decisions_and_observations():
+async def test_the_ledger_lists_source_clusters_from_both_decisions_and_observations():
     log = Log()
     record_placements(log)
     log.observe("c2", delegate_channel("c9"), observed(7))
@@ -60,7 +60,7 @@ async def test_the_sources_of_placements_are_known_from_decisions_and_observatio
         assert {each.source for each in folded.placements.values()} == {"c1", "c9"}
 
 
-async def test_handlers_are_called_after_each_event_was_folded():
+async def test_ledger_subscribers_are_notified_after_each_event_is_folded():
     log, calls = Log(), []
     followed = PlacementLedger.for_target(log.broker.connect(), "c2")
     followed.subscribe(lambda _stored, event, placement: calls.append((event, placement.decided)))
@@ -73,7 +73,7 @@ async def test_handlers_are_called_after_each_event_was_folded():
     assert followed.last_decision_position.sequence == sequence + 1
 
 
-def test_buffered_observations_without_a_decision_expire_and_free_the_buffer(monkeypatch):
+def test_the_ledger_discards_buffered_observations_if_their_decision_never_arrives(monkeypatch):
     monkeypatch.setattr(placement_ledger, "MAX_EARLY_OBSERVATIONS", 3)
 
     async def scenario():

@@ -79,7 +79,7 @@ async def test_the_present_resolves_to_the_end_of_both_streams():
     assert await place(history(), "") == (4, 16)
 
 
-async def test_the_position_of_a_decision_includes_its_cycle_and_its_observations():
+async def test_a_point_in_time_given_as_a_decision_includes_the_whole_cycle_of_that_decision():
     world = history()
 
     assert [frame.count for *_, frame in world.decisions] == [1, 2, 2, 1]
@@ -89,7 +89,7 @@ async def test_the_position_of_a_decision_includes_its_cycle_and_its_observation
     assert await place(world, "cycle:3") == (4, 14)
 
 
-async def test_the_position_of_an_observation_includes_the_cycles_before_it():
+async def test_a_point_in_time_given_as_an_observation_includes_all_earlier_cycles():
     world = history()
 
     assert await place(world, "obs:11") == (1, 11)
@@ -97,7 +97,7 @@ async def test_the_position_of_an_observation_includes_the_cycles_before_it():
     assert await place(world, "obs:16") == (4, 16)
 
 
-async def test_the_position_of_a_time_includes_all_messages_stored_before_it():
+async def test_a_point_in_time_given_as_a_timestamp_includes_all_messages_stored_earlier():
     world = history()
 
     assert await place(world, stored(world, 12, later_ns=1000)) == (3, 12)
@@ -106,7 +106,7 @@ async def test_the_position_of_a_time_includes_all_messages_stored_before_it():
     assert await place(world, stored(world, 16, later_ns=-1000)) == (4, 15)
 
 
-async def test_a_resolved_point_in_time_has_the_timestamp_from_which_ages_are_computed():
+async def test_every_kind_of_point_in_time_resolves_to_a_timestamp():
     world = history()
 
     assert (await at(world, "10s")).time_ns == int((NOW_S - 10) * 1e9)
@@ -116,7 +116,7 @@ async def test_a_resolved_point_in_time_has_the_timestamp_from_which_ages_are_co
     assert late.time_ns == late.decided_ns > world.observations[13][2]
 
 
-async def test_a_point_in_time_excludes_a_partly_stored_cycle():
+async def test_a_point_in_time_between_two_frames_of_a_cycle_excludes_the_whole_cycle():
     world = history()
     log = WorldLog(world)
     stream = log.broker.streams[Stream.DECISIONS]
@@ -131,7 +131,7 @@ async def test_a_point_in_time_excludes_a_partly_stored_cycle():
     assert (moment.ends.decisions, moment.ends.observations) == (1, 11)
 
 
-async def test_the_state_just_before_a_cycle_equals_the_state_that_the_scheduler_decided_from():
+async def test_the_state_folded_up_to_a_cycle_matches_the_state_digest_in_that_cycle():
     """The digest in each cycle's frames is that of the state just before it."""
     world = history()
     log = WorldLog(world)

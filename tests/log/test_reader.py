@@ -52,7 +52,7 @@ async def test_observations_come_before_decisions_with_the_same_timestamp():
     assert await log.read() == ["mcs.obs.a.x", "mcs.dec._.a"]
 
 
-async def test_an_empty_log_is_read_at_once():
+async def test_reading_an_empty_log_returns_no_messages():
     assert await Log().read() == []
 
 
@@ -67,7 +67,9 @@ async def test_a_read_ignores_messages_appended_after_it_started():
     assert [stored.subject async for stored in messages] == ["mcs.obs.a.x"]
 
 
-async def test_a_read_starts_early_enough_to_learn_pod_names(monkeypatch):
+async def test_reading_from_a_start_time_also_yields_a_limited_number_of_earlier_messages(
+    monkeypatch,
+):
     monkeypatch.setattr("mcs.log.reader._LOOKBACK_MESSAGES", 2)
     log = Log()
     log.add(*[f"mcs.obs.a.{number}" for number in range(10)])
@@ -89,7 +91,7 @@ async def test_reading_from_a_start_time_yields_all_later_messages(second, monke
     assert found == [f"mcs.obs.a.{number}" for number in range(max(2, second), 10)]
 
 
-async def test_a_read_that_follows_the_log_has_no_gap():
+async def test_following_the_log_yields_the_stored_messages_and_then_every_new_message():
     log = Log()
     log.add("mcs.obs.a.1", "mcs.dec._.a")
     ends = await StreamPositions.from_log(log.connection)

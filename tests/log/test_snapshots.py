@@ -179,7 +179,7 @@ def test_a_snapshot_of_a_newer_version_is_rejected(field):
         decode_snapshot(forged(packed, version="9.9", **{field: number}))
 
 
-def test_a_newer_format_is_recognised_by_its_version_alone():
+def test_a_snapshot_is_rejected_as_too_new_based_only_on_its_format_version():
     head = b'{"format":2,"schema":1,"rules":1,"version":"9.9","shape":[1]}\n\x00\x01'
     with pytest.raises(NewerFormat, match="written by a newer mcs: format 2"):
         decode_snapshot(b"sum " + head)
@@ -212,7 +212,7 @@ async def is_skipped(saved, caplog):
     return caplog.text
 
 
-async def test_a_snapshot_of_another_stream_is_skipped(caplog):
+async def test_a_snapshot_taken_from_a_different_nats_stream_is_skipped(caplog):
     saved = Saved(identity="this")
     saved.bucket = {"a": Saved(identity="other").packed[-1]}
 
@@ -245,7 +245,7 @@ async def test_a_trimmed_log_without_a_usable_snapshot_is_rejected():
         await saved.start()
 
 
-async def test_a_snapshot_is_used_if_the_trimmed_log_begins_right_after_it():
+async def test_a_snapshot_is_used_if_the_log_was_trimmed_exactly_up_to_the_snapshot():
     saved = Saved()
     saved.bucket = {"a": saved.packed[3]}
     head, _ = decode_snapshot(saved.packed[3])
@@ -294,7 +294,7 @@ async def test_a_snapshot_is_skipped_if_the_next_decision_has_a_different_state_
     assert "was made in a state with digest" in await is_skipped(saved, caplog)
 
 
-async def test_a_snapshot_before_an_unreadable_decision_is_skipped(caplog):
+async def test_a_snapshot_is_skipped_if_the_next_decision_in_the_log_is_unreadable(caplog):
     saved = Saved()
     saved.bucket = {"a": saved.packed[-1]}
     at = decode_snapshot(saved.packed[-1])[0].decided.sequence
@@ -372,7 +372,7 @@ async def test_only_one_snapshot_is_saved_at_a_time():
     assert await kept.show(kept.states[3]) == [name(kept.states[1])]
 
 
-async def test_a_snapshot_has_the_state_at_the_time_of_the_fork():
+async def test_state_changes_made_while_a_snapshot_is_being_saved_are_not_in_the_snapshot():
     """The scheduler continues to fold while the store is slow."""
     kept = Kept(snapshot_messages=1)
     state = kept.states[-1]

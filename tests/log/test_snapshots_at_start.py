@@ -113,7 +113,7 @@ async def test_a_scheduler_works_during_an_outage_of_the_snapshot_store(caplog):
         await eventually(lambda: terms.bucket, timeout_s=400)
 
 
-async def test_a_snapshot_ahead_of_a_truncated_log_is_reported_and_not_used(caplog):
+async def test_a_scheduler_warns_about_and_skips_a_snapshot_that_is_newer_than_the_log(caplog):
     async with Terms(**OFTEN) as terms:
         await some_history(terms)
         terms.broker.lose_tail(Stream.DECISIONS, 2)

@@ -77,7 +77,7 @@ async def mcs(*words):
     return result.stdout
 
 
-async def test_commands_report_the_contents_of_a_trimmed_log(tmp_path):
+async def test_mcs_commands_still_work_on_a_trimmed_log(tmp_path):
     async with trimmed(tmp_path / "nats") as (server, log, scheduler):
         quiet = await log.read(Stream.OBSERVATIONS, subject="mcs.obs.c1.cluster")
         assert len(await quiet.next()) == 1

@@ -42,7 +42,7 @@ def create_full_state(lengths_s, created_s=RARE_ARRIVALS):
     return state
 
 
-def test_the_forecast_is_the_time_until_enough_running_pods_finish():
+def test_the_forecast_wait_of_a_pod_is_the_time_until_enough_running_pods_finish():
     state = create_full_state([100, 100, 200, 200, 300])
     result = forecast(state, ["wide"])["wide"]
     assert result == Forecast(likely_s=300, within_s=600)
@@ -55,7 +55,7 @@ def test_there_is_no_forecast_with_too_few_earlier_runs():
     }
 
 
-def test_expected_arrivals_delay_the_forecast_start():
+def test_the_forecast_wait_is_longer_if_more_pods_are_expected_to_arrive():
     often = range(NOW_S - 1000, NOW_S, 20)
     later = forecast(create_full_state([100] * len(often), often), ["wide"])["wide"]
     assert later.likely_s is None or later.likely_s > 100

@@ -41,7 +41,7 @@ async def test_each_forecast_is_paired_with_the_actual_wait(world):
     assert score_forecasts(reviews, "within_s") == ForecastScore(held=len(known), of=len(known))
 
 
-def test_a_pending_pod_counts_as_a_miss_once_its_forecast_has_passed():
+def test_a_forecast_counts_as_wrong_once_the_pod_has_waited_longer_than_predicted():
     def review(waited_s, *, placed):
         made = Forecast(likely_s=60)
         pod = {"source": "c1", "namespace": "default", "name": "p", "made_ns": 0}

@@ -6,7 +6,7 @@ import pytest
 from mcs.planning.statistics import integrate_in_slices
 
 
-def test_the_integral_of_terabytes_over_months_does_not_overflow():
+def test_integrating_terabytes_of_memory_over_months_does_not_overflow():
     memory, length_ms = 2**41, 10**10
 
     integrals = integrate_in_slices(np.array([0, length_ms]), [0, length_ms], [memory, memory])

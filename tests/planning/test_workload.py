@@ -72,6 +72,6 @@ def test_restricting_a_workload_to_a_cluster_keeps_only_its_pods():
     assert both.sum_capacity("cpu") == 8000
 
 
-def test_random_numbers_repeat_for_the_same_purpose_and_seed():
+def test_random_generators_with_the_same_name_and_seed_produce_the_same_numbers():
     assert create_random("a", 1).random() == create_random("a", 1).random()
     assert create_random("a", 1).random() != create_random("b", 1).random()

@@ -46,7 +46,7 @@ def test_a_new_struct_field_with_a_non_default_value_changes_the_digest(findings
     assert [name for name, is_hashed in findings["is_hashed"].items() if not is_hashed] == []
 
 
-def test_an_added_field_survives_a_snapshot(findings):
+def test_a_newly_added_struct_field_is_restored_from_a_snapshot(findings):
     assert [name for name, is_restored in findings["is_restored"].items() if not is_restored] == []
 
 
@@ -66,7 +66,7 @@ def find_struct_types(annotation):
         yield from find_struct_types(child)
 
 
-def test_every_struct_in_an_event_omits_all_of_its_defaults():
+def test_encoding_an_event_omits_all_fields_that_have_their_default_value():
     """A default from a custom factory, or in an array-like struct, would change recorded bytes."""
     for cls in set(find_struct_types(Observation | Decision)):
         required = {field.name: "" for field in msgspec.structs.fields(cls) if field.required}
@@ -100,7 +100,9 @@ class Outer(msgspec.Struct):
         ({"by_name": {"a": [Inner(), Inner(1)]}}, {"by_name": {"a": [{}, {"limit": 1}]}}),
     ],
 )
-def test_only_added_fields_that_equal_their_default_are_omitted(fields, hashed):
+def test_the_digest_input_omits_a_field_only_if_it_was_added_later_and_has_its_default_value(
+    fields, hashed
+):
     outer = Outer("a", **fields)
     before = msgspec.json.encode(outer)
 

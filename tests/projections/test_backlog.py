@@ -89,7 +89,9 @@ def request_release(backlog):
         ((place, end, remove_cluster, observe), False, True, True),
     ],
 )
-def test_each_change_updates_every_index(changes, queued, leaving, member):
+def test_each_change_to_a_proxy_updates_the_scheduling_queue_and_the_other_proxy_indexes(
+    changes, queued, leaving, member
+):
     backlog = after(*changes)
 
     assert (backlog.queue.count == 1, "u1" in backlog.leaving) == (queued, leaving)
@@ -100,13 +102,13 @@ def test_each_change_updates_every_index(changes, queued, leaving, member):
     "changes",
     [(remove,), (remove_cluster,), (place, remove, lose_delegate), (place, lose_delegate, remove)],
 )
-def test_a_proxy_is_dropped_once_it_is_gone_and_no_placement_is_live(changes):
+def test_a_deleted_proxy_is_removed_from_the_state_once_it_has_no_active_placement(changes):
     backlog = after(*changes)
 
     assert (backlog.proxies, backlog._ledger.placements, backlog.leaving) == ({}, {}, {})
 
 
-def test_the_creator_of_a_proxy_is_kept_with_it_but_is_not_hashed():
+def test_the_creator_of_a_proxy_is_stored_in_the_state_but_does_not_affect_the_digest():
     backlog, unnamed = ProxyTable(Ledger()), ProxyTable(Ledger())
     backlog.observe("c1", proxy("u1", user="ann"), 5)
     unnamed.observe("c1", proxy("u1"), 5)

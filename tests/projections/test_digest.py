@@ -24,7 +24,7 @@ def test_an_incrementally_updated_digest_equals_the_digest_computed_from_scratch
 
 
 @given(TABLES, TABLES)
-def test_different_tables_have_different_digests(left, right):
+def test_two_tables_have_the_same_digest_only_if_their_contents_are_equal(left, right):
     assert (left == right) == (settled(left) == settled(right))
 
 

@@ -40,7 +40,7 @@ def lineage():
     return made
 
 
-def test_a_join_counts_as_frame_number_0_of_its_channel(lineage):
+def test_the_frame_after_a_join_is_expected_to_have_frame_number_1(lineage):
     beat = frame(1, "j", channel="cluster", first=ClusterHeartbeat())
 
     assert lineage.classify(beat, 4, "b").origin is FrameOrigin.NEXT
@@ -56,7 +56,7 @@ def test_only_the_first_frame_after_a_missing_frame_is_classified_as_a_gap(linea
     assert lineage.classify(frame(4, "d3"), 5, "d4").origin is FrameOrigin.NEXT
 
 
-def test_a_full_resync_may_skip_frame_numbers(lineage):
+def test_a_jump_in_frame_numbers_is_not_a_gap_if_the_frame_starts_a_full_resync(lineage):
     assert lineage.classify(started(9), 4, "d9").origin is FrameOrigin.NEXT
 
 
@@ -64,7 +64,7 @@ def test_a_gap_is_reported_if_the_first_frame_of_a_channel_does_not_start_a_resy
     assert lineage.classify(frame(0, channel="proxy"), 4, "p0").origin is FrameOrigin.GAP
 
 
-def test_frames_of_a_replaced_agent_may_arrive_late(lineage):
+def test_a_frame_from_an_agent_that_was_since_replaced_is_classified_as_late(lineage):
     lineage.classify(joined("b"), 4, "j2")
 
     assert lineage.classify(frame(2, "d1"), 5, "d2").origin is FrameOrigin.LATE
@@ -81,7 +81,9 @@ def test_frames_of_a_replaced_agent_may_arrive_late(lineage):
         (frame(0, source="c2"), "belongs to epoch 1, for which c2 has no join"),
     ],
 )
-def test_a_frame_that_no_agent_can_have_written_is_foreign(lineage, foreign, problem):
+def test_a_frame_that_no_agent_could_have_written_is_classified_as_foreign(
+    lineage, foreign, problem
+):
     judgement = lineage.classify(foreign, 4, "other")
 
     assert judgement.origin is FrameOrigin.FOREIGN
@@ -94,7 +96,7 @@ def test_a_forged_frame_does_not_affect_how_later_frames_are_classified(lineage)
     assert lineage.classify(frame(2, "d1"), 5, "d2").origin is FrameOrigin.NEXT
 
 
-def test_an_epoch_whose_join_was_trimmed_is_accepted():
+def test_frames_are_accepted_even_if_the_join_of_their_epoch_was_trimmed_from_the_log():
     lineage = FrameOriginChecker(head=100)
 
     assert lineage.classify(frame(70, "trimmed", epoch=5), 100, "d70").origin is FrameOrigin.NEXT

@@ -43,7 +43,7 @@ def test_a_text_with_a_lone_unicode_surrogate_can_be_hashed():
 
 @settings(max_examples=60, deadline=None)
 @given(st.lists(st.tuples(WORDS, WORDS, NUMBERS), min_size=1, max_size=6))
-def test_a_rows_hash_does_not_depend_on_other_rows(rows):
+def test_the_hash_of_a_row_does_not_depend_on_the_other_rows_in_its_batch(rows):
     def of(some):
         first, second, numbers = zip(*some, strict=True)
         return combine_hashes(hash_texts(first), hash_texts(second), np.array(numbers, np.int64))
@@ -61,7 +61,7 @@ def test_a_combined_hash_depends_on_the_order_of_its_parts():
     assert (combine_hashes(a, one) != combine_hashes(one, a)).all()
 
 
-def test_integers_around_zero_and_the_limits_have_different_hashes():
+def test_small_integers_and_the_extreme_64_bit_integers_all_have_different_hashes():
     numbers = np.array([0, 1, -1, 2, (1 << 63) - 1, -(1 << 63)], np.int64)
 
     assert len(np.unique(combine_hashes(numbers), axis=0)) == len(numbers)

@@ -69,7 +69,7 @@ def test_a_missing_crd_is_reported():
     assert list(problems(joined(), differences=(missing,))) == ["delegate-sets"]
 
 
-def test_a_manually_started_agent_needs_no_rbac_but_gets_a_warning_about_policies():
+def test_missing_admission_policies_cause_a_warning_if_the_agent_was_started_manually():
     missing = ("ServiceAccount", "ClusterRole", "ValidatingAdmissionPolicy")
     found = problems(
         joined(), differences=[ObjectDifference(kind, "x", missing=True) for kind in missing]
@@ -130,7 +130,7 @@ def test_the_reinstall_command_includes_the_clusters_options(roles, option):
     assert f"mcs manifests agent --cluster c1{option} | {command}" in found["agent-rights"].remedy
 
 
-def test_commands_use_a_placeholder_context_for_a_cluster_missing_from_the_kubeconfig():
+def test_suggested_commands_use_a_placeholder_context_if_the_cluster_is_not_in_the_kubeconfig():
     world = joined()
     world.observe("c1", subjects.CAPACITY, node(), number=99)
     results = run_checks(LOG_ONLY_CHECKS, facts(world, context=""), "c1")
@@ -139,7 +139,7 @@ def test_commands_use_a_placeholder_context_for_a_cluster_missing_from_the_kubec
     assert found.remedy.startswith("kubectl --context CONTEXT-OF-c1 --namespace mcs-system logs")
 
 
-def test_an_unready_web_ui_is_a_warning_and_hides_no_other_problem():
+def test_an_unready_web_ui_causes_a_warning_and_other_problems_are_still_reported():
     page = InstalledDeployment(name="mcs-ui", wanted=1, ready=0, problem="ImagePullBackOff")
     found = problems(joined(), workloads=(page,), lease_age_s=60.0)
 

@@ -28,7 +28,7 @@ def test_an_error_message_is_split_into_problem_and_remedy():
     )
 
 
-def test_a_command_in_the_remedy_can_be_copied():
+def test_the_command_in_a_nats_error_message_is_extracted_as_the_suggested_fix():
     (found,) = problems(
         refused=True, error="the certificate has expired: run `mcs nats renew`"
     ).values()
@@ -47,7 +47,7 @@ def test_an_expired_certificate_and_a_full_disk_are_errors():
     }
 
 
-def test_a_disk_without_a_limit_is_never_full():
+def test_jetstream_storage_without_a_size_limit_is_never_reported_as_full():
     assert (
         problems(
             disks=(

@@ -71,7 +71,7 @@ def test_a_terminating_namespace_blocks_the_installation():
     assert "namespace/mcs-system" in found["namespaces"][2]
 
 
-def test_an_unreachable_api_server_is_the_only_reported_problem():
+def test_if_the_api_server_is_unreachable_the_preflight_checks_report_no_other_problem():
     found = problems(error="connection refused", version="", terminating=("mcs-system",))
 
     assert list(found) == ["api-server"]

@@ -68,7 +68,7 @@ def test_finalizers_of_other_controllers_are_kept():
     assert proxy["metadata"]["finalizers"] == ["a.io/b", KEYS.finalizer]
 
 
-def test_replaced_spec_fields_are_saved_in_an_annotation_that_users_cannot_forge():
+def test_the_webhook_saves_the_original_scheduler_name_in_an_annotation_that_users_cannot_forge():
     proxy = admitted(pod(schedulerName="volcano"))
 
     assert proxy["metadata"]["annotations"][KEYS.set_aside] == '{"schedulerName":"volcano"}'
@@ -99,7 +99,9 @@ def test_pods_that_are_not_elected_are_left_unchanged(untouched):
         ),
     ],
 )
-def test_a_pod_that_cannot_be_delegated_is_unchanged_with_a_warning(staying, words):
+def test_an_elected_pod_that_cannot_run_remotely_is_admitted_unchanged_with_a_warning(
+    staying, words
+):
     answer = admit_pod(staying, KEYS)
 
     assert answer.operations == ()
@@ -164,7 +166,7 @@ def test_reapplying_the_original_manifest_leaves_a_proxy_unchanged():
     assert admit_pod(pod(), KEYS, old=pod()) == PodAdmission()
 
 
-def test_a_gated_pod_keeps_its_gate_and_finalizer_when_its_user_replaces_it():
+def test_the_webhook_restores_the_gate_and_finalizer_that_kubectl_replace_would_remove():
     """`kubectl replace` omits both, but the delegate may already run in another cluster."""
     waits = admitted(pod(), home="c1", creator=ANN)
 
@@ -181,14 +183,14 @@ def test_removing_only_the_mcs_scheduling_gate_is_undone_with_a_warning():
 
 
 @pytest.mark.parametrize("added", [{KEYS.placement: "u.1"}, {KEYS.force_local: "true"}])
-def test_the_gate_is_not_restored_for_the_agent_or_for_a_forced_update(added):
+def test_the_webhook_lets_the_agent_or_a_forced_update_remove_the_scheduling_gate(added):
     waits = admitted(pod(), home="c1", creator=ANN)
     opened = pod(annotations=waits["metadata"]["annotations"] | added)
 
     assert admit_pod(opened, KEYS, old=waits) == PodAdmission()
 
 
-def test_an_update_keeps_the_placement_annotation_of_a_formerly_local_pod():
+def test_the_webhook_keeps_an_empty_placement_annotation_when_a_pod_is_updated():
     left = copied(admitted(pod(), creator=ANN))
     left["metadata"]["annotations"][KEYS.placement] = ""
     changed = {**left, "spec": {**left["spec"], "activeDeadlineSeconds": 5}}
@@ -196,7 +198,7 @@ def test_an_update_keeps_the_placement_annotation_of_a_formerly_local_pod():
     assert admitted(changed, old=left) == changed
 
 
-def test_a_pod_that_an_update_turns_into_a_proxy_is_elected():
+def test_a_pod_updated_to_have_the_mcs_scheduler_and_proxy_tolerations_is_admitted_as_elected():
     waiting = pod(annotations={}, schedulerName="mcs")
     changed = pod(annotations={}, schedulerName="mcs", tolerations=list(PROXY_TOLERATIONS))
 
@@ -217,7 +219,7 @@ def test_a_time_limited_unreachable_toleration_is_removed_from_a_proxy():
     assert admitted(proxy)["spec"]["tolerations"] == wanted
 
 
-def test_a_pod_with_too_many_references_is_rejected_with_its_name():
+def test_the_webhook_rejects_a_pod_that_refers_to_too_many_objects_and_names_the_pod():
     many = [{"secretRef": {"name": f"secret-{number}"}} for number in range(1000)]
     greedy = pod(
         metadata={"name": "", "generateName": "job-"}, containers=[{"name": "c", "envFrom": many}]
@@ -231,7 +233,7 @@ def test_a_pod_with_too_many_references_is_rejected_with_its_name():
     assert "references to other objects" in answer.message
 
 
-def test_environment_arguments_and_annotations_may_have_any_size():
+def test_the_webhook_admits_a_pod_with_very_large_env_vars_arguments_and_annotations():
     large = "x" * 1_000_000
     container = {"name": "c", "args": [large], "env": [{"name": "A", "value": large}]}
 
@@ -333,7 +335,7 @@ def test_the_user_spec_can_be_restored_from_the_proxy_and_admission_is_idempoten
         ({KEYS.group: "g"}, f"add annotation {KEYS.group_size}"),
     ],
 )
-def test_a_pod_with_invalid_group_annotations_is_rejected_with_its_name(stated, words):
+def test_the_webhook_rejects_a_pod_with_invalid_group_annotations_and_names_the_pod(stated, words):
     answer = admit_pod(pod(annotations=ELECTED | stated), KEYS)
 
     assert isinstance(answer, PodRefusal)
@@ -353,7 +355,7 @@ def test_a_pod_of_a_group_is_admitted():
     assert answer.warnings == ()
 
 
-def test_a_kubernetes_group_without_a_size_is_admitted_with_a_warning():
+def test_the_webhook_warns_about_a_pod_with_a_scheduling_group_but_no_group_size_annotation():
     group = {"schedulingGroup": {"podGroupName": "workers-0"}}
 
     [warning] = admit_pod(pod(**group), KEYS).warnings

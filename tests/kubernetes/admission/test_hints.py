@@ -88,7 +88,7 @@ def test_correct_and_unrelated_annotations_get_no_warning(kind, manifest):
     assert [*find_annotation_warnings(kind, manifest, KEYS)] == []
 
 
-def test_the_hints_webhook_limits_its_warnings_and_never_refuses_an_object():
+def test_the_webhook_for_annotation_mistakes_admits_the_pod_and_limits_the_number_of_warnings():
     many = {f"{KEYS.domain}/elect{number}": "" for number in range(1000)}
     request = {"uid": "u", "kind": {"kind": "Pod"}, "object": pod(many)}
 

@@ -34,13 +34,13 @@ def pod(annotations=None, *, owners=None, **spec):
         (pod(ELECTED, node_name="n"), None, ["when they are created"]),
     ],
 )
-def test_a_pod_that_is_not_elected_gets_a_reason_and_a_remedy(found, namespace, words):
+def test_the_explanation_of_why_a_pod_was_not_elected_includes_a_fix(found, namespace, words):
     assert requests_election(found, KEYS)
     sentence = explain_not_elected(found, namespace, KEYS)
     assert [word for word in words if word not in sentence] == []
 
 
-def test_ordinary_and_opted_out_pods_do_not_request_election():
+def test_ordinary_and_opted_out_pods_are_not_mistaken_for_pods_meant_to_be_elected():
     assert not requests_election(pod({"note": "1"}, scheduler_name="default-scheduler"), KEYS)
     assert not requests_election(pod(scheduler_name="mcs", node_name="n"), KEYS)
     assert not requests_election(pod({KEYS.elect: "false", KEYS.clustername: "c2"}), KEYS)

@@ -65,7 +65,7 @@ def test_an_update_cannot_change_the_creator_annotations():
     assert jsonpatch(forged, response) == created
 
 
-def test_a_forged_creator_is_removed_if_the_request_has_no_user():
+def test_a_forged_creator_annotation_is_removed_if_the_admission_request_has_no_user():
     pod = {**ELECTED, "metadata": {"annotations": {KEYS.elect: "", KEYS.creator: "admin"}}}
 
     assert KEYS.creator not in jsonpatch(pod, send_review(pod))["metadata"]["annotations"]
@@ -75,7 +75,7 @@ def test_pods_that_are_not_elected_are_admitted_unchanged():
     assert send_review({"metadata": {"name": "a"}}) == {"uid": "r-1", "allowed": True}
 
 
-def test_a_warning_reaches_the_user():
+def test_the_admission_response_includes_the_warnings_of_the_webhook():
     response = send_review({**ELECTED, "spec": {"nodeName": "n1"}})
 
     assert response["allowed"] is True
@@ -83,7 +83,7 @@ def test_a_warning_reaches_the_user():
     assert "patch" not in response
 
 
-def test_a_rejection_has_a_code_and_a_message():
+def test_the_admission_response_for_a_rejected_pod_has_a_status_code_and_a_message():
     response = send_review({"metadata": {"annotations": {KEYS.elect: "", KEYS.group: "g"}}})
 
     assert response["allowed"] is False

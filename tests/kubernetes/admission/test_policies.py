@@ -24,7 +24,7 @@ def policies():
     return [*of_all, *limits]
 
 
-def test_each_policy_has_one_match_condition_that_uses_no_variables():
+def test_each_admission_policy_has_one_match_condition_that_uses_no_cel_variables():
     for policy in policies():
         [condition] = policy["spec"]["matchConditions"]
         assert "variables." not in condition["expression"]

@@ -64,7 +64,7 @@ def test_the_webhook_is_registered_by_url_or_service():
 WANTED = build_webhook_configuration(WebhookUrl("https://a"), b"PEM", KEYS)
 
 
-def test_an_unchanged_registration_needs_no_repair():
+def test_an_unchanged_webhook_configuration_needs_no_patch():
     actual = copy.deepcopy(WANTED)
     actual["metadata"] |= {"uid": "u", "labels": {"mine": "x"}}
 
@@ -90,14 +90,14 @@ def test_api_server_defaults_do_not_count_as_drift():
         {"clientConfig": {"url": "https://a/mutate", "caBundle": "old"}},
     ],
 )
-def test_drift_is_repaired_completely(broken):
+def test_the_patch_for_a_modified_webhook_configuration_restores_all_its_webhooks(broken):
     actual = copy.deepcopy(WANTED)
     actual["webhooks"][0] |= broken
 
     assert build_drift_patch(WANTED, actual) == {"webhooks": WANTED["webhooks"]}
 
 
-def test_a_second_webhook_in_the_configuration_is_drift():
+def test_an_extra_webhook_in_the_webhook_configuration_counts_as_drift():
     actual = copy.deepcopy(WANTED)
     actual["webhooks"].append({"name": "other"})
 

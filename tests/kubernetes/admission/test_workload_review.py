@@ -42,11 +42,11 @@ def test_the_governing_service_of_a_stateful_set_causes_no_warning():
     assert "Service web" in words
 
 
-def test_there_is_no_warning_for_local_pods_or_joined_networks():
+def test_a_service_causes_no_warning_if_the_pods_are_local_or_cluster_networks_are_connected():
     assert warned(("*",)) == warned(("c2",), "c2") == warned((), "c1") == []
 
 
-def test_a_workload_review_exposes_the_template_labels_and_always_allows_the_workload():
+def test_the_workload_webhook_reads_the_pod_template_labels_and_admits_the_workload():
     template = {"metadata": {"labels": {"app": "web"}}}
     request = {"uid": "u", "namespace": "n", "object": {"spec": {"template": template}}}
     request["object"]["spec"]["serviceName"] = "peers"

@@ -38,11 +38,11 @@ def test_a_kubelet_request_is_translated_to_an_api_request_for_the_delegate(targ
 @pytest.mark.parametrize(
     "target", ["/", "/pods", "/exec", "/exec/ns", "/exec/ns/web", "/portForward/a", "/exec//web/c"]
 )
-def test_paths_that_are_not_pod_subresources_are_not_parsed(target):
+def test_the_kubelet_api_parser_ignores_paths_that_are_not_pod_subresources(target):
     assert parse_kubelet_request("GET", target, ()) is None
 
 
-def test_only_upgrade_headers_are_forwarded():
+def test_only_the_headers_for_a_connection_upgrade_are_forwarded_from_a_kubelet_request():
     headers = (
         ("Upgrade", "SPDY/3.1"),
         ("connection", "Upgrade"),
@@ -64,7 +64,7 @@ def test_path_traversal_in_a_pod_name_cannot_reach_another_object():
     assert request is None or "secrets" not in request.build_path("ns", "d")
 
 
-def test_paths_require_the_same_node_subresources_as_on_a_kubelet():
+def test_each_kubelet_api_path_requires_the_same_rbac_permission_as_on_a_real_kubelet():
     paths = {"/metrics/resource": "metrics", "/stats/summary": "stats", "/logs/a": "log"}
     paths |= {"/exec/a/b/c": "proxy", "/metricsx": "proxy", "/": "proxy"}
 

@@ -23,7 +23,7 @@ from tests.log_builder import World, delegate, node, proxy
 GPU = "nvidia.com/gpu"
 
 
-def test_a_pool_option_is_parsed_into_resources_and_a_node_limit():
+def test_the_node_pool_option_is_parsed_into_node_resources_and_a_maximum_node_count():
     assert parse_pool("a100=8xnvidia.com/gpu,96cpu,1Ti,max=8") == NodePoolObserved(
         name="a100", nodes=0, limit=8, allocatable={"cpu": 96_000, "memory": 1 << 40, GPU: 8}
     )
@@ -42,7 +42,7 @@ def test_a_pool_option_can_have_node_labels_and_taints():
     )
 
 
-def test_an_amount_is_capped_at_the_maximum_that_events_can_store():
+def test_a_huge_cpu_amount_in_the_node_pool_option_is_capped_at_the_largest_supported_value():
     assert parse_pool(f"a100={'9' * 30}cpu,max=1").allocatable == {"cpu": MAX_AMOUNT}
 
 
@@ -107,7 +107,7 @@ def karpenter(spec=None, status=None, **metadata):
     return observe_karpenter_pool(msgspec.convert(manifest, KarpenterPool))
 
 
-def test_a_karpenter_pool_can_add_its_limits_minus_its_current_resources():
+def test_the_scale_up_capacity_of_a_karpenter_pool_is_its_limits_minus_its_current_resources():
     found = karpenter(
         {"limits": {"cpu": "16", GPU: 4}}, {"resources": {"cpu": "1500m", GPU: "1", "nodes": "1"}}
     )
@@ -124,7 +124,7 @@ def test_a_karpenter_pool_can_add_its_limits_minus_its_current_resources():
     }
 
 
-def test_a_pool_that_exceeds_its_limits_has_nothing_to_add():
+def test_a_karpenter_pool_that_exceeds_its_limits_has_no_scale_up_capacity():
     assert karpenter({"limits": {"cpu": "1"}}, {"resources": {"cpu": "4"}}).allocatable["cpu"] == 0
 
 

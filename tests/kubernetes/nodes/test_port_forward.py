@@ -23,7 +23,7 @@ def sent(message, kind=0x82):
     return bytes([kind, 127]) + size.to_bytes(8) + message
 
 
-def test_a_port_forward_request_names_one_port_and_its_headers_are_forwarded():
+def test_a_port_forward_request_has_the_port_in_its_url_and_only_upgrade_headers():
     request = build_port_forward_request("default", "lab", 8888)
 
     assert request.build_path("ns", "c1-default-lab") == (
@@ -34,7 +34,7 @@ def test_a_port_forward_request_names_one_port_and_its_headers_are_forwarded():
 
 
 @pytest.mark.parametrize("size", [0, 1, 124, 125, 126, 65_534, 65_535, 100_000])
-def test_data_for_the_pod_is_one_masked_message_on_channel_0(size):
+def test_port_forward_data_is_encoded_as_one_masked_websocket_frame_for_channel_0(size):
     data = bytes(each % 251 for each in range(size))
     frame = encode_data_frame(data)
 
@@ -68,6 +68,6 @@ def test_an_error_of_the_kubelet_is_raised_with_its_text():
         frames.feed(sent(b"\1error forwarding port 8888: connection refused"))
 
 
-def test_an_oversized_frame_is_refused_instead_of_buffered():
+def test_an_oversized_websocket_frame_is_refused_instead_of_buffered():
     with pytest.raises(Unavailable):
         PortForwardDecoder().feed(b"\x82\x7f" + b"\xff" * 8)

@@ -20,7 +20,7 @@ def failure(frame):
 
 
 @pytest.mark.parametrize("size", [1, 3, 7, 8, 9, 100])
-def test_only_complete_frames_are_forwarded(size):
+def test_exec_output_is_forwarded_only_in_complete_spdy_frames(size):
     status, sent = ExitStatusTracker(), REPLY + OUTPUT * 3 + OUTPUT[:-1]
     parts = [sent[at : at + size] for at in range(0, len(sent), size)]
 
@@ -28,14 +28,14 @@ def test_only_complete_frames_are_forwarded(size):
     assert failure(status.build_failure_frame("it broke")) == "it broke"
 
 
-def test_no_failure_frame_is_added_after_the_exit_status_was_sent():
+def test_no_error_is_added_to_an_exec_stream_that_already_sent_its_exit_status():
     status = ExitStatusTracker()
 
     assert status.feed(REPLY + OUTPUT + ENDED) == REPLY + OUTPUT + ENDED
     assert status.build_failure_frame("it broke") == b""
 
 
-def test_only_spdy_commands_end_with_an_exit_status():
+def test_an_exit_status_is_expected_for_spdy_exec_but_not_for_websockets_or_port_forwarding():
     assert protocol_sends_exit_status((("X-Stream-Protocol-Version", "v4.channel.k8s.io"),))
     assert not protocol_sends_exit_status((("x-stream-protocol-version", "portforward.k8s.io"),))
     assert not protocol_sends_exit_status((("sec-websocket-protocol", "v5.channel.k8s.io"),))

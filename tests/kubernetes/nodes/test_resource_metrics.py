@@ -35,7 +35,7 @@ def test_cpu_rates_are_accumulated_into_counters():
     assert second.start_s == first.start_s
 
 
-def test_the_counters_of_a_dropped_pod_restart_from_zero():
+def test_the_cpu_usage_counter_of_a_pod_restarts_after_the_pod_is_no_longer_tracked():
     meters = UsageCounters()
     meters.add("u", *metrics(10, "1"))
     meters.retain([])

@@ -45,7 +45,7 @@ def shown(document, version=VERSION, **options):
     return after["status"]
 
 
-def test_a_virtual_node_represents_its_target():
+def test_a_virtual_node_has_the_name_labels_and_provider_id_for_its_target_cluster():
     document = made()
 
     assert document["metadata"]["name"] == "mcs-c2"
@@ -60,7 +60,7 @@ def test_a_virtual_node_represents_its_target():
     assert observe_virtual_node(as_node(document), KEYS).target == "c2"
 
 
-def test_a_fresh_node_needs_no_repair():
+def test_a_newly_created_virtual_node_needs_no_patch():
     assert build_node_patch(as_node(made()), "c2", KEYS) is None
 
 
@@ -71,7 +71,7 @@ def test_a_virtual_node_has_no_topology_hostname_os_or_arch_label():
     assert not labels.keys() & {"kubernetes.io/hostname", "kubernetes.io/os", "kubernetes.io/arch"}
 
 
-def test_labels_are_restored_and_labels_of_other_clients_are_kept():
+def test_repairing_a_virtual_node_restores_the_mcs_labels_and_keeps_other_labels():
     document = made()
     document["metadata"]["labels"] |= {"mine": "x", "type": "broken"}
 
@@ -81,7 +81,7 @@ def test_labels_are_restored_and_labels_of_other_clients_are_kept():
     assert labels["type"] == "virtual-kubelet"
 
 
-def test_the_region_that_older_versions_gave_a_node_is_removed():
+def test_region_labels_set_by_older_mcs_versions_are_removed_from_a_virtual_node():
     document = made()
     old, copied = "failure-domain.beta.kubernetes.io/region", "topology.kubernetes.io/region"
     document["metadata"]["labels"] |= {old: "c2", copied: "c2"}
@@ -89,7 +89,7 @@ def test_the_region_that_older_versions_gave_a_node_is_removed():
     assert settled(document) == made()
 
 
-def test_a_region_that_an_operator_gave_a_node_is_kept():
+def test_a_region_label_that_an_operator_set_on_a_virtual_node_is_kept():
     document = made()
     document["metadata"]["labels"]["topology.kubernetes.io/region"] = "north"
 
@@ -105,7 +105,7 @@ def test_a_missing_provider_id_is_added_and_an_existing_one_is_kept():
     assert settled(document) == document
 
 
-def test_a_removed_taint_is_restored_and_other_taints_are_kept():
+def test_repairing_a_virtual_node_restores_the_mcs_taint_and_keeps_other_taints():
     document = made()
     lost = {"key": "node.kubernetes.io/not-ready", "effect": "NoExecute", "timeAdded": AT}
     document["spec"]["taints"] = [lost]
@@ -131,7 +131,7 @@ def test_a_virtual_node_adds_nothing_to_the_clusters_capacity():
     assert status["nodeInfo"] == {"kubeletVersion": VERSION}
 
 
-def test_capacity_that_another_client_wrote_is_removed():
+def test_capacity_that_another_client_added_to_a_virtual_node_is_removed():
     document = made()
     document["status"] = shown(document)
     document["status"]["allocatable"] = {"cpu": "4", "pods": "110"}
@@ -151,7 +151,7 @@ def conditions(status):
     return {item["type"]: item["status"] for item in status["conditions"]}
 
 
-def test_the_node_is_ready_unless_its_cluster_is_lost():
+def test_a_virtual_node_is_ready_unless_its_target_cluster_is_lost():
     assert conditions(shown(made())) == {
         "Ready": "True",
         "MemoryPressure": "False",
@@ -161,7 +161,7 @@ def test_the_node_is_ready_unless_its_cluster_is_lost():
     assert conditions(shown(made(), lost=True))["Ready"] == "False"
 
 
-def test_conditions_set_to_unknown_by_kubernetes_are_restored():
+def test_virtual_node_conditions_that_kubernetes_set_to_unknown_are_restored():
     document = made()
     document["status"] = shown(document)
     for condition in document["status"]["conditions"]:
@@ -170,7 +170,7 @@ def test_conditions_set_to_unknown_by_kubernetes_are_restored():
     assert set(conditions(shown(document)).values()) == {"True", "False"}
 
 
-def test_the_lease_is_owned_by_its_node():
+def test_a_virtual_node_is_the_owner_of_its_node_lease():
     lease = build_lease_manifest(
         as_node(made()), holder="agent-1", at="2026-01-01T00:00:00.000000Z"
     )

@@ -67,7 +67,7 @@ def test_each_reference_to_a_resource_claim_template_adds_its_devices_to_the_req
         (template(), "no requests"),
     ],
 )
-def test_an_unsupported_resource_claim_template_stays_a_dependency_that_names_the_reason(
+def test_an_unsupported_resource_claim_template_is_listed_as_a_dependency_with_the_reason(
     found, why
 ):
     proxy = seen(found, TEMPLATE)

@@ -54,7 +54,9 @@ REFERENCES = {
 
 
 @pytest.mark.parametrize("reference", REFERENCES.values(), ids=REFERENCES)
-def test_every_kind_of_reference_is_redirected_to_a_copy(reference):
+def test_references_to_config_maps_and_secrets_are_rewritten_to_the_names_of_their_copies(
+    reference,
+):
     spec = reference("app")
     before = json.dumps(spec)
 
@@ -126,7 +128,7 @@ def test_the_root_ca_config_map_is_not_copied():
         max_leaves=20,
     )
 )
-def test_a_malformed_spec_never_raises_an_error(value):
+def test_rewriting_references_to_copies_raises_no_error_for_a_malformed_pod_spec(value):
     redirect_to_copies({"containers": value, "volumes": value, "imagePullSecrets": value}, "c1")
 
 

@@ -27,7 +27,9 @@ def env(ref, **named):
         ({"envFrom": [{"prefix": "P", "secretRef": {"name": "s"}}]}, ("Secret", "s")),
     ],
 )
-def test_environment_variables_of_all_containers_are_dependencies(kind, container, expected):
+def test_config_maps_and_secrets_used_by_environment_variables_are_dependencies_of_the_pod(
+    kind, container, expected
+):
     assert found(**{kind: [{"name": "c"}, container]}) == [expected]
 
 
@@ -45,7 +47,7 @@ def test_environment_variables_of_all_containers_are_dependencies(kind, containe
         ],
     ],
 )
-def test_volumes_are_dependencies(volume, expected):
+def test_objects_that_volumes_refer_to_are_dependencies_of_the_pod(volume, expected):
     assert found(volumes=[{"name": "v", **volume}, {"name": "w", "emptyDir": {}}]) == [expected]
 
 
@@ -76,7 +78,9 @@ def test_volumes_are_dependencies(volume, expected):
         ),
     ],
 )
-def test_service_accounts_volume_claims_classes_and_drivers_are_dependencies(spec, expected):
+def test_service_accounts_and_other_objects_named_in_the_pod_spec_are_dependencies_of_the_pod(
+    spec, expected
+):
     assert found(**spec) == expected
 
 
@@ -102,7 +106,7 @@ def test_a_dependency_is_optional_only_if_every_reference_to_it_is():
     assert seen == {"s": False, "m": True}
 
 
-def test_a_target_must_have_the_dependencies_that_are_neither_copied_nor_optional():
+def test_a_target_need_not_have_optional_dependencies_or_objects_that_mcs_copies():
     each = [Dependency(kind=kind, name="x") for kind in ("ConfigMap", "Secret", "ServiceAccount")]
     spare = Dependency(kind="ClusterTrustBundle", name="x", optional=True)
 

@@ -86,7 +86,7 @@ def test_each_device_class_counts_only_the_devices_that_it_selects():
         ('"a && b" != device.driver', 3),
     ],
 )
-def test_unsupported_parts_of_a_cel_expression_count_as_true(expression, count):
+def test_unsupported_parts_of_a_cel_device_selector_are_treated_as_true(expression, count):
     assert counted(GPUS, device_class("c", expression)) == ({"n1": {"c": count}} if count else {})
 
 
@@ -122,7 +122,7 @@ def test_a_device_that_several_nodes_share_is_not_counted_for_any_one_node():
     assert counted(found, device_class("all")) == {"": {"all": 1}}
 
 
-def test_devices_of_one_slice_may_have_nodes_of_their_own():
+def test_devices_in_one_resource_slice_can_belong_to_different_nodes():
     parts = [{"name": name, "nodeName": name} for name in ("a", "b")]
     found = resource_slice(*parts, node="", perDeviceNodeSelection=True)
 

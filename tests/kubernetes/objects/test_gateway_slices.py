@@ -16,7 +16,7 @@ HTTP = ServicePort(name="http", port=80, target_port="web", protocol="TCP")
 DNS = ServicePort(name="dns", port=53, protocol="UDP")
 
 
-def test_one_slice_has_all_ports_and_is_owned_by_its_service():
+def test_the_gateway_endpoint_slice_lists_all_ports_and_is_owned_by_the_service():
     plain = ServicePort(port=8888, app_protocol="kubernetes.io/ws")
 
     manifest = build_slice_manifest(

@@ -90,6 +90,6 @@ def test_an_ingress_rule_can_be_limited_to_some_ports(ports, opened):
         ({"key": "tier", "operator": "DoesNotExist"}, True),
     ],
 )
-def test_selectors_may_have_expressions(expression, selected):
+def test_a_network_policy_can_select_pods_with_match_expressions(expression, selected):
     limits = policy(podSelector={"matchExpressions": [expression]})
     assert bool(select_isolating_policies([limits], LAB)) is selected

@@ -42,7 +42,9 @@ def quotas(patch):
         ("33%", {"cpu": "3465m", "memory": "1417339207", "nvidia.com/gpu": "2"}),
     ],
 )
-def test_a_queue_gets_its_share_of_each_resource(share, expected):
+def test_the_quota_of_a_cluster_queue_is_its_configured_percentage_of_each_resource(
+    share, expected
+):
     had = queue(share, dict.fromkeys(expected, "1"))
 
     patch = build_quota_patch(had, CAPACITY, KEYS)
@@ -53,7 +55,7 @@ def test_a_queue_gets_its_share_of_each_resource(share, expected):
     assert build_quota_patch({**had, "spec": patch["spec"]}, CAPACITY, KEYS) is None
 
 
-def test_an_equal_quota_in_another_notation_needs_no_patch():
+def test_a_cluster_queue_is_not_patched_if_its_quota_differs_only_in_notation():
     assert (
         build_quota_patch(queue("100%", {"cpu": "10.5", "memory": 4 << 30}), CAPACITY, KEYS) is None
     )

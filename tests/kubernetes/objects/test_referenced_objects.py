@@ -40,7 +40,7 @@ def test_a_namespace_is_reported_only_if_it_accepts_delegates():
     assert reported(NAMESPACES, "ci", labels=ENABLED, deletion_timestamp="2026") is None
 
 
-def test_service_accounts_and_classes_are_reported_except_the_default_account():
+def test_service_accounts_and_storage_classes_are_observed_except_the_default_service_account():
     assert reported(SERVICE_ACCOUNTS, "build", namespace="ci").namespace == "ci"
     assert reported(SERVICE_ACCOUNTS, "default", namespace="ci") is None
     assert reported(STORAGE_CLASSES, "fast").namespace == ""
@@ -57,7 +57,7 @@ def test_a_quota_is_reported_again_when_its_limits_change():
 
 
 @pytest.mark.parametrize("kind", [NAMESPACES, SERVICE_ACCOUNTS, CLAIMS])
-def test_labels_name_the_clusters_whose_pods_may_use_an_object(kind):
+def test_the_labels_of_an_object_determine_which_source_clusters_may_use_it(kind):
     def sources(*clusters, value="enabled"):
         labels = ENABLED | opened(*clusters, value=value)
         found = reported(kind, "x", namespace="ci", labels=labels)
@@ -81,11 +81,13 @@ def test_a_persistent_volume_claim_is_reported_only_if_another_cluster_may_use_i
         *(("ALL;baseline", "c9", True), ("", "c1", False), (";baseline", "c1", False)),
     ],
 )
-def test_only_the_sources_listed_in_an_observation_may_use_the_object(value, source, expected):
+def test_a_source_may_use_an_object_only_if_the_observation_of_the_object_allows_that_source(
+    value, source, expected
+):
     assert may_use_object(source, value) is expected
 
 
-def test_the_suggested_command_labels_an_object_for_a_source():
+def test_the_suggested_kubectl_label_command_gives_a_source_cluster_access_to_an_object():
     assert format_grant_access_command("Namespace", "ci", "ci", "c1") == (
         "kubectl label namespace ci from.multicluster-scheduler/c1=enabled"
     )

@@ -47,7 +47,7 @@ def test_a_node_is_reached_at_its_external_address_if_it_has_one():
     assert find_node_port_address(service(), [inside, outside]) == ServiceAddress("5.6.7.8", 30222)
 
 
-def test_the_current_node_address_is_kept_while_a_node_has_it():
+def test_the_address_for_a_node_port_service_stays_the_same_while_its_node_exists():
     nodes = [node("a", InternalIP="10.0.0.1"), node("b", InternalIP="10.0.0.2")]
 
     assert find_node_port_address(service(), nodes, "10.0.0.2") == ServiceAddress("10.0.0.2", 30222)

@@ -64,7 +64,7 @@ def delegate(pod):
     )
 
 
-def test_an_argo_task_result_in_a_target_has_the_delegate_name_and_the_mcs_instance_id():
+def test_the_argo_executor_in_a_delegate_is_given_the_delegate_name_and_the_mcs_instance_id():
     made = delegate(step())
 
     assert made["metadata"]["labels"][INSTANCE] == "mcs"
@@ -88,11 +88,11 @@ def test_existing_retry_patterns_of_the_argo_executor_are_kept():
     assert found["TRANSIENT_ERROR_PATTERN"] == "quota|failed calling webhook"
 
 
-def test_the_users_own_container_keeps_its_environment():
+def test_the_environment_of_the_main_container_of_an_argo_step_is_unchanged_in_the_delegate():
     assert delegate(step())["spec"]["containers"][1]["env"] == MAIN
 
 
-def test_pods_that_write_no_results_are_not_changed():
+def test_a_pod_that_writes_no_argo_task_results_gets_no_argo_settings_in_its_delegate():
     pod = step(annotations={})
     assert delegate(pod)["spec"]["containers"] == pod["spec"]["containers"]
     assert INSTANCE not in delegate(pod)["metadata"]["labels"]
@@ -100,7 +100,7 @@ def test_pods_that_write_no_results_are_not_changed():
 
 
 @pytest.mark.parametrize("env", [None, {}, "x", [1, None], [{"name": 3}], [{}]])
-def test_a_malformed_environment_stays_as_it_is_i8(env):
+def test_a_malformed_env_field_of_an_argo_container_is_copied_unchanged_to_the_delegate_i8(env):
     pod = step()
     pod["spec"]["containers"][0]["env"] = env
     assert delegate(pod)["spec"]["containers"][0]["env"] == env
@@ -136,7 +136,7 @@ def test_an_argo_task_result_in_the_source_gets_its_name_owner_and_instance_id_f
     }
 
 
-def test_a_result_from_a_target_cannot_affect_another_workflow():
+def test_a_forged_argo_task_result_from_a_target_cannot_affect_another_workflow():
     proxy = msgspec.convert(step(), Pod)
     forged = TaskResult(
         labels={WORKFLOW: "other"}, fields={"kind": "Secret", "metadata": {"name": "x"}}
@@ -148,7 +148,7 @@ def test_a_result_from_a_target_cannot_affect_another_workflow():
     assert made["metadata"]["labels"] == {WORKFLOW: "w"}
 
 
-def test_an_argo_step_depends_on_the_results_role_in_its_target():
+def test_an_argo_step_requires_the_rbac_role_for_task_results_in_its_target():
     (needed,) = list_task_result_dependencies(msgspec.convert(step(), Pod))
 
     assert (needed.kind, needed.name) == ("Role", "mcs-results")

@@ -24,7 +24,7 @@ def affinity(required):
     return {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}}
 
 
-def test_required_node_affinity_is_read_completely():
+def test_label_and_field_requirements_are_read_from_every_term_of_required_node_affinity():
     terms = [
         {
             "matchExpressions": [{"key": "gpu", "operator": "In", "values": ["a", "b"]}],
@@ -61,7 +61,7 @@ def test_preferred_node_affinity_is_read_except_for_empty_terms():
     )
 
 
-def test_preferences_never_make_a_pod_too_large_for_the_log():
+def test_preferred_node_affinity_is_omitted_from_the_constraints_if_it_is_too_large():
     hosts = [f"node-{number}.example.com" for number in range(2000)]
     near = {"matchExpressions": [{"key": "host", "operator": "In", "values": hosts}]}
     stated = {

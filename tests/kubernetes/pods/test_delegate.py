@@ -34,7 +34,7 @@ def spec_of(**spec):
     return made if "hostname" in spec else {key: made[key] for key in made if key != "hostname"}
 
 
-def test_a_built_delegate_is_recognised_as_delegate():
+def test_the_labels_of_a_new_delegate_identify_its_source_and_placement():
     made = delegate()
 
     assert find_delegate_owner(msgspec.convert(made, Pod), KEYS) == ("c1", "u-1.2")
@@ -113,7 +113,7 @@ def test_a_delegate_gets_the_host_name_that_a_kubelet_would_give_the_proxy(name,
     assert delegate(text=text, pod=PodKey("default", name))["spec"] == expected
 
 
-def test_generated_name_finalizers_and_uid_are_not_copied():
+def test_the_generate_name_finalizers_and_uid_of_a_proxy_are_not_copied_to_its_delegate():
     made = delegate(
         {
             "generateName": "a-",
@@ -139,7 +139,7 @@ def test_annotations_are_copied_except_those_of_mcs():
     assert KEYS.elect not in made
 
 
-def test_containers_and_constraints_are_kept():
+def test_a_delegate_keeps_the_containers_and_scheduling_constraints_of_the_original_pod():
     spec = {
         "containers": [{"name": "c", "image": "i", "env": [{"name": "A", "value": "b"}]}],
         "initContainers": [{"name": "i", "restartPolicy": "Always"}],
@@ -158,7 +158,7 @@ def test_containers_and_constraints_are_kept():
     assert spec_of(**spec) == spec
 
 
-def test_fields_set_by_the_targets_admission_are_dropped():
+def test_a_delegate_omits_spec_fields_that_the_target_cluster_sets_itself():
     made = spec_of(
         nodeName="n1",
         priority=7,
@@ -180,7 +180,7 @@ def toleration(key, seconds):
     }
 
 
-def test_only_the_default_tolerations_are_dropped():
+def test_a_delegate_keeps_the_users_tolerations_but_not_the_kubernetes_default_tolerations():
     own = toleration("not-ready", 60)
 
     assert spec_of(tolerations=[toleration("unreachable", 300), own]) == {"tolerations": [own]}
@@ -191,7 +191,7 @@ def mount(name, path=TOKEN):
     return {"name": name, "mountPath": path}
 
 
-def test_the_sources_token_is_removed_from_every_kind_of_container():
+def test_the_service_account_token_of_the_source_is_removed_from_all_containers_of_a_delegate():
     volumes = [{"name": "kube-api-access-x", "projected": {}}, {"name": "v", "emptyDir": {}}]
     container = {"name": "c", "volumeMounts": [mount("kube-api-access-x"), mount("v", "/v")]}
     alone = {"name": "i", "volumeMounts": [mount("kube-api-access-x")]}
@@ -212,7 +212,7 @@ def test_secret_and_projected_volumes_at_the_service_account_token_path_are_remo
         }
 
 
-def test_a_user_volume_that_hides_the_token_is_kept():
+def test_a_delegate_keeps_an_empty_dir_volume_mounted_at_the_service_account_token_path():
     spec = {
         "volumes": [{"name": "v", "emptyDir": {}}],
         "containers": [{"name": "c", "volumeMounts": [mount("v")]}],
@@ -221,7 +221,7 @@ def test_a_user_volume_that_hides_the_token_is_kept():
     assert spec_of(**spec) == spec
 
 
-def test_a_user_token_volume_at_another_path_is_kept():
+def test_a_delegate_keeps_a_token_volume_that_the_user_mounted_at_a_custom_path():
     spec = {
         "volumes": [{"name": "v", "projected": {"sources": [{"serviceAccountToken": {}}]}}],
         "containers": [{"name": "c", "volumeMounts": [mount("v", "/vault")]}],
@@ -241,7 +241,7 @@ def test_all_mounts_of_a_removed_token_volume_are_removed():
     assert made == {"containers": [{"name": "a"}, {"name": "b"}]}
 
 
-def test_an_unreadable_manifest_raises():
+def test_building_a_delegate_from_an_unreadable_manifest_raises_bad_manifest():
     with pytest.raises(BadManifest):
         build_delegate_manifest(
             "", keys=KEYS, source="c", target="t", pod=POD, uid="u", attempt=0, name="n"
@@ -276,7 +276,7 @@ def test_a_malformed_manifest_is_rejected_i8(text):
         delegate(text=text, target="c1")
 
 
-def test_references_to_objects_of_the_source_are_removed():
+def test_a_delegate_omits_the_scheduling_group_and_workload_ref_fields():
     group = {"schedulingGroup": {"podGroupName": "g"}, "workloadRef": {"name": "w"}}
 
     assert spec_of(**group, hostname="h") == {"hostname": "h"}

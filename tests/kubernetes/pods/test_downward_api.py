@@ -33,7 +33,7 @@ def path_of(path, name="A"):
         ("spec.nodeName", "spec.nodeName"),
     ],
 )
-def test_a_downward_api_variable_reads_the_value_of_the_proxy(path, expected):
+def test_a_downward_api_variable_in_a_delegate_has_the_same_value_as_in_the_proxy(path, expected):
     assert path_of(path) == expected
 
 

@@ -125,7 +125,7 @@ def test_a_remote_pod_fits_only_virtual_nodes_and_its_user_spec_can_be_restored(
     ],
     ids=["may still move", "bound to a local node first", "deleted before it was bound"],
 )
-def test_canceling_the_move_of_a_local_pod_to_another_cluster_removes_the_finalizer(
+def test_canceling_the_move_of_a_local_pod_to_another_cluster_removes_the_mcs_finalizer(
     field, change, free
 ):
     here = changed(
@@ -153,7 +153,9 @@ def compute_toleration_seconds(pod):
 
 
 @specs
-def test_canceling_the_move_of_a_local_pod_restores_the_time_limit_on_unreachable_nodes(stated):
+def test_canceling_the_move_of_a_local_pod_restores_its_toleration_seconds_for_unreachable_nodes(
+    stated,
+):
     here = changed(
         waiting(**stated), build_run_local_patch(read(waiting()), format_placement_id("u", 1), KEYS)
     )
@@ -165,7 +167,7 @@ def test_canceling_the_move_of_a_local_pod_restores_the_time_limit_on_unreachabl
     assert compute_toleration_seconds(stays) == compute_toleration_seconds(here)
 
 
-def test_forging_the_annotation_with_saved_fields_adds_no_toleration_or_node_selector():
+def test_a_forged_annotation_cannot_add_tolerations_or_a_node_selector_to_the_restored_pod_spec():
     after = changed(waiting(), build_run_remote_patch(read(waiting()), KEYS))
 
     forged = json.dumps({"tolerations": [GPU], "nodeSelector": {"a": "b"}})

@@ -65,14 +65,14 @@ def test_a_gpu_limit_still_counts_as_a_request_in_a_namespace_with_a_limit_range
     assert tolerates(observed, GPU)
 
 
-def test_tolerations_from_admission_count_for_placement_but_are_not_in_the_spec():
+def test_tolerations_added_by_admission_are_observed_but_omitted_from_the_restored_pod_spec():
     proxy = create_proxy(tolerations=[SANDBOX])
 
     assert tolerates(observe_proxy(proxy, KEYS), "sandbox")
     assert "tolerations" not in reconstruct_user_pod(proxy, KEYS).spec
 
 
-def test_tolerations_of_node_conditions_that_admission_added_are_not_observed():
+def test_a_memory_pressure_toleration_added_by_admission_is_omitted_from_the_observation():
     pressure = SANDBOX | {"key": "node.kubernetes.io/memory-pressure"}
 
     observed = observe_proxy(create_proxy(tolerations=[pressure]), KEYS)

@@ -110,7 +110,7 @@ EDITS = st.tuples(
 
 
 @given(st.lists(EDITS, max_size=12))
-def test_an_annotation_set_on_the_proxy_or_delegate_reaches_both_without_an_update_loop(edits):
+def test_annotations_are_synced_between_proxy_and_delegate_without_an_update_loop(edits):
     pair = Pair()
 
     for side, key, value in edits:
@@ -125,7 +125,7 @@ def test_an_annotation_set_on_the_proxy_or_delegate_reaches_both_without_an_upda
 @given(
     st.lists(st.tuples(st.sampled_from(["proxy", "delegate"]), st.sampled_from(["True", "False"])))
 )
-def test_a_readiness_gate_condition_set_on_the_proxy_or_delegate_reaches_both(edits):
+def test_readiness_gate_conditions_are_synced_between_proxy_and_delegate(edits):
     pair = Pair()
 
     for side, status in edits:

@@ -26,7 +26,7 @@ def group(document):
     return parse_group(msgspec.convert(document, Pod), KEYS)
 
 
-def test_annotations_name_a_group():
+def test_the_name_and_size_of_a_pod_group_are_read_from_annotations():
     assert group(pod(name="train", size="8")) == Group(name="train", size=8)
     assert group(pod(name="t", size="1", placement="one-cluster")) == Group(name="t", size=1)
     assert group(pod(name="a.b_c-1", size="10000", placement="spread")) == Group(
@@ -52,7 +52,9 @@ def test_a_pod_without_group_annotations_has_no_group():
         ({"labels": {"scheduling.x-k8s.io/pod-group": "nginx"}}, "nginx"),
     ],
 )
-def test_a_native_group_name_is_used_only_with_a_size_annotation(native, name):
+def test_a_kubernetes_scheduling_group_is_used_only_if_the_pod_has_a_group_size_annotation(
+    native, name
+):
     assert find_native_group_name(msgspec.convert(pod(**native), Pod)) == name
     assert group(pod(**native)) is None
     assert group(pod(size="3", **native)) == Group(name=name, size=3)

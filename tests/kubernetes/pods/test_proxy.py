@@ -87,7 +87,7 @@ def test_later_changes_to_a_proxy_are_part_of_the_restored_user_spec():
     }
 
 
-def test_a_forged_annotation_can_change_only_the_fields_that_a_proxy_replaces():
+def test_a_forged_annotation_can_restore_only_the_spec_fields_that_the_webhook_replaces():
     made, _ = build_proxy_spec({"containers": [{"name": "c"}], "volumes": [CLAIM, EPHEMERAL]})
     forged = {
         "containers": [{"name": "c", "securityContext": {"privileged": True}}],

@@ -132,7 +132,7 @@ def test_requests_equal_those_of_kube_scheduler(case):
     assert compute_pod_requests(given_spec) == expected
 
 
-def test_an_invalid_amount_raises():
+def test_an_invalid_resource_request_raises_bad_quantity():
     with pytest.raises(BadQuantity):
         compute_pod_requests(spec(containers=[container("much")]))
 
@@ -143,7 +143,7 @@ CPU = st.integers(0, 4000)
 @given(
     st.lists(CPU, min_size=1, max_size=4), st.lists(st.tuples(CPU, st.booleans()), max_size=5), CPU
 )
-def test_a_pod_requests_the_peak_of_its_init_containers_and_its_running_containers(
+def test_the_cpu_request_of_a_pod_is_its_highest_demand_during_or_after_initialization(
     apps, inits, overhead
 ):
     built = spec(

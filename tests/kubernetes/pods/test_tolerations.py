@@ -31,7 +31,7 @@ def kept(*stated):
     return made[:-2]
 
 
-def test_a_proxy_tolerates_virtual_nodes_and_unreachable_ones_without_limit():
+def test_a_proxy_tolerates_the_virtual_node_taint_and_the_unreachable_taint_indefinitely():
     assert to_proxy_tolerations([]) == [
         {
             "key": "virtual-kubelet.io/provider",
@@ -43,12 +43,12 @@ def test_a_proxy_tolerates_virtual_nodes_and_unreachable_ones_without_limit():
     ]
 
 
-def test_the_users_time_limit_for_lost_clusters_is_kept():
+def test_a_proxy_keeps_a_time_limited_toleration_of_the_not_ready_taint():
     assert kept(PATIENT) == [PATIENT]
     assert kept(*DEFAULTS) == [DEFAULTS[0]]
 
 
-def test_a_time_limit_for_unreachable_nodes_is_dropped():
+def test_a_proxy_omits_a_time_limited_toleration_of_the_unreachable_taint():
     assert kept({**PATIENT, "key": UNREACHABLE_TAINT}) == []
 
 
@@ -60,13 +60,13 @@ def test_tolerations_without_a_time_limit_are_kept(effect):
     assert kept(BLANKET) == [BLANKET]
 
 
-def test_a_time_limited_toleration_of_all_taints_is_narrowed_to_not_ready():
+def test_a_time_limited_toleration_of_all_taints_is_restricted_to_the_not_ready_taint_on_a_proxy():
     blanket = {"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 7}
 
     assert kept(blanket) == [PATIENT]
 
 
-def test_only_the_tolerations_of_default_toleration_seconds_count_as_default():
+def test_only_tolerations_from_the_default_toleration_seconds_plugin_are_treated_as_defaults():
     assert [is_default_toleration(item) for item in DEFAULTS] == [True, True]
     assert not is_default_toleration(PATIENT)
     assert not is_default_toleration({**DEFAULTS[0], "operator": "Equal"})
@@ -86,7 +86,9 @@ toleration = st.fixed_dictionaries(
 
 
 @given(st.lists(toleration, max_size=5))
-def test_proxy_tolerations_have_no_time_limit_on_unreachable_nodes_and_are_idempotent(stated):
+def test_converting_tolerations_for_a_proxy_is_idempotent_and_tolerates_unreachable_nodes_forever(
+    stated,
+):
     made = to_proxy_tolerations(stated)
 
     matching = [item for item in made if item.get("key") in {"", None, UNREACHABLE_TAINT}]
@@ -116,7 +118,7 @@ def test_the_user_tolerations_can_be_restored_from_the_proxy_tolerations(stated)
     )
 
 
-def test_the_annotation_with_saved_fields_cannot_add_ordinary_tolerations():
+def test_restoring_the_users_tolerations_ignores_saved_tolerations_that_mcs_never_removes():
     assert to_user_tolerations([], [BLANKET, {"key": "gpu"}, PATIENT]) == []
 
 

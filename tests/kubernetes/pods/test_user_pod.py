@@ -40,7 +40,7 @@ def written(*fields, resources=None):
     return {**{f"f:{field}": {} for field in fields}, "f:containers": {'k:{"name":"main"}': main}}
 
 
-def test_the_manifest_is_the_pod_that_the_user_wrote():
+def test_the_pod_reconstructed_from_a_proxy_equals_the_pod_that_the_user_wrote():
     spec = {"nodeSelector": {"a": "b"}, "schedulerName": "volcano", "hostNetwork": True}
 
     assert users(**spec) == {
@@ -51,7 +51,7 @@ def test_the_manifest_is_the_pod_that_the_user_wrote():
     }
 
 
-def test_annotations_of_mcs_and_of_admission_are_left_out():
+def test_the_reconstructed_user_pod_omits_annotations_added_by_mcs_kubectl_or_admission():
     notes = {
         "note": "x",
         KEYS.delegate_ips: "10.0.0.1",
@@ -67,7 +67,7 @@ def test_fields_that_admission_plugins_filled_in_are_removed():
 
 
 @pytest.mark.parametrize("field", FILLED_IN)
-def test_a_field_that_a_client_wrote_is_kept(field):
+def test_the_reconstructed_user_pod_keeps_a_field_that_the_user_set_explicitly(field):
     found = users(written=written(field), **FILLED_IN)["spec"]
 
     assert found == {"containers": [MAIN], field: FILLED_IN[field]}
@@ -93,7 +93,7 @@ def test_requests_that_the_limit_ranger_plugin_added_are_removed_from_the_user_p
     assert found["containers"] == containers
 
 
-def test_an_unreadable_proxy_is_an_error():
+def test_reconstructing_the_user_pod_from_an_invalid_proxy_raises_bad_manifest():
     lost = admitted(
         {"metadata": {"annotations": ELECTED}, "spec": {"resourceClaims": [{"name": "x"}]}}
     )

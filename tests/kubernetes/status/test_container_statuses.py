@@ -26,7 +26,7 @@ def test_container_statuses_are_cleared_only_on_an_unbound_proxy():
     assert diff_container_statuses(POD, waiting, DelegateStatus()) == {"containerStatuses": None}
 
 
-def test_a_changed_list_is_patched_completely_with_all_required_fields():
+def test_a_patch_of_container_statuses_contains_the_whole_list_with_all_required_fields():
     changes = diff_container_statuses(
         POD, seen("a", running={}), seen("a", "b", "istio", running={})
     )
@@ -43,7 +43,7 @@ def test_a_changed_list_is_patched_completely_with_all_required_fields():
     }
 
 
-def test_a_finished_container_does_not_block_the_status_of_another():
+def test_a_terminated_container_keeps_its_status_while_other_container_statuses_are_updated():
     now = seen("a", terminated={"exitCode": 0})
 
     changes = diff_container_statuses(POD, now, seen("a", "b", waiting={}))

@@ -14,7 +14,7 @@ def event(message="m", **fields):
     return msgspec.convert({"reason": "Pulled", "message": message, **fields}, CoreEvent)
 
 
-def test_an_event_keeps_its_reason_message_count_and_component():
+def test_a_sanitized_kubernetes_event_keeps_its_reason_message_count_and_component():
     legacy = event(type="Normal", count=3, source={"component": "kubelet", "host": "n1"})
     newer = event(type="Warning", series={"count": 7}, reportingComponent="default-scheduler")
 
@@ -51,14 +51,14 @@ def test_the_output_of_probes_and_hooks_is_not_reported(message, shown):
     assert sanitize_event(event(message)).message == shown
 
 
-def test_oversized_and_invalid_event_fields_are_limited():
+def test_sanitizing_a_kubernetes_event_truncates_long_fields_and_corrects_an_invalid_count():
     strange = sanitize_event(event("x" * 5000, reason="R" * 500, count=-5))
 
     assert (len(strange.message), len(strange.reason), strange.count) == (MAX_MESSAGE_LENGTH, 64, 1)
     assert sanitize_event(CoreEvent()) == KubernetesEvent(reason="", component="")
 
 
-def test_only_warnings_about_mounts_sandboxes_and_devices_keep_a_pod_from_starting():
+def test_only_warning_events_about_mounts_sandboxes_or_devices_count_as_pod_start_failures():
     mount = KubernetesEvent(reason="FailedMount", message="no x", warning=True)
 
     assert describe_start_failure_event(mount) == "FailedMount: no x"

@@ -50,11 +50,11 @@ def config_error(message="x"):
         (status(UNKNOWN, phase="Failed"), True, False),
     ],
 )
-def test_a_pod_has_started_once_a_container_of_it_ran(seen, deleting, started):
+def test_a_pod_counts_as_started_once_any_of_its_containers_has_run(seen, deleting, started):
     assert has_started(seen, deleting=deleting) is started
 
 
-def test_a_container_that_crashed_has_started():
+def test_a_pod_counts_as_started_even_if_its_container_crashed():
     crashed = {"name": "c", "state": config_error(), "lastState": EXITED}
 
     assert has_started(status(containerStatuses=[crashed]), deleting=False)
@@ -75,7 +75,7 @@ def test_any_waiting_reason_except_container_creation_is_a_start_problem(seen, p
     assert describe_start_problem(seen) == problem
 
 
-def test_a_pod_without_a_node_has_the_message_of_the_scheduler():
+def test_the_kube_scheduler_message_is_reported_as_the_reason_why_an_unbound_pod_cannot_start():
     condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
 
     seen = status(conditions=[condition | {"message": "0/3 nodes are available"}])

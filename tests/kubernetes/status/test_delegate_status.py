@@ -69,14 +69,14 @@ def test_resource_allocations_of_containers_are_omitted_from_the_delegate_observ
     }
 
 
-def test_a_status_is_decoded():
+def test_a_delegate_status_is_unchanged_by_encoding_and_decoding():
     pod = as_read(STATUS)
 
     assert decode_status(encode_status(extract_status(pod))) == extract_status(pod)
     assert decode_status(msgspec.Raw(b"{}")) == extract_status(Pod())
 
 
-def test_an_invalid_status_raises():
+def test_decoding_an_invalid_delegate_status_raises_a_decode_error():
     with pytest.raises(msgspec.DecodeError):
         decode_status(msgspec.Raw(b'{"phase": 1}'))
 

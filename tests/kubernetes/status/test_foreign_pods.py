@@ -28,7 +28,7 @@ def after(manifest, at=AT):
     return patched(manifest, patch, Patch.STRATEGIC)
 
 
-def test_a_daemon_sets_pod_is_bound_then_shown_as_running():
+def test_a_daemon_set_pod_for_a_virtual_node_is_bound_before_its_status_is_written():
     assert choose_non_proxy_pod_action(daemon_pod(NODE)) is NonProxyPodAction.BIND
     assert (
         choose_non_proxy_pod_action(daemon_pod(NODE, nodeName=NODE))
@@ -41,11 +41,11 @@ def test_a_gated_pod_or_a_pod_for_the_mcs_scheduler_is_not_bound(spec):
     assert choose_non_proxy_pod_action(daemon_pod(NODE, **spec)) is None
 
 
-def test_a_pod_that_the_binding_would_turn_into_a_proxy_is_not_bound():
+def test_a_daemon_set_pod_with_the_proxy_tolerations_is_not_bound_to_a_virtual_node():
     assert choose_non_proxy_pod_action(daemon_pod(NODE, tolerations=[*PROXY_TOLERATIONS])) is None
 
 
-def test_a_daemon_set_pod_is_reported_as_running_and_needs_no_further_step():
+def test_a_daemon_set_pod_on_a_virtual_node_is_given_a_running_status_only_once():
     init = [{"name": "first", "image": "i"}, {"name": "side", "restartPolicy": "Always"}]
     manifest = daemon_manifest(NODE, nodeName=NODE, initContainers=init)
 
@@ -61,7 +61,7 @@ def test_a_daemon_set_pod_is_reported_as_running_and_needs_no_further_step():
     assert choose_non_proxy_pod_action(decoded(made)) is None
 
 
-def test_a_pod_that_kubernetes_marked_as_not_ready_is_ready_again():
+def test_a_daemon_set_pod_on_a_virtual_node_is_marked_ready_again_if_it_becomes_unready():
     manifest = daemon_manifest(NODE, nodeName=NODE)
     made = after(manifest)
     ready = next(item for item in made["status"]["conditions"] if item["type"] == "Ready")
@@ -73,7 +73,7 @@ def test_a_pod_that_kubernetes_marked_as_not_ready_is_ready_again():
     assert again["status"]["startTime"] == AT
 
 
-def test_a_deleted_pod_is_removed_unless_only_finalizers_keep_it():
+def test_a_terminating_pod_on_a_virtual_node_is_deleted_unless_it_only_waits_for_finalizers():
     assert (
         choose_non_proxy_pod_action(daemon_pod(NODE, nodeName=NODE, metadata=DELETED))
         is NonProxyPodAction.REMOVE

@@ -74,7 +74,7 @@ def by_type(document):
     return {item["type"]: item for item in document["status"].get("conditions", [])}
 
 
-def test_a_bound_proxy_shows_its_running_delegate():
+def test_a_bound_proxy_shows_the_status_of_its_running_delegate():
     running = {"startedAt": EARLIER}
     seen = delegate(
         startTime=EARLIER,
@@ -142,18 +142,18 @@ def test_an_unbound_proxy_shows_the_terminal_phase_of_its_delegate():
         ("Failed", "Pending", "Failed"),
     ],
 )
-def test_a_phase_never_returns_to_an_earlier_one(before, seen, after):
+def test_the_phase_of_a_proxy_never_returns_to_an_earlier_phase(before, seen, after):
     assert show(proxy(status={"phase": before}), delegate(seen))["status"]["phase"] == after
 
 
-def test_an_older_status_of_the_delegate_changes_nothing():
+def test_an_outdated_pending_status_of_the_delegate_does_not_change_a_running_proxy():
     status = {"phase": "Running", "containerStatuses": [container(running={})]}
     document = proxy(status=status)
 
     assert show(document, delegate("Pending", reason="Old")) == document
 
 
-def test_an_ended_proxy_has_exit_codes_messages_and_restarts():
+def test_a_failed_proxy_shows_the_exit_codes_messages_and_restart_counts_of_its_delegate():
     terminated = {"exitCode": 3, "message": "out of luck", "reason": "Error", "finishedAt": AT}
     last = {"terminated": {"exitCode": 1}}
     ended = {**container(terminated=terminated), "restartCount": 2, "lastState": last}
@@ -179,7 +179,7 @@ def test_containers_that_the_target_injected_are_not_shown():
     assert [item["name"] for item in status["initContainerStatuses"]] == ["i"]
 
 
-def test_an_outdated_reason_is_removed():
+def test_an_outdated_status_reason_is_removed_from_the_proxy():
     document = proxy(status={"phase": "Running", "reason": "NodeLost", "message": "m"})
 
     status = show(document, delegate())["status"]
@@ -198,7 +198,7 @@ def test_conditions_of_other_controllers_are_kept():
     assert by_type(after)["DisruptionTarget"] == disruption
 
 
-def test_readiness_changed_by_the_node_controller_is_restored():
+def test_a_proxy_marked_unready_by_the_node_controller_becomes_ready_if_its_delegate_is_ready():
     seen = delegate(conditions=[condition("Ready", "True")])
     marked = condition("Ready", "False", reason="NodeNotReady", time=AT)
     document = proxy(status={"phase": "Running", "conditions": [marked]})
@@ -249,7 +249,7 @@ def test_kueue_annotations_of_the_delegate_are_not_copied_to_the_proxy():
     assert shown["metadata"]["annotations"]["kueue.x-k8s.io/workload"] == "ours"
 
 
-def test_annotations_of_mcs_and_kubectl_are_never_overwritten():
+def test_delegate_annotations_never_overwrite_the_mcs_and_kubectl_annotations_of_the_proxy():
     applied = "kubectl.kubernetes.io/last-applied-configuration"
     forged = DelegateObserved(
         placement="u-1.1",
@@ -283,7 +283,9 @@ def test_annotations_beyond_the_size_limit_are_omitted():
         ("Never", 1, {"restartPolicyRules": [{"action": "Restart"}]}, False),
     ],
 )
-def test_a_container_that_is_not_restarted_stays_ended(policy, code, own, final):
+def test_a_terminated_proxy_container_stays_terminated_unless_its_restart_policy_restarts_it(
+    policy, code, own, final
+):
     before = {"phase": "Running", "containerStatuses": [container(terminated={"exitCode": code})]}
     document = proxy(status=before, restartPolicy=policy, containers=[{"name": "c", **own}])
 
@@ -317,7 +319,7 @@ def release(document, **options):
 
 
 @pytest.mark.parametrize("phase", ["Succeeded", "Failed"])
-def test_a_release_copies_the_terminal_status_of_the_delegate(phase):
+def test_releasing_a_proxy_copies_the_terminal_status_of_its_delegate(phase):
     seen = delegate(phase, containerStatuses=[container(terminated={"exitCode": 0})])
 
     status = release(proxy(status={"phase": "Running"}), delegate=seen)["status"]
@@ -344,7 +346,7 @@ def test_a_release_gives_the_proxy_a_terminal_phase_even_if_its_delegate_was_las
     assert (status["phase"], status.get("reason")) == (phase, reason)
 
 
-def test_a_release_sets_the_given_reason_and_message():
+def test_releasing_a_proxy_sets_the_given_reason_and_message_in_its_status():
     status = release(proxy(), reason="ClusterRemoved", message="c2 is dead")["status"]
 
     assert (status["reason"], status["message"]) == ("ClusterRemoved", "c2 is dead")
@@ -360,7 +362,7 @@ def test_a_released_proxy_is_not_ready():
 
 
 @pytest.mark.parametrize("phase", ["Succeeded", "Failed"])
-def test_a_release_keeps_an_existing_terminal_phase(phase):
+def test_releasing_a_proxy_that_already_has_a_terminal_phase_keeps_that_phase(phase):
     after = release(proxy(status={"phase": phase}), delegate=delegate("Running"), reason="Other")
 
     assert after["status"]["phase"] == phase
@@ -373,7 +375,7 @@ def test_a_released_proxy_needs_no_patch():
     assert proxy_status.build_release_patch(as_pod(document), KEYS, at=AT) is None
 
 
-def test_a_failed_proxy_keeps_its_finalizer_until_its_delegate_is_gone():
+def test_marking_a_proxy_as_failed_does_not_remove_its_finalizer():
     document = proxy()
 
     patch = proxy_status.build_terminal_phase_patch(

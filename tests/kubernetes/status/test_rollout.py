@@ -74,11 +74,13 @@ def test_only_pods_of_the_newest_revision_count_as_updated():
         ("CreateContainerConfigError", False, False),
     ],
 )
-def test_a_waiting_container_has_the_kubelets_reason(reason, image, crashes):
+def test_the_rollout_check_reports_the_kubelet_message_for_a_waiting_container(
+    reason, image, crashes
+):
     assert find_pod_problem(pod(waiting=(reason, "it says why"))) == ("it says why", image, crashes)
 
 
-def test_a_pod_without_a_node_has_the_schedulers_reason():
+def test_the_rollout_check_reports_the_kube_scheduler_message_for_an_unscheduled_pod():
     condition = Condition(type="PodScheduled", status="False", message="0/1 nodes are available")
 
     assert find_pod_problem(pod(conditions=(condition,))) == (
@@ -88,6 +90,6 @@ def test_a_pod_without_a_node_has_the_schedulers_reason():
     )
 
 
-def test_a_starting_pod_has_no_problem():
+def test_the_rollout_check_reports_no_problem_for_a_pod_that_is_still_starting():
     assert find_pod_problem(pod()) is None
     assert find_pod_problem(pod(waiting=("ContainerCreating",))) is None

@@ -27,7 +27,7 @@ def scheduled(document, patch):
     return found
 
 
-def test_a_waiting_proxy_shows_its_reasons():
+def test_the_pod_scheduled_condition_of_a_waiting_proxy_says_why_it_is_waiting():
     assert scheduled(proxy(), waiting(proxy())) == {
         "type": "PodScheduled",
         "status": "False",
@@ -37,7 +37,7 @@ def test_a_waiting_proxy_shows_its_reasons():
     }
 
 
-def test_a_proxy_with_the_same_condition_is_not_patched():
+def test_a_proxy_is_not_patched_if_its_pod_scheduled_condition_is_up_to_date():
     after = patched(proxy(), waiting(proxy()), Patch.STRATEGIC)
 
     assert waiting(after, at="later") is None
@@ -53,7 +53,7 @@ def test_a_bound_proxy_shows_why_it_waits_in_its_ready_condition():
     assert (found["type"], found["status"], found["message"]) == ("Ready", "False", "no room")
 
 
-def test_a_long_message_is_shortened():
+def test_a_long_message_in_the_pod_scheduled_condition_is_truncated():
     assert len(scheduled(proxy(), waiting(proxy(), "x" * 9999))["message"]) == 1000
 
 
@@ -64,5 +64,5 @@ def test_a_long_message_is_shortened():
         proxy(status={"phase": "Failed"}),
     ],
 )
-def test_a_proxy_that_does_not_wait_is_not_patched(placed):
+def test_a_proxy_that_is_no_longer_waiting_gets_no_waiting_condition(placed):
     assert waiting(placed) is None

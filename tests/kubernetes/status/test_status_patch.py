@@ -12,7 +12,7 @@ POD = msgspec.convert(
 )
 
 
-def test_an_empty_patch_is_none():
+def test_no_status_patch_is_built_if_there_are_no_changes():
     assert build_status_patch(POD) is None
     assert build_status_patch(POD, annotations={}, changes={}) is None
 

@@ -63,14 +63,14 @@ def ask(state, templates, source="a") -> DryRunResult:
     return answer
 
 
-def test_pods_that_fit_would_start_and_each_reserves_capacity():
+def test_a_dry_run_starts_as_many_pods_in_each_cluster_as_fit_there():
     state = federation(a=[node("n", cpu=2)], b=[node("n", cpu=3)])
     answer = ask(state, job(5, cpu=1))
     assert answer.starts == {"a": 2, "b": 3}
     assert not answer.waiting
 
 
-def test_a_pod_that_does_not_fit_gets_a_suggestion_of_requests_that_fit():
+def test_a_dry_run_suggests_smaller_resource_requests_for_a_pod_that_does_not_fit():
     state = federation(a=[node("n", cpu=8, gpu=2)], b=[node("n", cpu=8, gpu=4)])
     answer = ask(state, job(1, cpu=1, gpu=8))
     assert (answer.waiting, answer.could_ever_run) == (1, False)
@@ -114,7 +114,7 @@ def test_no_smaller_requests_are_suggested_for_an_incomplete_group():
     )
 
 
-def test_members_beyond_the_size_of_a_group_start_too():
+def test_a_dry_run_starts_all_pods_of_a_group_even_if_they_exceed_its_declared_size():
     group = {KEYS.elect: "", KEYS.group: "g", KEYS.group_size: "3"}
     answer = ask(federation(a=[node("n", cpu=9)]), job(5, group, cpu=1))
     assert (answer.starts, answer.waiting) == ({"a": 5}, 0)
@@ -173,7 +173,7 @@ def test_templates_with_the_same_name_produce_different_pods():
     assert [answer.starts for answer in answers] == [{"a": 2}, {"a": 1}]
 
 
-def test_a_pod_that_fits_a_delayed_or_exhausted_node_pool_could_run_later():
+def test_a_dry_run_reports_that_a_pod_could_run_later_if_its_node_pool_cannot_scale_up_yet():
     joined = [ClusterDefinition(name="a", nodes=(POOL,))]
     later = create_empty_federation(joined, Policy(grow_after_s=60))
     answer = ask(later, job(1, cpu=3))

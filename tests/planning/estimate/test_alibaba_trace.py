@@ -38,7 +38,7 @@ def load(paths, **options):
     return read_trace(paths, **{"clusters": 2, "seed": 0, **options})
 
 
-def test_nodes_have_their_milli_gpus_and_the_model_as_a_label(files):
+def test_nodes_from_the_trace_have_gpus_in_milli_units_and_a_gpu_model_label(files):
     nodes = {node.name: node for cluster in load(files()).clusters for node in cluster.nodes}
 
     assert nodes["node-1"].allocatable == {
@@ -106,7 +106,7 @@ def test_a_trace_may_last_for_weeks(files):
     assert len(simulate_workload(load(files(pods=f"{HEAD}\n{rows}")), "most-replicas").runs) == 30
 
 
-def test_sources_are_random_but_repeatable(files):
+def test_trace_pods_get_random_source_clusters_that_are_the_same_for_the_same_seed(files):
     rows = "".join(f"p{n},1,1,0,0,,LS,Running,{n},99,{n}\n" for n in range(50))
     paths = files(pods=PODS.splitlines(keepends=True)[0] + rows)
 

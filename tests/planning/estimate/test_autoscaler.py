@@ -73,7 +73,7 @@ def test_a_node_pool_never_exceeds_its_maximum_size():
     assert len(result.provisioned) == 2
 
 
-def test_a_federation_uses_remote_capacity_where_a_separate_cluster_scales_up():
+def test_a_cluster_does_not_scale_up_if_another_cluster_of_the_federation_has_room():
     clusters = [cluster("c1"), cluster("c2", node(cpu=8000))]
     simulated = workload(pod("a", "c1", cpu=8000), clusters=clusters)
 
@@ -82,7 +82,7 @@ def test_a_federation_uses_remote_capacity_where_a_separate_cluster_scales_up():
     assert [(each.cluster, each.pool) for each in apart.provisioned] == [("c1", "big")]
 
 
-def test_node_time_counts_from_the_request_and_is_idle_without_pods():
+def test_metrics_report_the_paid_time_and_the_idle_time_of_autoscaled_nodes():
     pods = [pod("a", lasts=100), pod("b", at=20, cpu=8000, lasts=50), pod("c", at=90, cpu=1000)]
 
     found = compute_metrics(simulate_workload(workload(*pods), POLICY, autoscaling=BIG))

@@ -19,7 +19,7 @@ def build_result(simulated, *runs, separate=False):
     return WorkloadResult(workload=simulated, separate=separate, runs=found, unschedulable=waiting)
 
 
-def test_utilization_is_averaged_until_the_last_pod_is_placed():
+def test_average_utilization_covers_the_period_until_the_last_pod_is_placed():
     simulated = workload(pod("a", lasts=30, cpu=1000), pod("b", at=10, lasts=5, cpu=3000))
 
     level = compute_metrics(
@@ -32,7 +32,7 @@ def test_utilization_is_averaged_until_the_last_pod_is_placed():
     assert level.timeline == pytest.approx([0.25] * 24)
 
 
-def test_utilization_is_averaged_while_pods_run_if_none_waited():
+def test_average_utilization_covers_the_whole_run_if_no_pod_had_to_wait():
     simulated = workload(pod("a", lasts=10, cpu=4000), pod("b", lasts=20, cpu=0, memory=1))
 
     measures = compute_metrics(build_result(simulated, ("a", "c1", "n1", 0), ("b", "c1", "n1", 0)))
@@ -57,7 +57,7 @@ def test_fragmentation_is_proportional_to_the_share_of_pods_that_do_not_fit():
     assert level.used == pytest.approx(1 / 8)
 
 
-def test_gpus_are_fragmented_if_gpu_pods_lack_cpu_on_the_node():
+def test_free_gpus_count_as_fragmented_if_their_node_has_too_little_cpu_for_gpu_pods():
     clusters = [cluster("c1", node(cpu=1000, **{GPU: 4}))]
     simulated = workload(pod("a", cpu=1000), pod("g", cpu=500, **{GPU: 1}), clusters=clusters)
 
@@ -81,7 +81,7 @@ def test_pods_that_do_not_request_a_resource_do_not_fragment_it():
     assert levels["cpu"].fragmented == pytest.approx(0.5 / 3)
 
 
-def test_nodes_that_no_pod_may_use_are_fragmented():
+def test_the_capacity_of_a_node_that_matches_no_pods_selector_counts_as_fragmented():
     nodes = [node("n1"), node("n2", labels={"zone": "a"})]
     simulated = workload(
         pod("a", selector={"zone": ("a",)}, cpu=2000), clusters=[cluster("c1", *nodes)]
@@ -117,7 +117,7 @@ def test_rare_pod_sizes_are_ignored_when_measuring_fragmentation():
     assert level.fragmented == 0.0
 
 
-def test_waits_are_counted_over_the_pods_that_ran():
+def test_wait_time_statistics_include_only_the_pods_that_ran():
     simulated = workload(pod("a"), pod("b", at=5), pod("c", at=6))
 
     measures = compute_metrics(build_result(simulated, ("a", "c1", "n1", 0), ("b", "c1", "n1", 15)))
@@ -154,7 +154,9 @@ def test_percentiles_are_nearest_rank():
 
 
 @given(st.lists(st.integers(0, 1000), min_size=1), st.integers(1, 100))
-def test_a_percentile_is_the_smallest_value_that_enough_values_do_not_exceed(values, percent):
+def test_a_percentile_is_the_smallest_value_with_the_given_percentage_of_values_at_or_below_it(
+    values, percent
+):
     found = compute_percentile(sorted(values), percent)
 
     def share(limit):
@@ -174,7 +176,7 @@ def test_wait_percentiles_are_in_ascending_order(values):
 
 @settings(max_examples=60, deadline=None)
 @given(workloads(), st.booleans())
-def test_used_and_fragmented_never_exceed_the_capacity(simulated, separate):
+def test_used_capacity_plus_fragmented_capacity_never_exceeds_total_capacity(simulated, separate):
     for level in compute_metrics(
         simulate_workload(simulated, "most-replicas", separate=separate)
     ).utilization.values():

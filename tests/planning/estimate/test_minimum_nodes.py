@@ -52,7 +52,7 @@ def test_a_federation_saves_no_nodes_if_peaks_coincide():
     assert (counts.separate, counts.federation) == (6, 6)
 
 
-def test_the_nodes_of_a_cluster_that_is_too_small_are_cloned():
+def test_the_minimum_node_search_adds_copies_of_existing_nodes_if_a_cluster_is_too_small():
     simulated = workload(*node_filling_pods("c1", 0, 5), clusters=clusters(2, 4))
 
     counts = count_nodes(simulated)
@@ -69,7 +69,7 @@ def test_a_federation_of_one_cluster_saves_no_nodes():
     assert counts.federation == counts.separate
 
 
-def test_a_pod_that_fits_on_no_node_of_its_source_is_ignored_in_both_counts():
+def test_the_minimum_node_search_ignores_a_pod_that_fits_on_no_node_of_its_source():
     both = [cluster("c1", node()), cluster("c2", node(**{GPU: 1}))]
     simulated = workload(pod("a", "c1", **{GPU: 1}), pod("b", "c1"), clusters=both)
 
@@ -103,7 +103,7 @@ def test_an_empty_workload_needs_no_node():
     assert (counts.separate, counts.federation) == (0, 0)
 
 
-def test_progress_is_reported_for_every_attempt():
+def test_the_minimum_node_search_reports_its_progress():
     attempts = []
     simulated = workload(*node_filling_pods("c1", 0, 2), clusters=clusters(4))
     count_nodes(simulated, progress=lambda: attempts.append(1))
@@ -112,7 +112,7 @@ def test_progress_is_reported_for_every_attempt():
 
 
 @given(st.integers(1, 40), st.integers(1, 60), st.integers(0, 5))
-def test_bisection_finds_the_smallest_number_that_is_enough(count, needed, seed):
+def test_bisection_finds_the_smallest_sufficient_number_of_nodes(count, needed, seed):
     places = [ClusterNode("c1", node(f"n{number}")) for number in range(count)]
 
     counts = bisect_node_count(

@@ -42,7 +42,7 @@ def test_every_pod_fits_an_empty_node(model):
     assert all(pod.shape.fits(node.allocatable) for pod in workload.pods)
 
 
-def test_a_burst_arrives_at_once_in_one_cluster():
+def test_in_the_bursts_workload_many_pods_share_the_same_arrival_time_and_source():
     pods = generate_workload("bursts", SIZE, 1).pods
 
     moments = {(pod.arrival_s, pod.source) for pod in pods}

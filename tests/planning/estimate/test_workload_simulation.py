@@ -66,7 +66,7 @@ def test_an_unschedulable_pod_has_a_reason_for_each_cluster():
     assert reasons["picky"] == {name: excluded("unmatched-node-affinity") for name in ("c1", "c2")}
 
 
-def test_a_selector_allows_nodes_with_one_of_its_values():
+def test_a_simulated_pod_runs_on_a_node_whose_label_has_one_of_the_values_in_its_selector():
     nodes = [node("a"), node("b", labels={"gpu": "T4"}), node("c", labels={"gpu": "A100"})]
 
     result = simulate_workload(
@@ -98,7 +98,7 @@ def test_over_a_thousand_pods_can_start_in_the_same_second():
     assert [run.waited_s for run in result.runs] == [0] * 1200
 
 
-def test_progress_counts_every_placed_pod():
+def test_the_simulation_reports_every_placed_pod_to_the_progress_callback():
     placed = []
 
     simulate_workload(

@@ -58,7 +58,7 @@ async def test_an_unchanged_simulation_reproduces_the_recorded_outcome(at):
 # With seed 18, a pod finishes in the millisecond in which it is bound.
 @pytest.mark.parametrize("seed", [*range(5), 18])
 @pytest.mark.e2e
-async def test_the_recorded_outcome_is_reproduced_despite_scheduler_lag_and_unexpected_nodes(
+async def test_the_simulation_reproduces_the_recorded_outcome_even_if_the_scheduler_lagged(
     seed, at
 ):
     recording = await record(LaggingWorld(seed, pods=120), at)
@@ -67,7 +67,7 @@ async def test_the_recorded_outcome_is_reproduced_despite_scheduler_lag_and_unex
     assert sorted(again.runs, key=str) == sorted(recording.outcome.runs, key=str)
 
 
-async def test_node_usage_follows_the_binding_and_not_the_reservation():
+async def test_a_pod_counts_as_using_the_node_it_was_bound_to_rather_than_the_reserved_node():
     world = World()
     world.join("c1", node("n1"), node("n2"))
     world.proxies("c1", proxy("u1"), proxy("u2"))
@@ -141,7 +141,7 @@ async def test_a_pod_that_never_ran_gets_the_duration_of_other_pods():
     assert begun == {"short": 0, "long": 20, "next": 20, "then": 30}
 
 
-async def test_added_nodes_count_only_from_when_their_cluster_joined():
+async def test_nodes_added_in_a_simulation_count_as_capacity_only_after_their_cluster_joins():
     world = RunningPodsWorld()
     world.join("c1", node("n1", cpu=1000))
     world.wait(1000)
@@ -152,7 +152,7 @@ async def test_added_nodes_count_only_from_when_their_cluster_joined():
     assert compute_statistics(more).used["cpu"] == pytest.approx(1, abs=0.01)
 
 
-async def test_a_deleted_pod_leaves_at_its_recorded_deletion_time():
+async def test_a_simulated_pod_is_deleted_at_the_same_time_as_the_recorded_pod():
     world = RunningPodsWorld()
     world.join("c1", node("n1", cpu=1000))
     world.submit("c1", ("web", 10_000, 1000))
@@ -172,7 +172,9 @@ async def test_a_deleted_pod_leaves_at_its_recorded_deletion_time():
 
 
 @pytest.mark.parametrize(("lost", "ends_s"), [(False, 90), (True, 60)])
-async def test_the_recorded_termination_time_applies_unless_the_cluster_was_lost(lost, ends_s):
+async def test_a_simulated_pod_terminates_at_the_recorded_time_unless_its_cluster_was_lost(
+    lost, ends_s
+):
     world = RunningPodsWorld(Policy(lost_after_s=40 if lost else 1000))
     world.join("c1", node("n1", cpu=1000))
     world.join("c2", node("n2", cpu=2000))

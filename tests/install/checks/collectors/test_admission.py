@@ -77,7 +77,9 @@ DRY = Invalid('admission webhook "x.example" does not support dry run', code=400
     ],
     ids=["open", "minimum", "defaults", "quota", "webhook", "dry run"],
 )
-async def test_a_namespace_is_reported_only_if_it_would_reject_real_pods(judge, refusal):
+async def test_the_admission_check_reports_a_namespace_only_if_it_would_reject_real_pods(
+    judge, refusal
+):
     assert (await find_pod_rejections(Namespace(judge), ["n"])).get("n") == refusal
 
 
@@ -92,7 +94,7 @@ async def test_a_namespace_is_reported_only_if_it_would_reject_real_pods(judge, 
         (anything, False, "the webhook did not turn the pod into a proxy"),
     ],
 )
-async def test_only_failures_of_the_mcs_webhook_are_reported_for_an_elected_test_pod(
+async def test_the_admission_check_with_an_elected_pod_reports_only_failures_of_the_mcs_webhook(
     judge, webhook, problem
 ):
     found = await find_elected_pod_admission_problem(Namespace(judge, webhook=webhook), "n", Keys())

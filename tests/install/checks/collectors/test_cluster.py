@@ -39,7 +39,7 @@ class Cluster(MemoryCluster):
     ],
     ids=["as usual", "refuses pods while mcs is away", "of another cluster", "not joined"],
 )
-async def test_a_webhook_configuration_that_no_install_options_could_produce_is_reported(
+async def test_a_webhook_configuration_is_reported_if_mcs_could_not_have_generated_it(
     name, options, differs
 ):
     world = World()
