@@ -123,7 +123,7 @@ def module_of(path):
     return ".".join(path.relative_to(ROOT).with_suffix("").parts)
 
 
-def test_packages_import_only_from_earlier_layers(trees):
+def test_packages_import_only_from_lower_architecture_layers(trees):
     wrong = []
     for path, tree in trees.items():
         here = layer_of(path)
@@ -312,7 +312,7 @@ def test_docstrings_do_not_count_towards_the_size_limits():
     assert measure_sizes(source) == (3, [("f", 2)])
 
 
-def test_only_log_query_and_rehearsal_modules_import_the_functions_that_fold_the_log(trees):
+def test_only_the_allowed_modules_import_the_functions_that_fold_the_log(trees):
     wrong = [
         f"{name_of(path)} imports {name}"
         for path, tree in trees.items()
@@ -445,7 +445,7 @@ def find_waiters(source):
     ]
 
 
-def test_tests_and_tools_wait_only_with_the_shared_helper():
+def test_tests_and_tools_poll_only_through_the_shared_polling_helper():
     waiters = {
         name_of(path): lines
         for path in TESTS_AND_TOOLS
@@ -468,5 +468,5 @@ def test_tests_and_tools_wait_only_with_the_shared_helper():
         "for _ in range(9):\n  if ready(): return\n  await clock.sleep(1)",
     ],
 )
-def test_a_polling_helper_that_duplicates_the_shared_one_is_detected(source):
+def test_the_architecture_check_detects_a_custom_polling_loop(source):
     assert find_waiters(source) == [1]

@@ -346,7 +346,7 @@ def test_replay_rejects_a_start_after_the_end(run, served):
 
 
 @pytest.mark.live
-def test_a_position_beyond_the_end_of_the_log_exits_with_5(run, served):
+def test_mcs_replay_exits_with_code_5_for_a_position_beyond_the_end_of_the_log(run, served):
     code, _, errors = run("replay", "--nats", served, "--at", "dec:99")
 
     assert code == 5
@@ -381,7 +381,9 @@ def test_mcs_history_prints_a_pods_timeline_and_the_duration_of_each_stage(run, 
 
 
 @pytest.mark.live
-def test_an_unknown_pod_or_cluster_exits_with_5_and_suggests_alternatives(run, served):
+def test_commands_exit_with_code_5_and_suggest_known_names_for_an_unknown_pod_or_cluster(
+    run, served
+):
     for arguments, known in (
         (("why", "default/pod-u3"), "default/pod-u2"),
         (("history", "default/pod-u3"), "default/pod-u2"),
@@ -408,7 +410,7 @@ def test_an_operator_command_is_recorded_in_the_log(run, served):
 
 
 @pytest.mark.live
-def test_a_release_says_when_it_will_take_effect(run, served):
+def test_mcs_release_prints_when_the_release_will_take_effect(run, served):
     code, text, _ = run("release", "c1/default/pod-u1", "--nats", served)
 
     assert code == 0

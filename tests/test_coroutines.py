@@ -13,7 +13,7 @@ from tests.coroutines import run_on_real_time, run_on_virtual_time
 
 
 @pytest.mark.virtual_time
-async def test_the_system_clock_shows_virtual_time():
+async def test_the_system_clock_uses_virtual_time_in_async_tests():
     clock = SystemClock()
 
     await clock.sleep(3600)
@@ -27,13 +27,13 @@ async def test_a_test_marked_real_time_does_not_run_on_virtual_time():
     assert not isinstance(asyncio.get_running_loop(), VirtualLoop)
 
 
-def test_a_thread_on_virtual_time_fails_the_test():
+def test_a_test_that_runs_on_virtual_time_fails_if_it_starts_a_thread():
     with pytest.raises(pytest.fail.Exception, match=r"add @pytest\.mark\.real_time"):
         run_on_virtual_time(asyncio.to_thread(int))
 
 
 @pytest.mark.parametrize("pause_s", [0, 1])
-def test_a_test_that_never_ends_on_virtual_time_fails(monkeypatch, pause_s):
+def test_a_test_that_runs_on_virtual_time_fails_if_it_never_ends(monkeypatch, pause_s):
     monkeypatch.setattr(coroutines, "ITERATION_LIMIT", 100)
 
     async def run_forever():

@@ -306,7 +306,7 @@ def test_every_security_guarantee_cites_tests_that_exist():
     assert {test for tests in rows.values() for test in tests} - written_tests() == set()
 
 
-def test_every_promise_of_the_readme_has_tests_in_the_end_to_end_tier():
+def test_every_claim_in_the_readme_is_covered_by_end_to_end_tests():
     rows = table(sections("tests.md", level=2)["Promises of the README"])
     listed = [re.findall(r"`(tests/\S+::\S+)`", row[1]) for row in rows]
     tests = {test for each in listed for test in each}
@@ -466,7 +466,7 @@ def test_every_metric_is_documented():
     assert {code(row[0]).removesuffix("_total") for row in rows} == code_names
 
 
-def test_the_documented_debug_command_matches_the_agents_manifests():
+def test_the_documented_debug_command_uses_the_agents_actual_label_and_port():
     section = sections("operating.md", level=2)["Without NATS"]
     ((key, name), _) = build_app_labels("mcs-agent").items()
 

@@ -34,11 +34,11 @@ def test_malformed_placement_ids_are_rejected(text):
         split_placement_id(text)
 
 
-def test_a_delegates_name_contains_its_source():
+def test_a_delegates_name_contains_the_name_of_its_source_cluster():
     assert format_delegate_name("c1", PodKey("default", "step-1")) == "c1-default-step-1"
 
 
-def test_long_or_salted_delegate_names_are_unique_and_at_most_253_characters():
+def test_delegate_names_with_a_hash_suffix_are_unique_and_at_most_253_characters_long():
     long = [format_delegate_name("c1", PodKey("default", "x" * 250 + end)) for end in ("a", "b")]
     salted = [
         format_delegate_name("c1", PodKey("default", "web-0"), salt=uid) for uid in ("u1", "u2")
@@ -49,7 +49,7 @@ def test_long_or_salted_delegate_names_are_unique_and_at_most_253_characters():
     assert all(name.startswith("c1-default-web-0-") for name in salted)
 
 
-def test_the_annotation_domain_is_a_setting():
+def test_the_domain_of_the_annotation_keys_is_configurable():
     assert Keys().elect == "multicluster.admiralty.io/elect"
     assert Keys("example.org").clustername == "example.org/clustername"
     assert Keys("example.org").is_mcs_key("example.org/x")
@@ -57,6 +57,6 @@ def test_the_annotation_domain_is_a_setting():
 
 
 @pytest.mark.parametrize("attempt", ["01", "1" * 10, "9" * 5000, "\uff11", " 1", "+1", ""])
-def test_a_placement_id_with_a_noncanonical_attempt_is_rejected(attempt):
+def test_a_placement_id_is_rejected_if_its_attempt_number_is_not_in_canonical_form(attempt):
     with pytest.raises(BadName):
         split_placement_id(f"u.{attempt}")

@@ -49,13 +49,13 @@ def test_formatting_and_parsing_a_resource_amount_gives_the_same_amount(amount, 
     assert parse(resource, render(resource, amount)) == amount
 
 
-def test_resource_lists_are_sorted_by_name_and_combined_per_resource():
+def test_resource_lists_are_parsed_in_name_order_and_support_sum_and_maximum():
     assert parse_all({"memory": "1Ki", "cpu": "1"}) == {"cpu": 1000, "memory": 1024}
     assert list(parse_all({"memory": "1Ki", "cpu": "1"})) == ["cpu", "memory"]
     assert add({"a": 1}, {"a": 2, "b": 3}) == {"a": 3, "b": 3}
     assert maximum([{"a": 1, "b": 5}, {"a": 2}]) == {"a": 2, "b": 5}
 
 
-def test_amounts_are_bounded_as_kubernetes_bounds_them():
+def test_resource_amounts_have_the_same_bounds_as_in_kubernetes():
     assert bounded({"b": 2**70, "a": -1, "c": 5}) == {"a": 0, "b": MAX_AMOUNT, "c": 5}
     assert parse_all({"memory": "9Ei"}) == {"memory": MAX_AMOUNT}

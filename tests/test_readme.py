@@ -54,7 +54,7 @@ def story():
     ]
 
 
-def test_the_excerpt_of_the_log_is_what_mcs_prints():
+def test_the_log_excerpt_in_the_readme_matches_the_output_of_mcs_log():
     excerpt = [line for line in README.read_text().splitlines() if PLACE.match(line)]
     formatter, printed = LogFormatter(), []
     for line, (subject, frame) in zip(excerpt, story(), strict=True):

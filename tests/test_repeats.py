@@ -41,11 +41,11 @@ def steps(folder, scope="module", marks=""):
 
 
 @pytest.mark.parametrize("scope", ["module", "package"])
-def test_the_first_retried_test_of_a_module_gets_fresh_fixtures(tmp_path, scope):
+def test_retrying_the_first_test_of_a_module_recreates_its_fixtures(tmp_path, scope):
     expected = "start, a finds 0, end, start, a finds 0, b finds 1, b finds 2, end"
     assert steps(tmp_path, scope) == expected
 
 
-def test_tests_that_build_on_each_other_keep_their_fixtures(tmp_path):
+def test_retrying_a_test_marked_in_order_keeps_its_fixtures(tmp_path):
     expected = "start, a finds 0, a finds 1, b finds 2, b finds 3, end"
     assert steps(tmp_path, marks="pytest.mark.in_order") == expected

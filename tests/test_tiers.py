@@ -82,7 +82,7 @@ def test_hangs():
 
 
 @pytest.mark.parametrize("function", ["block", "wait_with_background_task"])
-def test_a_test_that_hangs_fails_at_the_limit_of_its_tier(tmp_path, function):
+def test_a_hanging_test_fails_at_the_time_limit_of_its_test_tier(tmp_path, function):
     module = HANGING.format(function)
 
     done = run_pytest(tmp_path, module, "--tb=line")
@@ -91,7 +91,7 @@ def test_a_test_that_hangs_fails_at_the_limit_of_its_tier(tmp_path, function):
     assert "Timeout (>4.0s)" in done.stdout
 
 
-def test_a_retry_has_a_time_limit_too(tmp_path):
+def test_the_time_limit_also_applies_when_a_failed_test_is_retried(tmp_path):
     options = ("-p", "pytest_rerunfailures", "--reruns=1", "--tb=line")
 
     done = run_pytest(tmp_path, HANGING.format("block"), *options)
@@ -99,7 +99,7 @@ def test_a_retry_has_a_time_limit_too(tmp_path):
     assert "1 failed, 1 rerun" in done.stdout
 
 
-def test_tests_are_skipped_only_for_a_kubernetes_version_or_an_operating_system():
+def test_tests_are_skipped_only_because_of_the_kubernetes_version_or_the_operating_system():
     """A test that is skipped for a missing tool lets its tier pass without having run."""
     skips = [
         f"{file.relative_to(ROOT)}: {match[0]}"

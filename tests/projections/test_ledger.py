@@ -68,7 +68,7 @@ def test_the_stage_of_a_placement_never_moves_backward():
     assert ledger.placements["u.1"].stage is PlacementStage.STARTED
 
 
-def test_a_withdrawal_only_for_unstarted_delegates_has_no_effect_on_a_started_delegate():
+def test_a_withdrawal_that_applies_only_to_unstarted_delegates_keeps_a_started_delegate():
     early = folded(PLACED, withdrawn(unstarted_only=True), seen()).placements["u.1"]
     late = folded(PLACED, withdrawn(unstarted_only=True), seen(started=True)).placements["u.1"]
 
@@ -97,7 +97,7 @@ def test_a_rejected_placement_frees_the_delegates_name():
     assert ledger.names == {}
 
 
-def test_a_proxy_is_due_for_eviction_once_after_its_delegate_is_deleted_from_outside_mcs():
+def test_a_proxy_is_evicted_only_once_when_a_user_deletes_its_delegate():
     ledger = folded(PLACED, seen(started=True, deleting=True))
     assert ledger.placements["u.1"].evictable
 

@@ -36,7 +36,7 @@ def fold_with(kinds, world):
 
 
 @pytest.mark.parametrize("kinds", [KINDS, KINDS[::-1]], ids=["in order", "reversed"])
-def test_combined_listeners_give_the_same_results_as_each_alone(kinds):
+def test_a_fold_listener_gives_the_same_result_with_and_without_other_listeners(kinds):
     world = generate_busy_log(1, pods=60)
     alone = [fold_with([kind], world)[1][0] for kind in kinds]
 

@@ -98,7 +98,7 @@ def test_a_frame_published_on_the_subject_of_another_cluster_is_skipped_i9():
     }
 
 
-def test_unreadable_bytes_and_unknown_events_are_skipped_and_counted_i8():
+def test_folding_skips_and_counts_frames_that_cannot_be_decoded_i8():
     world = World()
     world.join("c1", node())
     world.store("mcs.obs.c1.capacity", b"\xff{")
@@ -122,7 +122,7 @@ def test_nodes_that_a_resync_does_not_list_are_gone():
     assert list(world.state.inventory.nodes["c1"]) == ["n2"]
 
 
-def test_a_resync_whose_first_frame_was_stored_twice_can_be_completed_with_either_sequence():
+def test_a_full_resync_completes_even_if_its_first_frame_was_stored_twice():
     """The first acknowledgement was lost, so the agent knows only the second sequence."""
     for acknowledged in ("first", "second"):
         world = World()
@@ -148,7 +148,7 @@ def test_the_end_of_an_older_resync_does_not_complete_a_newer_resync():
     assert world.state.membership.members["c1"].channels[subjects.CAPACITY].completed < older
 
 
-def test_a_forged_resync_marks_the_channel_as_broken_until_the_agent_resyncs():
+def test_a_channel_counts_as_broken_after_a_forged_resync_until_its_agent_resyncs():
     """If it were accepted, the agent's own next frames would be old (simulator seed 889)."""
     world = World()
     world.join("c1", node("n1"))

@@ -56,7 +56,7 @@ def test_adding_pods_in_a_batch_gives_the_same_usage_as_adding_them_one_by_one(c
     assert many.rows == {}
 
 
-def test_a_row_is_reused_once_its_node_and_pods_are_gone():
+def test_the_node_usage_table_reuses_a_row_after_the_node_and_its_pods_are_gone():
     subject = loads()
     subject.observe("a", exists=True)
     row = subject.ensure_row("a")
@@ -70,7 +70,7 @@ def test_a_row_is_reused_once_its_node_and_pods_are_gone():
     assert subject.get_used("c") == {}
 
 
-def test_a_node_without_pods_keeps_its_row():
+def test_a_node_stays_in_the_node_usage_table_after_its_last_pod_is_removed():
     subject = loads()
     subject.observe("a", exists=True)
     row = subject.ensure_row("a")
@@ -80,7 +80,7 @@ def test_a_node_without_pods_keeps_its_row():
     assert subject.rows == {"a": row}
 
 
-def test_the_usage_table_counts_every_row_change_but_keeps_only_recent_changes():
+def test_the_node_usage_table_counts_all_changes_but_lists_only_the_recent_changes():
     subject = loads()
     row, other = subject.ensure_row("a"), subject.ensure_row("b")
     subject.add(other, {})
@@ -94,7 +94,7 @@ def test_the_usage_table_counts_every_row_change_but_keeps_only_recent_changes()
     assert subject.changes[-1] == other
 
 
-def test_the_list_of_row_changes_stays_bounded_when_pods_are_added():
+def test_the_change_list_of_the_node_usage_table_stays_bounded_when_pods_are_added():
     subject = loads()
     row = subject.ensure_row("a")
     for number in range(1, 20_001):
@@ -105,7 +105,7 @@ def test_the_list_of_row_changes_stays_bounded_when_pods_are_added():
     assert subject.get_used("a") == {PODS: 20_000}
 
 
-def test_growing_columns_keeps_their_values():
+def test_the_node_usage_table_keeps_its_values_when_it_grows():
     subject = loads()
     for number in range(100):
         subject.add(subject.ensure_row(f"n{number}"), {"cpu": number})
@@ -115,7 +115,7 @@ def test_growing_columns_keeps_their_values():
     )
 
 
-def test_a_reused_node_number_has_the_hash_of_the_new_node_name():
+def test_the_node_registry_updates_the_name_hash_when_a_new_node_reuses_an_index():
     places = NodeRegistry()
     first, second = places.allocate("c1/a", 0), places.allocate("c1/b", 1)
     places.get_hashes()

@@ -13,7 +13,7 @@ from mcs.projections.tables import SCHEMA_WITH_LOCAL_PODS
 from tests.log_builder import World, delegate, node, pod, pods, proxy
 
 
-def test_a_gone_proxy_is_dropped_with_its_evicted_placement():
+def test_no_eviction_is_decided_if_both_the_delegate_and_its_proxy_are_already_gone():
     """Otherwise every later cycle would look up a placement that no longer exists."""
     world = World()
     world.join("c1", node(), proxies=[proxy("u1")])
@@ -42,7 +42,7 @@ def test_a_release_frees_the_reservation_of_a_delegate_that_was_never_observed()
     assert world.state.inventory.get_used("c2", "n1") == {}
 
 
-def test_a_released_delegate_observed_as_bound_uses_capacity_until_its_end():
+def test_a_bound_delegate_uses_capacity_until_it_is_gone_even_if_its_proxy_was_released():
     world = World()
     world.join("c1", proxies=[proxy("u1")])
     world.join("c2", node())
@@ -58,7 +58,7 @@ def test_a_released_delegate_observed_as_bound_uses_capacity_until_its_end():
     assert world.state.inventory.get_used("c2", "n1") == {}
 
 
-def test_proxies_are_kept_if_an_older_agent_cannot_report_them_in_its_resync():
+def test_a_resync_by_an_older_agent_version_keeps_the_proxies_that_it_cannot_report():
     """An older agent lists no pods that could run locally, but a newer agent may return."""
     world = World()
     world.join("c2", node())
@@ -76,7 +76,7 @@ def test_proxies_are_kept_if_an_older_agent_cannot_report_them_in_its_resync():
     assert "u3" not in world.state.backlog.proxies
 
 
-def test_a_local_pod_is_not_placed_again_after_an_older_agent_was_the_leader():
+def test_a_local_pod_is_not_placed_again_after_an_older_agent_version_reports_it_as_gone():
     """That agent reports the pod as vanished."""
     world, here = World(), proxy("u1", may_stay=True)
     world.join("c1", node(), proxies=[here])
@@ -92,7 +92,7 @@ def test_a_local_pod_is_not_placed_again_after_an_older_agent_was_the_leader():
     assert schedule(world.state) == ()
 
 
-def test_a_columnar_pods_event_gives_the_same_state_as_one_event_per_pod():
+def test_one_event_with_many_pods_gives_the_same_state_as_one_event_per_pod():
     one, many = World(), World()
     for world in (one, many):
         world.join("c1", node("n1"), node("n2"))
@@ -107,7 +107,7 @@ def test_a_columnar_pods_event_gives_the_same_state_as_one_event_per_pod():
 
 
 @pytest.mark.parametrize("wrong", [{"node": (0, 1, 2)}, {"request": (0, 0)}, {"namespaces": ()}])
-def test_a_columnar_pods_event_is_skipped_if_its_columns_differ_in_length(wrong):
+def test_an_event_with_many_pods_is_skipped_if_its_field_lists_differ_in_length(wrong):
     world = World()
     world.join("c1", node("n1"), node("n2"))
     event = pods(("p1", "n1", 100), ("p2", "n2", 50), ("p3", "n1", 100))
@@ -117,5 +117,5 @@ def test_a_columnar_pods_event_is_skipped_if_its_columns_differ_in_length(wrong)
     assert world.state.inventory.get_used("c1", "n1") == {}
 
 
-def test_every_type_of_observation_has_a_fold():
+def test_every_observation_type_has_a_function_that_folds_it():
     assert set(OBSERVATION_FOLDS) == set(get_args(Observation))

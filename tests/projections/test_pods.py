@@ -92,7 +92,7 @@ def test_observing_pods_in_a_batch_gives_the_same_result_as_one_by_one(steps):
 
 @settings(max_examples=60, deadline=None)
 @given(STEPS)
-def test_the_digest_depends_only_on_the_current_pods(steps):
+def test_the_digest_of_the_pod_table_depends_only_on_the_current_pods(steps):
     kept, fresh = Kept(together=True), Kept(together=False)
     for step in steps:
         kept.do(*step)
@@ -102,7 +102,7 @@ def test_the_digest_depends_only_on_the_current_pods(steps):
     assert kept.pods.digest() == fresh.pods.digest()
 
 
-def test_the_last_entry_counts_when_an_event_has_a_pod_twice():
+def test_the_last_entry_wins_if_an_event_lists_the_same_pod_twice():
     kept = Kept(together=True)
     kept.do("many", [("u", "a", 1), ("v", "a", 1), ("u", "b", 50)])
 
@@ -111,7 +111,7 @@ def test_the_last_entry_counts_when_an_event_has_a_pod_twice():
 
 
 @pytest.mark.parametrize("step", [("many", [("u", "a", 1)]), ("one", ("u", "a", 1))])
-def test_a_pod_that_a_full_resync_lists_is_kept_when_unlisted_pods_are_removed(step):
+def test_a_full_resync_removes_only_the_pods_that_it_does_not_list(step):
     kept = Kept(together=True)
     kept.do("many", [("u", "a", 1), ("v", "a", 1)])
     before = kept.pods.digest()
@@ -157,7 +157,7 @@ def test_different_pods_have_different_digests():
     assert len(set(digests)) == 6
 
 
-def test_the_digest_of_many_pods_is_computed_in_batches(monkeypatch):
+def test_the_digest_of_the_pod_table_does_not_depend_on_the_batch_size(monkeypatch):
     whole, parts = Kept(together=True), Kept(together=True)
     each = [(f"u{number}", f"n{number % 7}", number % 3) for number in range(200)]
     for kept in (whole, parts):

@@ -4,7 +4,7 @@ from mcs.projections.hashing import hash_text
 from mcs.projections.request_table import RequestTable
 
 
-def test_equal_requests_share_one_table_index():
+def test_equal_resource_requests_share_one_entry_in_the_request_table():
     asks = RequestTable()
     first = asks.acquire({"cpu": 1})
 
@@ -14,7 +14,7 @@ def test_equal_requests_share_one_table_index():
     assert asks.acquire({"cpu": 1}, priority=7) != first
 
 
-def test_a_table_index_is_reused_after_its_last_reference_is_released():
+def test_the_request_table_reuses_an_index_that_is_no_longer_referenced():
     asks = RequestTable()
     number = asks.acquire({"cpu": 1}, 2)
     assert asks.release(number) == {"cpu": 1}
@@ -27,14 +27,14 @@ def test_a_table_index_is_reused_after_its_last_reference_is_released():
     assert (asks.lanes[number] == hash_text('{"memory":7}')).all()
 
 
-def test_the_hash_does_not_depend_on_the_order_of_resources():
+def test_the_hash_of_a_resource_request_does_not_depend_on_the_order_of_its_resources():
     asks = RequestTable()
     one, two = asks.acquire({"cpu": 1, "memory": 2}), asks.acquire({"memory": 2, "cpu": 1})
 
     assert (asks.lanes[one] == asks.lanes[two]).all()
 
 
-def test_hashes_are_kept_when_the_table_grows():
+def test_the_request_table_keeps_its_hashes_when_it_grows():
     asks = RequestTable()
     numbers = [asks.acquire({"cpu": amount}) for amount in range(100)]
 

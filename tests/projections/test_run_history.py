@@ -63,7 +63,7 @@ def test_a_pod_without_a_valid_start_time_is_not_recorded_in_the_history(world):
     assert parse_timestamp("9999999999-01-01") is None
 
 
-def test_the_history_keeps_only_the_latest_pods_of_the_most_recently_active_workloads(world):
+def test_the_run_history_limits_the_number_of_workloads_and_of_runs_per_workload(world):
     for number in range(MAX_RUNS + 3):
         ran(world, str(number), 10 + number)
     history = world.state.history
@@ -76,7 +76,7 @@ def test_the_history_keeps_only_the_latest_pods_of_the_most_recently_active_work
     assert kind() not in history.kinds
 
 
-def test_snapshots_contain_the_run_history_and_older_ones_load_without_it(world):
+def test_the_run_history_is_restored_from_a_snapshot_and_is_empty_if_the_snapshot_lacks_it(world):
     ran(world, "1", 60)
     again = restore(dump(world.state))
     assert again.history.kinds == world.state.history.kinds
@@ -99,5 +99,5 @@ def test_snapshots_contain_the_run_history_and_older_ones_load_without_it(world)
         ("a" + "-22222" * 40, "a"),
     ],
 )
-def test_the_owner_name_is_derived_from_the_pod_name(pod, owner):
+def test_the_name_of_a_pods_owner_is_guessed_from_the_pod_name(pod, owner):
     assert guess_owner_name(pod) == owner

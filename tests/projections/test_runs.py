@@ -48,7 +48,7 @@ async def test_deleted_and_never_started_pods_have_no_run_duration():
     assert [(run.uid, run.length_ms) for run in runs.ended] == [("7", None)]
 
 
-async def test_a_pod_placed_before_tracking_started_has_no_run_duration():
+async def test_a_pod_that_was_placed_before_the_run_tracker_started_has_no_run_duration():
     world = world_of("7")
     (one,) = world.cycle()
     world.delegates("c1", "c1", delegate(one.placement, phase=Phase.RUNNING))

@@ -49,7 +49,7 @@ def settled(state):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_restored_state_equals_the_folded_one_at_any_cycle(seed):
+def test_serializing_and_restoring_the_state_gives_an_equal_state_at_every_cycle(seed):
     looked_at = []
 
     def before_cycle(state, _):
@@ -100,7 +100,7 @@ def test_the_randomly_generated_logs_contain_all_kinds_of_events():
     assert len(skipped) > 1
 
 
-def test_no_field_of_a_state_is_left_out():
+def test_serialization_covers_every_field_of_the_state():
     apart = {"membership", "inventory", "objects", "backlog", "ledger", "history", "commands"}
 
     assert set(vars(State())) == apart | set(serialization._PLAIN_FIELDS)
@@ -118,6 +118,6 @@ def test_arbitrarily_large_resource_totals_are_restored():
 
 
 @pytest.mark.parametrize("data", [b"", b"[]", b"{}", b'{"membership":[{"name":1}]}', b"\xff"])
-def test_data_that_is_not_a_state_is_rejected(data):
+def test_restoring_a_state_from_invalid_snapshot_data_raises_an_error(data):
     with pytest.raises(BadSnapshot, match="does not contain a valid state"):
         restore(data)

@@ -113,7 +113,7 @@ def test_arbitrary_bytes_are_folded_without_an_error(subject, data):
 
 @pytest.mark.parametrize("depth", [500, 5000, 200_000])
 @pytest.mark.parametrize("place", ["frame", "field", "event", "part"])
-def test_deeply_nested_values_are_folded(place, depth):
+def test_deeply_nested_json_in_a_frame_does_not_crash_the_fold(place, depth):
     deep = b"[" * depth + b"]" * depth
     header = b'{"schema":1,"cluster":"c1","channel":"capacity","events":['
     data = {
@@ -131,14 +131,14 @@ def test_deeply_nested_values_are_folded(place, depth):
     assert world.state.observed.sequence == len(world.observations)
 
 
-def test_folding_raises_log_lost_if_a_stream_sequence_is_skipped():
+def test_folding_raises_a_log_lost_error_if_a_stream_has_a_gap_in_its_sequences():
     state = State()
 
     with pytest.raises(LogLost):
         state.observe(2, "mcs.obs._clock", 1, b"")
 
 
-def test_unknown_tags_use_a_bounded_amount_of_memory_i8():
+def test_counting_unknown_event_types_uses_a_bounded_amount_of_memory_i8():
     world = inhabited()
     for number in range(MAX_SKIPPED * 3):
         events = [{"type": f"a{number}.b"}, {"type": "\x1b[31m" * 99}]
@@ -151,7 +151,7 @@ def test_unknown_tags_use_a_bounded_amount_of_memory_i8():
     assert skipped["others"].sequence == len(world.observations)
 
 
-def test_an_operator_command_takes_effect_only_on_the_subject_for_its_action_i9():
+def test_an_operator_command_on_the_nats_subject_of_another_command_is_skipped_i9():
     world = inhabited()
     event = OperatorCommanded(id="1", verb=Verb.REMOVE, cluster="c1")
     for channel in "cordon", "remove":
@@ -163,7 +163,7 @@ def test_an_operator_command_takes_effect_only_on_the_subject_for_its_action_i9(
 
 
 @pytest.mark.parametrize(("cluster", "epoch"), [("c1", 10**6), ("c3", 0), ("c3", 1)])
-def test_a_frame_of_an_epoch_without_a_join_is_skipped(cluster, epoch):
+def test_a_frame_is_skipped_if_no_join_event_started_its_epoch(cluster, epoch):
     world = inhabited()
     events = [{"type": "node.gone", "name": "n1"}]
     store_frame(world, f"mcs.obs.{cluster}.capacity", events, epoch=epoch)
@@ -181,7 +181,7 @@ def test_duplicates_of_old_frames_do_not_change_the_state():
     assert sorted(world.state.backlog.proxies) == ["u1", "u2"]
 
 
-def test_a_decision_that_no_scheduler_wrote_is_counted_and_has_no_effect():
+def test_a_forged_decision_is_counted_as_skipped_and_does_not_change_the_ledger():
     world = inhabited()
     cycle = frame_cycle(State(), 9, (SchedulerHeartbeat(),))
     before, sequence = world.state.ledger.digest(), world.state.decided.sequence + 1

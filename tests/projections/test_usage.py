@@ -45,7 +45,7 @@ class StepwiseSum(Listener):
 
 
 @pytest.mark.parametrize("seed", range(20))
-async def test_metered_usage_equals_a_message_by_message_sum(seed):
+async def test_the_usage_meter_gives_the_same_totals_as_summing_usage_after_every_message(seed):
     log = WorldLog(RandomWorld(seed).run(300)).connection
     meter, expected = UsageMeter(), StepwiseSum()
     state = State(meter, expected)

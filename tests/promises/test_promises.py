@@ -27,13 +27,13 @@ def promised(release, kind):
 
 @every
 @pytest.mark.parametrize("kind", ["keys", "helm_values"])
-def test_no_promised_name_was_removed(release, kind):
+def test_no_public_name_of_a_released_version_was_removed(release, kind):
     assert set(promised(release, kind)) - set(now()[kind]) == set()
 
 
 @every
 @pytest.mark.parametrize("kind", ["commands", "printed", "metrics"])
-def test_no_promised_option_field_or_label_was_removed(release, kind):
+def test_no_option_field_or_label_of_a_released_version_was_removed(release, kind):
     gone = {
         name: set(parts) - set(now()[kind].get(name, ()))
         for name, parts in promised(release, kind).items()
@@ -49,7 +49,7 @@ def test_exit_codes_keep_their_meaning(release):
 
 
 @every
-def test_every_python_name_can_be_imported_and_called_as_before(release):
+def test_the_python_api_of_each_released_version_can_still_be_imported_and_called(release):
     wrong = []
     for path, known in promised(release, "python").items():
         try:

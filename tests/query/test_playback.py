@@ -65,7 +65,7 @@ class Played:
         return [beat for beat in self.beats if any(not line.quiet for line in beat.lines)]
 
 
-async def test_every_message_is_played_once_ordered_by_time():
+async def test_playback_delivers_every_message_once_in_order_of_time():
     world = history()
 
     played = await Played(world).run()
@@ -76,7 +76,7 @@ async def test_every_message_is_played_once_ordered_by_time():
     assert times == sorted(times)
 
 
-async def test_every_cycle_is_folded_in_the_state_it_was_decided_in():
+async def test_playback_folds_every_cycle_in_order_and_reaches_the_same_state_as_a_replay():
     world = history()
 
     played = await Played(world).run()
@@ -85,7 +85,7 @@ async def test_every_cycle_is_folded_in_the_state_it_was_decided_in():
     assert played.player.state.digest() == world.replay().digest()
 
 
-async def test_an_observation_is_folded_after_a_cycle_that_was_decided_without_it():
+async def test_playback_delays_folding_an_observation_that_the_next_cycle_was_not_based_on():
     world = World()
     world.join("c1", node("n1"))
     world.proxies("c1", proxy("u1"))
@@ -112,7 +112,7 @@ async def test_an_observation_is_folded_after_a_cycle_that_was_decided_without_i
 
 
 @pytest.mark.parametrize("speed", [0.5, 1.0, 100.0])
-async def test_playback_has_the_given_speed(speed):
+async def test_playback_runs_at_the_requested_speed(speed):
     played = await Played(history(), speed=speed, pause_s=10**6).run()
 
     first = played.beats[0].stored.time_ns
@@ -121,7 +121,7 @@ async def test_playback_has_the_given_speed(speed):
         assert at_s == pytest.approx(due_s, abs=1e-3)
 
 
-async def test_long_pauses_are_shortened_and_reported():
+async def test_playback_shortens_and_reports_long_pauses_between_messages():
     played = await Played(history(), speed=10, pause_s=2).run()
 
     shortened = [beat for beat in played.beats if beat.shortened_s]

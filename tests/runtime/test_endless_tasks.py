@@ -22,7 +22,7 @@ async def loses_what_it_awaits():
 
 
 @pytest.mark.parametrize("broken", [returns, loses_what_it_awaits])
-async def test_a_task_that_ends_by_itself_fails_the_whole_group(broken):
+async def test_an_endless_task_group_fails_if_one_of_its_tasks_ends(broken):
     with pytest.RaisesGroup(pytest.RaisesExc(RuntimeError, match=f"{broken.__name__} ended")):
         async with EndlessTaskGroup() as tasks:
             tasks.create_task(forever())

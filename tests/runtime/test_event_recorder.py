@@ -79,7 +79,7 @@ def test_event_names_sort_by_time():
     assert names == sorted(set(names))
 
 
-async def test_an_event_recorded_twice_is_written_once():
+async def test_a_kubernetes_event_that_is_recorded_twice_is_created_only_once():
     world = World()
     async with running(world.recorder):
         world.record()
@@ -133,7 +133,7 @@ def test_the_oldest_event_is_dropped_from_a_full_queue(monkeypatch):
     assert COUNTERS == {("events_dropped", "queue full"): 1}
 
 
-async def test_a_warning_is_written_at_once_and_before_a_normal_event(monkeypatch):
+async def test_a_warning_event_is_written_immediately_while_normal_events_are_delayed(monkeypatch):
     monkeypatch.setattr(event_recorder, "DELAY_S", 3600.0)
     world = World()
     async with running(world.recorder):
@@ -144,7 +144,7 @@ async def test_a_warning_is_written_at_once_and_before_a_normal_event(monkeypatc
         assert only.reason == "Deferred"
 
 
-async def test_a_normal_event_that_is_obsolete_is_not_written():
+async def test_the_event_recorder_drops_obsolete_normal_events_but_keeps_warnings():
     world = World()
     world.recorder.obsolete = lambda event: event.uid == "u"
     warning = ProxyNotice(type="Warning", reason="Evicted", message="deleted with its delegate")

@@ -20,7 +20,7 @@ def world():
     return world
 
 
-def test_a_proxy_its_placement_and_its_decision_have_the_same_log_fields(world):
+def test_structured_logs_use_the_same_pod_fields_for_a_proxy_its_placement_and_its_decision(world):
     (placed,) = world.cycle()
     metadata = Metadata(name="pod-u1", namespace="default", uid="u1")
 

@@ -21,7 +21,7 @@ class Work:
         return "done"
 
 
-async def test_an_immediate_success_neither_waits_nor_logs(caplog):
+async def test_retry_neither_waits_nor_logs_if_the_first_attempt_succeeds(caplog):
     clock = LeapingClock()
 
     assert await retry(Work(), clock, on=Unavailable, what="work", wait_s=1) == "done"
@@ -29,7 +29,7 @@ async def test_an_immediate_success_neither_waits_nor_logs(caplog):
     assert caplog.messages == []
 
 
-async def test_a_coroutine_from_a_lambda_is_awaited():
+async def test_retry_awaits_a_coroutine_that_a_lambda_returns():
     clock = LeapingClock()
 
     found = await retry(
@@ -38,14 +38,14 @@ async def test_a_coroutine_from_a_lambda_is_awaited():
     assert found == "done"
 
 
-async def test_the_delay_is_constant_without_a_maximum():
+async def test_the_retry_delay_is_constant_if_no_maximum_delay_is_given():
     clock, work = LeapingClock(), Work(*[Unavailable("away")] * 4)
 
     assert await retry(work, clock, on=Unavailable, what="work", wait_s=2) == "done"
     assert clock.slept == [2, 2, 2, 2]
 
 
-async def test_the_delay_doubles_up_to_the_maximum():
+async def test_the_retry_delay_doubles_up_to_the_maximum_delay():
     clock, work = LeapingClock(), Work(*[Unavailable("away")] * 5)
 
     await retry(work, clock, on=Unavailable, what="work", wait_s=1, max_wait_s=5)
@@ -60,7 +60,7 @@ async def test_errors_that_are_not_retryable_are_raised():
         await retry(work, LeapingClock(), on=(Unreachable, Unavailable), what="work", wait_s=1)
 
 
-async def test_a_repeated_error_is_logged_at_debug_level(caplog):
+async def test_retry_logs_a_repeat_of_the_same_error_at_debug_level(caplog):
     caplog.set_level("DEBUG", "mcs.runtime.retry")
     work = Work(Unavailable("away"), Unavailable("away"), Unavailable("full"))
 

@@ -105,7 +105,7 @@ async def test_queue_depth_is_counted_as_in_client_go():
     assert "test" not in QUEUES
 
 
-async def test_waiting_time_is_measured_from_the_first_add():
+async def test_the_waiting_time_of_a_key_is_measured_from_when_it_was_first_queued():
     clock = HandClock()
     queue = WorkQueue(None, clock, name="test", workers=1)
     for key in "aba":
@@ -115,7 +115,7 @@ async def test_waiting_time_is_measured_from_the_first_add():
     assert queue.longest_waiting == ("a", 15.0)
 
 
-async def test_a_key_is_processed_again_after_the_returned_delay():
+async def test_a_key_is_requeued_after_the_delay_that_its_handler_returns():
     worker = Worker(outcomes=[0.01, None])
     async with running(worker.queue):
         worker.queue.add("a")
@@ -152,7 +152,7 @@ async def test_a_failed_key_is_retried_without_delaying_other_keys(error, monkey
     assert COUNTERS == {("workqueue_retries", "test"): 1}
 
 
-async def test_a_log_lost_error_stops_the_queue():
+async def test_the_work_queue_stops_if_a_handler_raises_a_log_lost_error():
     worker = Worker(outcomes=[LogLost("another log")])
     worker.queue.add("a")
 
@@ -160,7 +160,7 @@ async def test_a_log_lost_error_stops_the_queue():
         await worker.queue.run()
 
 
-async def test_the_back_off_has_a_maximum():
+async def test_the_back_off_for_a_failing_key_is_capped_at_a_maximum():
     worker = Worker()
     waits = [worker.queue._back_off("a", Unreachable("away")) for _ in range(12)]
 

@@ -18,7 +18,7 @@ LIVELY = {"joining", "burst", "removed", "restarted", "uncertain"}
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
-def test_each_scenario_gives_the_output_in_its_file(path, request):
+def test_each_scenario_produces_the_output_recorded_in_its_scenario_file(path, request):
     written = path.read_text()
 
     played = play(written)

@@ -26,7 +26,7 @@ def two_sizes():
     return world
 
 
-def test_a_rehearsal_reports_where_the_other_policy_would_have_placed_pods():
+def test_a_policy_rehearsal_reports_where_an_alternative_policy_would_have_placed_pods():
     other, same = PolicyRehearsal("binpack"), PolicyRehearsal("most-replicas")
     fold_tail(State(other, same), two_sizes())
     assert other.choices == {("large", "small"): 3}
@@ -37,7 +37,7 @@ def test_a_rehearsal_reports_where_the_other_policy_would_have_placed_pods():
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_a_rehearsal_does_not_change_the_state(seed):
+def test_a_policy_rehearsal_does_not_change_the_folded_state(seed):
     world = RandomWorld(seed).run(200)
     fold_tail(State(PolicyRehearsal("spread")), world)  # compares the digest before each cycle
 
@@ -50,7 +50,7 @@ class HourlyClock(LeapingClock):
         return self.elapsed_s
 
 
-async def test_a_rehearsal_reports_hourly_and_on_exit_and_appends_nothing(caplog):
+async def test_a_policy_rehearsal_reports_hourly_and_on_exit_without_appending_to_the_log(caplog):
     caplog.set_level(logging.INFO)
     log = WorldLog(two_sizes()).connection
     before = [(await log.info(stream)).last for stream in Stream]

@@ -136,7 +136,7 @@ async def test_an_agent_recovers_its_placements_from_a_trimmed_log():
             assert old.seen.phase is Phase.RUNNING
 
 
-async def test_the_erase_command_trims_all_earlier_events():
+async def test_an_operators_erase_command_trims_all_earlier_events_from_the_log():
     async with Terms(keep_s=1e6, trim_every_s=1e6, snapshot_every_s=20.0) as terms:
         scheduler = terms.start("s1")
         await eventually(lambda: scheduler.active)

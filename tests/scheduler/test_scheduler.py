@@ -164,7 +164,7 @@ async def test_a_scheduler_that_loses_leadership_drops_its_caches():
 
 
 @pytest.mark.parametrize("fate", [Fate.LOST, Fate.ANSWER_LOST, Fate.UNSENT])
-async def test_an_append_without_a_response_is_resolved_before_the_next_cycle(fate):
+async def test_the_scheduler_places_a_pod_only_once_if_its_append_gets_no_response(fate):
     broker = MemoryBroker(SystemClock())
     agents = Agents(broker)
     subject, connection = scheduler(broker)
@@ -183,7 +183,9 @@ async def test_an_append_without_a_response_is_resolved_before_the_next_cycle(fa
 
 
 @pytest.mark.parametrize("stream", list(Stream))
-async def test_an_active_scheduler_detects_damage_after_a_nats_outage(stream, caplog):
+async def test_the_active_scheduler_detects_that_the_log_was_damaged_during_a_nats_outage(
+    stream, caplog
+):
     broker = MemoryBroker(SystemClock())
     subject, connection = scheduler(broker)
     decisions = broker.streams[Stream.DECISIONS]
@@ -231,7 +233,7 @@ async def ticking_unread(subject, connection):
     return read
 
 
-async def test_losing_a_tick_that_was_appended_but_not_read_is_detected():
+async def test_the_scheduler_detects_the_loss_of_a_clock_tick_that_it_has_not_read_back_yet():
     broker = MemoryBroker(SystemClock())
     subject, connection = scheduler(broker)
     observations = broker.streams[Stream.OBSERVATIONS]
@@ -246,7 +248,7 @@ async def test_losing_a_tick_that_was_appended_but_not_read_is_detected():
     assert observations.last == read
 
 
-async def test_a_tick_that_was_replaced_by_another_message_is_detected():
+async def test_the_scheduler_detects_that_another_message_replaced_its_clock_tick_in_the_log():
     """Between two checks, the log may have grown to its old length."""
     broker = MemoryBroker(SystemClock())
     subject, connection = scheduler(broker)
@@ -265,7 +267,7 @@ async def test_a_tick_that_was_replaced_by_another_message_is_detected():
             await task
 
 
-async def test_periodic_checks_detect_damage_even_if_no_append_fails():
+async def test_the_schedulers_periodic_check_detects_a_damaged_log_even_if_no_append_fails():
     broker = MemoryBroker(SystemClock())
     often = msgspec.structs.replace(QUICK, compare_s=0.1)
     subject, _ = scheduler(broker, settings=often)

@@ -66,7 +66,7 @@ async def test_a_standby_takes_over_from_a_killed_scheduler_without_loss_or_dupl
         terms.verify()
 
 
-async def test_after_two_kills_the_third_scheduler_is_active():
+async def test_a_third_scheduler_takes_over_after_the_first_two_are_killed():
     async with Terms() as terms:
         first, others = await three(terms)
         first.kill()
@@ -95,7 +95,7 @@ async def test_only_one_of_two_simultaneous_takeovers_succeeds():
         terms.verify()
 
 
-async def test_a_scheduler_paused_during_a_takeover_steps_down_and_rebuilds_its_state():
+async def test_a_paused_scheduler_that_was_replaced_steps_down_and_rebuilds_its_state():
     async with Terms() as terms:
         first, others = await three(terms)
         first.freeze()
@@ -151,7 +151,7 @@ async def test_a_takeover_whose_append_got_no_response_starts_exactly_one_term(f
         terms.verify()
 
 
-async def test_decisions_stored_just_before_an_outage_apply_once_and_their_scheduler_steps_down():
+async def test_a_pod_is_placed_once_if_an_append_response_is_lost_and_a_standby_takes_over():
     """The append is stored, its answer is lost in an outage, and another scheduler takes over."""
     async with Terms() as terms:
         first, _ = await three(terms)
@@ -175,7 +175,7 @@ async def test_decisions_stored_just_before_an_outage_apply_once_and_their_sched
         terms.verify()
 
 
-async def test_an_append_lost_in_an_outage_is_not_sent_again_after_a_takeover():
+async def test_a_replaced_scheduler_does_not_resend_an_append_that_was_lost_in_an_outage():
     """The connection breaks before an append, and another scheduler decides differently."""
     async with Terms() as terms:
         first, _ = await three(terms)
@@ -198,7 +198,7 @@ async def test_an_append_lost_in_an_outage_is_not_sent_again_after_a_takeover():
         terms.verify()
 
 
-async def test_decisions_that_nats_stores_after_the_append_timed_out_apply_once():
+async def test_a_pod_is_placed_once_if_nats_stores_the_decision_after_the_append_timed_out():
     async with Terms() as terms:
         first, _ = await three(terms)
         late = []
@@ -247,7 +247,7 @@ async def test_no_new_cycle_starts_while_the_outcome_of_an_append_is_unknown():
         terms.verify()
 
 
-async def test_scheduler_heartbeats_slow_from_one_second_to_five_when_idle():
+async def test_the_scheduler_heartbeat_interval_grows_from_one_to_five_seconds_when_idle():
     async with Terms() as terms:
         await three(terms)
         await asyncio.sleep(60)
@@ -292,7 +292,7 @@ async def test_a_scheduler_that_starts_in_an_idle_federation_does_not_take_over(
         assert terms.terms == [1]
 
 
-async def test_a_scheduler_whose_acknowledged_decisions_were_replaced_stops_with_an_error():
+async def test_a_scheduler_stops_with_an_error_if_its_acknowledged_decisions_were_overwritten():
     """During the outage NATS loses the ends of both streams, and another scheduler continues."""
     async with Terms() as terms:
         first, _ = await three(terms)

@@ -23,19 +23,19 @@ def told(failures):
     return [f"python -m simulator --seed {failure.seed}: {failure.text}" for failure in failures]
 
 
-def test_the_first_few_seeds_violate_no_invariant():
+def test_simulations_with_the_first_few_seeds_violate_no_invariant():
     assert told(run_block(1, 6).failures) == []
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("seed", [seed for seed in FOUND if seed >= SEEDS])
-def test_a_seed_that_once_found_a_defect_passes(seed):
+def test_simulations_with_seeds_that_once_exposed_a_defect_now_pass(seed):
     assert told(run_block(seed, seed + 1).failures) == []
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("begin", range(0, SEEDS, BLOCK))
-def test_hundreds_of_seeds_violate_no_invariant(begin):
+def test_simulations_with_hundreds_of_seeds_violate_no_invariant(begin):
     block = run_block(begin, begin + BLOCK)
     assert told(block.failures) == []
     assert block.pods > 5 * BLOCK

@@ -82,7 +82,7 @@ def test_reader_recovers_from_lost_duplicated_and_late_messages():
     run_virtually(main())
 
 
-def test_failed_append_may_still_be_stored():
+def test_an_append_that_returns_an_error_is_sometimes_stored_anyway():
     async def main():
         fixture, acknowledged = AdapterFixture(), []
         fixture.faults.appends["p"] = 60

@@ -15,7 +15,7 @@ from tests.support.clocks import HandClock
 from tools.polling import eventually
 
 
-def test_a_block_of_seeds_sums_the_results_of_its_simulation_runs():
+def test_simulating_a_range_of_seeds_returns_the_totals_of_all_runs():
     block = run_block(1, 3)
     assert (block.begin, block.end) == (1, 3)
     assert block.failures == []
@@ -38,7 +38,7 @@ def test_an_interrupted_simulation_campaign_resumes_from_its_journal_file(tmp_pa
     assert journal.read_bytes() == text
 
 
-def test_workers_exit_when_their_parent_is_killed():
+def test_simulator_workers_exit_when_their_parent_process_is_killed():
     command = [sys.executable, "-m", "simulator", "--seeds", "500", "--jobs", "2"]
     killed = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
@@ -57,7 +57,7 @@ def list_workers(pid):
     return [each for each in found if b"spawn_main" in Path(f"/proc/{each}/cmdline").read_bytes()]
 
 
-def test_adding_seed_blocks_sums_their_counts():
+def test_merging_the_results_of_two_seed_ranges_adds_their_pod_and_fault_counts():
     total = SeedBlock(begin=0, end=0, fault_counts={"Kill": 1})
     total.add(SeedBlock(begin=0, end=SEEDS_PER_BLOCK, pods=3, fault_counts={"Kill": 2, "Pause": 1}))
     assert (total.pods, total.fault_counts) == (3, {"Kill": 3, "Pause": 1})

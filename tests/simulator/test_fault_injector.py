@@ -87,7 +87,7 @@ def test_failure_rates_apply_only_while_the_fault_is_active():
     assert probe_during_fault(slow, lambda world: world.faults.delivery_s.get("p")) == (0.5, None)
 
 
-def test_lose_tail_removes_the_last_messages_of_a_stream():
+def test_the_lose_tail_fault_removes_the_last_messages_of_a_stream():
     def last(world):
         return world.broker.streams[Stream.OBSERVATIONS].last
 
@@ -147,7 +147,7 @@ def test_watches_recover_after_an_api_outage_and_after_being_broken():
     run_virtually(main())
 
 
-def test_malformed_frames_fail_to_decode():
+def test_the_malformed_frames_that_the_fault_injector_writes_cannot_be_decoded():
     refused = 0
     for kind in range(FORGED_KINDS[0]):
         subject, data = build_bad_frame(BadFrame(at_s=0, cluster="c1", kind=kind))
@@ -160,7 +160,7 @@ def test_malformed_frames_fail_to_decode():
     assert refused == 5
 
 
-def test_forged_frames_are_made_from_real_ones():
+def test_the_fault_injector_forges_frames_by_modifying_real_frames():
     def frame(at, number, source="c1", epoch=1, event=None):
         frame = ObservationFrame(
             cluster=source,
@@ -198,7 +198,7 @@ def test_forged_frames_are_made_from_real_ones():
     run_virtually(main())
 
 
-def test_dropping_network_traffic_catches_a_planted_reader_that_ignores_gaps():
+def test_simulated_packet_loss_exposes_a_deliberately_broken_reader_that_ignores_gaps():
     plan = generate_plan(15)
     silences = tuple(item for item in plan.faults if isinstance(item, Silence))
     plan = plan.replace(faults=silences, adapter=True)

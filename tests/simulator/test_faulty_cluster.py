@@ -10,7 +10,7 @@ from mcs.testing.virtual_time import run_virtually
 from tests.simulator.process_fixture import ProcessFixture
 
 
-def test_requests_fail_before_or_after_they_are_executed():
+def test_injected_api_faults_fail_requests_either_before_or_after_they_take_effect():
     async def main():
         fixture, failed = ProcessFixture(), Counter()
         fixture.faults.api["c1"] = 60
@@ -31,7 +31,9 @@ def test_requests_fail_before_or_after_they_are_executed():
 
 
 @pytest.mark.parametrize(("stored", "created"), [(False, 0), (True, 1)])
-def test_pod_creation_fails_before_or_after_the_pod_is_stored(stored, created):
+def test_an_injected_fault_fails_pod_creation_either_before_or_after_the_pod_is_stored(
+    stored, created
+):
     async def main():
         fixture = ProcessFixture()
         fixture.faults.no_pods["c1"] = stored
@@ -46,7 +48,7 @@ def test_pod_creation_fails_before_or_after_the_pod_is_stored(stored, created):
     run_virtually(main())
 
 
-def test_only_successful_api_writes_are_reported_to_the_observer():
+def test_only_successful_api_writes_are_reported_to_the_invariant_checkers():
     async def main():
         fixture = ProcessFixture()
         with pytest.raises(NotFound):

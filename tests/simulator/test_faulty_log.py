@@ -36,7 +36,7 @@ def test_messages_arrive_once_and_in_order_without_faults():
     run_virtually(main())
 
 
-def test_faulty_appends_are_unsent_lost_unacknowledged_or_late():
+def test_injected_faults_make_appends_fail_get_lost_go_unacknowledged_or_arrive_late():
     async def main():
         fixture, outcomes = ProcessFixture(), Counter()
         fixture.faults.appends["p"] = 100
@@ -59,7 +59,7 @@ def test_faulty_appends_are_unsent_lost_unacknowledged_or_late():
     run_virtually(main())
 
 
-def test_without_a_connection_nothing_is_sent():
+def test_a_disconnected_process_can_neither_append_to_the_log_nor_read_it():
     async def main():
         fixture = ProcessFixture()
         reader = await fixture.log.read(Stream.OBSERVATIONS)
@@ -113,7 +113,7 @@ def test_a_dead_process_reads_and_writes_nothing():
     run_virtually(main())
 
 
-def test_requests_are_lost_or_duplicated():
+def test_injected_faults_drop_or_duplicate_nats_requests():
     async def main():
         fixture, received = ProcessFixture(), []
 
@@ -136,7 +136,7 @@ def test_requests_are_lost_or_duplicated():
     run_virtually(main())
 
 
-def test_snapshots_are_stored_in_the_bucket_and_sometimes_corrupted():
+def test_the_faulty_snapshot_store_corrupts_some_of_the_snapshots_that_it_saves():
     async def main():
         fixture = ProcessFixture()
         snapshots = FaultySnapshots(
@@ -166,7 +166,7 @@ def test_clock_skew_affects_the_wall_clock_but_not_the_monotonic_clock():
     run_virtually(main())
 
 
-def test_append_after_a_known_message_loss_is_reported_to_the_observer():
+def test_an_append_by_a_process_that_has_seen_lost_messages_is_reported_to_the_checkers():
     async def main():
         fixture = ProcessFixture()
         await fixture.log.append([(TICKS, b"1")])
@@ -184,7 +184,7 @@ def test_append_after_a_known_message_loss_is_reported_to_the_observer():
     run_virtually(main())
 
 
-def test_reader_reports_lost_messages_after_the_recheck_delay():
+def test_a_simulated_reader_waits_for_the_recheck_delay_before_it_reports_lost_messages():
     async def main():
         fixture = ProcessFixture()
         for each in b"1", b"2":

@@ -12,7 +12,7 @@ def gathered(seed, items):
     return Hotspots(Random(seed), FAULT_PHASE_S).gather(items)
 
 
-def test_moving_faults_to_hotspots_keeps_them_within_the_fault_phase():
+def test_faults_stay_within_the_fault_phase_when_they_are_grouped_around_points_in_time():
     items = [Pause(at_s=28.4, process=f"p{number}", for_s=10.0) for number in range(50)]
     for seed in range(50):
         found = gathered(seed, items)

@@ -30,7 +30,7 @@ def lost(world, stream, count):
     return MessageLoss(world, stream, world.broker.streams[stream].last - count)
 
 
-def test_a_message_loss_is_detectable_while_a_process_that_saw_the_message_runs():
+def test_a_message_loss_counts_as_detectable_while_a_process_that_read_the_message_is_alive():
     def probe(world):
         loss = lost(world, DEC, 1)
         before = loss.evidence
@@ -42,7 +42,7 @@ def test_a_message_loss_is_detectable_while_a_process_that_saw_the_message_runs(
     assert set(before) - set(later) == {"scheduler-1#1"}
 
 
-def test_a_message_loss_is_detectable_from_stored_messages_and_leases():
+def test_a_message_loss_counts_as_detectable_if_other_messages_or_leases_refer_to_it():
     def probe(world):
         losses = [lost(world, DEC, 8), lost(world, OBS, 20)]
         for process in world.processes.values():

@@ -20,7 +20,7 @@ from simulator.plan_generator import FIRST_HOSTILE_SEED, generate_plan
 SEEDS = range(400)
 
 
-def test_each_seed_produces_its_own_reproducible_plan():
+def test_each_seed_produces_a_different_reproducible_simulation_plan():
     assert all(generate_plan(seed) == generate_plan(seed) for seed in range(20))
     assert len({msgspec.json.encode(generate_plan(seed).replace(seed=0)) for seed in SEEDS}) == len(
         SEEDS

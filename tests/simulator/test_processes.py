@@ -53,7 +53,7 @@ def test_a_killed_process_is_restarted():
     run_virtually(main())
 
 
-def test_a_process_can_be_killed_after_a_given_number_of_further_requests():
+def test_a_kill_fault_can_wait_until_the_process_has_sent_a_given_number_of_requests():
     async def send_requests(fixture, instance):
         async def work():
             fixture.note.append((0, "done"))
@@ -70,7 +70,7 @@ def test_a_process_can_be_killed_after_a_given_number_of_further_requests():
     run_virtually(main())
 
 
-def test_expected_error_is_recorded_and_the_process_restarts():
+def test_a_simulated_process_that_exits_with_an_expected_error_is_restarted():
     async def losing(fixture, instance):
         raise ExceptionGroup("both", [LogLost("it is gone")])
 

@@ -60,13 +60,13 @@ def test_run_is_identical_in_every_python_process():
     assert outputs == [here, here]
 
 
-def test_additional_fault_changes_the_digest_of_a_run():
+def test_adding_a_fault_changes_the_digest_of_a_simulation_run():
     kill = Kill(at_s=6, process="agent-c1-1", calls=0, down_s=1)
     assert run(FAULT_FREE_PLAN).digest == run(FAULT_FREE_PLAN).digest
     assert run(FAULT_FREE_PLAN).digest != run(FAULT_FREE_PLAN.replace(faults=(kill,))).digest
 
 
-def test_a_violation_ends_the_run(monkeypatch):
+def test_an_invariant_violation_ends_the_simulation_run(monkeypatch):
     def broken(self):
         if self.pods:
             raise Violation("I7", "somebody deleted it", 6.0)
@@ -79,7 +79,7 @@ def test_a_violation_ends_the_run(monkeypatch):
     assert result.log
 
 
-def test_simulator_error_is_raised_instead_of_reported_as_a_violation(monkeypatch):
+def test_a_bug_in_the_simulator_raises_an_exception_instead_of_counting_as_a_violation(monkeypatch):
     def broken(self):
         raise ZeroDivisionError
 

@@ -39,7 +39,7 @@ def test_failing_plan_is_reduced_to_the_items_that_cause_the_failure():
     assert 0 < runs <= 150
 
 
-def test_shrinking_rejects_a_smaller_plan_that_fails_with_a_different_invariant():
+def test_shrinking_a_failing_plan_rejects_a_smaller_plan_that_violates_another_invariant():
     plan = rich_plan(lambda plan: True)
     failed = RunResult(plan=plan, failure="I1: two", invariant="I1")
     smallest, _ = shrink(failed, fails_if(lambda plan: True))

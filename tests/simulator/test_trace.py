@@ -37,7 +37,7 @@ def test_summary_shows_the_seed_totals_and_result():
     assert to_plain_text(format_summary(result)).endswith("no fault: I1: two of them")
 
 
-def test_operations_are_in_the_trace():
+def test_the_simulation_trace_lists_the_operations_of_simulated_users():
     item = CordonNode(at_s=1, cluster="c1", number=0, for_s=2)
     result = run(
         FAULT_FREE_PLAN.replace(workload=(*FAULT_FREE_PLAN.workload, item)), keep_trace=True

@@ -69,7 +69,7 @@ def test_a_burst_of_pods_is_created_and_runs_after_an_api_server_outage():
     run_scenario(scenario)
 
 
-def test_pod_runs_remotely_if_ordinary_pods_take_its_local_capacity():
+def test_an_elected_pod_runs_remotely_if_ordinary_pods_fill_its_source_cluster_first():
     async def scenario(world, users):
         async def create_competitors():
             await asyncio.sleep(0.008)
@@ -166,7 +166,7 @@ def test_deleting_either_the_proxy_or_the_delegate_removes_the_pod():
     run_scenario(scenario)
 
 
-def test_nodes_are_temporarily_cordoned_and_removed():
+def test_a_simulated_user_can_temporarily_cordon_or_remove_a_node():
     async def scenario(world, users):
         cluster = world.clusters["c2"].api
 
@@ -197,7 +197,7 @@ def test_nodes_are_temporarily_cordoned_and_removed():
     run_scenario(scenario)
 
 
-def test_clusters_are_cordoned_by_a_command_in_the_log():
+def test_a_simulated_user_can_cordon_a_cluster_with_an_operator_command():
     async def scenario(world, users):
         await users.perform(CordonCluster(at_s=0, cluster="c2", for_s=5))
         verbs = []
@@ -209,7 +209,7 @@ def test_clusters_are_cordoned_by_a_command_in_the_log():
     run_scenario(scenario)
 
 
-def test_agents_are_stopped_and_started():
+def test_a_simulated_user_can_stop_and_restart_the_agents_of_a_cluster():
     async def scenario(world, users):
         operation = asyncio.create_task(users.perform(StopAgents(at_s=0, cluster="c2", for_s=20)))
         await asyncio.sleep(10)
@@ -222,7 +222,7 @@ def test_agents_are_stopped_and_started():
     run_scenario(scenario)
 
 
-def test_a_pod_is_released_by_a_command():
+def test_a_simulated_user_can_release_a_proxy_with_an_operator_command():
     async def scenario(world, users):
         await users.perform(BURST)
         await asyncio.sleep(3)
@@ -295,7 +295,7 @@ def test_schedulers_use_the_current_schema_only_after_their_upgrade():
 
 
 @pytest.mark.parametrize("schema", [1, 2])
-def test_older_agents_create_delegates_for_local_pods_until_their_upgrade(schema):
+def test_simulated_agents_of_an_older_version_create_delegates_even_for_local_pods(schema):
     upgrade = Upgrade(at_s=0, for_s=1, agents=schema)
 
     async def scenario(world, users):

@@ -29,7 +29,7 @@ def test_all_processes_of_the_simulated_federation_start():
     run_virtually(main())
 
 
-def test_healing_the_simulated_federation_reconnects_and_resumes_its_processes():
+def test_clearing_all_simulated_faults_reconnects_and_resumes_the_processes():
     async def main():
         world = World(FAULT_FREE_PLAN)
         running = asyncio.create_task(world.run())

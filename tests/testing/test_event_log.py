@@ -59,7 +59,7 @@ async def test_stream_identities_are_deterministic(broker):
         (Fate.ANSWER_LOST, Uncertain, 1),
     ],
 )
-async def test_an_append_succeeds_or_fails_as_fault_injection_specifies(
+async def test_an_injected_fault_determines_an_appends_error_and_whether_it_is_stored(
     broker, fate, error, stored
 ):
     log = broker.connect()
@@ -75,7 +75,7 @@ async def test_an_append_succeeds_or_fails_as_fault_injection_specifies(
         assert await log.append(FRAME, expected_last=0) == 1
 
 
-async def test_a_disconnect_makes_an_append_in_flight_uncertain(broker):
+async def test_a_disconnect_during_an_append_reports_the_outcome_as_uncertain(broker):
     log = broker.connect()
     appending = asyncio.create_task(log.append(FRAME))
     await asyncio.sleep(0)
@@ -104,7 +104,7 @@ async def test_a_disconnect_does_not_affect_other_connections(broker):
     assert await other.append(FRAME) == 1
 
 
-async def test_losing_the_last_messages_fails_only_readers_that_already_read_them(broker):
+async def test_a_reader_fails_only_if_the_log_lost_messages_that_the_reader_already_read(broker):
     log = broker.connect()
     behind = await log.read(DEC)
     first = await behind.next(timeout_s=0)

@@ -25,7 +25,7 @@ class Refusing(Intercepted):
         return f"{call.options} {await call.proceed()}"
 
 
-async def test_calls_can_be_forwarded_changed_or_rejected():
+async def test_an_interceptor_can_forward_change_or_reject_a_call():
     port = Refusing(Port())
 
     assert await port.get("a", default="b") == "{'default': 'b'} ab"
@@ -33,7 +33,7 @@ async def test_calls_can_be_forwarded_changed_or_rejected():
         await port.get("secret")
 
 
-async def test_attributes_that_are_not_coroutine_methods_are_not_intercepted():
+async def test_an_interceptor_passes_through_attributes_that_are_not_async_methods():
     port = Refusing(Port())
 
     assert port.name == "p"

@@ -102,7 +102,7 @@ async def test_pods_of_other_nodes_are_not_changed():
         assert (await world.get("a")).status.phase == "Pending"
 
 
-async def test_a_restarted_kubelet_continues_running_pods():
+async def test_running_pods_finish_on_time_after_the_simulated_kubelet_restarts():
     world = SmallCluster()
     async with world.running():
         await world.create("a", annotations={RUN_FOR: "100"})
@@ -152,7 +152,7 @@ async def test_a_pod_starts_once_the_injected_failure_is_cleared(trouble, reason
     )
 
 
-async def test_a_rejected_pod_fails_and_a_pod_deleted_before_starting_has_unknown_status():
+async def test_the_kubelet_fails_pods_that_it_rejects_or_that_are_deleted_before_starting():
     world = SmallCluster()
     world.kubelet.trouble = Trouble.REFUSED
     async with world.running():

@@ -59,7 +59,7 @@ async def test_pause_returns_only_after_all_server_threads_have_stopped(tmp_path
         await log.close()
 
 
-async def test_a_server_that_does_not_start_shows_its_log(tmp_path):
+async def test_the_error_for_a_nats_server_that_fails_to_start_includes_the_server_log(tmp_path):
     conf = tmp_path / "bad.conf"
     conf.write_text("no_such_setting: 1\n")
     with pytest.raises(Unavailable, match="no_such_setting"):

@@ -6,7 +6,7 @@ from mcs.errors import Unavailable
 from mcs.testing.snapshots import MemorySnapshots
 
 
-async def test_a_broken_connection_fails_until_it_is_restored():
+async def test_the_in_memory_snapshot_store_fails_every_call_while_it_is_disconnected():
     subject = MemorySnapshots()
     await subject.save("a", b"1")
     subject.cut()
@@ -18,7 +18,7 @@ async def test_a_broken_connection_fails_until_it_is_restored():
     assert await subject.names() == ["a"]
 
 
-async def test_snapshot_stores_on_the_same_dictionary_share_their_snapshots():
+async def test_in_memory_snapshot_stores_that_use_the_same_bucket_share_their_snapshots():
     bucket = {}
     await MemorySnapshots(bucket).save("a", b"1")
 

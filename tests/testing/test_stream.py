@@ -43,7 +43,7 @@ def test_trimming_does_not_renumber_the_remaining_messages(first, left):
 
 
 @pytest.mark.parametrize(("last", "left"), [(0, []), (2, [1, 2]), (3, [1, 2, 3]), (9, [1, 2, 3])])
-def test_sequences_of_lost_messages_are_reused(last, left):
+def test_a_stream_reuses_sequence_numbers_after_it_loses_its_last_messages(last, left):
     stream = stream_of(3)
     stream.lose_tail(last)
     assert [message.sequence for message in stream.messages] == left

@@ -49,7 +49,7 @@ async def test_a_step_waits_for_its_dependencies():
     assert made.metadata.annotations["k"] == "v"
 
 
-async def test_steps_after_a_failure_are_omitted():
+async def test_workflow_steps_that_depend_on_a_failed_step_are_omitted():
     world = SmallCluster()
     steps = [
         Step(name="a", run_for_s=1, annotations={EXIT_CODE: "1"}),
@@ -64,7 +64,7 @@ async def test_steps_after_a_failure_are_omitted():
     assert {pod.metadata.name for pod in await world.pods()} == {"w-a", "w-d"}
 
 
-async def test_a_step_whose_pod_is_deleted_ends_with_the_phase_gone():
+async def test_a_workflow_step_is_reported_as_gone_if_its_pod_is_deleted():
     world = SmallCluster(nodes=0)
     async with world.running():
         running = asyncio.create_task(run(world, [Step(name="a")]))

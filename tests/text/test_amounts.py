@@ -27,11 +27,11 @@ NOON_NS = 1_788_264_000_123_456_789  # 2026-09-01T12:00:00.123456789Z
         ("nvidia.com/gpu", 4, "4"),
     ],
 )
-def test_amounts_are_exact_for_counts_and_rounded_for_bytes(resource, value, text):
+def test_formatting_keeps_resource_counts_exact_and_rounds_byte_amounts(resource, value, text):
     assert format_amount(resource, value) == text
 
 
-def test_cpu_comes_first_and_zero_amounts_are_omitted():
+def test_formatted_resources_list_cpu_first_and_omit_zero_amounts():
     found = format_amounts({"memory": 1 << 30, "cpu": 200, "pods": 3, "nvidia.com/gpu": 0})
 
     assert to_plain_text(found) == "200m cpu, 1Gi memory"
@@ -42,7 +42,7 @@ def test_cpu_comes_first_and_zero_amounts_are_omitted():
     ("seconds", "text"),
     [(0.44, "0.4s"), (12.9, "12s"), (125, "2m 5s"), (11_400, "3h 10m"), (176_400, "2d 1h")],
 )
-def test_a_duration_has_two_units_at_most(seconds, text):
+def test_a_duration_is_formatted_with_at_most_two_units(seconds, text):
     assert format_duration(seconds) == text
 
 
@@ -55,14 +55,14 @@ def test_times_are_utc():
 @pytest.mark.parametrize(
     ("text", "back_s"), [("90s", 90), ("10m", 600), ("2h30m", 9000), ("1d", 86400), ("0.5s", 0.5)]
 )
-def test_since_parses_a_duration_as_a_time_before_now(text, back_s):
+def test_the_since_option_interprets_a_duration_as_that_long_ago(text, back_s):
     assert parse_since_ns(text, 100_000.0) == int((100_000 - back_s) * 1e9)
 
 
 @pytest.mark.parametrize(
     "text", ["2026-09-01T12:00:00Z", "2026-09-01T14:00:00+02:00", "2026-09-01T12:00:00"]
 )
-def test_since_parses_a_timestamp_with_utc_as_the_default(text):
+def test_the_since_option_interprets_a_timestamp_without_a_time_zone_as_utc(text):
     assert parse_since_ns(text, 0.0) == NOON_NS // 10**9 * 10**9
 
 

@@ -64,7 +64,7 @@ def test_newlines_in_untrusted_text_cannot_forge_a_log_line():
     )
 
 
-def test_routine_events_are_marked_as_quiet():
+def test_log_lines_for_heartbeats_and_resyncs_are_marked_as_quiet():
     quiet = {type(line.event).__name__ for line in lines_of(busy()) if line.quiet}
 
     assert quiet == {"ClusterHeartbeat", "SchedulerHeartbeat", "ResyncStarted", "ResyncCompleted"}
@@ -78,7 +78,7 @@ def test_a_delegate_is_named_after_its_proxy():
     assert line.clusters == ("c1", "c1")
 
 
-def test_json_holds_the_whole_event():
+def test_a_log_line_in_json_format_contains_the_whole_event():
     placed = DECIDED["placed default/step-3 on c1 node n2 (attempt 1), requesting 200m cpu"]
     frame = DecisionFrame(
         term=1,
@@ -116,13 +116,13 @@ def test_an_unreadable_message_is_shown_as_a_line():
     assert decision.clusters == ("c1", "c2")
 
 
-def test_a_frame_on_an_unknown_subject_has_no_cluster():
+def test_a_log_line_names_no_cluster_if_its_subject_has_no_valid_cluster_name():
     for subject in ("mcs.dec._._", "mcs.obs._clock", "mcs.obs.C\x1b[31m.proxy"):
         (line,) = LogFormatter().format_message(Stored(1, subject, 0, b"{"))
         assert line.clusters == ()
 
 
-def test_the_joined_columns_of_a_log_line_equal_the_full_line():
+def test_a_log_line_has_the_same_text_whether_it_is_formatted_in_columns_or_as_one_line():
     line = lines_of(busy())[0]
 
     parts = [to_plain_text(column) for column in format_log_columns(line)]

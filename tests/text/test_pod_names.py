@@ -39,5 +39,5 @@ def test_a_pod_removed_from_the_name_index_is_shown_by_its_uid():
     assert names.format_pod("c1", "p1").text == "p1…"
 
 
-def test_an_invalid_placement_id_has_attempt_zero():
+def test_an_invalid_placement_id_is_formatted_with_attempt_number_zero():
     assert PodNameIndex().format_placement("no-attempt")[1] == 0

@@ -11,7 +11,7 @@ from mcs.text.styled_text import (
 )
 
 
-def test_spans_are_concatenated_and_empty_ones_are_omitted():
+def test_building_styled_text_concatenates_its_parts_and_omits_empty_parts():
     inner = build_text("to ", cluster("c1"))
 
     words = build_text(style_pod_name("default", "a"), " goes ", inner, "", TextSpan(""))

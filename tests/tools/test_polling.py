@@ -41,7 +41,7 @@ async def test_the_accept_predicate_decides_which_value_ends_the_polling():
     assert await eventually(Script([1], []), accept=lambda found: not found) == []
 
 
-async def test_a_timeout_names_the_condition_and_its_last_value():
+async def test_a_polling_timeout_error_names_the_condition_and_its_last_value():
     script = Script(None, [])
 
     with pytest.raises(TimeoutError, match=r"after 5 s .*: two pods\nthe last attempt gave \[\]"):
@@ -60,13 +60,13 @@ async def test_the_details_for_the_error_message_are_collected_when_polling_time
 
 
 @pytest.mark.parametrize("ignoring", [(KeyError,), lambda error: "later" in str(error)])
-async def test_only_ignored_exceptions_are_retried(ignoring):
+async def test_polling_retries_after_an_exception_only_if_its_type_is_listed_as_ignored(ignoring):
     assert await eventually(Script(KeyError("later"), "done"), ignoring=ignoring) == "done"
     with pytest.raises(ValueError, match="broken"):
         await eventually(Script(ValueError("broken"), "done"), ignoring=ignoring)
 
 
-async def test_the_last_ignored_exception_is_the_cause_of_a_timeout():
+async def test_a_polling_timeout_error_has_the_last_ignored_exception_as_its_cause():
     last = KeyError("last")
 
     with pytest.raises(WaitTimeout) as raised:
@@ -85,7 +85,7 @@ async def test_a_condition_that_hangs_is_cancelled():
         await eventually(asyncio.Event().wait)
 
 
-async def test_a_poll_that_has_started_may_finish_after_the_timeout():
+async def test_a_polling_attempt_in_progress_is_allowed_to_finish_after_the_timeout():
     assert await eventually(lambda: asyncio.sleep(3, "late"), timeout_s=1) == "late"
 
 

@@ -99,7 +99,7 @@ async def test_the_web_ui_serves_queries_on_an_exported_log_and_shows_it_as_not_
             assert message in answer["error"]
 
 
-async def test_dry_runs_what_ifs_and_forecasts_work_on_an_exported_log(tmp_path):
+async def test_the_web_ui_runs_dry_runs_what_if_queries_and_forecasts_on_an_exported_log(tmp_path):
     with open_archive(tmp_path / "log", SystemClock()) as archive:
         await copy_log_to_archive(WorldLog(history()).connection, archive)
     job = b"{kind: Pod, apiVersion: v1, metadata: {name: p}, spec: {containers: [{name: c}]}}"

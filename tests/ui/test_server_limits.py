@@ -103,7 +103,7 @@ async def test_a_post_beyond_the_limit_is_rejected_before_its_body_is_read():
 
 
 @pytest.mark.parametrize(("method", "path"), ROUTES)
-async def test_a_client_that_disconnects_frees_its_slot(method, path):
+async def test_a_client_that_disconnects_no_longer_counts_towards_the_request_limit(method, path):
     async with Server().run() as server:
         await server.take_all_slots(method, path)
 
@@ -113,7 +113,7 @@ async def test_a_client_that_disconnects_frees_its_slot(method, path):
 
 
 @pytest.mark.parametrize(("method", "path"), ROUTES)
-async def test_a_client_that_does_not_read_the_response_loses_its_request_slot(
+async def test_a_client_that_never_reads_its_response_stops_counting_towards_the_request_limit(
     monkeypatch, method, path
 ):
     monkeypatch.setattr(request_slots, "WRITE_S", 0.1)
@@ -126,7 +126,7 @@ async def test_a_client_that_does_not_read_the_response_loses_its_request_slot(
         await server.wait_for_a_slot(method, path)
 
 
-async def test_a_client_that_does_not_send_its_body_loses_its_slot(monkeypatch):
+async def test_a_request_whose_body_never_arrives_times_out_and_frees_its_request_slot(monkeypatch):
     impatient = functools.partial(RequestBodyReader, read_s=0.1)
     monkeypatch.setattr(server_module, "RequestBodyReader", impatient)
     async with Server().run() as server:

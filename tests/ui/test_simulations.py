@@ -120,7 +120,7 @@ async def test_concurrent_forecast_requests_share_one_computation(monkeypatch):
         LogSource(folder="log"),
     ],
 )
-def test_a_what_if_request_keeps_its_log_source_through_json_encoding(source):
+def test_the_log_location_in_a_what_if_request_survives_a_json_round_trip(source):
     request = msgspec.json.encode(WhatIfRequest(source))
 
     assert msgspec.json.decode(request, type=WhatIfRequest).source == source
@@ -131,7 +131,7 @@ def log(tmp_path_factory):
     return exported(generate_busy_log(1, pods=30), tmp_path_factory.mktemp("log") / "log")
 
 
-async def test_what_ifs_run_one_at_a_time(log, monkeypatch):
+async def test_what_if_queries_run_one_at_a_time(log, monkeypatch):
     monkeypatch.setattr("mcs.ui.simulations._CANCEL_GRACE_S", 0.0)
     # The worker must ignore the environment variables of `mcs what-if`.
     monkeypatch.setenv("MCS_WITHOUT", "c9")
@@ -154,19 +154,23 @@ async def test_what_ifs_run_one_at_a_time(log, monkeypatch):
         ({"without": "c9"}, "^no cluster 'c9' had nodes"),
     ],
 )
-async def test_a_what_if_with_an_invalid_option_reports_the_error(log, options, message):
+async def test_a_what_if_query_with_an_invalid_option_reports_the_error(log, options, message):
     with pytest.raises(BadSettings, match=message):
         await last(create_simulations(None, LogSource(folder=log)).what_if(options, b""))
 
 
-async def test_a_what_if_whose_worker_crashes_reports_the_exit_code(log, monkeypatch):
+async def test_a_what_if_query_reports_the_exit_code_if_its_worker_process_crashes(
+    log, monkeypatch
+):
     monkeypatch.setattr(page_questions.sys, "executable", "false")
 
     with pytest.raises(Unavailable, match="failed with exit code 1"):
         await last(create_simulations(None, LogSource(folder=log)).what_if({}, b""))
 
 
-async def test_bidi_control_characters_reach_the_browser_unescaped(tmp_path):
+async def test_unicode_bidi_control_characters_are_not_escaped_in_json_sent_to_the_browser(
+    tmp_path,
+):
     """The browser removes these characters before parsing JSON, so it would miss escaped ones."""
     world, asks = RunningPodsWorld(), {"cpu": 1, "example.com/\u202egpu": 1}
     world.join("c1", node("n1", more=asks))
@@ -192,7 +196,7 @@ def started(monkeypatch):
     return found
 
 
-async def test_a_what_if_whose_worker_is_killed_reports_the_signal(log, started):
+async def test_a_what_if_query_reports_the_signal_if_its_worker_process_is_killed(log, started):
     lines = create_simulations(None, LogSource(folder=log)).what_if({}, b"")
     await anext(lines)
     started[0].kill()
@@ -200,7 +204,7 @@ async def test_a_what_if_whose_worker_is_killed_reports_the_signal(log, started)
         await last(lines)
 
 
-async def test_a_what_if_is_terminated_when_the_browser_disconnects(log, started, caplog):
+async def test_a_what_if_query_is_terminated_when_the_browser_disconnects(log, started, caplog):
     simulations = create_simulations(None, LogSource(folder=log))
     # The second what-if can start only if the first one has released the lock.
     for _ in range(2):

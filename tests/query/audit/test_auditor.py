@@ -47,7 +47,7 @@ def test_a_cycle_is_counted_only_after_it_was_verified():
     assert (auditor.findings.counts.claims, auditor.findings.counts.derived) == (1, 1)
 
 
-def test_a_cycle_fails_verification_if_the_auditor_folded_an_extra_observation():
+def test_a_cycle_fails_verification_if_an_extra_observation_was_folded_before_it():
     made = world()
     auditor, stored = audited(made)
     message = (len(made.observations) + 1, "mcs.obs._clock", made.now_ns, b"{}")
@@ -59,7 +59,7 @@ def test_a_cycle_fails_verification_if_the_auditor_folded_an_extra_observation()
     assert caught.value.difference.flaw is LogDifferenceKind.DECISION
 
 
-def test_only_the_first_differences_are_listed_and_the_rest_counted():
+def test_the_auditor_lists_the_first_20_differences_and_counts_the_rest():
     made = world()
     _, subject, _, data = made.observations[-1]
     for number in range(30):

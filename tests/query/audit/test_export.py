@@ -58,7 +58,9 @@ async def test_an_export_is_rejected_if_the_log_has_lost_already_exported_messag
     assert "messages 8 to 9 (the newest is from 20" in why
 
 
-async def test_an_export_is_rejected_if_new_messages_replaced_already_exported_messages(tmp_path):
+async def test_an_export_is_rejected_if_the_log_differs_from_the_messages_exported_earlier(
+    tmp_path,
+):
     made = create_broker(9, 9)
     await export_to_folder(made, tmp_path)
     made.lose_tail(DEC, 4)
@@ -78,7 +80,7 @@ async def test_an_export_is_rejected_if_messages_were_trimmed_before_being_expor
     assert "messages 10 to 11 were trimmed" in await refused(made, tmp_path)
 
 
-async def test_an_export_continues_after_exported_messages_were_trimmed(tmp_path):
+async def test_a_later_export_succeeds_if_only_already_exported_messages_were_trimmed(tmp_path):
     made = create_broker(9, 1)
     await export_to_folder(made, tmp_path)
     whole = get_stored_messages(made)[OBS]
@@ -92,7 +94,7 @@ async def test_an_export_continues_after_exported_messages_were_trimmed(tmp_path
     assert len((await read_all(tmp_path))[OBS]) == 11
 
 
-async def test_an_outage_keeps_the_messages_copied_so_far(tmp_path):
+async def test_an_export_interrupted_by_an_outage_keeps_the_messages_copied_so_far(tmp_path):
     made = create_broker(9, 2)
     log = made.connect()
     with open_archive(tmp_path, SystemClock(), segment_messages=3) as archive:
@@ -111,7 +113,7 @@ async def test_an_outage_keeps_the_messages_copied_so_far(tmp_path):
     assert await read_all(tmp_path) == get_stored_messages(made)
 
 
-async def test_progress_and_the_number_of_copied_messages_are_reported(tmp_path):
+async def test_an_export_reports_its_progress_and_the_number_of_copied_messages(tmp_path):
     made = create_broker(2500, 3)
     reports = []
     log = made.connect()
@@ -153,7 +155,7 @@ class Growing(StoredLog):
         return found
 
 
-async def test_a_decision_named_by_an_exported_heartbeat_is_exported_too(tmp_path):
+async def test_an_export_includes_every_decision_that_an_exported_heartbeat_refers_to(tmp_path):
     world = World()
     world.join("c1", node("n1", cpu=300))
     world.mark()

@@ -13,11 +13,11 @@ def test_equal_frames_do_not_differ():
     assert of({"a": 1}, {"a": 1}) == ()
 
 
-def test_comparing_a_frame_with_a_missing_frame_lists_no_fields():
+def test_the_frame_diff_is_empty_if_one_of_the_two_frames_is_missing():
     assert diff_frames(None, b"{}") == ()
 
 
-def test_only_differing_fields_are_shown_with_their_paths():
+def test_the_frame_diff_lists_only_the_differing_fields_with_their_json_paths():
     left = {"cycle": 3, "last": {"sequence": 1}, "events": [{"type": "a"}, {"uid": "u1"}]}
     right = {"cycle": 3, "last": {"sequence": 2}, "events": [{"type": "a"}, {"uid": "u2"}]}
 
@@ -34,11 +34,11 @@ def test_a_field_that_one_frame_lacks_is_shown_as_empty_for_that_frame():
     )
 
 
-def test_json_true_differs_from_the_number_1():
+def test_the_frame_diff_distinguishes_json_true_from_the_number_1():
     assert of({"a": 1}, {"a": True}) == (FieldDifference("a", "1", "true"),)
 
 
-def test_long_texts_are_shortened_around_their_difference():
+def test_the_frame_diff_shortens_long_strings_to_the_part_that_differs():
     (field,) = of({"a": "x" * 500 + "1" + "y" * 500}, {"a": "x" * 500 + "2" + "y" * 500})
 
     assert len(field.expected) < 80
@@ -47,13 +47,13 @@ def test_long_texts_are_shortened_around_their_difference():
     assert "x2y" in field.found
 
 
-def test_equal_data_in_different_bytes_is_shown_as_bytes():
+def test_the_frame_diff_shows_raw_bytes_if_only_the_json_formatting_differs():
     (field,) = diff_frames(b'{"a":1}', b'{"a": 1}')
 
     assert field == FieldDifference("(bytes)", '{"a":1}', '{"a": 1}')
 
 
-def test_invalid_json_is_shown_as_bytes():
+def test_the_frame_diff_shows_raw_bytes_if_a_frame_is_not_valid_json():
     (field,) = diff_frames(b'{"a":1}', b"\xff{")
 
     assert (field.path, field.found) == ("(bytes)", "\\xff{")

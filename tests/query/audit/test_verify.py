@@ -288,7 +288,7 @@ def test_a_wrong_digest_of_the_previous_frame_is_reported_with_the_expected_dige
     assert b'"previous":"0000' in found.found
 
 
-def test_a_wrong_link_to_the_previous_frame_on_the_same_subject_is_reported():
+def test_a_wrong_reference_to_the_previous_frame_on_a_nats_subject_fails_verification():
     position = next(
         number
         for number, (_, _, _, frame) in enumerate(WORLD.decisions)
@@ -352,7 +352,7 @@ def test_a_wrong_state_digest_and_a_wrong_decision_are_reported_as_distinct_prob
     assert decision.expected == LOG.streams[Stream.DECISIONS][position].data
 
 
-def test_an_incomplete_last_cycle_is_found_without_a_checkpoint():
+def test_verification_detects_an_incomplete_last_cycle_without_needing_a_checkpoint():
     frames = [frame for _, _, _, frame in WORLD.decisions]
     position = next(number for number, frame in enumerate(frames) if frame.count > 1)
     log = LOG.copy()
@@ -364,7 +364,7 @@ def test_an_incomplete_last_cycle_is_found_without_a_checkpoint():
     assert "has 1 of its 2 frames" in found.message
 
 
-def test_the_expected_checkpoint_reveals_that_the_newest_messages_were_lost():
+def test_verifying_against_a_checkpoint_detects_the_loss_of_the_newest_messages():
     log = LOG.copy()
     del log.streams[Stream.DECISIONS][-1]
 
@@ -391,7 +391,7 @@ def test_agent_heartbeats_reveal_that_the_newest_decisions_were_lost():
     assert "DECISIONS lost its end" in found.message
 
 
-def test_a_checkpoint_after_damage_in_the_log_is_reported_as_not_reached():
+def test_verification_reports_a_checkpoint_as_not_reached_if_an_earlier_message_is_missing():
     log = LOG.copy()
     del log.streams[Stream.DECISIONS][2]
 
@@ -400,7 +400,7 @@ def test_a_checkpoint_after_damage_in_the_log_is_reported_as_not_reached():
     assert found.checkpoint_check is CheckpointComparison.NOT_REACHED
 
 
-def test_a_checkpoint_from_before_damage_in_the_log_still_matches():
+def test_a_checkpoint_still_matches_if_only_later_messages_are_damaged():
     _, subject, data, _ = WORLD.decisions[0]
     early = Checkpoint(decided=LogPosition(sequence=1, digest=digest(subject, data)))
 
@@ -409,7 +409,7 @@ def test_a_checkpoint_from_before_damage_in_the_log_still_matches():
     assert found.checkpoint_check is CheckpointComparison.AGREES
 
 
-def test_a_cycle_is_verified_only_if_all_of_its_frames_are():
+def test_a_cycle_does_not_count_as_verified_if_one_of_its_frames_was_modified():
     frames = [frame for _, _, _, frame in WORLD.decisions]
     position = next(number for number, frame in enumerate(frames) if frame.index == 1)
 
@@ -440,7 +440,7 @@ def test_a_checkpoint_still_matches_after_the_log_has_grown():
     assert found.checkpoint_check is CheckpointComparison.AGREES
 
 
-def test_resent_frames_and_gaps_in_a_channel_are_counted_but_pass_verification():
+def test_duplicate_frames_and_gaps_in_a_channel_do_not_fail_verification():
     world = eventful()
     heartbeats = [message for message in world.observations if b"heartbeat" in message[3]]
     world.store(heartbeats[-1][1], heartbeats[-1][3])
@@ -519,7 +519,7 @@ def test_the_digest_chain_is_verified_for_cycles_of_a_newer_rules_version():
     assert first(log).flaw is LogDifferenceKind.CHAIN
 
 
-def test_with_trimmed_observations_only_the_digest_chain_is_verified():
+def test_only_the_digest_chain_is_verified_if_observations_were_trimmed():
     log = LOG.copy()
     log.trim(Stream.OBSERVATIONS, 12)
 
@@ -545,7 +545,7 @@ def test_a_modified_observation_is_detected_even_if_older_observations_were_trim
     }
 
 
-def test_cycles_after_a_snapshot_are_recomputed():
+def test_verification_recomputes_the_cycles_that_follow_a_snapshot():
     world = eventful()
     world.tick()
     snapshot = world.replay()
@@ -562,7 +562,7 @@ def test_cycles_after_a_snapshot_are_recomputed():
     assert found.counts.chain_only == found.counts.cycles - 2
 
 
-async def test_verification_uses_the_oldest_valid_snapshot_covering_all_trimmed_messages():
+async def test_verification_of_a_trimmed_log_starts_from_the_oldest_usable_snapshot():
     world = eventful()
     snapshots = MemorySnapshots()
     states = {}
@@ -621,7 +621,7 @@ def test_an_empty_log_passes_verification():
     assert found.newest_s is None
 
 
-def test_progress_is_reported():
+def test_verification_reports_its_progress():
     reports = []
 
     verified(LOG, progress=lambda done, total, _: reports.append((done, total)))
@@ -631,7 +631,7 @@ def test_progress_is_reported():
     assert reports == sorted(reports)
 
 
-def test_the_age_of_the_newest_cycle_is_reported():
+def test_verification_reports_the_age_of_the_newest_cycle():
     newest_s = LOG.streams[Stream.DECISIONS][-1].time_ns / 1e9
 
     found = asyncio.run(verify_streams(LOG, now_s=newest_s + 3))

@@ -19,7 +19,7 @@ def sources_of(world):
     return sources
 
 
-def test_the_evidence_for_a_fact_is_the_last_event_that_changed_the_fact():
+def test_the_evidence_index_finds_the_last_event_that_changed_a_node():
     world = World()
     world.join("c1", node("n1"))
     first = world.capacity("c1", node("n1", ready=False))
@@ -34,7 +34,7 @@ def test_the_evidence_for_a_fact_is_the_last_event_that_changed_the_fact():
     assert sources.find_last_change(("node", "c1", "n2"), EVERYTHING) is None
 
 
-def test_the_evidence_for_a_verdict_can_be_a_decision():
+def test_the_evidence_index_finds_the_decision_that_marked_a_cluster_lost_or_recovered():
     world = World()
     world.join("c1", node("n1"))
     world._append((ClusterLost(cluster="c1"),))

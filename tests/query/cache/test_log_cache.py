@@ -117,7 +117,7 @@ async def test_a_query_waits_until_the_cache_has_read_the_requested_part_of_the_
     assert (await asked).position == cycles[3].total
 
 
-async def test_the_timeline_has_running_pods_waiting_pods_and_cluster_changes():
+async def test_the_timeline_shows_counts_of_running_and_waiting_pods_and_marks_cluster_joins():
     past = LogCache(WorldLog(history()).connection, None, InlineFork())
     await past.follow(live=False)
 

@@ -49,7 +49,7 @@ def test_the_duration_of_each_stage_is_measured():
     }
 
 
-def test_the_last_stage_lasts_until_the_requested_time():
+def test_the_current_stage_of_an_unfinished_pod_is_measured_up_to_the_time_of_the_query():
     found = history(born(), later_s=100)
 
     assert not found.is_gone
@@ -88,7 +88,7 @@ def test_placement_attempts_are_numbered():
     assert seconds(found)["waiting"] == 5.0
 
 
-def test_a_withdrawal_before_another_attempt_does_not_end_the_pod():
+def test_a_pods_history_returns_to_waiting_after_its_unstarted_delegate_is_withdrawn():
     world = born()
     world.join("c2", node("n1", cpu=500))
     world.cycle()
@@ -126,7 +126,7 @@ def test_pods_with_the_same_name_have_separate_histories():
     assert [step.line.sequence for step in second.steps if step.line] == [len(world.observations)]
 
 
-def test_an_api_server_clock_that_is_ahead_is_reported():
+def test_a_pods_history_reports_clock_skew_if_the_api_server_clock_is_ahead():
     found = history(born(later_s=-30))
 
     assert found.skew_s == pytest.approx(30, abs=0.1)

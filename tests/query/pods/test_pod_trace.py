@@ -30,7 +30,7 @@ def test_a_pod_has_a_span_for_each_stage():
     assert spans[0].begun_ns == BORN_NS
 
 
-def test_the_startup_span_is_the_parent_of_all_other_spans():
+def test_the_startup_span_is_the_root_of_a_pods_trace():
     spans = spans_of(whole_life())
     (root,) = (span for span in spans if span.name == "startup")
 
@@ -111,7 +111,7 @@ def test_a_span_contains_the_events_of_its_stage():
     assert "default/pod-u1" in event.attributes["mcs.text"]
 
 
-def test_a_span_keeps_only_its_newest_events():
+def test_a_trace_span_with_too_many_events_is_limited_to_32_events():
     world = born()
     for number in range(40):
         world.proxies("c1", proxy("u1", priority=number))

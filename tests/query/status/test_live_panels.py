@@ -40,7 +40,7 @@ def drawn(what, width=100, height=34):
     return [line.rstrip() for line in console.file.getvalue().splitlines()]
 
 
-def test_a_bar_shows_other_pods_delegates_reservations_and_free_cpu():
+def test_a_nodes_cpu_bar_distinguishes_used_reserved_and_free_cpu():
     bar = next(line for line in drawn(scene()) if " n1 " in line).split()[2]
 
     assert bar == "█" * 12 + "▒" * 5 + "░" * 6

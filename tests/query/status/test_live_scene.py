@@ -45,7 +45,7 @@ def test_the_panel_of_a_cordoned_cluster_says_cordoned():
     assert [place.note for place in build_cluster_panels(world.state)] == ["cordoned"]
 
 
-def test_a_pod_is_shown_from_waiting_to_its_end():
+def test_the_live_view_shows_each_stage_of_a_pod_until_the_pod_succeeds():
     world = world_with(proxy("u1", gates=("g",)))
     name = "c1 default/pod-u1"
     assert pair(world) == (name, "gated", "", "", "")
@@ -66,7 +66,7 @@ def test_a_pod_is_shown_from_waiting_to_its_end():
     assert pair(world) == (name, "Succeeded", "c1", "n1", "Succeeded")
 
 
-def test_a_deletion_is_shown_for_the_proxy_and_the_delegate():
+def test_the_live_view_shows_a_deleted_proxy_and_its_delegate_as_terminating():
     world = world_with()
     world.cycle()
     world.delegates("c1", "c1", delegate("u1.1", node="n1", phase=Phase.RUNNING))
@@ -80,7 +80,7 @@ def test_a_deletion_is_shown_for_the_proxy_and_the_delegate():
     assert pair(world)[4] == "gone"
 
 
-def test_a_rejected_pod_waits_again():
+def test_the_live_view_shows_a_rejected_pod_as_waiting_again():
     world = world_with()
     world.cycle()
     refused = DelegateRejected(placement="u1.1", reason="Forbidden", message="quota", **NAMED)

@@ -17,7 +17,7 @@ pytestmark = pytest.mark.virtual_time
 BOUND_S = 60.0
 
 
-async def test_the_view_is_redrawn_regularly_and_removed_at_the_end():
+async def test_the_live_view_is_redrawn_periodically_and_cleared_on_exit():
     console = Console(
         file=io.StringIO(), width=100, height=30, force_terminal=True, color_system=None
     )
@@ -37,7 +37,7 @@ async def test_the_view_is_redrawn_regularly_and_removed_at_the_end():
     assert "\x1b[?25h" in console.file.getvalue()  # the cursor is shown again
 
 
-async def test_lines_leave_space_for_the_echo_of_ctrl_c():
+async def test_the_live_view_leaves_two_columns_free_for_the_terminal_to_echo_ctrl_c():
     console = Console(file=io.StringIO(), width=60, height=30, force_terminal=True)
 
     async with asyncio.timeout(BOUND_S), LiveView(console, scene) as view:

@@ -108,7 +108,7 @@ def test_a_scheduler_is_shown_as_active_only_if_its_last_decision_is_recent():
     assert not seen(world, now_s=now_s + 11, decided_ns=world.now_ns).scheduler.active
 
 
-def test_skipped_frames_are_counted_with_their_last_position():
+def test_the_status_shows_the_number_of_skipped_frames_and_the_position_of_the_last():
     world = World()
     world.store("mcs.obs.c1.proxy", b"garbage")
     world.store("mcs.obs.c2.proxy", b"garbage")

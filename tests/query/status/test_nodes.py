@@ -59,7 +59,7 @@ def test_grouping_nodes_in_the_web_ui_preserves_node_count_and_total_cpu(monkeyp
         assert sum(each.whole for each in cluster.cells) == cluster.whole
 
 
-def test_sums_beyond_64_bits_are_exact():
+def test_resource_totals_of_a_cluster_are_exact_even_if_they_exceed_64_bits():
     world = World()
     world.join("c1", *(node(f"n{number}", memory=MAX_AMOUNT) for number in range(3)))
 

@@ -35,7 +35,7 @@ def lost(c1="c1", c2="c2", name="pod-"):
     return world
 
 
-def test_the_tables_show_clusters_waiting_stuck_and_running_pods():
+def test_the_status_tables_list_clusters_and_pods_that_are_waiting_stuck_or_running():
     text = shown(lost())
 
     for part in (
@@ -109,7 +109,7 @@ def test_the_checkpoint_is_printed_on_one_line():
     assert console.file.getvalue() == f"Checkpoint {view.checkpoint}\n"
 
 
-def test_skipped_frames_are_shown_with_their_number_and_last_position():
+def test_the_status_table_shows_how_many_frames_were_skipped_and_where_the_last_one_is():
     world = World()
     world.store("mcs.obs.c1.proxy", b"garbage")
     world.store("mcs.obs.c2.proxy", b"garbage")

@@ -103,7 +103,7 @@ def test_the_deletion_of_an_ended_pod_can_be_stuck():
     assert stuck.what == "deletion of c1/default/pod-u1"
 
 
-def test_a_cleanly_stopped_agent_blocks_only_deletions():
+def test_after_a_target_agent_stops_cleanly_only_terminating_pods_count_as_stuck():
     world = placed_on_c2()
     world.observe("c2", "cluster", ClusterLeft())
 

@@ -65,7 +65,7 @@ async def explain_from_whole_log(log, moment, key, at):
 
 
 @pytest.mark.parametrize("seed", range(3))
-async def test_explaining_a_pod_from_the_index_gives_the_same_result_as_reading_the_whole_log(
+async def test_a_pods_explanation_is_the_same_from_the_log_cache_as_from_the_whole_log(
     seed, monkeypatch
 ):
     monkeypatch.setattr(module, "_MESSAGES_PER_STATE", 50)

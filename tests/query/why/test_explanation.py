@@ -101,7 +101,7 @@ def test_an_explanation_shows_the_verdicts_from_the_time_of_the_decision():
     assert found.now.verdicts == ()
 
 
-def test_a_waiting_pod_also_has_current_verdicts():
+def test_the_explanation_of_a_waiting_pod_has_both_past_and_current_verdicts():
     world = world_with(proxy("u1"), cpu=100)
     world.cycle()
     world.join("c2", node("n1", cpu=900))
@@ -115,7 +115,7 @@ def test_a_waiting_pod_also_has_current_verdicts():
     ]
 
 
-def test_an_explanation_has_only_lines_about_its_pod():
+def test_the_explanation_of_a_pod_omits_events_about_other_pods():
     world = world_with(proxy("u1"), proxy("u2"))
     world.cycle()
 

@@ -17,7 +17,7 @@ def data(world, uid):
     )
 
 
-def test_a_placed_pod_has_the_verdicts_of_its_decision():
+def test_mcs_why_json_for_a_placed_pod_has_the_verdicts_at_the_time_of_placement():
     found = data(busy(), "u3")
 
     assert (found["cluster"], found["namespace"], found["name"]) == ("c1", "default", "pod-u3")
@@ -36,7 +36,7 @@ def test_a_placed_pod_has_the_verdicts_of_its_decision():
     assert found["verdicts"] == []
 
 
-def test_a_waiting_pod_has_current_verdicts():
+def test_mcs_why_json_for_a_waiting_pod_has_verdicts_for_the_current_state():
     world = World()
     world.join("c1", node("n1", cpu=100))
     world.proxies("c1", proxy("u1"))

@@ -63,7 +63,7 @@ def test_a_verdict_lists_the_events_and_reservations_it_is_based_on():
     ]
 
 
-def test_reservations_from_the_same_cycle_are_listed_with_their_decision():
+def test_mcs_why_lists_reservations_made_for_other_pods_in_the_same_cycle():
     assert "c1  dec 2  reserved for default/pod-u1 on n1: 200m cpu, by the same cycle" in shown(
         busy(), "u2"
     )
@@ -77,7 +77,7 @@ def test_pods_ahead_in_the_queue_are_listed_with_node_and_requests():
     assert "c1  queue  default/pod-u1 goes first, on n1: 200m cpu" in shown(world, "u2")
 
 
-def test_an_event_about_several_pods_is_listed_once():
+def test_mcs_why_lists_an_event_about_several_pods_once_per_verdict():
     world = World()
     world.join("c1", node("n1", cpu=1000), pods(("a", "n1", 300), ("b", "n1", 600)))
     world.proxies("c1", proxy("u1"))

@@ -76,7 +76,7 @@ async def test_a_device_removed_by_its_driver_counts_as_neither_capacity_nor_usa
         assert target.observer.summarize_capacity().free[GPU] == 1
 
 
-async def test_a_delegate_counts_as_using_its_requested_devices_until_its_resource_claim_is_read():
+async def test_a_delegates_device_usage_equals_its_request_until_its_resource_claim_is_read():
     target = Target()
     await target.node("n1")
     await publish_devices(target.cluster, "a", "b")
@@ -92,7 +92,7 @@ async def test_a_delegate_counts_as_using_its_requested_devices_until_its_resour
     assert seen == [1, 2]
 
 
-async def test_a_driver_installed_after_startup_is_detected():
+async def test_a_dra_driver_installed_after_the_agent_started_is_detected():
     target = Target()
     await target.node("n1")
     async with target.running():

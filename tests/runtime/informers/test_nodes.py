@@ -59,7 +59,7 @@ async def test_real_and_virtual_nodes_are_cached_separately():
         await eventually(lambda: "mcs-c3" in names)
 
 
-async def test_handlers_get_each_change():
+async def test_the_node_informer_calls_its_handlers_for_each_change():
     bench = Bench()
     await bench.create("n1")
     async with bench.running() as nodes:
@@ -97,7 +97,7 @@ async def test_a_node_that_becomes_virtual_is_removed_from_the_cache_of_real_nod
     assert bench.changes[1:] == [("n1", None), (None, "n1")]
 
 
-async def test_real_nodes_are_stored_as_observations():
+async def test_the_node_informer_caches_real_nodes_as_node_observed_events():
     bench = Bench()
     amounts = {"cpu": "4", "pods": "110"}
     for name in "ab":

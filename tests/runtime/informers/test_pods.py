@@ -108,7 +108,7 @@ async def test_only_the_resource_usage_is_cached_for_pods_that_mcs_does_not_mana
     assert bench.changes == []
 
 
-async def test_pods_with_equal_requests_share_one_dictionary():
+async def test_cached_pods_with_equal_resource_requests_share_one_requests_object():
     bench = Bench()
     for name in "ab":
         await bench.create(pod_manifest(name, nodeName="n1"))
@@ -229,7 +229,7 @@ async def test_pods_are_reclassified_when_a_virtual_node_appears_or_goes():
         assert len(pods.others) == 1
 
 
-async def test_a_deleted_pod_has_a_deletion_timestamp_even_if_no_watch_showed_one():
+async def test_handlers_see_a_deletion_timestamp_on_a_deleted_pod_even_if_the_watch_sent_none():
     bench = Bench()
     pod = await bench.create(delegate_manifest("a"))
     last = []

@@ -141,7 +141,7 @@ async def test_an_expired_resource_version_causes_a_relist():
     assert world.store.lists == 2
 
 
-async def test_a_bookmark_avoids_a_relist():
+async def test_a_watch_bookmark_lets_the_reflector_resume_without_a_relist():
     world = World()
     async with world.running():
         await watching(world)
@@ -157,7 +157,7 @@ async def test_a_bookmark_avoids_a_relist():
     assert world.store.lists == 1
 
 
-async def test_a_restarted_server_is_watched_again():
+async def test_the_reflector_resumes_watching_after_the_api_server_restarts():
     world = World()
     await world.create("a")
     async with world.running():

@@ -67,7 +67,7 @@ def placed_again():
 
 
 @pytest.mark.parametrize("caused", [True, False])
-def test_i7_withdrawal_requires_a_deleted_proxy(caused):
+def test_i7_withdrawing_a_placement_whose_proxy_was_not_deleted_is_a_violation(caused):
     world = PlacedWorld()
     if caused:
         world.observe("c1", subjects.PROXY, deleted())
@@ -92,7 +92,9 @@ def test_proxy_missing_from_a_resync_counts_as_deleted():
     ("seen", "caused"),
     [({"problem": "no"}, True), ({}, False), ({"started": True, "problem": "no"}, False)],
 )
-def test_i7_withdrawal_for_a_start_failure_requires_a_stuck_delegate(seen, caused):
+def test_i7_withdrawing_a_delegate_for_failing_to_start_is_a_violation_unless_it_is_stuck(
+    seen, caused
+):
     world = PlacedWorld()
     world.observe_delegate(**seen)
     world.decide(withdrawn(unstarted_only=True))
@@ -103,7 +105,7 @@ def test_i7_withdrawal_for_a_start_failure_requires_a_stuck_delegate(seen, cause
 @pytest.mark.parametrize(
     ("how", "caused"), [("seen", True), ("gone", True), ("ours", False), ("not", False)]
 )
-def test_i7_eviction_requires_a_delegate_deleted_by_a_user(how, caused):
+def test_i7_evicting_a_proxy_is_a_violation_unless_a_user_deleted_its_delegate(how, caused):
     world = PlacedWorld()
     if how == "ours":
         world.observe("c1", subjects.PROXY, deleted())
@@ -129,7 +131,9 @@ def test_i7_eviction_requires_a_delegate_deleted_by_a_user(how, caused):
         ("kept", "but it was not deleted"),
     ],
 )
-def test_i7_release_requires_an_ended_delegate_or_an_operator_command(how, fragment):
+def test_i7_releasing_a_proxy_requires_that_its_delegate_ended_or_an_operator_requested_it(
+    how, fragment
+):
     world = PlacedWorld()
     if how not in {"kept", "dead"}:
         world.observe("c1", subjects.PROXY, deleted())

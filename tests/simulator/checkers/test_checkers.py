@@ -106,7 +106,7 @@ def test_i5_scheduler_that_forgets_reservations_is_a_violation(monkeypatch):
     assert invariant == "I5", text
 
 
-def test_messages_stored_before_the_checkers_start_are_checked():
+def test_the_invariant_checkers_also_check_messages_stored_before_they_started():
     async def main():
         broker = MemoryBroker(VirtualClock())
         broker.store([("mcs.dec._._", b"not a frame")])

@@ -22,7 +22,9 @@ async def create_delegate(world):
 
 
 @pytest.mark.parametrize(("data", "wrong"), [("1", False), ("2", True), (None, True)])
-async def test_i2_delegate_requires_an_identical_copy_of_its_secret(data, wrong):
+async def test_i2_creating_a_delegate_without_an_identical_copy_of_its_secret_is_a_violation(
+    data, wrong
+):
     world = CheckedWorld("c1", "c2")
     await create_secret(world, "c1", "original", "1")
     if data:
@@ -33,7 +35,7 @@ async def test_i2_delegate_requires_an_identical_copy_of_its_secret(data, wrong)
     assert len(found) == wrong
 
 
-async def test_i7_deleting_an_original_secret_or_a_used_copy_is_a_violation():
+async def test_i7_deleting_a_users_secret_or_a_secret_copy_that_is_in_use_is_a_violation():
     world = CheckedWorld("c1", "c2")
     await create_secret(world, "c1", "original", "1")
     await create_secret(world, "c2", "own", "1")

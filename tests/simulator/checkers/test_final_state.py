@@ -67,7 +67,7 @@ async def test_a_proxy_with_the_same_result_as_its_delegate_is_not_a_violation()
     assert world.ends(of="I5") == []
 
 
-async def test_a_placement_is_open_until_its_end_is_reported():
+async def test_the_checker_treats_a_placement_as_open_until_the_delegates_end_is_observed():
     world, uid = await placed()
     assert world.checkers.logged.has_open_placement(uid)
     world, uid = await ended()
@@ -82,7 +82,7 @@ async def test_i2_a_proxy_with_a_different_phase_than_its_delegate_is_detected()
     assert "is Failed, but" in text and "was reported as Succeeded" in text
 
 
-async def test_a_released_proxy_need_not_show_the_result_of_a_delegate_that_ends_later():
+async def test_a_proxy_released_before_its_delegate_ends_is_allowed_to_show_another_result():
     world, uid = await placed()
     world.decide(
         ProxyReleased(uid=uid, placement=f"{uid}.1", reason=Cause.CLUSTER_REMOVED, **PLACE)
@@ -166,7 +166,9 @@ async def test_i2_a_false_waiting_message_is_detected(message, words):
         ("it fits, in a later cycle", "that is not a known reason"),
     ],
 )
-async def test_i2_a_wrong_reason_for_excluding_a_cluster_is_detected(said, words):
+async def test_i2_a_waiting_message_that_gives_a_wrong_reason_for_a_cluster_is_detected(
+    said, words
+):
     world, _ = await federation(spec={"containers": [container("1100m")]})
     await world.set_waiting_reason(f"no cluster takes the pod: c1: {said}")
 
@@ -174,7 +176,7 @@ async def test_i2_a_wrong_reason_for_excluding_a_cluster_is_detected(said, words
     assert words in text and f"shows {said!r} for c1" in text
 
 
-async def test_i2_a_reason_that_ignores_the_pinned_cluster_is_detected():
+async def test_i2_a_waiting_message_that_ignores_that_the_pod_is_pinned_is_detected():
     world, _ = await federation(**{KEYS.clustername: "c2"})
     await world.set_waiting_reason(f"{DOES_NOT_FIT}; c2: no such target cluster")
 
@@ -182,14 +184,14 @@ async def test_i2_a_reason_that_ignores_the_pinned_cluster_is_detected():
     assert "it is pinned to c2" in text
 
 
-async def test_an_unmatched_node_selector_is_a_valid_reason():
+async def test_an_unmatched_node_selector_is_a_valid_reason_for_a_pod_to_wait():
     world, _ = await federation(spec={"nodeSelector": {"a": "b"}, "containers": [container("1m")]})
     await world.set_waiting_reason("no cluster takes the pod: c1: unmatched node selector (a)")
 
     assert world.ends() == []
 
 
-async def test_i2_a_proxy_that_waits_without_a_reason_is_detected():
+async def test_i2_a_waiting_proxy_that_shows_no_reason_for_waiting_is_detected():
     world, _ = await federation()
 
     (text,) = world.ends()
@@ -205,7 +207,7 @@ async def test_i2_a_waiting_proxy_with_a_started_delegate_is_detected():
     assert "waits, though its delegate has started" in text
 
 
-async def test_i2_a_proxy_that_waits_for_a_missing_delegate_is_detected():
+async def test_i2_a_proxy_that_claims_to_wait_for_a_nonexistent_delegate_is_detected():
     world, _ = await federation()
     await world.set_waiting_reason("waits for a node in cluster c1", reason="WaitingForDelegate")
 
@@ -214,7 +216,7 @@ async def test_i2_a_proxy_that_waits_for_a_missing_delegate_is_detected():
 
 
 @pytest.mark.parametrize("true", [True, False])
-async def test_i2_a_proxy_may_show_only_a_rejection_that_happened(true):
+async def test_i2_a_proxy_that_reports_a_delegate_rejection_that_never_happened_is_detected(true):
     world, uid = await federation(spec={"containers": [container("1100m")]})
     if true:
         place(world, uid)
@@ -237,7 +239,7 @@ async def test_i5_a_node_that_is_missing_from_the_log_is_detected():
     assert all("has node c1/n2 with None; the cluster, with {'cpu': 1000}" in t for t in found)
 
 
-async def test_an_unfinished_forged_resync_is_not_a_violation():
+async def test_a_node_missing_from_the_log_during_a_forged_resync_is_not_a_violation():
     world, _ = await federation(cpu="2")
     world.observe("c1", subjects.CAPACITY, ResyncStarted(reason="forged"))
     manifest = {"metadata": {"name": "n2"}, "status": {"allocatable": {"cpu": "1"}}}

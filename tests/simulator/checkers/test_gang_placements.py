@@ -87,7 +87,9 @@ def test_i5_gang_may_span_clusters_only_if_it_allows_spreading(spread):
 
 
 @pytest.mark.parametrize(("target", "found"), [("c1", 0), ("c2", 1)])
-def test_i5_late_member_must_be_placed_in_the_cluster_of_its_gang(target, found):
+def test_i5_placing_a_late_gang_member_in_another_cluster_than_its_gang_is_a_violation(
+    target, found
+):
     world = GangWorld(member("u1"), member("u2"))
     world.place(u1="c1", u2="c1")
     world.proxies("c1", member("u3"))
@@ -103,7 +105,7 @@ def test_pinned_member_may_run_in_another_cluster_than_its_gang():
     assert world.gang_violations() == []
 
 
-def test_single_rejected_member_may_be_retried_alone():
+def test_one_rejected_gang_member_is_allowed_to_be_placed_again_without_the_others():
     world = GangWorld(member("u1"), member("u2"))
     world.place(u1="c1", u2="c1")
     world.reject("u1", "c1")
@@ -120,7 +122,7 @@ def test_i5_deleted_members_do_not_count_towards_the_gang_size():
     assert len(world.gang_violations()) == 1
 
 
-def test_i5_retrying_one_member_of_a_fully_rejected_gang_is_a_violation():
+def test_i5_retrying_only_one_gang_member_after_all_were_rejected_is_a_violation():
     world = GangWorld(member("u1"), member("u2"))
     world.place(u1="c1", u2="c1")
     for uid in ("u1", "u2"):
@@ -131,7 +133,7 @@ def test_i5_retrying_one_member_of_a_fully_rejected_gang_is_a_violation():
 
 
 @pytest.mark.parametrize("found", [0, 1])
-def test_gang_members_of_a_removed_cluster_count_only_if_reported_after_it_rejoins(found):
+def test_after_a_cluster_rejoins_only_the_pods_that_it_reports_again_count_as_gang_members(found):
     world = GangWorld(member("u1"), member("u2"))
     world.place(u1="c2", u2="c2")
     world.decide(ClusterRemoved(cluster="c1"))

@@ -34,7 +34,7 @@ async def show_reasons(world, *names, **reasons):
         await world.set_waiting_reason(f"no cluster takes the pod: {message}", name=name)
 
 
-async def test_incomplete_gang_may_report_missing_members():
+async def test_an_incomplete_gang_is_allowed_to_report_that_members_are_missing():
     world = await group("p")
     await world.set_waiting_reason(INCOMPLETE)
 
@@ -50,7 +50,7 @@ async def test_i2_complete_gang_that_reports_missing_members_is_a_violation():
     assert len(world.ends()) == 2
 
 
-async def test_i2_ungrouped_pod_that_reports_missing_members_is_a_violation():
+async def test_i2_a_pod_without_a_gang_that_reports_missing_gang_members_is_a_violation():
     world = await group()
     await world.proxy()
     await world.set_waiting_reason(INCOMPLETE)
@@ -67,7 +67,7 @@ async def test_terminating_pod_does_not_count_as_a_gang_member():
 
 
 @pytest.mark.parametrize(("cpu", "true"), [("600m", True), ("500m", False), ("1100m", False)])
-async def test_i2_gang_may_report_a_partial_fit_only_if_some_members_fit(cpu, true):
+async def test_i2_reporting_that_part_of_a_gang_fits_is_a_violation_if_no_member_fits(cpu, true):
     world = await group("p", "q", cpu=cpu)
     await show_reasons(world, "p", "q", c1=PARTLY)
 
@@ -75,7 +75,9 @@ async def test_i2_gang_may_report_a_partial_fit_only_if_some_members_fit(cpu, tr
 
 
 @pytest.mark.parametrize("where", [ONE_CLUSTER, SPREAD])
-async def test_i2_spread_gang_that_fits_across_clusters_must_not_wait(where):
+async def test_i2_a_gang_that_is_allowed_to_span_clusters_must_not_wait_if_it_fits_across_them(
+    where,
+):
     world = await group("p", "q", where=where, clusters=("c1", "c2"))
     await show_reasons(world, "p", "q", c1=PARTLY, c2=PARTLY)
 

@@ -27,7 +27,7 @@ SECRET = "hunter2-hunter2"
         ("mcs.dec.*.c1", "mcs.dec.c2.c1.x", False),
     ],
 )
-def test_a_subject_pattern_includes_only_the_subjects_and_patterns_that_it_fully_covers(
+def test_a_nats_subject_pattern_includes_another_only_if_it_matches_all_of_its_subjects(
     pattern, subject, inside
 ):
     assert includes_subject(pattern, subject) is inside
@@ -71,7 +71,7 @@ def test_reading_a_permitted_subject_is_allowed(process, subject):
     assert world.found() == []
 
 
-def test_i9_source_only_agent_reading_target_decisions_is_a_violation():
+def test_i9_reading_a_targets_decisions_is_a_violation_for_an_agent_that_is_only_a_source():
     world = CheckedWorld()
     world.join("c1", roles=("source",))
     world.checkers.read("agent-c1-1", "mcs.dec.c1.*")

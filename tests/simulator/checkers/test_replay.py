@@ -67,7 +67,7 @@ def test_i1_a_placement_decided_twice_is_detected():
     assert not any("while" in text for text in world.found())
 
 
-def test_i3_a_cycle_decided_from_a_state_that_differs_from_the_replay_is_detected():
+def test_i3_a_cycle_whose_state_digest_differs_from_the_replayed_state_is_detected():
     world = CheckedWorld()
     placed(world)
     world.state.backlog.proxies["u1"].attempts += 1
@@ -88,7 +88,7 @@ def test_i4_a_broken_digest_chain_is_detected_and_stops_the_replay():
     assert world.checkers.journal.stopped
 
 
-def test_i3_a_wrong_observations_digest_is_detected():
+def test_i3_a_decision_frame_with_a_wrong_digest_of_the_observations_is_detected():
     world = CheckedWorld()
     placed(world)
     cycle = frame_cycle(world.state, 1, (SchedulerHeartbeat(),))
@@ -145,7 +145,7 @@ def test_i5_a_reservation_on_a_full_node_is_detected():
     assert any("I5: " in text and "1100 of 1000 cpu" in text for text in world.found())
 
 
-def test_a_release_frees_reservations_but_not_the_capacity_of_running_delegates():
+def test_releasing_a_proxy_frees_its_reservation_but_not_the_capacity_of_a_bound_delegate():
     world = CheckedWorld()
     world.join("c1", node(), proxies=(proxy("u1"), proxy("u2")))
     world.cycle()
@@ -230,7 +230,7 @@ def test_trimming_the_log_is_not_a_violation():
     assert world.found(end=True) == []
 
 
-def test_i9_an_accepted_frame_on_another_clusters_subject_is_detected(monkeypatch):
+def test_i9_folding_a_frame_published_on_another_clusters_subject_is_a_violation(monkeypatch):
     world = CheckedWorld()
     placed(world)
 

@@ -50,6 +50,6 @@ def test_no_node_is_provisioned_twice_for_one_pod_i11(plan):
 @pytest.mark.parametrize(
     ("defect", "plan"), [(TAKES_NEW_NODES, NODE_FOR_ANOTHER_POD), (HAS_NO_PATIENCE, TWO_TARGETS)]
 )
-def test_redundant_scale_up_is_detected(defect, plan):
+def test_a_redundant_scale_up_is_reported_as_an_invariant_violation(defect, plan):
     with suppress_logging(), defect.switched_on():
         assert run(plan).invariant == "I11"

@@ -26,7 +26,7 @@ def populated_world():
     return world
 
 
-def test_copied_state_equals_the_original():
+def test_a_copy_of_the_folded_state_equals_the_original():
     state = populated_world().state
 
     assert find_differences(copy_state(state), state) == []
@@ -44,7 +44,7 @@ def test_copied_state_equals_the_original():
         (lambda s: setattr(s, "claim", "?"), "state.claim is 'claim', not '?'"),
     ],
 )
-def test_i3_state_change_without_an_event_is_a_violation(alter, fragment):
+def test_i3_changing_the_folded_state_without_an_event_in_the_log_is_a_violation(alter, fragment):
     world = populated_world()
     world.checkers.compare_with_replay("scheduler-1", world.state)
     assert world.found() == []
@@ -57,7 +57,7 @@ def test_i3_state_change_without_an_event_is_a_violation(alter, fragment):
     assert any(fragment in text for text in found)
 
 
-def test_scheduler_state_that_is_ahead_of_the_replay_is_checked_against_the_log():
+def test_the_checker_verifies_a_scheduler_state_that_is_newer_than_the_replayed_state():
     world = populated_world()
     world.tick(times=2)
     world.checkers.compare_with_replay("scheduler-1", world.state)
@@ -69,14 +69,14 @@ def test_scheduler_state_that_is_ahead_of_the_replay_is_checked_against_the_log(
     assert world.checkers.journal.replayed.observed.sequence < world.state.observed.sequence
 
 
-def test_scheduler_state_that_is_behind_the_replay_is_not_checked():
+def test_the_checker_skips_a_scheduler_state_that_is_older_than_the_replayed_state():
     world = populated_world()
     world.checkers.compare_with_replay("scheduler-2", State())
 
     assert world.found() == []
 
 
-def test_i3_digest_that_omits_a_proxy_field_is_detected(monkeypatch):
+def test_i3_the_checker_detects_a_state_digest_that_omits_a_proxy_field(monkeypatch):
     def forgetful(self):
         return self._digest.compute(
             lambda uid: (p := self.proxies.get(uid)) and msgspec.structs.replace(p, attempts=0)
@@ -88,7 +88,7 @@ def test_i3_digest_that_omits_a_proxy_field_is_detected(monkeypatch):
     assert "the digest does not cover attempts of proxies" in find_digest_defects(state)
 
 
-def test_i3_digest_that_omits_a_state_attribute_is_detected(monkeypatch):
+def test_i3_the_checker_detects_a_state_digest_that_omits_an_attribute_of_the_state(monkeypatch):
     original = State.digest
 
     def forgetful(self):
@@ -105,7 +105,7 @@ def test_i3_digest_that_omits_a_state_attribute_is_detected(monkeypatch):
     ]
 
 
-def test_i3_placement_changed_without_updating_the_cached_digest_is_detected():
+def test_i3_the_checker_detects_an_outdated_cached_digest_of_the_placements():
     state = populated_world().state
     state.digest()
     state.ledger.placements["u1.1"].evicted = True
@@ -115,7 +115,7 @@ def test_i3_placement_changed_without_updating_the_cached_digest_is_detected():
     ]
 
 
-def test_i3_stale_digest_is_detected_by_the_periodic_check():
+def test_i3_the_checker_periodically_looks_for_outdated_cached_digests():
     world = populated_world()
     world.checkers.journal.replayed.ledger.placements["u1.1"].evicted = True
     for _ in range(CHECKS_PER_DIGEST_CHECK - 2):
@@ -149,7 +149,7 @@ def test_i3_wrong_or_corrupt_snapshot_is_a_violation():
     )
 
 
-def test_i3_state_dump_that_loses_the_waiting_pods_is_a_violation(monkeypatch):
+def test_i3_losing_the_waiting_pods_when_restoring_a_serialized_state_is_a_violation(monkeypatch):
     monkeypatch.setattr(ProxyTable, "restore", lambda *_: None)
     world = CheckedWorld()
     world.join("c1", node(), proxies=(proxy(),))

@@ -98,7 +98,7 @@ async def test_normal_pod_lifecycle_has_no_violations():
 
 
 @pytest.mark.parametrize("observed", [True, False])
-async def test_i1_recreating_a_reported_delegate_is_a_violation(observed):
+async def test_i1_recreating_a_delegate_that_an_agent_already_observed_is_a_violation(observed):
     world, uid = await running()
     if observed:
         world.join("c1")
@@ -180,7 +180,7 @@ async def test_user_may_delete_a_delegate():
     assert world.write_violations() == []
 
 
-async def test_i7_deleting_a_started_delegate_after_an_unstarted_only_withdrawal_is_a_violation():
+async def test_i7_deleting_a_started_delegate_after_a_conditional_withdrawal_is_a_violation():
     world, uid = await running()
     await world.status("d", "Running")
     world.decide(withdrawn(uid, unstarted_only=True))

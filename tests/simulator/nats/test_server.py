@@ -135,7 +135,9 @@ def test_readers_get_every_message_once_in_order_over_a_lossy_connection(
 
 @given(seed=st.integers(0, 2**32), lost=RATES, duplicated=RATES, late=RATES)
 @settings(max_examples=100)
-def test_append_results_match_the_stream_over_a_lossy_connection(seed, lost, duplicated, late):
+def test_over_a_lossy_connection_acknowledged_appends_are_stored_exactly_once(
+    seed, lost, duplicated, late
+):
     async def run():
         delays, random = (
             LossyNetwork(seed, lost=lost, duplicated=duplicated, late=late),
@@ -265,7 +267,7 @@ def test_disconnected_reader_delivers_no_messages_past_a_gap_left_by_trimming(
     run_virtually(run())
 
 
-def test_reader_detects_trimming_even_if_a_message_arrives_while_it_checks_for_gaps(monkeypatch):
+def test_reader_detects_trimming_even_if_a_new_message_arrives_during_the_gap_check(monkeypatch):
     limit_reader_window(monkeypatch, 4)
 
     async def run():

@@ -30,7 +30,7 @@ def test_client_rate_limits_keep_their_defaults_unless_client_qps_is_set(layout)
     assert {"--kube-api-qps=500", "--kube-api-burst=1000"} <= set(raised)
 
 
-def test_a_short_grace_period_also_shortens_the_monitor_period_and_node_leases(layout):
+def test_a_short_node_monitor_grace_period_also_shortens_the_monitor_period_and_node_leases(layout):
     options = Options(node_monitor_grace_period_s=6)
     manager = commands.build_controller_manager_command(Path("m"), layout, options)
     assert {"--node-monitor-grace-period=6s", "--node-monitor-period=1s"} <= set(manager)

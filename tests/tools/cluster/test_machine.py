@@ -71,7 +71,7 @@ def test_a_partitioned_machine_stays_reachable_from_the_test_process():
         machine.close()
 
 
-def test_a_killed_test_leaves_no_process_link_cgroup_or_file_of_its_cluster():
+def test_killing_a_test_cleans_up_its_clusters_processes_network_links_cgroups_and_files():
     output = subprocess.run(
         [sys.executable, "-c", KILLED, POD], capture_output=True, text=True, check=False
     )

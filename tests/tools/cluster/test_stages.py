@@ -72,7 +72,7 @@ async def test_a_pod_fails_with_the_annotated_exit_code_reason_and_message(plane
     assert end["message"] == 'no "space" left: 0 bytes'
 
 
-async def test_all_containers_get_a_status_and_only_the_default_container_fails(plane):
+async def test_the_exit_code_annotation_fails_only_the_default_container_of_a_pod(plane):
     outcome = {"kwok.mcs/exit-code": "1", "kubectl.kubernetes.io/default-container": "second"}
     await run(
         plane,

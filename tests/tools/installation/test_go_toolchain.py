@@ -24,7 +24,7 @@ def fake_go(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("version", ["1.26.0", "1.27rc1", "1.100.3"])
-def test_a_compiler_that_is_new_enough_is_taken_from_path(fake_go, tmp_path, version):
+def test_the_go_compiler_on_the_path_is_used_if_it_is_new_enough(fake_go, tmp_path, version):
     assert fake_go(version) == locate_go(tmp_path)
 
 

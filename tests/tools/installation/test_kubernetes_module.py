@@ -15,7 +15,7 @@ replace (
 """
 
 
-def test_staging_modules_are_replaced_by_their_published_versions():
+def test_the_generated_go_mod_replaces_kubernetes_staging_modules_with_published_versions():
     text = generate_go_mod("v1.36.3", UPSTREAM)
     assert "\tk8s.io/api => k8s.io/api v0.36.3\n" in text
     assert "\tk8s.io/client-go => k8s.io/client-go v0.36.3\n" in text

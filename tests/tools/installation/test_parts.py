@@ -74,7 +74,7 @@ def test_only_programs_that_are_missing_from_the_cache_are_built(cache, builds):
     assert builds == [f"kubectl {parts.get_version('kubernetes')}"]
 
 
-def test_a_preinstalled_program_of_the_pinned_minor_version_is_not_built(
+def test_a_preinstalled_program_is_used_if_it_has_the_required_minor_version(
     cache, builds, tmp_path, monkeypatch
 ):
     minor = parts.get_version("kubernetes").rpartition(".")[0]
@@ -100,7 +100,9 @@ def test_the_mcs_kubernetes_variable_selects_another_kubernetes_version(
     assert parts.locate("kubernetes")["kubelet"] == tmp_path / "assets" / "kubelet"
 
 
-def test_selecting_the_pinned_version_of_kubernetes_uses_the_pinned_module(cache, monkeypatch):
+def test_selecting_the_default_kubernetes_minor_version_uses_its_pinned_patch_version(
+    cache, monkeypatch
+):
     pinned = parts.get_version("kubernetes")
     monkeypatch.setenv("MCS_KUBERNETES", pinned.removeprefix("v").rpartition(".")[0])
 

@@ -63,7 +63,9 @@ def test_archives_do_not_depend_on_file_order_times_or_permissions(tmp_path):
     ("version", "text"),
     [("1.2.0", "- Old.\n"), ("1.3.0", "- New and [known](https://example.com).\n")],
 )
-def test_release_notes_come_from_the_versions_section_or_else_from_unreleased(version, text):
+def test_release_notes_come_from_the_changelog_section_of_the_version_or_from_unreleased(
+    version, text
+):
     assert extract_release_notes(CHANGELOG, version) == text
 
 
@@ -75,7 +77,7 @@ def test_a_tag_that_does_not_match_the_version_is_not_published(monkeypatch):
         get_image_for_tag("v9.9.9")
 
 
-def test_an_image_without_a_registry_is_not_published(monkeypatch):
+def test_publishing_fails_if_the_image_name_has_no_registry(monkeypatch):
     monkeypatch.setattr(mcs, "IMAGE", "mcs:1")
     with pytest.raises(SystemExit, match=r"registry.*CONTRIBUTING"):
         get_image_for_tag(f"v{mcs.__version__}")
