@@ -148,7 +148,7 @@ async def test_readyz_reports_a_nats_outage_and_healthz_fails_if_reconnecting_st
             link.silence()
             # Simulate a bug that makes the client stop reconnecting.
             monkeypatch.setattr(
-                "mcs.adapters.nats.tolerant_client.TolerantClient._attempt_reconnect",
+                "mcs.adapters.nats.tolerant_client.ResilientNatsClient._attempt_reconnect",
                 functools.partialmethod(give_up),
             )
             await running.wait_for_response("/healthz", 503, "has stopped reconnecting")

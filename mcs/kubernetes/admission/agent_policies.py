@@ -100,18 +100,7 @@ def build_agent_policies(namespace: str, user: str, keys: Keys) -> list[Json]:
             "write only virtual nodes, which must keep their taint and have no allocatable pods",
         ),
         *_build_service_policy(user, keys),
-        *_build_restriction(
-            "mcs-agent-endpoints",
-            user,
-            [
-                build_resource_rule(
-                    _WRITE_OPERATIONS, [ENDPOINT_SLICES.plural], group=ENDPOINT_SLICES.group
-                )
-            ],
-            f"({_CREATED} || {_cel_is_gateway_slice('oldObject')}) && "
-            f"({_DELETED} || {_cel_is_gateway_slice('object')})",
-            "write only the EndpointSlices of its gateway",
-        ),
+        *_build_endpoint_slice_policy(user),
         *_build_restriction(
             "mcs-agent-leases",
             user,
@@ -122,6 +111,22 @@ def build_agent_policies(namespace: str, user: str, keys: Keys) -> list[Json]:
         ),
         *_build_role_binding_policy(namespace, user),
     ]
+
+
+def _build_endpoint_slice_policy(user: str) -> list[Json]:
+    """Build the policy that limits the agent to the EndpointSlices of its gateway."""
+    return _build_restriction(
+        "mcs-agent-endpoints",
+        user,
+        [
+            build_resource_rule(
+                _WRITE_OPERATIONS, [ENDPOINT_SLICES.plural], group=ENDPOINT_SLICES.group
+            )
+        ],
+        f"({_CREATED} || {_cel_is_gateway_slice('oldObject')}) && "
+        f"({_DELETED} || {_cel_is_gateway_slice('object')})",
+        "write only the EndpointSlices of its gateway",
+    )
 
 
 def _build_restriction(
