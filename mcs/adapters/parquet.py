@@ -46,7 +46,7 @@ _ROW_BYTES: Final = 1000
 
 
 @contextlib.contextmanager
-def open_tables(folder: Path, log: Mapping[Stream, StreamInfo]) -> Iterator[ParquetTables]:
+def open_tables(folder: Path, streams: Mapping[Stream, StreamInfo]) -> Iterator[ParquetTables]:
     """Open a Parquet table for each event type in the given streams.
 
     The new tables replace the tables in the folder only when the context exits without an error.
@@ -58,8 +58,8 @@ def open_tables(folder: Path, log: Mapping[Stream, StreamInfo]) -> Iterator[Parq
     """
     schemas = {
         f"{kind}.parquet": schema
-        for stream in log
-        for kind, schema in _build_schemas(stream, log[stream])
+        for stream in streams
+        for kind, schema in _build_schemas(stream, streams[stream])
     }
     with contextlib.ExitStack() as stack:
         with translate_write_errors(folder):

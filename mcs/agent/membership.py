@@ -80,7 +80,9 @@ async def check_cluster_name(log: EventLog, cluster: str, uid: str) -> None:
     )
 
 
-async def join_federation(log: EventLog, clock: Clock, cluster: str, event: ClusterJoined) -> Epoch:
+async def join_federation(
+    log: EventLog, clock: Clock, cluster: str, join_event: ClusterJoined
+) -> Epoch:
     """Append the join event that makes this agent the writer for `cluster`, and return the epoch.
 
     Retries indefinitely while the log is unavailable.
@@ -97,15 +99,15 @@ async def join_federation(log: EventLog, clock: Clock, cluster: str, event: Clus
         max_wait_s=MAX_BACKOFF_S,
     )
     before = (await with_retries(lambda: log.info(Stream.OBSERVATIONS))).last
-    await with_retries(lambda: check_cluster_name(log, cluster, event.uid))
+    await with_retries(lambda: check_cluster_name(log, cluster, join_event.uid))
     subject = subjects.observation(cluster, subjects.CLUSTER)
     at = format_micro_time(clock.now())
-    frame = ObservationFrame(cluster=cluster, channel=subjects.CLUSTER, at=at, events=(event,))
+    frame = ObservationFrame(cluster=cluster, channel=subjects.CLUSTER, at=at, events=(join_event,))
     data = codec.encode(frame)
     await with_retries(lambda: log.append([(subject, data)]))
     number = await _find_first_sequence(log, subject, before, data)
     _logger.info("%s joined: epoch %d", cluster, number)
-    return Epoch(number, event, digest(subject, data))
+    return Epoch(number, join_event, digest(subject, data))
 
 
 async def watch_for_newer_agent(log: EventLog, cluster: str, epoch: Epoch) -> None:

@@ -188,9 +188,9 @@ class _ManifestHeader(msgspec.Struct):
     token: str | None = None
 
 
-def format_segment_name(stream: Stream, first: int, last: int) -> str:
-    """Return the name of the export file that holds messages `first` to `last` of a stream."""
-    return f"{stream.lower()}-{first:012}-{last:012}.jsonl.gz"
+def format_segment_name(stream: Stream, first_sequence: int, last_sequence: int) -> str:
+    """Return the name of the export file that holds an inclusive range of a stream's messages."""
+    return f"{stream.lower()}-{first_sequence:012}-{last_sequence:012}.jsonl.gz"
 
 
 def encode_export_line(stored: Stored) -> bytes:

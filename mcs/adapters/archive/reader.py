@@ -267,13 +267,13 @@ class FolderReader:
         raise Unavailable("the reader was closed")
 
 
-def find_segment(exported: ExportedStream, sequence: int) -> ExportSegment:
+def find_segment(exported_stream: ExportedStream, sequence: int) -> ExportSegment:
     """Return the manifest entry of the export file that holds message number `sequence`.
 
     The sequence must be within the exported range.
     """
-    return exported.segments[
-        bisect_left(exported.segments, sequence, key=lambda segment: segment.last)
+    return exported_stream.segments[
+        bisect_left(exported_stream.segments, sequence, key=lambda segment: segment.last)
     ]
 
 

@@ -45,11 +45,13 @@ class SegmentBuffer(msgspec.Struct):
         self.size += len(self.lines[-1])
         self.unsaved = True
 
-    def encode(self, stream: Stream, exported: ExportedStream) -> tuple[ExportSegment, bytes]:
+    def encode(
+        self, stream: Stream, exported_stream: ExportedStream
+    ) -> tuple[ExportSegment, bytes]:
         """Return the manifest entry and the compressed file content for the buffered messages."""
         first, last = self.messages[0], self.messages[-1]
         before = self.previous[-1] if self.previous else None
-        expected_first = before.last + 1 if before else exported.first
+        expected_first = before.last + 1 if before else exported_stream.first
         assert (first.sequence, last.sequence) == (
             expected_first,
             expected_first + len(self.messages) - 1,
@@ -58,7 +60,7 @@ class SegmentBuffer(msgspec.Struct):
         # A checkpoint includes a running digest, which is a hash of all observations from sequence
         # 1 onward. Compute this digest only if the export starts at sequence 1. An export of a
         # trimmed stream lacks the first observations.
-        if stream is Stream.OBSERVATIONS and exported.first == 1:
+        if stream is Stream.OBSERVATIONS and exported_stream.first == 1:
             for message in self.messages:
                 running = running_digest(
                     running, message.sequence, message.subject, message.time_ns, message.data

@@ -45,23 +45,25 @@ class CertificateAuthority:
     def __init__(self, hosts: Sequence[str]) -> None:
         self._hosts = tuple(hosts)
 
-    def renew_if_due(self, data: Mapping[str, bytes], now_s: float) -> dict[str, bytes] | None:
+    def renew_if_due(
+        self, secret_data: Mapping[str, bytes], now_s: float
+    ) -> dict[str, bytes] | None:
         """Return the new data for the certificate Secret, or None if nothing needs to change.
 
         A certificate is replaced if it is missing, unreadable, issued for other hosts, or past two
         thirds of its lifetime.
 
         Args:
-            data: The current data of the Secret.
+            secret_data: The current data of the Secret.
             now_s: The current Unix time.
         """
         now = dt.datetime.fromtimestamp(now_s, dt.UTC)
-        signer, older_cas = _read_cas(data, now)
+        signer, older_cas = _read_cas(secret_data, now)
         if signer is None or is_due_for_renewal(signer.certificate, now):
             older_cas = [signer.certificate] if signer else []
             signer = create_ca(f"mcs webhook authority {now:%Y-%m-%d %H:%M:%S}", now, CA_LIFETIME)
         ca_bundle = [signer.certificate, *older_cas]
-        serving = _read_key_pair(data, CERTIFICATE, KEY)
+        serving = _read_key_pair(secret_data, CERTIFICATE, KEY)
         if serving is None or not self._should_keep(serving.certificate, ca_bundle, now):
             names = [to_alternative_name(host) for host in self._hosts]
             serving = issue_certificate(
@@ -73,7 +75,7 @@ class CertificateAuthority:
             CERTIFICATE: serving.to_certificate_pem(),
             KEY: serving.to_key_pem(),
         }
-        return None if wanted == dict(data) else wanted
+        return None if wanted == dict(secret_data) else wanted
 
     def _should_keep(
         self,

@@ -57,7 +57,7 @@ _status_decoder: Final = msgspec.json.Decoder(ApiStatus)
 
 
 def error_from_response(
-    code: int, headers: Mapping[str, str], body: bytes, where: str
+    code: int, headers: Mapping[str, str], body: bytes, request_label: str
 ) -> ClusterError:
     """Return the exception that corresponds to an HTTP error response."""
     try:
@@ -66,17 +66,19 @@ def error_from_response(
         # The response body is not a Status object. It might be empty, or it might be the error page
         # of a load balancer or a network proxy.
         status = ApiStatus(message=body[:MAX_QUOTED_BYTES].decode(errors="replace").strip())
-    return error_from_status(status, where, code=code, retry_after=headers.get("Retry-After", ""))
+    return error_from_status(
+        status, request_label, code=code, retry_after=headers.get("Retry-After", "")
+    )
 
 
 def error_from_status(
-    status: ApiStatus, where: str, *, code: int = 0, retry_after: str = ""
+    status: ApiStatus, request_label: str, *, code: int = 0, retry_after: str = ""
 ) -> ClusterError:
     """Return the exception that corresponds to a Kubernetes `Status` object.
 
     Args:
         status: The decoded status.
-        where: A description of the request, for the message.
+        request_label: A description of the request, for the message.
         code: The HTTP status code, which is used if the status has no code.
         retry_after: The value of the Retry-After header, if any.
     """
@@ -88,7 +90,7 @@ def error_from_status(
         delays_s.append(details.retry_after_seconds)
     if code == 429 or (code == 503 and delays_s):
         wait_s = delays_s[0] if delays_s else RETRY_AFTER_S
-        return Busy(message, code=code, retry_after_s=wait_s, where=where)
+        return Busy(message, code=code, retry_after_s=wait_s, where=request_label)
     error_type = _choose_error_type(code, status.reason)
     if error_type is Invalid and details is not None and _UID_CAUSE in (details.causes or ()):
         # A patch can include a UID to ensure that the object was not recreated. If the UID does not
@@ -97,7 +99,7 @@ def error_from_status(
         error_type = Conflict
     if code == 401:
         message += " (the credentials are not accepted; check whether they have expired)"
-    return error_type(message, code=code, reason=status.reason, where=where)
+    return error_type(message, code=code, reason=status.reason, where=request_label)
 
 
 def _choose_error_type(code: int, reason: str) -> type[ClusterError]:
@@ -113,9 +115,9 @@ def _choose_error_type(code: int, reason: str) -> type[ClusterError]:
     return {403: Forbidden, 404: NotFound, 410: Expired}.get(code, ClusterError)
 
 
-def from_connection_error(error: Exception, where: str) -> Unreachable:
+def from_connection_error(error: Exception, request_label: str) -> Unreachable:
     """Convert a connection error or a timeout to an `Unreachable` exception."""
     text = str(error) or type(error).__name__
     if isinstance(error, TimeoutError):
         text = "the request timed out"
-    return Unreachable(text, where=where)
+    return Unreachable(text, where=request_label)

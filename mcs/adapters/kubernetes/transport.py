@@ -93,9 +93,9 @@ class ApiServerTransport:
         self,
         method: str,
         path: str,
-        where: str,
+        request_label: str,
         body: bytes | None = None,
-        content: str = JSON,
+        content_type: str = JSON,
         *,
         accept: str = JSON,
         repeatable: bool = False,
@@ -105,17 +105,17 @@ class ApiServerTransport:
         Args:
             method: The HTTP method.
             path: The path, including the query.
-            where: A description of the request for error messages. It must start with the verb and
-                the resource, by which requests are counted.
+            request_label: A description of the request for error messages. It must start with the
+                verb and the resource, by which requests are counted.
             body: The body of the request.
-            content: The content type of the body.
+            content_type: The content type of the body.
             accept: The value of the Accept header.
             repeatable: Whether the request is safe to send twice. GET requests always are.
 
         Raises:
             ClusterError: The API server returned an error, or could not be reached (`Unreachable`).
         """
-        self._count(where)
+        self._count(request_label)
         timeout = aiohttp.ClientTimeout(total=REQUEST_TIMEOUT_S, sock_connect=CONNECT_S)
         try:
             async with self._request_slots:
@@ -125,38 +125,40 @@ class ApiServerTransport:
                     repeatable=repeatable or method == "GET",
                     timeout=timeout,
                     body=body,
-                    content=content,
+                    content=content_type,
                     accept=accept,
                 )
                 data = await response.read()
         except (aiohttp.ClientError, OSError, BadSettings) as error:
-            raise from_connection_error(error, where) from error
+            raise from_connection_error(error, request_label) from error
         if response.status >= 300:
-            raise error_from_response(response.status, response.headers, data, where)
+            raise error_from_response(response.status, response.headers, data, request_label)
         return data
 
     @asynccontextmanager
     async def stream(
-        self, path: str, where: str, silence_s: float
+        self, path: str, request_label: str, idle_timeout_s: float
     ) -> AsyncIterator[aiohttp.StreamReader]:
         """Stream the body of a long-running GET request, such as a watch.
 
-        The connection is closed when the context exits, or after `silence_s` seconds without data.
+        The connection is closed when the context exits, or after `idle_timeout_s` without data.
 
         Raises:
             ClusterError: The request failed before the body started.
         """
-        self._count(where)
-        timeout = aiohttp.ClientTimeout(sock_connect=CONNECT_S, sock_read=silence_s)
+        self._count(request_label)
+        timeout = aiohttp.ClientTimeout(sock_connect=CONNECT_S, sock_read=idle_timeout_s)
         try:
             async with asyncio.timeout(REQUEST_TIMEOUT_S):
                 response = await self._open("GET", path, repeatable=True, timeout=timeout)
                 error_body = b"" if response.status == 200 else await response.read()
         except (aiohttp.ClientError, OSError, BadSettings) as error:
-            raise from_connection_error(error, where) from error
+            raise from_connection_error(error, request_label) from error
         try:
             if response.status != 200:
-                raise error_from_response(response.status, response.headers, error_body, where)
+                raise error_from_response(
+                    response.status, response.headers, error_body, request_label
+                )
             yield response.content
         finally:
             _abort_connection(response)
@@ -200,8 +202,8 @@ class ApiServerTransport:
         async with socket:
             yield socket
 
-    def _count(self, where: str) -> None:
-        verb, resource, _ = where.split(" ", 2)
+    def _count(self, request_label: str) -> None:
+        verb, resource, _ = request_label.split(" ", 2)
         self.requests[f"{verb} {resource}"] += 1
 
     async def _open(

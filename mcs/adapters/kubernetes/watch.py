@@ -37,7 +37,7 @@ def get_idle_timeout_s(kind: Kind[T]) -> float:
 
 
 async def read_watch_events(
-    content: aiohttp.StreamReader, decoder: KindDecoder[T], where: str
+    content: aiohttp.StreamReader, decoder: KindDecoder[T], request_label: str
 ) -> AsyncIterator[Watched[T]]:
     """Yield the events of a watch until the server ends it.
 
@@ -52,14 +52,14 @@ async def read_watch_events(
             # connection.
             chunk = await content.readany()
         except (aiohttp.ClientError, OSError, RuntimeError) as error:
-            raise from_connection_error(error, where) from error
+            raise from_connection_error(error, request_label) from error
         # The stream has ended. A trailing line without a newline is incomplete, and is dropped.
         if not chunk:
             return
         for line in lines.feed(chunk):
             event = decoder.decode_event(line)
             if isinstance(event, ApiStatus):
-                raise _to_watch_error(event, where)
+                raise _to_watch_error(event, request_label)
             yield event
 
 
@@ -80,8 +80,8 @@ class LineSplitter:
         return [line for line in completed if line]
 
 
-def _to_watch_error(status: ApiStatus, where: str) -> Expired | Unreachable:
-    error = error_from_status(status, where)
+def _to_watch_error(status: ApiStatus, request_label: str) -> Expired | Unreachable:
+    error = error_from_status(status, request_label)
     if isinstance(error, Expired | Unreachable):
         return error
-    return Unreachable(error.message, code=error.code, reason=error.reason, where=where)
+    return Unreachable(error.message, code=error.code, reason=error.reason, where=request_label)

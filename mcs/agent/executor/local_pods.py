@@ -16,23 +16,27 @@ from mcs.runtime.pod_writes import get_pod_key, patch_pod, post_to_pod
 _logger = logging.getLogger(__name__)
 
 
-async def move_or_keep_local_pod(cluster: Cluster, keys: Keys, pod: Pod, node: str) -> None:
-    """Bind a local pod to the virtual node `node`, or cancel that move if `node` is empty.
+async def move_or_keep_local_pod(cluster: Cluster, keys: Keys, pod: Pod, virtual_node: str) -> None:
+    """Bind a local pod to `virtual_node`, or cancel that move if `virtual_node` is empty.
 
     Moving takes a patch and then a binding, and kube-scheduler may bind the pod to a real node in
-    between. The pod then stays, and a later call with an empty `node` reverts the patch.
+    between. The pod then stays, and a later call with an empty `virtual_node` reverts the patch.
 
     Raises:
         ClusterError: A request failed. A retry may succeed.
     """
-    patch = build_relocation_patch(pod, keys) if node else build_cancel_relocation_patch(pod, keys)
+    patch = (
+        build_relocation_patch(pod, keys)
+        if virtual_node
+        else build_cancel_relocation_patch(pod, keys)
+    )
     if patch is None:
         return
     # NotFound means that the pod was deleted, and Conflict means that kube-scheduler has bound the
     # pod first. Both errors can be ignored, because the pod watch will report the change.
     with contextlib.suppress(NotFound, Conflict):
         await patch_pod(cluster, pod, patch)
-        if node:
-            manifest = build_binding(pod, node, annotations={keys.placement: ""})
+        if virtual_node:
+            manifest = build_binding(pod, virtual_node, annotations={keys.placement: ""})
             await post_to_pod(cluster, pod, "binding", manifest)
-            _logger.debug("moved local pod %s to virtual node %s", get_pod_key(pod), node)
+            _logger.debug("moved local pod %s to virtual node %s", get_pod_key(pod), virtual_node)
