@@ -68,27 +68,27 @@ class NewNodeBuffer:
                 if not self._is_awaited(node):
                     self._release(node.name)
 
-    def hold_for_pending_pods(self, before: NodeObserved | None, after: NodeObserved) -> bool:
+    def hold_for_pending_pods(self, old_node: NodeObserved | None, new_node: NodeObserved) -> bool:
         """Delay publishing a node update that adds capacity which a Pending pod is waiting for.
 
         Returns:
             True if the caller must not publish the node, because this object has published it or
             will do so later.
         """
-        held = after.name in self._held
+        held = new_node.name in self._held
         if held:
-            self._held[after.name] = after
-        if not self._is_awaited(after):
-            self._release(after.name)
+            self._held[new_node.name] = new_node
+        if not self._is_awaited(new_node):
+            self._release(new_node.name)
             return held
         if not held:
             # A node update is delayed only if it makes the node usable for a Pending pod. If a
             # Pending pod already fit on the node before the update and no taint was removed, the
             # node has not become more usable. Do not delay such an update.
-            if before and {*before.taints} <= {*after.taints} and self._is_awaited(before):
+            if old_node and {*old_node.taints} <= {*new_node.taints} and self._is_awaited(old_node):
                 return False
-            self._held[after.name] = after
-            self._timeouts.add_after(after.name, MAX_HOLD_S)
+            self._held[new_node.name] = new_node
+            self._timeouts.add_after(new_node.name, MAX_HOLD_S)
         return True
 
     def forget(self, node_name: str) -> None:

@@ -99,16 +99,19 @@ class ReplicaCounter:
     def __init__(self, table: KernelTable) -> None:
         self._table = table
 
-    def apply_node_changes(self, begin: int, end: int) -> None:
+    def apply_node_changes(self, changes_start: int, changes_end: int) -> None:
         """Update the number of pods that fit in each cluster after nodes have changed.
 
-        `begin` and `end` select a range in the list of changes to the nodes' free capacity.
+        The arguments select a range in the list of changes to the nodes' free capacity.
         """
         table = self._table
         # The range can contain several changes of the same node. Each change records the node's
         # free resources before that change. Select the first change of each node, to compare the
         # node's free resources at the start of the range with its current free resources.
-        first = np.flatnonzero(table.previous[begin:end] < begin) + begin
+        first = (
+            np.flatnonzero(table.previous[changes_start:changes_end] < changes_start)
+            + changes_start
+        )
         first = first[table.passes[table.changes[first]]]
         rows = table.changes[first]
         before, _ = self._count_fitting(table.before.T, first)
@@ -126,23 +129,32 @@ class ReplicaCounter:
         """Return the row of the node on which the most pods fit. At least one pod must fit."""
         return int(rows.start) + int(self.compute_node_sort_keys(rows).argmax())
 
-    def choose(self, begin: int, end: int, among: bytes, owed: bytes | None, score: Sum) -> int:
+    def choose(
+        self,
+        changes_start: int,
+        changes_end: int,
+        allowed_clusters: bytes,
+        overcommitted: bytes | None,
+        score: Sum,
+    ) -> int:
         """Return the row of the best node in the cluster with the highest score.
 
         The counts are first updated for the pending changes to the nodes' free capacity.
 
         Args:
-            begin: The index of the first pending change.
-            end: The index after the last pending change.
-            among: One byte per cluster that says whether the cluster may be chosen.
-            owed: The replicas that earlier reservations will take, as one int64 per cluster.
+            changes_start: The index of the first pending change.
+            changes_end: The index after the last pending change.
+            allowed_clusters: One byte per cluster that says whether the cluster may be chosen.
+            overcommitted: The replicas that earlier reservations will take, one int64 per cluster.
             score: The scoring policy, expressed as a sum.
 
         Returns:
             The row of the node to reserve, or -1 if the pod fits in no cluster.
         """
-        self.apply_node_changes(begin, end)
-        counts = subtract_overcommitment(self._table.rooms, owed) * np.frombuffer(among, np.bool_)
+        self.apply_node_changes(changes_start, changes_end)
+        counts = subtract_overcommitment(self._table.rooms, overcommitted) * np.frombuffer(
+            allowed_clusters, np.bool_
+        )
         replica_points = (
             MostReplicas().scale(counts) if score.scaled else np.minimum(counts, score.most)
         )
@@ -168,9 +180,9 @@ class CompiledReplicaCounter(ReplicaCounter):
         self._address = ctypes.addressof(self._fields)
         self._library = library
 
-    def apply_node_changes(self, begin: int, end: int) -> None:
+    def apply_node_changes(self, changes_start: int, changes_end: int) -> None:
         """Update the number of pods that fit in each cluster after nodes have changed."""
-        self._library.follow(self._address, begin, end)
+        self._library.follow(self._address, changes_start, changes_end)
 
     def compute_node_sort_keys(self, rows: slice) -> Column:
         """Return a sort key for each node in `rows`, which is higher if more pods fit there."""
@@ -183,9 +195,18 @@ class CompiledReplicaCounter(ReplicaCounter):
         row: int = self._library.best(self._address, rows.start, rows.stop)
         return row
 
-    def choose(self, begin: int, end: int, among: bytes, owed: bytes | None, score: Sum) -> int:
+    def choose(
+        self,
+        changes_start: int,
+        changes_end: int,
+        allowed_clusters: bytes,
+        overcommitted: bytes | None,
+        score: Sum,
+    ) -> int:
         """Update the counts, and return the row of the best node in the highest-scoring cluster."""
-        row: int = self._library.choose(self._address, begin, end, among, owed, *score)
+        row: int = self._library.choose(
+            self._address, changes_start, changes_end, allowed_clusters, overcommitted, *score
+        )
         return row
 
 
@@ -194,12 +215,16 @@ def extract_replicas(keys: Column) -> Column:
     return np.maximum(keys, 0) >> RANK_BITS
 
 
-def subtract_overcommitment(replicas: Column, owed: bytes | None) -> Column:
+def subtract_overcommitment(replicas: Column, overcommitted: bytes | None) -> Column:
     """Return how many pods fit in each cluster after making up for its overcommitted nodes.
 
-    `owed` holds one int64 per cluster, or is None if no cluster is overcommitted.
+    `overcommitted` holds one int64 per cluster, or is None if no cluster is overcommitted.
     """
-    return replicas if owed is None else np.maximum(replicas - np.frombuffer(owed, np.int64), 0)
+    return (
+        replicas
+        if overcommitted is None
+        else np.maximum(replicas - np.frombuffer(overcommitted, np.int64), 0)
+    )
 
 
 def create_replica_counter(table: KernelTable) -> ReplicaCounter:

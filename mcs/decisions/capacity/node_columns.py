@@ -132,16 +132,16 @@ class CapacityColumns:
         self._free[0, row] -= sign
         self.position[number] += 1
 
-    def get_used(self, cluster: str, name: str) -> Resources:
+    def get_used(self, cluster: str, node_name: str) -> Resources:
         """Return the resources in use on a node, including this cycle's reservations.
 
         Resources with an amount of zero are omitted.
         """
-        node = self._inventory.nodes.get(cluster, {}).get(name)
+        node = self._inventory.nodes.get(cluster, {}).get(node_name)
         number = self.numbers.get(cluster)
         if node is None or number is None:
-            return self._inventory.get_used(cluster, name)
-        row = self.rows[number].start + self._inventory.usage[cluster].rows[name]
+            return self._inventory.get_used(cluster, node_name)
+        row = self.rows[number].start + self._inventory.usage[cluster].rows[node_name]
         taken = (self.offered[:, row] - self.free[:, row]).tolist()
         return {each: amount for each, amount in zip(self.resources, taken, strict=True) if amount}
 

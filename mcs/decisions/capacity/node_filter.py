@@ -100,11 +100,11 @@ class NodeFilter:
         self._evaluate_new_kinds(len(self._kinds.examples) - 1)
         return self._open
 
-    def has_passing_node(self, nodes: list[NodeState | None], present: Iterable[int]) -> bool:
-        """Return whether the pod may run on any of the nodes, whose kind numbers are `present`."""
+    def has_passing_node(self, nodes: list[NodeState | None], node_kinds: Iterable[int]) -> bool:
+        """Return whether the pod may run on any of the nodes, whose kinds are `node_kinds`."""
         by_kind = self.by_kind
         if by_kind is not None:
-            return any(by_kind[kind] for kind in present)
+            return any(by_kind[kind] for kind in node_kinds)
         # The pod's constraints usually allow only a few host names, while a cluster can have
         # thousands of nodes. Filter the nodes by host name before running the slower full check.
         if hosts := self._hosts:

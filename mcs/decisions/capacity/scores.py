@@ -222,9 +222,9 @@ class ClusterScores:
         return weights
 
     def get_ranking(
-        self, key: object, shape: ShapeCapacity, source: str, where: PassFlags
+        self, key: object, shape: ShapeCapacity, source: str, allowed_clusters: PassFlags
     ) -> ClusterRanking:
-        """Return the cached scoring data for `key`, limited to the clusters flagged in `where`.
+        """Return the cached scoring data for `key`, limited to `allowed_clusters`.
 
         The key must include the source cluster.
         """
@@ -233,9 +233,11 @@ class ClusterScores:
             ranking = self._rankings[key] = ClusterRanking(shape, source, len(self.clusters))
             if len(self._rankings) > MAX_RANKINGS:
                 self._rankings.popitem(last=False)
-        if ranking.open is not where and not np.array_equal(ranking.open, where):
+        if ranking.open is not allowed_clusters and not np.array_equal(
+            ranking.open, allowed_clusters
+        ):
             ranking.layouts = NEVER_COMPUTED
-        ranking.open, ranking.among = where, where.tobytes()
+        ranking.open, ranking.among = allowed_clusters, allowed_clusters.tobytes()
         return ranking
 
     def find_best_cluster_and_node(

@@ -101,13 +101,17 @@ class ClusterSelector:
         )
 
     def choose(
-        self, pods: EquivalenceClass, among: Sequence[str] | None = None
+        self, pods: EquivalenceClass, cluster_names: Sequence[str] | None = None
     ) -> NodeChoice | None:
         """Return the best cluster and node for one of these pods, or None if it fits nowhere.
 
-        If `among` is given, only those clusters are considered.
+        If `cluster_names` is given, only those clusters are considered.
         """
-        prepared = self.prepared.get(pods) if among is None else self._prepare_scoring(pods, among)
+        prepared = (
+            self.prepared.get(pods)
+            if cluster_names is None
+            else self._prepare_scoring(pods, cluster_names)
+        )
         if prepared is None:
             prepared = self.prepared[pods] = self._prepare_scoring(pods)
         best = self.scores.find_best_cluster_and_node(*prepared)

@@ -108,15 +108,18 @@ class ShapeCapacity:
             self._debts, self._owed = debts, owed.tobytes()
         return self._owed if debts else None
 
-    def choose(self, among: bytes, score: Sum) -> int:
+    def choose(self, allowed_clusters: bytes, score: Sum) -> int:
         """Return the row of the best node in the best cluster, or -1 if the pod fits nowhere.
 
         The counts are first updated for the pending changes to the nodes' free capacity.
 
-        `among` has one flag per cluster. All flagged clusters must have been counted by `update`.
+        `allowed_clusters` has one flag per cluster. `update` must have counted all flagged
+        clusters.
         """
         begin, self._end = self._end, self._columns.end
-        return self._counter.choose(begin, self._end, among, self.overcommitted_replicas, score)
+        return self._counter.choose(
+            begin, self._end, allowed_clusters, self.overcommitted_replicas, score
+        )
 
     def find_best_node(self, cluster: int) -> str:
         """Return the name of the node to reserve in a cluster where the pod fits.
