@@ -95,8 +95,8 @@ class DemoFederation:
         steps = run_steps(source, self.clock, scenario.steps, run=scenario.run)
         return await self._await_or_fail(steps)
 
-    async def wait_until(self, condition: Callable[[], bool], what: str) -> None:
-        """Wait until a condition is true. `what` describes the condition in the timeout error.
+    async def wait_until(self, condition: Callable[[], bool], description: str) -> None:
+        """Wait until a condition is true. `description` names it in the timeout error.
 
         Raises:
             Unavailable: The condition is still false after `TIMEOUT_S`, or the log has stalled.
@@ -110,7 +110,9 @@ class DemoFederation:
             async with asyncio.timeout(TIMEOUT_S):
                 await self._await_or_fail(poll())
         except TimeoutError:
-            raise Unavailable(f"timed out after {TIMEOUT_S:g} s waiting for {what}") from None
+            raise Unavailable(
+                f"timed out after {TIMEOUT_S:g} s waiting for {description}"
+            ) from None
 
     async def watch_for_stall(self) -> None:
         """Watch the log, and raise `Unavailable` if no event is appended for `STALLED_S`.

@@ -87,7 +87,7 @@ def create_run_folder(folder: Path, *, fresh: bool) -> Path:
     return run
 
 
-def check_demo_run_folder(run: Path) -> None:
+def check_demo_run_folder(run_folder: Path) -> None:
     """Check that a demo run's folder has only files that mcs created, in a supported format.
 
     Raises:
@@ -95,29 +95,32 @@ def check_demo_run_folder(run: Path) -> None:
     """
     for directory, expected in _EXPECTED_ENTRIES.items():
         entries = (
-            {path.name for path in (run / directory).iterdir()}
-            if (run / directory).is_dir()
+            {path.name for path in (run_folder / directory).iterdir()}
+            if (run_folder / directory).is_dir()
             else set()
         )
         if unexpected := sorted(entries - expected):
             raise BadSettings(
-                f"{run / directory / unexpected[0]} was not created by `mcs demo`: "
+                f"{run_folder / directory / unexpected[0]} was not created by `mcs demo`: "
                 "move it, or use another --dir"
             )
-    if not any(run.iterdir()):
+    if not any(run_folder.iterdir()):
         # A demo that was interrupted right at its start leaves an empty folder.
         return
     try:
-        mark = msgspec.json.decode((run / _MARKER_FILE).read_bytes(), type=_RunMarker)
+        mark = msgspec.json.decode((run_folder / _MARKER_FILE).read_bytes(), type=_RunMarker)
     except FileNotFoundError:
-        mark = _RunMarker(format=_FORMAT if _is_unmarked(run) else "")
+        mark = _RunMarker(format=_FORMAT if _is_unmarked(run_folder) else "")
     except msgspec.MsgspecError:
         mark = _RunMarker(format="")
     if mark.format != _FORMAT:
-        raise BadSettings(f"{run} was not created by `mcs demo`: move it, or use another --dir")
+        raise BadSettings(
+            f"{run_folder} was not created by `mcs demo`: move it, or use another --dir"
+        )
     if mark.version > VERSION:
         raise BadSettings(
-            f"{run} was written by a newer mcs: format {mark.version}; use mcs {mark.mcs} or later"
+            f"{run_folder} was written by a newer mcs: format {mark.version}; "
+            f"use mcs {mark.mcs} or later"
         )
 
 
@@ -132,17 +135,17 @@ def translate_file_errors(folder: Path) -> Iterator[None]:
         )
 
 
-def read_server_log_tail(run: Path) -> str:
+def read_server_log_tail(run_folder: Path) -> str:
     """Return the last lines that nats-server logged during a demo run."""
-    log = get_demo_credentials_folder(run).server / SERVER_LOG
+    log = get_demo_credentials_folder(run_folder).server / SERVER_LOG
     with contextlib.suppress(OSError):
         return "\n".join(log.read_text(errors="replace").splitlines()[-_TAIL_LINES:])
     return ""
 
 
-def get_demo_credentials_folder(run: Path) -> CredentialsFolder:
+def get_demo_credentials_folder(run_folder: Path) -> CredentialsFolder:
     """Return the folder with the NATS credentials of a demo run."""
-    return CredentialsFolder(run / _STORE)
+    return CredentialsFolder(run_folder / _STORE)
 
 
 def list_demo_runs(folder: Path) -> list[Path]:
@@ -185,24 +188,24 @@ def find_newest_demo_run(folder: Path) -> Path:
 
 
 @contextlib.asynccontextmanager
-async def serve_demo_log(run: Path) -> AsyncGenerator[str, None]:
+async def serve_demo_log(run_folder: Path) -> AsyncGenerator[str, None]:
     """Start a nats-server on a demo run's data, or reuse the running one, and yield its URL.
 
     Raises:
         BadSettings: nats-server is not installed, or the directory cannot be used.
         Unavailable: The server does not start.
     """
-    with _try_lock(run) as held:
+    with _try_lock(run_folder) as held:
         if not held:
-            yield await _wait_for_server_url(run)
+            yield await _wait_for_server_url(run_folder)
             return
-        url_file = run / "url"
+        url_file = run_folder / "url"
         try:
-            nats = get_demo_credentials_folder(run)
+            nats = get_demo_credentials_folder(run_folder)
             nats.update(dt.datetime.now(dt.UTC), add=MEMBERS)
             config = nats.server / CONFIGURATION_FILE
             async with embedded_server(nats.server, config=config) as server:
-                with translate_file_errors(run):
+                with translate_file_errors(run_folder):
                     url_file.write_text(server.url)
                 yield server.url
         finally:

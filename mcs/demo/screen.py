@@ -50,10 +50,10 @@ class PlainScreen:
         fits = format_capacity_heading(scenario, fastest_s, capacities)
         self._console.print(f"\n{scenario.title}\n{fits}\n", highlight=False)
 
-    def end(self, played: ScenarioResult) -> None:
+    def end(self, result: ScenarioResult) -> None:
         """Print how long a scenario took."""
         took = (
-            f"{played.scenario.title}: took {played.took_s:.1f} s, at best {played.fastest_s:.0f} s"
+            f"{result.scenario.title}: took {result.took_s:.1f} s, at best {result.fastest_s:.0f} s"
         )
         self._console.print(f"\n{took}", highlight=False)
 
@@ -82,14 +82,14 @@ class LiveScreen(LiveView):
         self._heading = format_capacity_heading(scenario, fastest_s, capacities)
         self._begun_s = self._federation.clock.monotonic()
 
-    def end(self, played: ScenarioResult) -> None:
+    def end(self, result: ScenarioResult) -> None:
         """Print the scenario's chart above the live view."""
         self._scenario = None
         took = Text.assemble(
-            (played.scenario.title, "bold"),
-            f"  took {played.took_s:.1f} s, at best {played.fastest_s:.0f} s",
+            (result.scenario.title, "bold"),
+            f"  took {result.took_s:.1f} s, at best {result.fastest_s:.0f} s",
         )
-        self.print(Group(Text(), took, render_step_chart(played)))
+        self.print(Group(Text(), took, render_step_chart(result)))
 
     def _build_scene(self) -> LiveViewContent | None:
         if self._scenario is None:

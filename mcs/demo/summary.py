@@ -50,11 +50,11 @@ class ScenarioResult(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def render_demo_summary(
-    played: Sequence[ScenarioResult], *, speed: float = 1.0, charts: bool = True
+    results: Sequence[ScenarioResult], *, speed: float = 1.0, charts: bool = True
 ) -> RenderableType:
     """Render a table of durations and, if `charts` is true, a chart for each scenario."""
-    parts: list[RenderableType] = [Text(), _render_durations(played, speed)]
-    for result in played if charts else ():
+    parts: list[RenderableType] = [Text(), _render_durations(results, speed)]
+    for result in results if charts else ():
         parts += [Text(result.scenario.title, "bold"), render_step_chart(result), Text()]
     return Group(*parts)
 
@@ -65,13 +65,13 @@ def render_interruption_message(folder: Path, program: str = "mcs") -> Renderabl
     return to_rich_text(build_text("Interrupted. The log was kept: ", log_command))
 
 
-def render_step_chart(played: ScenarioResult) -> Table:
+def render_step_chart(result: ScenarioResult) -> Table:
     """Render a Gantt chart that shows when each step waited (dots), and when and where it ran."""
     table = Table.grid(padding=(0, 2, 0, 0))
-    begin = min((step_run.created_s for step_run in played.step_runs), default=0.0)
-    end = max((step_run.ended_s or begin for step_run in played.step_runs), default=begin)
+    begin = min((step_run.created_s for step_run in result.step_runs), default=0.0)
+    end = max((step_run.ended_s or begin for step_run in result.step_runs), default=begin)
     scale = _CHART_COLUMNS / max(end - begin, 1e-9)
-    for step_run in played.step_runs:
+    for step_run in result.step_runs:
         name, node_name = step_run.location
         started = step_run.started_s if step_run.started_s is not None else end
         ended = step_run.ended_s if step_run.ended_s is not None else end
@@ -114,7 +114,7 @@ def _render_durations(played: Sequence[ScenarioResult], speed: float) -> Table:
 
 
 def render_suggested_commands(
-    played: Sequence[ScenarioResult], folder: Path, program: str = "mcs"
+    results: Sequence[ScenarioResult], folder: Path, program: str = "mcs"
 ) -> RenderableType:
     """Render a list of commands for exploring the demo's log.
 
@@ -122,7 +122,7 @@ def render_suggested_commands(
     commands can be copied.
     """
     option = f"--demo-dir {folder}"
-    elected = [work for result in played for work in result.step_runs if work.elected]
+    elected = [work for result in results for work in result.step_runs if work.elected]
     waited = max(elected, key=lambda work: (work.started_s or 0.0) - work.created_s, default=None)
     suggestions = [
         ("browse the run in the web UI, with a timeline", f"ui {option}"),
@@ -141,7 +141,7 @@ def render_suggested_commands(
         for comment, arguments in suggestions
         for part in ((quiet(f"  # {comment}"),), ("  ", command(f"{program} {arguments}")))
     ]
-    succeeded = all(result.succeeded for result in played)
+    succeeded = all(result.succeeded for result in results)
     head = build_text(good("All steps succeeded. ") if succeeded else "", "The log was kept. Try:")
     tail = build_text(quiet("These commands start the demo's nats-server while they run."))
     return Group(to_rich_text(head), *lines, to_rich_text(tail))

@@ -71,7 +71,7 @@ def build_cluster_manifests(
     ]
 
 
-def annotate_image_id(objects: Iterable[Json], id: str) -> list[Json]:
+def annotate_image_id(objects: Iterable[Json], image_id: str) -> list[Json]:
     """Add the image id to each Deployment's pod template, so that a new image causes a rollout.
 
     An empty id leaves the objects unchanged.
@@ -79,10 +79,10 @@ def annotate_image_id(objects: Iterable[Json], id: str) -> list[Json]:
     The annotation triggers a rollout when the image was rebuilt under the same name.
     """
     manifests = list(objects)
-    for manifest in manifests if id else ():
+    for manifest in manifests if image_id else ():
         if manifest["kind"] == "Deployment":
             template = cast(Json, cast(Json, manifest["spec"])["template"])
-            cast(Json, template["metadata"])["annotations"] = {"checksum/image": id}
+            cast(Json, template["metadata"])["annotations"] = {"checksum/image": image_id}
     return manifests
 
 

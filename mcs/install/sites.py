@@ -130,18 +130,18 @@ def derive_cluster_name(context: str) -> str:
         ) from None
 
 
-def resolve_cluster_name(given: str, installed: str, context: str) -> str:
-    """Choose a cluster's name: the installed name, else `given`, else one derived from `context`.
+def resolve_cluster_name(given_name: str, installed_name: str, context: str) -> str:
+    """Return `installed_name`, else `given_name`, else a name derived from `context`.
 
     Raises:
         BadSettings: The given name differs from the installed name.
     """
-    if given and installed and given != installed:
+    if given_name and installed_name and given_name != installed_name:
         raise BadSettings(
-            f"{context} is called {installed} in its federation. To rename it, first run: "
+            f"{context} is called {installed_name} in its federation. To rename it, first run: "
             f"mcs uninstall {context}"
         )
-    return installed or given or derive_cluster_name(context)
+    return installed_name or given_name or derive_cluster_name(context)
 
 
 async def _read_environment(api: KubernetesCluster, name: str) -> dict[str, str]:

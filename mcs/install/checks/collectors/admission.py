@@ -41,29 +41,29 @@ async def read_webhook_configuration(cluster: Cluster) -> Json | None:
         return None
 
 
-def get_webhook_domain(registered: Json | None) -> str:
+def get_webhook_domain(configuration: Json | None) -> str:
     """Return the annotation domain of the registered webhooks, or "" if there are none."""
-    hooks = _get_webhooks(registered)
+    hooks = _get_webhooks(configuration)
     return str(hooks[0].get("name", "")).partition(".")[2] if hooks else ""
 
 
 async def read_webhook_facts(
     cluster: Cluster,
-    registered: Json,
-    wanted: Sequence[Json],
+    configuration: Json,
+    expected_objects: Sequence[Json],
     namespace: str,
-    days_left: Callable[[bytes], float],
+    days_until_expiry: Callable[[bytes], float],
 ) -> WebhookFacts:
     """Collect the status of the registered webhooks.
 
     Args:
         cluster: The cluster to read from.
-        registered: The webhook configuration in the cluster.
-        wanted: The objects that `mcs manifests agent` generates.
+        configuration: The webhook configuration in the cluster.
+        expected_objects: The objects that `mcs manifests agent` generates.
         namespace: The namespace in which mcs is installed.
-        days_left: A function that returns the days until a PEM certificate expires.
+        days_until_expiry: A function that returns the days until a PEM certificate expires.
     """
-    hooks = _get_webhooks(registered)
+    hooks = _get_webhooks(configuration)
     clients = [cast(Json, each.get("clientConfig") or {}) for each in hooks]
     service = cast(dict[str, str], next((c["service"] for c in clients if c.get("service")), {}))
     data, endpoints = await asyncio.gather(
@@ -72,9 +72,9 @@ async def read_webhook_facts(
     bundles = [_decode_base64(each.get("caBundle")) for each in clients]
     ca = data.get(CA, b"")
     return WebhookFacts(
-        differs=build_drift_patch(_get_expected_rules(wanted), registered) is not None,
+        differs=build_drift_patch(_get_expected_rules(expected_objects), configuration) is not None,
         trusted=all(bundle and ca in bundle for bundle in bundles),
-        days_until_expiry=days_left(data[CERTIFICATE]) if data.get(CERTIFICATE) else None,
+        days_until_expiry=days_until_expiry(data[CERTIFICATE]) if data.get(CERTIFICATE) else None,
         service=service.get("name", ""),
         endpoints=endpoints,
     )

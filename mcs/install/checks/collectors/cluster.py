@@ -31,9 +31,9 @@ DaysLeft = Callable[[bytes], float]
 
 
 async def collect_cluster_facts(
-    cluster: Cluster, clock: Clock, days_left: DaysLeft, known: ClusterFacts
+    cluster: Cluster, clock: Clock, days_until_expiry: DaysLeft, base_facts: ClusterFacts
 ) -> ClusterFacts:
-    """Read a cluster's API server, and return a copy of `known` with the collected data added.
+    """Read a cluster's API server, and return a copy of `base_facts` with the collected data added.
 
     This does not modify the cluster. An error from the API server is not raised, but stored in the
     `error` field of the result.
@@ -44,8 +44,8 @@ async def collect_cluster_facts(
             cluster.version(),
             fetch_caller_identity(cluster, clock),
         )
-        known = msgspec.structs.replace(
-            known,
+        base_facts = msgspec.structs.replace(
+            base_facts,
             version=version,
             ahead_s=identity.ahead_s,
             domain=admission.get_webhook_domain(registered),
@@ -53,21 +53,24 @@ async def collect_cluster_facts(
         fallback_cluster = find_fallback_cluster(registered or {})
         wanted = build_agent_objects(
             DeploymentSettings(
-                image="", namespace=known.namespace, nats="", domain=known.domain or DEFAULT_DOMAIN
+                image="",
+                namespace=base_facts.namespace,
+                nats="",
+                domain=base_facts.domain or DEFAULT_DOMAIN,
             ),
-            cluster=known.name if known.member else fallback_cluster,
+            cluster=base_facts.name if base_facts.member else fallback_cluster,
             own_certificate=False,
             refuse_while_away=not fallback_cluster,
-            roles=known.member.roles if known.member else SOURCE_AND_TARGET,
+            roles=base_facts.member.roles if base_facts.member else SOURCE_AND_TARGET,
         )
         parts = await asyncio.gather(
-            _read_installation(cluster, known, wanted, clock.now() + identity.ahead_s),
-            _read_admission(cluster, known, wanted, registered, days_left),
-            _read_placement(cluster, known),
+            _read_installation(cluster, base_facts, wanted, clock.now() + identity.ahead_s),
+            _read_admission(cluster, base_facts, wanted, registered, days_until_expiry),
+            _read_placement(cluster, base_facts),
         )
     except ClusterError as error:
-        return msgspec.structs.replace(known, error=str(error))
-    return msgspec.structs.replace(known, **{key: part[key] for part in parts for key in part})
+        return msgspec.structs.replace(base_facts, error=str(error))
+    return msgspec.structs.replace(base_facts, **{key: part[key] for part in parts for key in part})
 
 
 async def list_workflow_namespaces(cluster: Cluster) -> frozenset[str]:

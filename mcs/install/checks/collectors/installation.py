@@ -24,10 +24,10 @@ _COMPARED_KINDS: Final = ("ServiceAccount", "Role", "Binding", "AdmissionPolicy"
 
 
 async def find_missing_or_modified_objects(
-    cluster: Cluster, wanted: Sequence[Json]
+    cluster: Cluster, expected_objects: Sequence[Json]
 ) -> tuple[ObjectDifference, ...]:
-    """Compare the manifests in `wanted` with the cluster, and return missing or changed objects."""
-    compared = [each for each in wanted if str(each["kind"]).endswith(_COMPARED_KINDS)]
+    """Compare `expected_objects` with the cluster, and return missing or changed objects."""
+    compared = [each for each in expected_objects if str(each["kind"]).endswith(_COMPARED_KINDS)]
     results = await asyncio.gather(*(_compare_object(cluster, each) for each in compared))
     return tuple(each for each in results if each is not None)
 
