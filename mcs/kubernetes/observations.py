@@ -199,9 +199,9 @@ def measure_log_bytes(value: object) -> int:
     return len(_encoder.encode(value))
 
 
-def check_observation_size(description: object) -> str:
+def check_observation_size(observation: object) -> str:
     """Return an error message if a pod's observation is too large for the event log, or else ""."""
-    size = measure_log_bytes(description)
+    size = measure_log_bytes(observation)
     if size <= MAX_OBSERVED_BYTES:
         return ""
     return (

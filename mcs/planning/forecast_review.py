@@ -49,12 +49,14 @@ class ForecastScore(msgspec.Struct, frozen=True, kw_only=True):
     of: int
 
 
-def score_forecasts(reviews: list[ForecastReview], field: str) -> ForecastScore:
+def score_forecasts(reviews: list[ForecastReview], forecast_field: str) -> ForecastScore:
     """Count how many pods were placed within their forecast time.
 
-    `field` selects the time, and is either `likely_s` or `within_s`.
+    `forecast_field` selects the time, and is either `likely_s` or `within_s`.
     """
-    outcomes = [review.was_placed_within(getattr(review.forecast, field)) for review in reviews]
+    outcomes = [
+        review.was_placed_within(getattr(review.forecast, forecast_field)) for review in reviews
+    ]
     return ForecastScore(held=outcomes.count(True), of=outcomes.count(True) + outcomes.count(False))
 
 

@@ -85,14 +85,16 @@ class UsageCounters:
         self._counters = {uid: counters for uid, counters in self._counters.items() if uid in kept}
 
 
-def format_resource_metrics(used: Mapping[tuple[str, str], Iterable[ContainerUsage]]) -> str:
+def format_resource_metrics(
+    usage_by_pod: Mapping[tuple[str, str], Iterable[ContainerUsage]],
+) -> str:
     """Format container usage in the Prometheus text format, as a kubelet does.
 
-    The keys of `used` are the namespace and name of each pod. The usage of the node is the sum over
-    its pods.
+    The keys of `usage_by_pod` are the namespace and name of each pod. The usage of the node is the
+    sum over its pods.
     """
     lines, cpu_s, memory = [], 0.0, 0
-    for (namespace, pod), usages in sorted(used.items()):
+    for (namespace, pod), usages in sorted(usage_by_pod.items()):
         for usage in usages:
             at, labels = round(usage.at_s * 1000), (usage.container, namespace, pod)
             cpu_s, memory = cpu_s + usage.cpu_s, memory + usage.memory

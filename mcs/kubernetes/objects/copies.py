@@ -65,9 +65,9 @@ def make_copy_name(source: str, name: str) -> str:
     return f"{plain[: MAX_POD_NAME - _DIGEST_LENGTH - 1].rstrip('-.')}-{digest}"
 
 
-def encode_copies_annotation(copied: tuple[Dependency, ...]) -> str:
+def encode_copies_annotation(dependencies: tuple[Dependency, ...]) -> str:
     """Encode a list of copied objects, such as Secrets, as the value of a delegate's annotation."""
-    return msgspec.json.encode(copied).decode()
+    return msgspec.json.encode(dependencies).decode()
 
 
 @lru_cache(maxsize=1024)

@@ -247,7 +247,7 @@ def parse_resource_claim(item: ResourceClaim) -> DeviceAllocation | None:
 
 
 def classify_devices(
-    published: Iterable[Device], classes: Sequence[DeviceSelector]
+    devices: Iterable[Device], classes: Sequence[DeviceSelector]
 ) -> dict[DeviceId, ClassifiedDevice]:
     """Return the node and the resource names of each device.
 
@@ -263,7 +263,7 @@ def classify_devices(
                 for name in selector.names
             ),
         )
-        for device in published
+        for device in devices
     }
 
 
@@ -273,12 +273,12 @@ def count_devices_by_node(devices: Mapping[DeviceId, ClassifiedDevice]) -> dict[
 
 
 def count_devices_by_pod(
-    devices: Mapping[DeviceId, ClassifiedDevice], used: Iterable[DeviceAllocation]
+    devices: Mapping[DeviceId, ClassifiedDevice], allocations: Iterable[DeviceAllocation]
 ) -> dict[str, Resources]:
     """Return the counts of allocated devices for each pod UID."""
     return _count_by_holder(
         (allocation.pod, devices[device])
-        for allocation in used
+        for allocation in allocations
         for device in allocation.devices
         if device in devices
     )

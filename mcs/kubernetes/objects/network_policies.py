@@ -52,7 +52,7 @@ def is_ingress_allowed(
     namespace: str,
     client: IngressClient,
     port: int,
-    names: Iterable[str] = (),
+    port_names: Iterable[str] = (),
 ) -> bool:
     """Return whether a client may open a TCP connection to a port of a pod.
 
@@ -61,10 +61,10 @@ def is_ingress_allowed(
         namespace: The namespace of the pod.
         client: The client that connects.
         port: The port number on the pod.
-        names: The names that the pod gives to that port.
+        port_names: The names that the pod gives to that port.
     """
     return not policies or any(
-        _covers_port(rule.get("ports"), port, names)
+        _covers_port(rule.get("ports"), port, port_names)
         and _covers_client(rule.get("from"), namespace, client)
         for policy in policies
         for rule in policy.get("ingress") or ()

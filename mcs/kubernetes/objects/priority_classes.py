@@ -51,20 +51,22 @@ def _format_sources(item: PriorityClass) -> str:
     return f";only={','.join(accepted[:MAX_SOURCES])}"
 
 
-def may_use_priority_class(source: str, value: str) -> bool:
-    """Return whether pods of `source` may use the PriorityClass that is encoded in `value`."""
-    return parse_priority_class(value).is_open_to(source)
+def may_use_priority_class(source: str, encoded_class: str) -> bool:
+    """Return whether pods of `source` may use the PriorityClass in `encoded_class`."""
+    return parse_priority_class(encoded_class).is_open_to(source)
 
 
-def find_default_priority_class(classes: Iterable[tuple[str, str]]) -> tuple[str, str] | None:
+def find_default_priority_class(
+    priority_classes: Iterable[tuple[str, str]],
+) -> tuple[str, str] | None:
     """Return the name and encoded value of a cluster's default PriorityClass, or None.
 
     If several classes are the default, Kubernetes uses the one with the lowest priority.
 
     Args:
-        classes: The name and reported value of each class in a cluster.
+        priority_classes: The name and reported value of each class in a cluster.
     """
-    values = dict(classes)
+    values = dict(priority_classes)
     decoded = {name: parse_priority_class(value) for name, value in values.items()}
     default = find_default_class_name(decoded)
     return None if default is None else (default, values[default])

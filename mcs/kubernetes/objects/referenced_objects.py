@@ -100,9 +100,9 @@ def list_allowed_sources(labels: Mapping[str, str]) -> list[str]:
     return [ALL_SOURCES] if ALL_SOURCES in allowed else allowed[:MAX_SOURCES]
 
 
-def may_use_object(source: str, value: str) -> bool:
-    """Return whether pods of `source` may use an object, given the `value` in its observation."""
-    return parse_allowed_sources(value).is_open_to(source)
+def may_use_object(source: str, observed_value: str) -> bool:
+    """Return whether pods of `source` may use an object, given the value in its observation."""
+    return parse_allowed_sources(observed_value).is_open_to(source)
 
 
 def format_grant_access_command(kind: str, name: str, namespace: str, source: str) -> str:

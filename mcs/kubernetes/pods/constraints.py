@@ -31,14 +31,20 @@ mcs ignores larger preferences, but kube-scheduler in the target still applies t
 _encoder: Final = msgspec.json.Encoder()
 
 
-def extract_constraints(spec: PodSpec, admitted: Sequence[TolerationSpec] = ()) -> Constraints:
+def extract_constraints(
+    spec: PodSpec, admission_tolerations: Sequence[TolerationSpec] = ()
+) -> Constraints:
     """Return the node selector, node affinity and tolerations of a pod.
 
     Args:
         spec: The spec of the pod.
-        admitted: The tolerations that admission added in the source, if `spec` omits them.
+        admission_tolerations: The tolerations that admission added in the source, if `spec` omits
+            them.
     """
-    declared, implied = spec.tolerations or (), find_implied_tolerations(spec, admitted)
+    declared, implied = (
+        spec.tolerations or (),
+        find_implied_tolerations(spec, admission_tolerations),
+    )
     node_affinity = (spec.affinity and spec.affinity.node_affinity) or NodeAffinitySpec()
     required = node_affinity.required_during_scheduling_ignored_during_execution
     preferred = node_affinity.preferred_during_scheduling_ignored_during_execution or ()

@@ -32,12 +32,15 @@ from mcs.kubernetes.pods.mirror_record import (
 from mcs.names import Keys
 
 
-def build_spec_patch(pod: Pod, wanted: Json, keys: Keys) -> Json | None:
-    """Return a strategic merge patch that gives a delegate the spec of the manifest `wanted`.
+def build_spec_patch(pod: Pod, desired_manifest: Json, keys: Keys) -> Json | None:
+    """Return a strategic merge patch that gives a delegate the spec of `desired_manifest`.
 
     Return None if the spec is up to date.
     """
-    copied, spec = CopiedValueDigests(pod.metadata.annotations, keys), cast(Json, wanted["spec"])
+    copied, spec = (
+        CopiedValueDigests(pod.metadata.annotations, keys),
+        cast(Json, desired_manifest["spec"]),
+    )
     patch: dict[str, object] = {}
     for kind, name, image in list_images(spec):
         if not copied.was_copied(IMAGE_PREFIX + name, image):
@@ -62,13 +65,13 @@ def build_spec_patch(pod: Pod, wanted: Json, keys: Keys) -> Json | None:
 
 
 def build_conditions_patch(
-    pod: Pod, wanted: Sequence[Condition], keys: Keys, *, at: str
+    pod: Pod, gate_conditions: Sequence[Condition], keys: Keys, *, at: str
 ) -> Json | None:
     """Return a `pods/status` patch that copies readiness gate conditions to a delegate.
 
     Args:
         pod: The delegate.
-        wanted: The readiness gate conditions that were set on the proxy.
+        gate_conditions: The readiness gate conditions that were set on the proxy.
         keys: The annotation and label keys of mcs.
         at: The current time in RFC 3339 format.
 
@@ -77,13 +80,13 @@ def build_conditions_patch(
     """
     copied = CopiedValueDigests(pod.metadata.annotations, keys)
     conditions: list[Json] = []
-    for item in wanted:
+    for item in gate_conditions:
         key, value = make_condition_key(item.type), make_condition_value(item)
         if not copied.was_copied(key, value):
             copied.set(key, value)
             fields = cast(Json, msgspec.to_builtins(item))
             conditions.append({"reason": None, "message": None, **fields, "lastTransitionTime": at})
-    types = {item.type for item in wanted}
+    types = {item.type for item in gate_conditions}
     for item in pod.status.conditions or ():
         key = make_condition_key(item.type)
         if item.type not in types and copied.was_copied(key, make_condition_value(item)):
@@ -97,13 +100,16 @@ def build_conditions_patch(
     }
 
 
-def build_metadata_patch(pod: Pod, wanted: Json, keys: Keys, *, digest: str) -> Json:
-    """Return a strategic merge patch that gives a delegate the labels and annotations of `wanted`.
+def build_metadata_patch(pod: Pod, desired_manifest: Json, keys: Keys, *, digest: str) -> Json:
+    """Return a strategic merge patch that gives a delegate the desired labels and annotations.
 
     The patch also stores `digest`, the digest of the user's pod. It does not remove values that a
     client in the target has overwritten.
     """
-    metadata, copied = _get_metadata(wanted), CopiedValueDigests(pod.metadata.annotations, keys)
+    metadata, copied = (
+        _get_metadata(desired_manifest),
+        CopiedValueDigests(pod.metadata.annotations, keys),
+    )
     annotations = _diff_values(pod.metadata.annotations or {}, metadata["annotations"], copied, "")
     current_labels = pod.metadata.labels or {}
     labels = _diff_values(current_labels, metadata["labels"], copied, LABEL_PREFIX)

@@ -56,13 +56,13 @@ def is_portable_toleration(toleration: Json) -> bool:
 
 
 def find_implied_tolerations(
-    spec: PodSpec, admitted: Sequence[TolerationSpec] = ()
+    spec: PodSpec, admission_tolerations: Sequence[TolerationSpec] = ()
 ) -> list[TolerationSpec]:
     """Return the tolerations that a pod gets from admission plugins and that `spec` does not list.
 
     Args:
         spec: The spec of a pod, with its requests defaulted from its limits.
-        admitted: The tolerations that admission added in the source.
+        admission_tolerations: The tolerations that admission added in the source.
     """
     resources = {
         name
@@ -72,7 +72,7 @@ def find_implied_tolerations(
         # Charts often request zero GPUs by default. Such a pod does not belong on a GPU node.
         if "/" in name and "kubernetes.io/" not in name and amount not in {0, "0"}
     }
-    if not resources and not admitted:
+    if not resources and not admission_tolerations:
         return []
     for_resources = [
         TolerationSpec(key=name, operator="Exists", effect="NoSchedule")
@@ -81,6 +81,6 @@ def find_implied_tolerations(
     declared = set(spec.tolerations or ())
     return [
         toleration
-        for toleration in dict.fromkeys((*admitted, *for_resources))
+        for toleration in dict.fromkeys((*admission_tolerations, *for_resources))
         if toleration not in declared
     ]

@@ -79,10 +79,10 @@ def add_proxy_tolerations(declared: Sequence[Json]) -> tuple[list[Json], Json]:
     } if hidden else {}
 
 
-def restore_toleration_limits(lifted: Sequence[Json], set_aside: str) -> list[Json]:
+def restore_toleration_limits(lifted: Sequence[Json], removed_fields_json: str) -> list[Json]:
     """Restore the toleration time limits that `add_proxy_tolerations` removed from a pod."""
     try:
-        aside = _decode_set_aside(set_aside).tolerations
+        aside = _decode_set_aside(removed_fields_json).tolerations
     except BadManifest:
         # A user has corrupted the annotation in which mcs saved the pod's original tolerations.
         # Continue without the original tolerations and their time limits.
@@ -136,13 +136,13 @@ def is_proxy_spec(spec: Mapping[str, object]) -> bool:
     return has_gate(spec) or (is_routed_to_mcs and tolerates_virtual_nodes(spec))
 
 
-def restore_user_spec(spec: Mapping[str, object], set_aside: str) -> Json:
+def restore_user_spec(spec: Mapping[str, object], removed_fields_json: str) -> Json:
     """Return the user's pod spec, given the proxy's spec and the annotation with replaced fields.
 
     Raises:
         BadManifest: The annotation is invalid, or lacks a field that was set aside.
     """
-    aside = _decode_set_aside(set_aside)
+    aside = _decode_set_aside(removed_fields_json)
     result = dict(spec)
     had_gate = _drop_gate(result)
     declared = list(get_list(spec, "tolerations"))

@@ -38,7 +38,7 @@ PROXY_TOLERATIONS: Final[tuple[dict[str, object], ...]] = (
 """The tolerations of every proxy: first for virtual nodes, then for unreachable nodes."""
 
 
-def to_proxy_tolerations(declared: Sequence[Toleration]) -> list[dict[str, object]]:
+def to_proxy_tolerations(tolerations: Sequence[Toleration]) -> list[dict[str, object]]:
     """Return the tolerations of a new proxy, which tolerates `unreachable` without a time limit.
 
     A time-limited toleration of all taints would also limit `unreachable`, so it is narrowed to
@@ -46,7 +46,7 @@ def to_proxy_tolerations(declared: Sequence[Toleration]) -> list[dict[str, objec
     """
     visible = (
         {**item, "key": NOT_READY_TAINT} if _limits_unreachable(item) else item
-        for item in declared
+        for item in tolerations
         if not (_limits_unreachable(item) and item.get("key"))
     )
     kept = {
@@ -55,18 +55,20 @@ def to_proxy_tolerations(declared: Sequence[Toleration]) -> list[dict[str, objec
     return [*kept.values(), *map(dict, PROXY_TOLERATIONS)]
 
 
-def remove_unreachable_time_limits(declared: Sequence[Toleration]) -> list[dict[str, object]]:
-    """Return `declared` without time limits on unreachable nodes, plus the tolerations of a proxy.
+def remove_unreachable_time_limits(tolerations: Sequence[Toleration]) -> list[dict[str, object]]:
+    """Return `tolerations` without time limits on unreachable nodes, plus those of a proxy.
 
     Unlike `to_proxy_tolerations`, this only adds tolerations and lifts time limits, because the API
     server does not let an update remove a toleration.
     """
     stand_ins = (
         {**item, "key": NOT_READY_TAINT}
-        for item in declared
+        for item in tolerations
         if _limits_unreachable(item) and not item.get("key")
     )
-    lifted = (_remove_time_limit(item) if _limits_unreachable(item) else item for item in declared)
+    lifted = (
+        _remove_time_limit(item) if _limits_unreachable(item) else item for item in tolerations
+    )
     return [
         *{
             make_toleration_key(item): dict(item)
@@ -76,7 +78,7 @@ def remove_unreachable_time_limits(declared: Sequence[Toleration]) -> list[dict[
 
 
 def restore_unreachable_time_limit(
-    lifted: Sequence[Toleration], originals: Sequence[Toleration]
+    tolerations: Sequence[Toleration], originals: Sequence[Toleration]
 ) -> list[dict[str, object]]:
     """Restore the time limit of a local pod's tolerations for unreachable nodes.
 
@@ -86,20 +88,22 @@ def restore_unreachable_time_limit(
     limits = [
         cast(int, item["tolerationSeconds"]) for item in originals if _limits_unreachable(item)
     ]
-    others = (*originals, *(item for item in lifted if item not in PROXY_TOLERATIONS))
+    others = (*originals, *(item for item in tolerations if item not in PROXY_TOLERATIONS))
     if not limits and not any(map(_tolerates_unreachable, others)):
         # The user declared no toleration for unreachable nodes, so the pod originally had the
         # default toleration of Kubernetes. Restore the time limit of that default toleration.
         limits = [DEFAULT_SECONDS]
     limit = {"tolerationSeconds": min(limits)} if limits else {}
-    return [{**item, **limit} if item == PROXY_TOLERATIONS[1] else dict(item) for item in lifted]
+    return [
+        {**item, **limit} if item == PROXY_TOLERATIONS[1] else dict(item) for item in tolerations
+    ]
 
 
-def select_tolerations_to_save(declared: Sequence[Toleration]) -> list[dict[str, object]]:
+def select_tolerations_to_save(tolerations: Sequence[Toleration]) -> list[dict[str, object]]:
     """Return the user's tolerations that must be saved because a proxy replaces or repeats them."""
     return [
         dict(item)
-        for item in declared
+        for item in tolerations
         if _may_be_set_aside(item) and not is_default_toleration(item)
     ]
 
@@ -136,9 +140,9 @@ def make_toleration_key(toleration: Toleration) -> frozenset[tuple[str, object]]
     return frozenset(toleration.items())
 
 
-def contains_proxy_toleration(declared: Sequence[Toleration]) -> bool:
+def contains_proxy_toleration(tolerations: Sequence[Toleration]) -> bool:
     """Return whether a list contains the toleration of virtual nodes that every proxy gets."""
-    return PROXY_TOLERATIONS[0] in declared
+    return PROXY_TOLERATIONS[0] in tolerations
 
 
 def _remove_time_limit(toleration: Toleration) -> dict[str, object]:

@@ -77,10 +77,10 @@ def format_network_join_advice(target: str) -> str:
     )
 
 
-def build_unreachable_condition(service: str, target: str, why: str) -> Condition:
+def build_unreachable_condition(service: str, target: str, explanation: str) -> Condition:
     """Build the `Ready=False` condition for an unreachable pod that a Service selects.
 
-    `why` is the explanation for the user, and should end with a remedy.
+    `explanation` is shown to the user, and should end with a remedy.
     """
     return Condition(
         type=READY,
@@ -88,7 +88,7 @@ def build_unreachable_condition(service: str, target: str, why: str) -> Conditio
         reason=NOT_REACHABLE_REASON,
         message=(
             f"Service {service} selects this pod, which runs in cluster {target} and is not "
-            f"reachable from this cluster: {why}"
+            f"reachable from this cluster: {explanation}"
         ),
     )
 

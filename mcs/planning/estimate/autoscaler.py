@@ -72,15 +72,17 @@ class SimulatedAutoscaler:
             for name in self._pools:
                 self._resize_pool(cluster, name, 0)
 
-    def provision(self, cluster: str, prospective: str, on_ready: Callable[[str], None]) -> None:
+    def provision(
+        self, cluster: str, prospective_node: str, on_ready: Callable[[str], None]
+    ) -> None:
         """Start booting a real node for a prospective node, unless one is already booting for it.
 
         When the node is ready, `on_ready` is called with its name.
         """
-        key, now = (cluster, prospective), self._engine.now
+        key, now = (cluster, prospective_node), self._engine.now
         if key not in self._ready_callbacks:
             self._ready_callbacks[key] = []
-            add_node = partial(self._add_node, cluster, prospective, now)
+            add_node = partial(self._add_node, cluster, prospective_node, now)
             self._engine.call_at(now + self._settings.boot_s, add_node)
         self._ready_callbacks[key].append(on_ready)
 

@@ -83,13 +83,13 @@ class CsvTable(NamedTuple):
     total_lines: tuple[int, ...]
 
 
-def read_table(path: Path, kinds: Mapping[str, Sequence[str]]) -> CsvTable:
+def read_table(path: Path, columns_by_table_kind: Mapping[str, Sequence[str]]) -> CsvTable:
     """Read a CSV file, and detect from its header which of the expected tables it contains.
 
     Args:
         path: The file to read.
-        kinds: The required columns of each kind, by a description such as "a list of nodes". The
-            first column holds the unique name of a row.
+        columns_by_table_kind: The required columns of each kind, by a description such as "a list
+            of nodes". The first column holds the unique name of a row.
 
     Raises:
         BadSettings: The file is not text, has no matching header, or has a row that does not match
@@ -99,7 +99,7 @@ def read_table(path: Path, kinds: Mapping[str, Sequence[str]]) -> CsvTable:
     for delimiter in _DELIMITERS:
         rows = _split_rows(path, text, delimiter)
         for number, columns in _list_header_candidates(rows):
-            for kind, required in kinds.items():
+            for kind, required in columns_by_table_kind.items():
                 missing = [name for name in required if name not in columns]
                 if not missing:
                     if duplicates := [name for name in required if columns.count(name) > 1]:
@@ -108,7 +108,9 @@ def read_table(path: Path, kinds: Mapping[str, Sequence[str]]) -> CsvTable:
                 if len(required) - len(missing) > best_match:
                     best_match = len(required) - len(missing)
                     hint = f"; line {number} lacks {', '.join(missing)}"
-    expected = " or ".join(f"{kind} ({', '.join(required)})" for kind, required in kinds.items())
+    expected = " or ".join(
+        f"{kind} ({', '.join(required)})" for kind, required in columns_by_table_kind.items()
+    )
     raise BadSettings(f"{path} line 1: expected {expected}{hint}")
 
 

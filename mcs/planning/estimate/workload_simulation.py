@@ -76,27 +76,27 @@ class WorkloadResult:
     provisioned: tuple[ProvisionedNode, ...] = ()
 
 
-def create_simulation_policy(score: str) -> Policy:
-    """Create the scheduler settings for simulating the placement policy named `score`.
+def create_simulation_policy(policy_name: str) -> Policy:
+    """Create the scheduler settings for simulating the placement policy named `policy_name`.
 
     Raises:
         BadSettings: The placement policy is unknown.
     """
-    scoring(score)
-    return remove_policy_limits(Policy(score=score))
+    scoring(policy_name)
+    return remove_policy_limits(Policy(score=policy_name))
 
 
 def simulate_workload(
     workload: SimulatedWorkload,
-    score: str,
+    policy_name: str,
     *,
     separate: bool = False,
     autoscaling: AutoscalerSettings | None = None,
     progress: ProgressCallback | None = None,
 ) -> WorkloadResult:
-    """Simulate a workload under the placement policy `score`, until its last pod has finished."""
+    """Simulate a workload under the named placement policy, until its last pod has finished."""
     simulation = WorkloadSimulation(
-        workload, score, autoscaling or AutoscalerSettings(), separate=separate
+        workload, policy_name, autoscaling or AutoscalerSettings(), separate=separate
     )
     simulation.run(progress=progress)
     return simulation.build_result()
