@@ -151,8 +151,8 @@ class ProxyTable:
         uid: str,
         cluster: str,
         reason: str,
-        first_ms: int,
-        max_ms: int,
+        initial_backoff_ms: int,
+        max_backoff_ms: int,
         *,
         known_objects: int = 0,
     ) -> None:
@@ -162,14 +162,14 @@ class ProxyTable:
             uid: The UID of the proxy.
             cluster: The target that failed to run the pod.
             reason: The failure, as shown to the user.
-            first_ms: The duration of the first back-off.
-            max_ms: The longest duration.
+            initial_backoff_ms: The duration of the first back-off.
+            max_backoff_ms: The longest duration.
             known_objects: The sequence of the last change to the objects in that target.
         """
         if proxy := self.proxies.get(uid):
             before, now_ms = proxy.backoff.get(cluster), self.queue.now_ms
             proxy.backoff[cluster] = Backoff.create_next(
-                before, now_ms, reason, (first_ms, max_ms), known_objects
+                before, now_ms, reason, (initial_backoff_ms, max_backoff_ms), known_objects
             )
         self.refresh(uid)
 

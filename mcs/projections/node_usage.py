@@ -162,15 +162,18 @@ class NodeUsageTable:
             self._free_row_if_unused(row)
 
     def add_many(
-        self, rows: Rows, request_indexes: npt.NDArray[np.intp], table: Sequence[Resources]
+        self,
+        rows: Rows,
+        request_indexes: npt.NDArray[np.intp],
+        distinct_requests: Sequence[Resources],
     ) -> None:
         """Add the requests of many pods, where pod `i` requests `table[request_indexes[i]]`."""
         values, counts = np.unique(rows, return_counts=True)
         for row, count in zip(values.tolist(), counts.tolist(), strict=True):
             self._counts[row] += count
             self.mark_changed(row)
-        for name in dict.fromkeys([PODS, *(name for each in table for name in each)]):
-            amounts = [wrap_int64(each.get(name, 0) + (name == PODS)) for each in table]
+        for name in dict.fromkeys([PODS, *(name for each in distinct_requests for name in each)]):
+            amounts = [wrap_int64(each.get(name, 0) + (name == PODS)) for each in distinct_requests]
             np.add.at(self._ensure_column(name), rows, np.array(amounts, np.int64)[request_indexes])
 
     def get_used(self, name: str) -> Resources:

@@ -38,14 +38,14 @@ class RequestTable:
         self._counts[number] += count
         return number
 
-    def release(self, number: int) -> Resources:
+    def release(self, index: int) -> Resources:
         """Remove one reference to the pair at a table index, and return the pair's requests."""
-        requests = self.requests[number]
-        self._counts[number] -= 1
-        if not self._counts[number]:
-            del self._numbers[self.priorities[number], tuple(requests.items())]
-            self.priorities[number] = 0
-            self._free.append(number)
+        requests = self.requests[index]
+        self._counts[index] -= 1
+        if not self._counts[index]:
+            del self._numbers[self.priorities[index], tuple(requests.items())]
+            self.priorities[index] = 0
+            self._free.append(index)
         return requests
 
     def _add_entry(self, requests: Resources, priority: int) -> int:

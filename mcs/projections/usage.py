@@ -100,10 +100,10 @@ class UsageMeter(PlacementListener):
             del self.running[target]
 
 
-def add_usage_totals(one: UsageTotals, other: UsageTotals, sign: int = 1) -> UsageTotals:
-    """Add two usage totals, or subtract `other` if `sign` is -1."""
-    sums = {holder: dict(held) for holder, held in one.items()}
-    for holder, held in other.items():
+def add_usage_totals(left: UsageTotals, right: UsageTotals, sign: int = 1) -> UsageTotals:
+    """Add two usage totals, or subtract `right` if `sign` is -1."""
+    sums = {holder: dict(held) for holder, held in left.items()}
+    for holder, held in right.items():
         totals = sums.setdefault(holder, {})
         for name, amount in held.items():
             totals[name] = totals.get(name, 0) + sign * amount

@@ -88,7 +88,7 @@ def parse_namespaced_pod_name(text: str) -> PodKey:
 
 async def build_event_filter(
     reader: StateReader,
-    ends: StreamPositions,
+    stream_ends: StreamPositions,
     *,
     cluster: str = "",
     pod: str,
@@ -111,7 +111,7 @@ async def build_event_filter(
     return EventFilter(
         cluster=cluster,
         pod=parse_namespaced_pod_name(pod) if pod else None,
-        since_ns=parse_since_ns(since, await reader.now_s(ends)) if since else 0,
+        since_ns=parse_since_ns(since, await reader.now_s(stream_ends)) if since else 0,
     )
 
 

@@ -131,22 +131,22 @@ class LogAuditor:
         """The checkpoint of everything that was verified so far."""
         return Checkpoint(decided=self.chain.decided, observed=self.observed)
 
-    def verify_observation(self, stored: Stored) -> None:
+    def verify_observation(self, message: Stored) -> None:
         """Check and fold the next message of OBSERVATIONS.
 
         Raises:
             VerificationFailed: A message is missing, or the expected checkpoint differs.
         """
-        self._current = stored
+        self._current = message
         sequence = self.observed.sequence + 1
-        if stored.sequence != sequence:
-            raise self._build_failure(_build_gap_error(Stream.OBSERVATIONS, sequence, stored))
+        if message.sequence != sequence:
+            raise self._build_failure(_build_gap_error(Stream.OBSERVATIONS, sequence, message))
         if self._state is not None:
-            self._state.observe(stored.sequence, stored.subject, stored.time_ns, stored.data)
+            self._state.observe(message.sequence, message.subject, message.time_ns, message.data)
             self.observed = self._state.observed
         else:
-            self._advance_without_state(stored)
-            self._check_without_state(stored)
+            self._advance_without_state(message)
+            self._check_without_state(message)
         self.findings.counts.observations += 1
         if sequence == self._expected.observed.sequence:
             self._compare_checkpoint(Stream.OBSERVATIONS, self.observed, self._expected.observed)
@@ -199,27 +199,27 @@ class LogAuditor:
         self._has_unknown_events = bool(unknown)
         return frame
 
-    def verify_decision(self, stored: Stored, frame: DecisionFrame) -> None:
+    def verify_decision(self, message: Stored, frame: DecisionFrame) -> None:
         """Compare a stored decision frame with the recomputed frame, and then fold it.
 
-        `frame` is the result of `read_decision` for the message `stored`.
+        `frame` is the result of `read_decision` for `message`.
 
         Raises:
             VerificationFailed: The frame or the expected checkpoint differs.
         """
-        self._current = stored
+        self._current = message
         try:
             if frame.index == 0:
                 self._begin_cycle(frame)
             if self._recomputed is not None:
-                self._compare(stored, frame, self._recomputed)
+                self._compare(message, frame, self._recomputed)
         except FrameCheckError as error:
             raise self._build_failure(error) from error
         if self._state is not None:
-            self._state.decide(stored.sequence, stored.subject, stored.data, frame)
+            self._state.decide(message.sequence, message.subject, message.data, frame)
         self._is_state_unreliable = self._is_state_unreliable or self._has_unknown_events
-        self.chain.add(stored, frame)
-        self._check_references(stored)
+        self.chain.add(message, frame)
+        self._check_references(message)
         self._count(frame)
 
     def finish(self) -> None:

@@ -74,7 +74,7 @@ class DecisionDigestChain:
         """The number of the last cycle whose frames were all added."""
         return self.cycle - self.is_last_cycle_incomplete
 
-    def check(self, stored: Stored, frame: DecisionFrame, *, end: int) -> None:
+    def check(self, message: Stored, frame: DecisionFrame, *, end: int) -> None:
         """Check that a decision frame is a valid successor of the frames added so far.
 
         `end` is the last sequence of OBSERVATIONS.
@@ -82,24 +82,24 @@ class DecisionDigestChain:
         Raises:
             FrameError: The frame does not continue the chain.
         """
-        self._check_digests(stored, frame)
+        self._check_digests(message, frame)
         if frame.index == 0:
             self._check_begin(frame, end)
         else:
             self._check_continuation(frame)
 
-    def add(self, stored: Stored, frame: DecisionFrame) -> None:
+    def add(self, message: Stored, frame: DecisionFrame) -> None:
         """Append a frame that has passed `check` to the chain."""
-        self.skip(stored)
-        self.tip = self._last_by_subject[stored.subject] = self.decided
+        self.skip(message)
+        self.tip = self._last_by_subject[message.subject] = self.decided
         self.frame = frame
         if frame.index == 0:
             self._first_of_cycle = frame
 
-    def skip(self, stored: Stored) -> None:
+    def skip(self, message: Stored) -> None:
         """Move the read position past a message without adding it to the digest chain."""
-        found = digest(stored.subject, stored.data)
-        self.decided = LogPosition(sequence=stored.sequence, digest=found)
+        found = digest(message.subject, message.data)
+        self.decided = LogPosition(sequence=message.sequence, digest=found)
 
     def describe_incomplete_cycle(self) -> str:
         """Describe the last cycle if it lacks frames, and return an empty string otherwise."""

@@ -51,10 +51,13 @@ class VerificationResult(msgspec.Struct, frozen=True, kw_only=True):
         return self.is_complete and self.findings.is_fully_verified
 
 
-async def verify_log(reader: StateReader, expected: Checkpoint | None) -> VerificationResult:
-    """Verify a log, and check that it contains the `expected` checkpoint.
+async def verify_log(
+    reader: StateReader, expected_checkpoint: Checkpoint | None
+) -> VerificationResult:
+    """Verify a log, and check that it contains `expected_checkpoint`.
 
-    If `expected` is None, an exported log is checked against the checkpoint in its manifest file.
+    If `expected_checkpoint` is None, an exported log is checked against the checkpoint in its
+    manifest file.
     """
 
     def report(done: int, total: int, _: VerificationFindings) -> None:
@@ -62,7 +65,7 @@ async def verify_log(reader: StateReader, expected: Checkpoint | None) -> Verifi
 
     log, export, began_s = reader.log, reader.export, reader.clock.monotonic()
     start = await load_earliest_snapshot(reader.snapshots, log)
-    checkpoint = expected or (export.read_checkpoint() if export else None)
+    checkpoint = expected_checkpoint or (export.read_checkpoint() if export else None)
     findings = await verify_streams(
         log, now_s=reader.clock.now(), expected=checkpoint, start=start, progress=report
     )
@@ -74,7 +77,7 @@ async def verify_log(reader: StateReader, expected: Checkpoint | None) -> Verifi
         findings.differences = [
             each for each in findings.differences if each.flaw is not LogDifferenceKind.LOST
         ]
-    if expected is None and findings.checkpoint_check is CheckpointComparison.AGREES:
+    if expected_checkpoint is None and findings.checkpoint_check is CheckpointComparison.AGREES:
         findings.checkpoint_check = CheckpointComparison.MANIFEST
     seconds = reader.clock.monotonic() - began_s
     return VerificationResult(

@@ -103,15 +103,17 @@ class CachedLogSegment:
         """
         return self.begin.total <= position.total <= self.reached
 
-    def drop_trimmed_data(self, head: StreamPositions, begins_ms: int) -> None:
+    def drop_trimmed_data(
+        self, last_trimmed_position: StreamPositions, oldest_message_ms: int
+    ) -> None:
         """Drop the cached data about messages that were trimmed from the log.
 
-        `head` is the position of the last trimmed message, and `begins_ms` is the Unix time of the
-        oldest remaining message.
+        `last_trimmed_position` is the position of the last trimmed message, and
+        `oldest_message_ms` is the Unix time of the oldest remaining message.
         """
-        self.kept = [each for each in self.kept if head.is_at_or_before(each.ends)]
-        self.samples.drop_before(begins_ms)
-        self.marks = [each for each in self.marks if each.time_ms >= begins_ms]
+        self.kept = [each for each in self.kept if last_trimmed_position.is_at_or_before(each.ends)]
+        self.samples.drop_before(oldest_message_ms)
+        self.marks = [each for each in self.marks if each.time_ms >= oldest_message_ms]
 
 
 class StateWithResourceUsage:
