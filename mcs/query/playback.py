@@ -111,7 +111,7 @@ class LogPlayer:
         self._next = 0, 0
         self._tip = ""
 
-    async def fast_forward(self, progress: FoldProgressCallback) -> None:
+    async def fast_forward(self, on_progress: FoldProgressCallback) -> None:
         """Fold all messages before the playback's start time, without any delay.
 
         Raises:
@@ -122,7 +122,7 @@ class LogPlayer:
         state, start = self.state, self._start
         while state.decided.sequence < start.decisions:
             await self._streams.fold_next_decisions(timeout_s=_POLL_S, upto=start.decisions)
-            progress(state.decided.sequence + state.observed.sequence, start.total)
+            on_progress(state.decided.sequence + state.observed.sequence, start.total)
 
     async def play(self) -> AsyncGenerator[PlaybackStep, None]:
         """Yield each message of the period as a `PlaybackStep`, at its playback time.

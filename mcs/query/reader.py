@@ -52,10 +52,10 @@ class StateReader(msgspec.Struct, frozen=True, kw_only=True):
     on_progress: ProgressCallback = ignore_progress_or_notice
     on_notice: NoticeCallback = ignore_progress_or_notice
 
-    async def now_s(self, ends: StreamPositions) -> float:
+    async def now_s(self, end_positions: StreamPositions) -> float:
         """Return the current Unix time, or for an exported log the time of its last message."""
         return (
-            await read_newest_timestamp_ns(self.log, ends) / 1e9
+            await read_newest_timestamp_ns(self.log, end_positions) / 1e9
             if self.export
             else self.clock.now()
         )

@@ -72,9 +72,9 @@ def build_text(*pieces: TextPiece) -> StyledText:
     return tuple(span for span in spans if span.text)
 
 
-def to_plain_text(words: StyledText) -> str:
+def to_plain_text(styled_text: StyledText) -> str:
     """Return the characters of styled text, without the styles."""
-    return "".join(span.text for span in words)
+    return "".join(span.text for span in styled_text)
 
 
 def join_texts(items: list[StyledText], separator: str = ", ") -> StyledText:

@@ -148,29 +148,29 @@ def summarize_state(state: State, now_ns: int) -> StateSummary:
 
 
 def compare_summaries(
-    before: StateSummary, now: StateSummary, times_ns: tuple[int, int], *, placed: int, ended: int
+    before: StateSummary, after: StateSummary, times_ns: tuple[int, int], *, placed: int, ended: int
 ) -> FederationChanges:
     """Compare the summaries of two states, whose Unix times are `times_ns`."""
     none: frozenset[str] = frozenset()
     node_names = {
-        name: (before.nodes.get(name, none), now.nodes.get(name, none)) for name in now.clusters
+        name: (before.nodes.get(name, none), after.nodes.get(name, none)) for name in after.clusters
     }
     holders = [
         AllocationChange(
             source=owner[0],
             namespace=owner[1],
             before=before.held.get(owner, {}),
-            now=now.held.get(owner, {}),
+            now=after.held.get(owner, {}),
         )
-        for owner in sorted(before.held.keys() | now.held.keys())
-        if before.held.get(owner, {}) != now.held.get(owner, {})
+        for owner in sorted(before.held.keys() | after.held.keys())
+        if before.held.get(owner, {}) != after.held.get(owner, {})
     ]
     return FederationChanges(
         begin=format_iso_time(times_ns[0]),
         end=format_iso_time(times_ns[1]),
         clusters=[
             ClusterStateChange(cluster=name, before=before.clusters.get(name, ()), now=states)
-            for name, states in sorted(now.clusters.items())
+            for name, states in sorted(after.clusters.items())
             if before.clusters.get(name) != states
         ],
         nodes=[
@@ -181,8 +181,8 @@ def compare_summaries(
         placed=placed,
         ended=ended,
         waiting_before=before.waiting,
-        waiting=now.waiting,
-        longest_wait_s=now.longest_s,
+        waiting=after.waiting,
+        longest_wait_s=after.longest_s,
         holders=sorted(holders, key=_by_difference),
     )
 

@@ -38,37 +38,37 @@ _PHASES: Final = {
 }
 
 
-def draw_live_view(scene: LiveViewContent, width: int, height: int) -> RenderableType:
+def draw_live_view(content: LiveViewContent, width: int, height: int) -> RenderableType:
     """Lay out the live view for a terminal with `width` columns and `height` lines."""
     colours = {
         cluster.cluster: _PALETTE[number % len(_PALETTE)]
-        for number, cluster in enumerate(scene.places)
+        for number, cluster in enumerate(content.places)
     }
-    per_row = max(1, min(len(scene.places), width // _MIN_PANEL_WIDTH))
-    panel_rows = math.ceil(len(scene.places) / per_row)
+    per_row = max(1, min(len(content.places), width // _MIN_PANEL_WIDTH))
+    panel_rows = math.ceil(len(content.places) / per_row)
     # First reserve the minimum height of the pod list and the event list. Then give the cluster
     # panels the lines that they need, and then the pod list. The event list gets all remaining
     # lines.
     free_lines = height - _HEADING_LINES - 1 - _MIN_EVENT_LINES - _BORDER_LINES - _MIN_POD_LINES
     nodes = max(_MIN_NODE_LINES, free_lines // max(1, panel_rows) - _BORDER_LINES)
-    most = max((len(cluster.gauges) for cluster in scene.places), default=0)
+    most = max((len(cluster.gauges) for cluster in content.places), default=0)
     free_lines += _MIN_POD_LINES - panel_rows * (min(nodes, most) + _BORDER_LINES)
-    rows = max(1, min(max(len(scene.pairs), scene.rows), free_lines))
+    rows = max(1, min(max(len(content.pairs), content.rows), free_lines))
     clusters = Table.grid(expand=True)
     for _ in range(per_row):
         clusters.add_column(ratio=1)
     bar = max(_MIN_BAR_WIDTH, min(_MAX_BAR_WIDTH, width // per_row - _NODE_TEXT_WIDTH))
-    panels = [_draw_cluster(cluster, scene, nodes, bar, colours) for cluster in scene.places]
+    panels = [_draw_cluster(cluster, content, nodes, bar, colours) for cluster in content.places]
     for first in range(0, len(panels), per_row):
         clusters.add_row(*panels[first : first + per_row])
     tail = max(_MIN_EVENT_LINES, _MIN_EVENT_LINES + free_lines - rows)
     return Group(
         Text("\n", no_wrap=True, overflow="ellipsis").join(
-            [to_rich_text(scene.title, cut=True), to_rich_text(scene.heading, cut=True)]
+            [to_rich_text(content.title, cut=True), to_rich_text(content.heading, cut=True)]
         ),
         clusters,
-        _draw_pods(scene, rows, colours),
-        _draw_events(scene, tail),
+        _draw_pods(content, rows, colours),
+        _draw_events(content, tail),
     )
 
 

@@ -136,7 +136,7 @@ def build_proxy_explanation(
     builder: ExplanationBuilder,
     state: State,
     time_ns: int,
-    sources: VerdictEvidenceIndex,
+    evidence_index: VerdictEvidenceIndex,
     *,
     past: bool = False,
     forecast: Forecast | None = None,
@@ -153,7 +153,7 @@ def build_proxy_explanation(
         lines=builder.lines,
         last_decision=None
         if builder.last_decision is None
-        else _add_reservation_sequences(builder.last_decision, sources),
+        else _add_reservation_sequences(builder.last_decision, evidence_index),
         summary=describe_pod_state(state, builder.uid),
         now=now,
         time_ns=time_ns,

@@ -16,16 +16,16 @@ The handler must return only data that the sender is allowed to see.
 
 
 async def serve_requests(
-    requests: Requests, cluster: str, topic: str, reply: RequestHandler
+    requests: Requests, cluster: str, topic: str, handler: RequestHandler
 ) -> None:
-    """Handle a cluster's incoming requests on one topic by calling `reply`, until cancelled.
+    """Handle a cluster's incoming requests on one topic by calling `handler`, until cancelled.
 
     Raises:
         Unavailable: There is no connection to NATS.
     """
 
     async def respond(subject: str, data: bytes) -> bytes:
-        return await reply(subjects.asker(subject), data)
+        return await handler(subjects.asker(subject), data)
 
     stop = await requests.answer(subjects.control(cluster, "*", topic), respond)
     try:

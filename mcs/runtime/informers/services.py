@@ -54,16 +54,16 @@ class ServiceInformer(Informer[Service, CachedService]):
         )
 
     def find_services_for_labels(
-        self, namespace: str, pods: Sequence[Mapping[str, str]]
+        self, namespace: str, pod_labels: Sequence[Mapping[str, str]]
     ) -> Iterator[tuple[str, ServiceSpec]]:
         """Yield the name and spec of each Service that selects any of the pods, ready or not.
 
         Args:
             namespace: The namespace of the pods.
-            pods: The labels of each pod.
+            pod_labels: The labels of each pod.
         """
         pods_by_label: defaultdict[tuple[str, str], list[Mapping[str, str]]] = defaultdict(list)
-        for labels in pods:
+        for labels in pod_labels:
             for item in labels.items():
                 pods_by_label[item].append(labels)
         for name, cached in self.objects.get(namespace, {}).items():
