@@ -109,7 +109,7 @@ class AgentBenchmark:
         await asyncio.sleep(SETTLE_S)
         after = (await self.log.info(Stream.OBSERVATIONS)).last
         begun, cpu_before = time.time(), self.agent.cpu_seconds()
-        subject = subjects.control("c1", "_scheduler", "resync")
+        subject = subjects.build_request_subject("c1", "_scheduler", "resync")
         response = await self.log.ask(subject, subjects.CAPACITY.encode(), timeout_s=5)
         assert response == b"accepted", response
         result = await read_next_resync(self.log, after)

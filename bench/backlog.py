@@ -32,9 +32,9 @@ from bench.observation_writer import (
 from bench.report import Report, parse_arguments
 from bench.shapes import PodShape, build_node_observed, generate_shapes, make_node_name
 from mcs.events import subjects
-from mcs.events.constraints import Constraints, Requirement, Term
+from mcs.events.constraints import Constraints, NodeSelectorTerm, Requirement
 from mcs.events.observations import NodeObserved, PodGone, PodObserved, ProxyObserved
-from mcs.ports import Stored
+from mcs.ports import StoredMessage
 from mcs.settings import SchedulerSettings
 
 _EVENTS_PER_FRAME: Final = 100
@@ -83,7 +83,7 @@ class FullFederation:
 
     def __init__(self, clusters: int, nodes: int) -> None:
         self.core = InMemoryScheduler()
-        self._inbox: deque[Stored] = deque()
+        self._inbox: deque[StoredMessage] = deque()
         self.feed = ObservationWriter(self._inbox.append)
         self.names = make_cluster_names(clusters)
         self.nodes = nodes
@@ -250,7 +250,9 @@ def report_fairness(report: Report, make_queue: Callable[[], FullFederation], po
 def _build_expensive_shape() -> PodShape:
     """Return a shape with the longest allowed node affinity, which no node satisfies."""
     terms = tuple(
-        Term(labels=(Requirement(key=f"key-{number}", operator="In", values=("a", "b", "c")),))
+        NodeSelectorTerm(
+            labels=(Requirement(key=f"key-{number}", operator="In", values=("a", "b", "c")),)
+        )
         for number in range(1000)
     )
     return PodShape({"cpu": 10}, Constraints(affinity=terms))

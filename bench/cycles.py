@@ -11,8 +11,8 @@ import time
 from collections.abc import Callable
 from typing import NamedTuple
 
-from mcs.decisions.cycle import schedule
-from mcs.decisions.cycle_frames import frame_cycle
+from mcs.decisions.cycle import compute_cycle_decisions
+from mcs.decisions.cycle_frames import build_cycle_frames
 from mcs.events.decisions import (
     Decision,
     PodDeferred,
@@ -23,7 +23,7 @@ from mcs.events.decisions import (
     SchedulerHeartbeat,
 )
 from mcs.events.frames import SCHEMA, DecisionFrame
-from mcs.ports import Stored
+from mcs.ports import StoredMessage
 from mcs.projections.state import RULES, State
 
 
@@ -64,20 +64,20 @@ class InMemoryScheduler:
     ) -> None:
         self.state = State()
         self._clock = clock
-        self.written: list[tuple[Stored, DecisionFrame]] = []
+        self.written: list[tuple[StoredMessage, DecisionFrame]] = []
         activated = PolicyActivated(
             rules=RULES, schema=SCHEMA, version="bench", policy=policy or Policy()
         )
         self._append((SchedulerClaimed(term=1, id="bench"), activated))
 
-    def take(self, stored: Stored) -> None:
+    def take(self, stored: StoredMessage) -> None:
         """Fold one OBSERVATIONS message into the state."""
         self.state.observe(stored.sequence, stored.subject, stored.time_ns, stored.data)
 
     def cycle(self) -> TimedCycle:
         """Run one scheduling cycle, and fold its decisions into the state."""
         began = self._clock()
-        events = schedule(self.state)
+        events = compute_cycle_decisions(self.state)
         scheduled_s = self._clock() - began
         return TimedCycle(events, scheduled_s, *self._append(events or (SchedulerHeartbeat(),)))
 
@@ -90,11 +90,11 @@ class InMemoryScheduler:
 
     def _append(self, events: tuple[Decision, ...]) -> tuple[float, float]:
         began = self._clock()
-        cycle = frame_cycle(self.state, max(1, self.state.term), events)
+        cycle = build_cycle_frames(self.state, max(1, self.state.term), events)
         framed = self._clock()
         self.written = []
         pairs = zip(cycle.frames, cycle.messages, strict=True)
         for sequence, (frame, (subject, data)) in enumerate(pairs, cycle.after + 1):
-            self.state.decide(sequence, subject, data, frame)
-            self.written.append((Stored(sequence, subject, self.state.now_ns, data), frame))
+            self.state.fold_decision_frame(sequence, subject, data, frame)
+            self.written.append((StoredMessage(sequence, subject, self.state.now_ns, data), frame))
         return framed - began, self._clock() - framed

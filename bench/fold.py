@@ -21,14 +21,14 @@ from bench.fold_cases import FoldCase
 from bench.report import Report, median, parse_arguments, print_progress
 from bench.sampling_profiler import SamplingProfiler
 from mcs.events.frames import DecisionFrame, ObservationFrame
-from mcs.ports import Stored
+from mcs.ports import StoredMessage
 from mcs.projections.state import State
 
 _observations = msgspec.json.Decoder(ObservationFrame)
 _decisions = msgspec.json.Decoder(DecisionFrame)
 
 
-def time_decoding(messages: Sequence[Stored]) -> float:
+def time_decoding(messages: Sequence[StoredMessage]) -> float:
     """Decode every frame, and return the CPU time in seconds."""
     began = time.process_time()
     for stored in messages:
@@ -39,7 +39,7 @@ def time_decoding(messages: Sequence[Stored]) -> float:
     return time.process_time() - began
 
 
-def time_folding(state: State, messages: Sequence[Stored]) -> float:
+def time_folding(state: State, messages: Sequence[StoredMessage]) -> float:
     """Fold the messages into a state, and return the CPU time in seconds."""
     began = time.process_time()
     for stored in messages:
@@ -47,7 +47,7 @@ def time_folding(state: State, messages: Sequence[Stored]) -> float:
             state.observe(stored.sequence, stored.subject, stored.time_ns, stored.data)
         else:
             frame = _decisions.decode(stored.data)
-            state.decide(stored.sequence, stored.subject, stored.data, frame)
+            state.fold_decision_frame(stored.sequence, stored.subject, stored.data, frame)
     return time.process_time() - began
 
 

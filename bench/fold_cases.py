@@ -38,7 +38,7 @@ from mcs.events.observations import (
     PodsObserved,
     ProxyGone,
 )
-from mcs.ports import Stored, Stream
+from mcs.ports import StoredMessage, Stream
 
 _decisions = msgspec.json.Decoder(DecisionFrame)
 _STATUS: Final = msgspec.Raw(
@@ -61,7 +61,7 @@ class FoldCase(NamedTuple):
     """
 
     name: str
-    messages: Sequence[Stored]
+    messages: Sequence[StoredMessage]
     before: int
     events: int
 
@@ -70,7 +70,7 @@ class LogBuilder:
     """A builder that collects the messages of both streams in one list, in fold order."""
 
     def __init__(self) -> None:
-        self.messages: list[Stored] = []
+        self.messages: list[StoredMessage] = []
         self.core = InMemoryScheduler()
         self.messages += [stored for stored, _ in self.core.written]
         self.feed = ObservationWriter(self._append)
@@ -91,7 +91,7 @@ class LogBuilder:
         before, events = self._begun
         return FoldCase(name, self.messages, before, self.feed.events - events + decisions)
 
-    def _append(self, stored: Stored) -> None:
+    def _append(self, stored: StoredMessage) -> None:
         self.messages.append(stored)
         self.core.take(stored)
 
@@ -281,7 +281,7 @@ def build_mixed_case(events: int) -> FoldCase:
     return FoldCase("mixed", list(merge_streams(recording)), 0, recording.events)
 
 
-def merge_streams(recording: Recording) -> Iterator[Stored]:
+def merge_streams(recording: Recording) -> Iterator[StoredMessage]:
     """Yield the messages of both streams, each decision after the observations it is based on."""
     observed = iter(recording.messages[Stream.OBSERVATIONS])
     sequence = 0

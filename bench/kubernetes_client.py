@@ -219,7 +219,9 @@ class PodWatch:
 def build_pod(name: str, kind: PodKind, **annotations: str) -> Object:
     """Return a pod manifest. Elected and plain pods differ only in their annotations."""
     keys, cluster = Keys(), TARGET_BY_KIND[kind]
-    election: dict[str, Any] = {keys.elect: "", keys.clustername: cluster} if cluster else {}
+    election: dict[str, Any] = (
+        {keys.elect_annotation: "", keys.clustername_annotation: cluster} if cluster else {}
+    )
     # The requests are small enough that 40 real containers fit on a small machine.
     requests = {"cpu": "10m", "memory": "16Mi"}
     command = ["sh", "-c", "trap exit TERM; sleep 600 & wait"]

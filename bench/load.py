@@ -29,7 +29,7 @@ from mcs.events import subjects
 from mcs.events.decisions import PodPlaced
 from mcs.events.frames import DecisionFrame
 from mcs.events.observations import Phase
-from mcs.ports import Stored, Stream
+from mcs.ports import StoredMessage, Stream
 
 SOURCES: Final = 8
 PODS_PER_FRAME: Final = 64
@@ -60,9 +60,9 @@ class LoadGenerator:
         """
         self.names = make_cluster_names(clusters)
         self.placed = self.submitted = 0
-        self.decided: list[Stored] = []
+        self.decided: list[StoredMessage] = []
         self._log, self._mark, self._simulate_targets = log, mark, simulate_targets
-        self._outbox: deque[Stored] = deque()
+        self._outbox: deque[StoredMessage] = deque()
         self.feed = ObservationWriter(self._outbox.append)
         self._shapes = generate_shapes(32)
         self._progress = asyncio.Event()
@@ -110,7 +110,7 @@ class LoadGenerator:
                 self._progress.clear()
                 await self._progress.wait()
 
-    def generate_frames(self, pods: int, size: int) -> Iterator[Stored]:
+    def generate_frames(self, pods: int, size: int) -> Iterator[StoredMessage]:
         """Yield frames that submit `pods` pods, `size` per frame, cycling through the sources."""
         for number, batch in enumerate(split_into_chunks(range(pods), size)):
             events = [
@@ -143,11 +143,11 @@ class LoadGenerator:
     async def submit_burst(self, pods: int) -> float:
         """Submit pods as fast as possible, and return the placements per second in server time."""
         last = (await self._log.info(Stream.OBSERVATIONS)).last
-        queues: dict[str, deque[Stored]] = {}
+        queues: dict[str, deque[StoredMessage]] = {}
         for stored in list(self.generate_frames(pods, PODS_PER_FRAME)):
             queues.setdefault(stored.subject, deque()).append(stored)
 
-        async def agent(queue: deque[Stored]) -> None:
+        async def agent(queue: deque[StoredMessage]) -> None:
             for stored in queue:
                 await self._log.append([(stored.subject, stored.data)])
 
@@ -157,7 +157,7 @@ class LoadGenerator:
         assert first is not None
         return pods / ((self.decided[-1].time_ns - first.time_ns) / 1e9)
 
-    async def _report_delegates(self, stored: Stored) -> None:
+    async def _report_delegates(self, stored: StoredMessage) -> None:
         placed = [e for e in _decisions.decode(stored.data).events if isinstance(e, PodPlaced)]
         write_delegate_events(
             self.feed, placed, partial(build_delegate_observed, phase=Phase.RUNNING, bound=True)

@@ -19,7 +19,7 @@ from nats.aio.msg import Msg
 
 from bench.report import Report, parse_arguments, percentile
 from mcs.adapters.nats.event_log import JetStream, connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.ports import Stream
 from mcs.testing.nats_server import embedded_server
 
@@ -214,7 +214,7 @@ async def main() -> None:
         log, other = await connect(server.url), await connect(server.url)
         client = Client()
         await client.connect(server.url)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         await client.jetstream().add_stream(name="BENCH", subjects=["bench.>"])
         # Measure the throughput first, while the streams contain only small messages.
         await report_throughput(report, log, client, 10_000 if short else 50_000)

@@ -25,7 +25,7 @@ from mcs.events.observations import (
     ResyncStarted,
 )
 from mcs.names import ALL_SOURCES
-from mcs.ports import Stored
+from mcs.ports import StoredMessage
 
 T = TypeVar("T")
 START_NS: Final = 1_700_000_000_000_000_000
@@ -45,7 +45,7 @@ class ObservationWriter:
         events: The number of events written so far.
     """
 
-    def __init__(self, take: Callable[[Stored], object]) -> None:
+    def __init__(self, take: Callable[[StoredMessage], object]) -> None:
         self.sequence = 0
         self.now_ns = START_NS
         self.events = 0
@@ -106,7 +106,7 @@ class ObservationWriter:
         self.sequence += 1
         self.now_ns += _MS // 10
         self.events += events
-        self._emit(Stored(self.sequence, subject, self.now_ns, data))
+        self._emit(StoredMessage(self.sequence, subject, self.now_ns, data))
         return self.sequence
 
 

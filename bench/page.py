@@ -38,15 +38,15 @@ from bench.report import Report, median, parse_arguments, percentile, print_prog
 from bench.shapes import build_node_observed, generate_shapes
 from mcs.adapters.nats.event_log import JetStream, connect
 from mcs.adapters.nats.object_store import JetStreamSnapshots
-from mcs.adapters.nats.streams import apply_streams
-from mcs.decisions.cycle_frames import frame_cycle
+from mcs.adapters.nats.streams import create_or_validate_streams
+from mcs.decisions.cycle_frames import build_cycle_frames
 from mcs.events import subjects
 from mcs.events.decisions import SchedulerHeartbeat
 from mcs.log.reader import StreamPositions, fold
 from mcs.log.snapshot_format import encode_snapshot
 from mcs.log.snapshots import format_snapshot_name
-from mcs.ports import Stored, Stream
-from mcs.projections.serialization import dump, restore
+from mcs.ports import StoredMessage, Stream
+from mcs.projections.serialization import deserialize_state, serialize_state
 from mcs.projections.state import State
 from mcs.testing.nats_server import embedded_server
 
@@ -64,7 +64,7 @@ async def copy_recording(log: JetStream, recording: Recording) -> None:
     await store(log, both)
 
 
-async def store(log: JetStream, messages: list[Stored]) -> None:
+async def store(log: JetStream, messages: list[StoredMessage]) -> None:
     """Store messages in order, and wait for an acknowledgement only once per batch."""
     for number, each in enumerate(messages, start=1):
         if number % _MESSAGES_PER_BATCH and number < len(messages):
@@ -83,7 +83,7 @@ async def store_snapshot(log: JetStream) -> State:
     infos = {stream: await log.info(stream) for stream in Stream}
     name = format_snapshot_name(state.decided.sequence, base=False)
     await JetStreamSnapshots(log.connection).save(name, encode_snapshot(state, infos, time.time()))
-    await log.append(frame_cycle(state, state.term, (SchedulerHeartbeat(),)).messages)
+    await log.append(build_cycle_frames(state, state.term, (SchedulerHeartbeat(),)).messages)
     return state
 
 
@@ -145,7 +145,7 @@ async def measure_history_queries(report: Report, recording: Recording, rounds: 
     rng = random.Random(1)
     async with embedded_server() as server:
         log = await connect(server.url)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         print_progress(f"copying {recording.events:,} events to nats-server")
         await copy_recording(log, recording)
         state = await store_snapshot(log)
@@ -180,7 +180,7 @@ async def measure_history_queries(report: Report, recording: Recording, rounds: 
 
 async def round_trip_state(state: State) -> None:
     """Serialize, restore and serialize a state, as the baseline for a point-in-time query."""
-    dump(restore(dump(state)))
+    serialize_state(deserialize_state(serialize_state(state)))
 
 
 async def measure_pod_queries(
@@ -211,8 +211,8 @@ async def measure_live_updates(report: Report, clusters: int, nodes: int, rounds
     case = f"{clusters} clusters of {nodes:,} nodes"
     async with embedded_server() as server:
         log = await connect(server.url)
-        await apply_streams(log)
-        written: list[Stored] = []
+        await create_or_validate_streams(log)
+        written: list[StoredMessage] = []
         feed = ObservationWriter(written.append)
         print_progress(case)
         for name in make_cluster_names(clusters):

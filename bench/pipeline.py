@@ -29,7 +29,7 @@ import msgspec
 from bench.load import LoadGenerator
 from bench.report import Report, parse_arguments, percentile, print_progress
 from mcs.adapters.nats.event_log import JetStream, connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.events import subjects
 from mcs.events.decisions import PodPlaced
 from mcs.events.frames import DecisionFrame, ObservationFrame
@@ -140,7 +140,7 @@ async def measure_pipeline(
     mark = _MARKS["echo" if echoes else "mcs"]
     async with NatsServer(folder / "nats", configuration=_SYNC[sync]) as server:
         log = await connect(server.url)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         load = LoadGenerator(log, options.clusters, mark=mark, simulate_targets=simulate_targets)
         await load.set_up(options.nodes)
         async with run_worker(folder, server.url, echo=echoes) as process:

@@ -26,8 +26,8 @@ from bench.shapes import GIB
 from mcs.adapters.archive.reader import open_exported_log
 from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.process.clock import SystemClock
-from mcs.decisions.cycle import schedule
-from mcs.decisions.cycle_frames import frame_cycle
+from mcs.decisions.cycle import compute_cycle_decisions
+from mcs.decisions.cycle_frames import build_cycle_frames
 from mcs.events import subjects
 from mcs.events.decisions import (
     Decision,
@@ -52,7 +52,7 @@ from mcs.events.observations import (
     ProxyGone,
     ProxyObserved,
 )
-from mcs.ports import Stored, Stream
+from mcs.ports import StoredMessage, Stream
 from mcs.projections.state import RULES, State
 from mcs.query.audit.export import copy_log_to_archive
 from mcs.testing.event_log import MemoryBroker
@@ -89,7 +89,7 @@ class Recording:
     """The messages of both streams, and the number of events in them."""
 
     def __init__(self) -> None:
-        self.messages: dict[Stream, list[Stored]] = {stream: [] for stream in Stream}
+        self.messages: dict[Stream, list[StoredMessage]] = {stream: [] for stream in Stream}
         self.events = 0
 
     def to_broker(self) -> MemoryBroker:
@@ -114,23 +114,23 @@ class _RecordingWriter(ObservationWriter):
 
     def cycle(self) -> tuple[Decision, ...]:
         """Run a scheduling cycle, and return its decisions. An empty cycle writes a heartbeat."""
-        events = schedule(self.state)
+        events = compute_cycle_decisions(self.state)
         self._append(events or (SchedulerHeartbeat(),))
         return events
 
     def _append(self, events: tuple[Decision, ...]) -> None:
-        cycle = frame_cycle(self.state, max(1, self.state.term), events)
+        cycle = build_cycle_frames(self.state, max(1, self.state.term), events)
         pairs = zip(cycle.frames, cycle.messages, strict=True)
         for sequence, (frame, (subject, data)) in enumerate(pairs, cycle.after + 1):
             self.events += len(frame.events)
-            self._record(Stored(sequence, subject, self.now_ns, data))
-            self.state.decide(sequence, subject, data, frame)
+            self._record(StoredMessage(sequence, subject, self.now_ns, data))
+            self.state.fold_decision_frame(sequence, subject, data, frame)
 
-    def _fold_observation(self, stored: Stored) -> None:
+    def _fold_observation(self, stored: StoredMessage) -> None:
         self.state.observe(stored.sequence, stored.subject, stored.time_ns, stored.data)
         self._record(stored)
 
-    def _record(self, stored: Stored) -> None:
+    def _record(self, stored: StoredMessage) -> None:
         self.recording.messages[Stream.of(stored.subject)].append(stored)
         self.recording.events = self.events
 

@@ -47,7 +47,7 @@ from mcs.adapters.process.fork import ProcessFork
 from mcs.events import subjects
 from mcs.events.observations import PodGone
 from mcs.log.snapshots import Snapshotter
-from mcs.ports import Stored, Stream, StreamInfo
+from mcs.ports import StoredMessage, Stream, StreamInfo
 from mcs.settings import SchedulerSettings
 from mcs.testing.snapshots import MemorySnapshots
 
@@ -174,7 +174,7 @@ def _write_changes(
         yield
 
 
-def _send(pipe: IO[bytes], stored: Stored) -> None:
+def _send(pipe: IO[bytes], stored: StoredMessage) -> None:
     subject = stored.subject.encode()
     head = _HEADER.pack(stored.sequence, stored.time_ns, len(subject), len(stored.data))
     pipe.write(head + subject + stored.data)
@@ -196,13 +196,13 @@ async def fold(pipe: IO[bytes]) -> ScaleMeasurements:
     snapshotter = Snapshotter(
         store, ProcessFork(), SystemClock(), SchedulerSettings(snapshot_messages=1)
     )
-    snapshotter.restart_interval(core.state, _STREAMS)
+    snapshotter.reset_snapshot_timer(core.state, _STREAMS)
     while head := pipe.read(_HEADER.size):
         sequence, time_ns, subject_size, size = _HEADER.unpack(head)
         subject, data = pipe.read(subject_size).decode(), pipe.read(size)
         began = time.perf_counter()
         if sequence:
-            core.take(Stored(sequence, subject, time_ns, data))
+            core.take(StoredMessage(sequence, subject, time_ns, data))
             measured.add(f"{prefix}: frame", began)
         elif subject == _CYCLE:
             core.settle()

@@ -13,10 +13,10 @@ from typing import Final, NamedTuple
 
 from mcs.events.constraints import (
     Constraints,
+    NodeSelectorTerm,
     Preference,
     Requirement,
     Taint,
-    Term,
     Toleration,
 )
 from mcs.events.observations import NodeObserved
@@ -116,20 +116,24 @@ def build_constraints(kind: str, number: int) -> Constraints:
             raise ValueError(f"unknown kind of constraints {kind!r}: choose from {KINDS}")
 
 
-_AFFORDABLE: Final = Term(labels=(Requirement(key="price", operator="Lt", values=("8",)),))
+_AFFORDABLE: Final = NodeSelectorTerm(
+    labels=(Requirement(key="price", operator="Lt", values=("8",)),)
+)
 
 
 def _build_preferences(number: int) -> Iterator[Preference]:
     favorite = Requirement(
         key=CLUSTER_NAME_LABEL, operator="In", values=(f"c{1 + number % 10:04d}",)
     )
-    yield Preference(weight=80, term=Term(labels=(favorite,)))
+    yield Preference(weight=80, term=NodeSelectorTerm(labels=(favorite,)))
     fast = Requirement(key="pool", operator="In", values=("fast",))
-    yield Preference(weight=20, term=Term(labels=(fast,)))
+    yield Preference(weight=20, term=NodeSelectorTerm(labels=(fast,)))
 
 
-def _build_affinity_terms(number: int) -> Iterator[Term]:
+def _build_affinity_terms(number: int) -> Iterator[NodeSelectorTerm]:
     zones = tuple(f"z{(number + step) % ZONES}" for step in range(3))
     in_zones = Requirement(key="topology.kubernetes.io/zone", operator="In", values=zones)
-    yield Term(labels=(in_zones, Requirement(key="pool", operator="NotIn", values=("gpu",))))
-    yield Term(labels=(Requirement(key="pool", operator="In", values=("fast",)),))
+    yield NodeSelectorTerm(
+        labels=(in_zones, Requirement(key="pool", operator="NotIn", values=("gpu",)))
+    )
+    yield NodeSelectorTerm(labels=(Requirement(key="pool", operator="In", values=("fast",)),))

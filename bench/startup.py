@@ -22,7 +22,7 @@ from bench.replay import measure_decoding
 from bench.report import Report, median, parse_arguments, print_progress
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.object_store import JetStreamSnapshots
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.adapters.process.clock import SystemClock
 from mcs.events import codec
 from mcs.events.frames import DecisionFrame
@@ -121,7 +121,7 @@ async def measure_storage(report: Report, case: str, packed: bytes) -> None:
     """Measure how long it takes to save a snapshot to a real nats-server, and to load it."""
     async with embedded_server() as server:
         log = await connect(server.url)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         store = JetStreamSnapshots(log.connection)
         began = time.perf_counter()
         await store.save("a", packed)

@@ -12,9 +12,9 @@ from mcs.projections.state import Listener
 from mcs.query.errors import NotInLog
 from mcs.query.history import History
 from mcs.query.progress import NoticeCallback, ProgressCallback, ignore_progress_or_notice
-from mcs.query.what_if import Alternatives
+from mcs.query.what_if import WhatIfScenarios
 
-__all__ = ["Alternatives", "History", "Listener", "NotInLog", "open_history"]
+__all__ = ["History", "Listener", "NotInLog", "WhatIfScenarios", "open_history"]
 
 
 def open_history(

@@ -84,97 +84,97 @@ class Keys(msgspec.Struct, frozen=True):
         return f"{self.domain}/{name}"
 
     @property
-    def elect(self) -> str:
+    def elect_annotation(self) -> str:
         """The pod annotation that lets mcs choose the pod's cluster."""
         return self.key("elect")
 
     @property
-    def clustername(self) -> str:
+    def clustername_annotation(self) -> str:
         """The pod annotation that pins the pod to one cluster."""
         return self.key("clustername")
 
     @property
-    def prefer(self) -> str:
+    def preferred_targets_annotation(self) -> str:
         """The annotation that lists the preferred targets for a Namespace's pods, best first."""
         return self.key("prefer")
 
     @property
-    def group(self) -> str:
+    def group_annotation(self) -> str:
         """The pod annotation that names the pod's group, which is placed all or nothing."""
         return self.key("group")
 
     @property
-    def group_size(self) -> str:
+    def group_size_annotation(self) -> str:
         """The pod annotation for the number of group members that must be placed together."""
         return self.key("group-size")
 
     @property
-    def group_placement(self) -> str:
+    def group_placement_annotation(self) -> str:
         """The pod annotation that keeps a group in `one-cluster` (default) or lets it `spread`."""
         return self.key("group-placement")
 
     @property
-    def set_aside(self) -> str:
+    def removed_fields_annotation(self) -> str:
         """The proxy annotation that stores, as JSON, the pod fields that the webhook removed."""
         return self.key("set-aside")
 
     @property
-    def creator(self) -> str:
+    def creator_annotation(self) -> str:
         """The proxy and delegate annotation that names the user who created the pod."""
         return self.key("creator")
 
     @property
-    def creator_groups(self) -> str:
+    def creator_groups_annotation(self) -> str:
         """The proxy and delegate annotation that lists the creator's groups, one per line."""
         return self.key("creator-groups")
 
     @property
-    def placement(self) -> str:
+    def placement_annotation(self) -> str:
         """The annotation that holds the placement id of an elected pod that runs locally."""
         return self.key(PLACEMENT)
 
     @property
-    def force_local(self) -> str:
+    def force_local_annotation(self) -> str:
         """The pod annotation that lets an administrator remove the scheduling gate of mcs."""
         return self.key("force-local")
 
     @property
-    def quota(self) -> str:
+    def queue_quota_annotation(self) -> str:
         """The annotation for a Kueue ClusterQueue's share of the federation, such as `50%`."""
         return self.key("quota")
 
     @property
-    def finalizer(self) -> str:
+    def proxy_finalizer(self) -> str:
         """The finalizer that keeps a proxy until its delegate is gone."""
         return self.key("delegate")
 
     @property
-    def proxy_uid(self) -> str:
+    def proxy_uid_label(self) -> str:
         """The delegate label that holds the uid of its proxy."""
         return self.key("proxy-uid")
 
     @property
-    def attempt(self) -> str:
+    def attempt_label(self) -> str:
         """The delegate label that holds the attempt number of its placement."""
         return self.key("attempt")
 
     @property
-    def source(self) -> str:
+    def source_label(self) -> str:
         """The delegate label that names its source cluster."""
         return self.key("source")
 
     @property
-    def proxy_namespace(self) -> str:
+    def proxy_namespace_annotation(self) -> str:
         """The delegate annotation that holds the namespace of its proxy."""
         return self.key("proxypod-namespace")
 
     @property
-    def proxy_name(self) -> str:
+    def proxy_name_annotation(self) -> str:
         """The delegate annotation that holds the name of its proxy."""
         return self.key("proxypod-name")
 
     @property
-    def delegate_name(self) -> str:
+    def delegate_name_annotation(self) -> str:
         """The annotation that gives a `fieldRef` the name of the pod that runs the containers.
 
         Only local pods have this annotation. Delegates read their own name instead.
@@ -182,12 +182,12 @@ class Keys(msgspec.Struct, frozen=True):
         return self.key("delegate-name")
 
     @property
-    def proxy_labels(self) -> str:
+    def proxy_labels_annotation(self) -> str:
         """The delegate annotation that exposes the proxy's labels to a downward API volume."""
         return self.key("proxypod-labels")
 
     @property
-    def mirrored(self) -> str:
+    def mirrored_digests_annotation(self) -> str:
         """The annotation that tracks which values mcs copied between a proxy and its delegate.
 
         It holds a digest of each copied value.
@@ -195,16 +195,16 @@ class Keys(msgspec.Struct, frozen=True):
         return self.key("mirrored")
 
     @property
-    def updated(self) -> str:
+    def manifest_digest_annotation(self) -> str:
         """The annotation with the digest of the pod manifest last applied to a delegate."""
         return self.key("updated")
 
-    def get_creator_keys(self) -> tuple[str, str]:
+    def get_creator_annotation_keys(self) -> tuple[str, str]:
         """Return the keys of the annotations that identify the user who created the pod."""
-        return self.creator, self.creator_groups
+        return self.creator_annotation, self.creator_groups_annotation
 
     @property
-    def replicas(self) -> str:
+    def replicas_annotation(self) -> str:
         """The annotation that mcs updates on one delegate when its DelegateSet's size changes.
 
         The update makes Kubernetes recompute the PodDisruptionBudgets that select the delegate.
@@ -212,37 +212,37 @@ class Keys(msgspec.Struct, frozen=True):
         return self.key("replicas")
 
     @property
-    def copies(self) -> str:
+    def copies_annotation(self) -> str:
         """The annotation with a JSON list of the copied ConfigMaps and Secrets of a delegate."""
         return self.key("copies")
 
     @property
-    def copy_of(self) -> str:
+    def copy_of_annotation(self) -> str:
         """The annotation on a copied ConfigMap or Secret that names the original."""
         return self.key("copy-of")
 
     @property
-    def own(self) -> str:
+    def no_overwrite_label(self) -> str:
         """The label that stops mcs from replacing a ConfigMap or Secret with a source's copy."""
         return self.key("own")
 
     @property
-    def target(self) -> str:
+    def target_label(self) -> str:
         """The virtual node label that names the target that the node represents."""
         return self.key("target")
 
     @property
-    def local(self) -> str:
+    def local_virtual_node_label(self) -> str:
         """The label that marks the virtual node that represents the source cluster itself."""
         return self.key("local")
 
     @property
-    def cluster_labels(self) -> str:
+    def cluster_labels_annotation(self) -> str:
         """The annotation on the local virtual node with the cluster's labels, as `a=1,b=2`."""
         return self.key("cluster-labels")
 
     @property
-    def delegate_ips(self) -> str:
+    def delegate_ips_annotation(self) -> str:
         """The proxy annotation that lists the delegate's pod IPs, separated by commas."""
         return self.key("delegate-pod-ips")
 

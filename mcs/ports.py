@@ -34,7 +34,7 @@ class Stream(StrEnum):
         return cls.DECISIONS if subject.startswith("mcs.dec.") else cls.OBSERVATIONS
 
 
-class Stored(msgspec.Struct, frozen=True, gc=False):
+class StoredMessage(msgspec.Struct, frozen=True, gc=False):
     """A message that is stored in a JetStream stream of the log.
 
     Attributes:
@@ -74,7 +74,9 @@ class Reader(Protocol):
         After messages on other subjects, the position may lag behind by a second.
         """
 
-    async def next(self, *, limit: int = 1000, timeout_s: float | None = None) -> list[Stored]:
+    async def next(
+        self, *, limit: int = 1000, timeout_s: float | None = None
+    ) -> list[StoredMessage]:
         """Wait for messages, and return up to `limit` of them in order.
 
         The result is empty only if `timeout_s` seconds passed without a message.
@@ -134,13 +136,13 @@ class EventLog(Protocol):
             LogLost: The stream does not exist.
         """
 
-    async def get(self, stream: Stream, sequence: int, subject: str = "") -> Stored | None:
+    async def get(self, stream: Stream, sequence: int, subject: str = "") -> StoredMessage | None:
         """Return the message at `sequence`, or None if it is missing or is not on `subject`.
 
         Agents must pass the subject, because they are not permitted to read a whole stream.
         """
 
-    async def last(self, stream: Stream, subject: str) -> Stored | None:
+    async def last(self, stream: Stream, subject: str) -> StoredMessage | None:
         """Return the last message on `subject`, which may contain wildcards, or None."""
 
 
@@ -200,7 +202,7 @@ class Snapshots(Protocol):
         """
 
 
-class Fork(Protocol):
+class ChildProcessRunner(Protocol):
     """An interface for running a function in a forked child process, on a copy of the memory.
 
     The parent process can keep changing its state while the function runs.
@@ -217,7 +219,7 @@ class Fork(Protocol):
         """
 
 
-class Mark(msgspec.Struct, frozen=True):
+class MessageFingerprint(msgspec.Struct, frozen=True):
     """The sequence, time and digest that identify a stored message.
 
     The digest covers the subject and the payload.
@@ -228,7 +230,7 @@ class Mark(msgspec.Struct, frozen=True):
     digest: str
 
 
-class Archived(msgspec.Struct, frozen=True):
+class ArchivedStreamSummary(msgspec.Struct, frozen=True):
     """A summary of the messages of one stream that `mcs export` has written to an archive.
 
     Attributes:
@@ -237,7 +239,7 @@ class Archived(msgspec.Struct, frozen=True):
     """
 
     info: StreamInfo
-    marks: tuple[Mark, ...] = ()
+    marks: tuple[MessageFingerprint, ...] = ()
 
 
 class Archive(Protocol):
@@ -254,7 +256,7 @@ class Archive(Protocol):
     def base(self) -> str:
         """The name of the snapshot from which the archived log starts, or "" if there is none."""
 
-    def archived(self, stream: Stream) -> Archived | None:
+    def archived(self, stream: Stream) -> ArchivedStreamSummary | None:
         """Summarize the archived messages of a stream, or return None if no export has started."""
 
     async def begin(self, streams: Mapping[Stream, StreamInfo]) -> None:
@@ -271,7 +273,7 @@ class Archive(Protocol):
             BadSettings: The snapshot cannot be written.
         """
 
-    async def add(self, stream: Stream, messages: Sequence[Stored]) -> None:
+    async def add(self, stream: Stream, messages: Sequence[StoredMessage]) -> None:
         """Append a stream's next messages to the archive, without a gap after the last one.
 
         Raises:
@@ -283,7 +285,7 @@ class Archive(Protocol):
         """Flush the added messages to disk, so that a crash cannot lose them."""
 
 
-class Requests(Protocol):
+class RequestReplyClient(Protocol):
     """Request-reply messaging between processes, which is not stored in the log.
 
     Subjects have the form `mcs.ctl.<to>.<from>.<topic>`.
@@ -366,7 +368,7 @@ class Connection(Protocol):
         """Close the connection."""
 
 
-class Exchange(Connection, Protocol):
+class HttpExchange(Connection, Protocol):
     """An HTTP response, together with the connection from which its body is read.
 
     Writing is possible only if the connection was upgraded.
@@ -387,7 +389,7 @@ class NodeServers(Protocol):
     def serve(
         self,
         node: str,
-        answer: Callable[[str, HttpRequest, Mapping[str, Any] | None], Awaitable[Exchange]],
+        answer: Callable[[str, HttpRequest, Mapping[str, Any] | None], Awaitable[HttpExchange]],
         client_ca: str,
     ) -> AbstractAsyncContextManager[int]:
         """Return a context manager that serves a virtual node's kubelet API and yields the port.
@@ -448,7 +450,7 @@ class Sealing(Protocol):
         """
 
 
-class Change(StrEnum):
+class WatchEventType(StrEnum):
     """The type of a Kubernetes watch event.
 
     A BOOKMARK event carries only a resourceVersion.
@@ -460,14 +462,14 @@ class Change(StrEnum):
     BOOKMARK = "BOOKMARK"
 
 
-class Watched(msgspec.Struct, Generic[T], frozen=True):
+class WatchEvent(msgspec.Struct, Generic[T], frozen=True):
     """One event of a Kubernetes watch."""
 
-    change: Change
+    change: WatchEventType
     object: T
 
 
-class Listed(msgspec.Struct, Generic[T], frozen=True):
+class ObjectListResult(msgspec.Struct, Generic[T], frozen=True):
     """The complete result of a list request, with the resourceVersion at which to start a watch."""
 
     items: list[T]
@@ -498,7 +500,7 @@ class Cluster(Protocol):
 
     async def list(
         self, kind: Kind[T], *, namespace: str = "", labels: str = "", fields: str = ""
-    ) -> Listed[T]:
+    ) -> ObjectListResult[T]:
         """List all objects of a kind that match the `labels` and `fields` selectors.
 
         The objects are read in pages. If the kind has a transform (see `Kind.keeping`), the result
@@ -513,7 +515,7 @@ class Cluster(Protocol):
         namespace: str = "",
         labels: str = "",
         fields: str = "",
-    ) -> AbstractAsyncContextManager[AsyncIterator[Watched[T]]]:
+    ) -> AbstractAsyncContextManager[AsyncIterator[WatchEvent[T]]]:
         """Watch for changes after the resourceVersion `since`.
 
         The iterator ends when the server closes the watch.
@@ -595,7 +597,7 @@ class Cluster(Protocol):
             Conflict: A precondition failed.
         """
 
-    async def exchange(self, request: HttpRequest) -> Exchange:
+    async def exchange(self, request: HttpRequest) -> HttpExchange:
         """Send a streaming or upgrade request, such as `pods/log` or `pods/exec`.
 
         An error status is returned to the caller and does not raise an exception.
@@ -619,3 +621,15 @@ class Clock(Protocol):
 
     async def sleep(self, seconds: float) -> None:
         """Wait for the given number of seconds."""
+
+
+# Earlier releases used these names, which must stay importable.
+Archived = ArchivedStreamSummary
+Change = WatchEventType
+Exchange = HttpExchange
+Fork = ChildProcessRunner
+Listed = ObjectListResult
+Mark = MessageFingerprint
+Requests = RequestReplyClient
+Stored = StoredMessage
+Watched = WatchEvent

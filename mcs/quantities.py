@@ -67,10 +67,10 @@ def parse(resource: str, text: str) -> int:
 
 def parse_all(amounts: Mapping[str, str]) -> Resources:
     """Parse a Kubernetes resource list into integer amounts, sorted by resource name."""
-    return bounded({name: parse(name, text) for name, text in amounts.items()})
+    return clamp_amounts({name: parse(name, text) for name, text in amounts.items()})
 
 
-def bounded(amounts: Mapping[str, int]) -> Resources:
+def clamp_amounts(amounts: Mapping[str, int]) -> Resources:
     """Clamp amounts to the range from 0 to `MAX_AMOUNT`, and sort them by resource name.
 
     Events can only store amounts in this range. Users may request any number, and sums may exceed
@@ -124,3 +124,7 @@ def render(resource: str, amount: int) -> str:
 @lru_cache(maxsize=4096)
 def _intern(amounts: tuple[tuple[str, int], ...]) -> Resources:
     return dict(amounts)
+
+
+# Earlier releases used this name, which must stay importable.
+bounded = clamp_amounts

@@ -20,11 +20,11 @@ from mcs.ports import Clock
 from mcs.projections.tables import SCHEMA_WITH_LOCAL_PODS
 from mcs.testing.api_server import Json
 from mcs.testing.api_server.cluster import MemoryCluster
-from mcs.testing.autoscaler import Autoscaler, Machines
+from mcs.testing.autoscaler import Autoscaler, SimulatedNodePool
 from mcs.testing.kube_scheduler import KubeScheduler
 from mcs.testing.kubelet import Kubelet
 from mcs.testing.nodes import add_node
-from mcs.testing.webhook import admission
+from mcs.testing.webhook import build_proxy_mutator
 from simulator.plan import ClusterPlan
 
 NAMESPACE: Final = "work"
@@ -76,7 +76,7 @@ class SimulatedCluster:
         self.sizes: dict[str, int] = {}
         self.nodes: set[str] = set()
         self.kubelet = Kubelet(self.api, clock, self.nodes)
-        self.machines = Machines(
+        self.machines = SimulatedNodePool(
             f"{self.name}-pool", NEW_NODE_RESOURCES, plan.machines, boot_s=plan.boot_s
         )
         self.on_scale_up: Callable[[str, Pod], None] = lambda _node, _pod: None
@@ -94,7 +94,7 @@ class SimulatedCluster:
         local_cluster = (
             self.name if "target" in self.plan.roles and schema >= SCHEMA_WITH_LOCAL_PODS else ""
         )
-        self.api.mutators[:] = [_prioritize, admission(self._keys, home=local_cluster)]
+        self.api.mutators[:] = [_prioritize, build_proxy_mutator(self._keys, home=local_cluster)]
 
     async def set_up(self) -> None:
         """Create the cluster's namespaces, Secret, volume claim, PriorityClass and nodes."""

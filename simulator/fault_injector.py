@@ -12,7 +12,7 @@ from mcs.events import codec, subjects
 from mcs.events.decisions import ClusterRemoved, Decision, PodPlaced
 from mcs.events.event import LogPosition
 from mcs.events.frames import ObservationFrame, digest
-from mcs.events.observations import ResyncStarted, Ticked, Verb
+from mcs.events.observations import OperatorAction, ResyncStarted, Ticked
 from mcs.ports import Stream
 from mcs.testing.event_log import MemoryBroker
 from simulator import hostile_member
@@ -111,7 +111,7 @@ class FaultInjector:
         await self._fault_phase.wait(item.for_s)
         task.cancel()
         await asyncio.wait({task})
-        world.append_command(Verb.REMOVE, hostile_member.NAME)
+        world.append_command(OperatorAction.REMOVE, hostile_member.NAME)
 
     async def _partition(self, target: str, for_s: float) -> None:
         self._world.disconnect(target)

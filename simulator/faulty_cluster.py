@@ -13,10 +13,10 @@ from typing import Any, Final, cast
 
 from mcs.errors import Busy, ClusterError, Conflict, Expired, Unreachable
 from mcs.kubernetes.kinds import PODS, Kind
-from mcs.ports import Cluster, Watched
+from mcs.ports import Cluster, WatchEvent
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.api_server.registry import Request
-from mcs.testing.interception import Call, Intercepted
+from mcs.testing.interception import Call, CallInterceptor
 from simulator.active_faults import ActiveFaults
 from simulator.process_instance import ProcessInstance
 from simulator.process_log import ProcessObserver
@@ -35,7 +35,7 @@ def connect_faulty_cluster(
     return cast(Cluster, _FaultyCluster(instance, api, faults, observer, process))
 
 
-class _FaultyCluster(Intercepted):
+class _FaultyCluster(CallInterceptor):
     def __init__(
         self,
         instance: ProcessInstance,
@@ -81,7 +81,7 @@ class _FaultyCluster(Intercepted):
     @asynccontextmanager
     async def watch(
         self, kind: Kind[Any], **options: Any
-    ) -> AsyncIterator[AsyncIterator[Watched[Any]]]:
+    ) -> AsyncIterator[AsyncIterator[WatchEvent[Any]]]:
         """Start a watch that may fail, and that delivers no events while the process is paused."""
         await self._instance.wait_until_running()
         await asyncio.sleep(self._instance.draw_latency_s())
@@ -91,8 +91,8 @@ class _FaultyCluster(Intercepted):
             yield self._relay_while_running(events)
 
     async def _relay_while_running(
-        self, events: AsyncIterator[Watched[Any]]
-    ) -> AsyncIterator[Watched[Any]]:
+        self, events: AsyncIterator[WatchEvent[Any]]
+    ) -> AsyncIterator[WatchEvent[Any]]:
         async for event in events:
             await self._instance.wait_until_running()
             yield event

@@ -62,7 +62,9 @@ class HostileMember:
     async def run(self) -> None:
         """Join the federation, and send harmful messages until cancelled."""
         for topic in TOPICS:
-            await self._connection.answer(subjects.control(NAME, "*", topic), self._respond)
+            await self._connection.answer(
+                subjects.build_request_subject(NAME, "*", topic), self._respond
+            )
         actions: list[Callable[[], None]] = [
             *(
                 self._send_false_report,
@@ -144,7 +146,7 @@ class HostileMember:
     def _send_malformed_request(self) -> None:
         """Send a malformed request to an agent or to the scheduler."""
         recipient = self._random.choice((*self._clusters, "_scheduler"))
-        subject = subjects.control(recipient, NAME, self._random.choice(TOPICS))
+        subject = subjects.build_request_subject(recipient, NAME, self._random.choice(TOPICS))
         task = asyncio.create_task(self._request(subject, self._generate_garbage()))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)

@@ -17,7 +17,7 @@ from mcs.events import codec
 from mcs.events.observations import ClusterHeartbeat
 from mcs.kubernetes.kinds import LEASES
 from mcs.log.checked_log import StreamFingerprint
-from mcs.ports import Stored, Stream
+from mcs.ports import StoredMessage, Stream
 from simulator.process_instance import ProcessInstance
 from simulator.world import World
 
@@ -64,7 +64,7 @@ def _find_references(world: World, stream: Stream, last: int) -> Iterator[str]:
                 yield f"{name} {message.sequence}"
 
 
-def _get_referenced_sequence(message: Stored) -> int:
+def _get_referenced_sequence(message: StoredMessage) -> int:
     """Return the highest sequence number of the other stream that a message refers to."""
     try:
         if message.subject.startswith("mcs.dec."):

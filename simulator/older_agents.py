@@ -14,8 +14,8 @@ def create_older_controllers(schema: int) -> tuple[tuple[str, Controller], ...]:
     async def publish(context: AgentContext) -> None:
         await context.observer.complete.wait()
         # Replace the agent's own subscriber, which would switch to the schema of the scheduler.
-        context.cluster_status.subscribe_schema(lambda _newer: None)
-        context.publisher.set_schema(schema)
+        context.cluster_status.subscribe_to_schema_version(lambda _newer: None)
+        context.publisher.set_schema_version(schema)
         await asyncio.Event().wait()
 
     return (*CONTROLLERS, *((role, publish) for role in ("source", "target")))

@@ -188,7 +188,7 @@ class CloseNamespace(Item, frozen=True, kw_only=True):
 class BreakStarts(Item, frozen=True, kw_only=True):
     """An operation that prevents the kubelets of a cluster from starting pods for a while.
 
-    `trouble` is a value of `mcs.testing.kubelet.Trouble`, and selects how the pods fail.
+    `trouble` is a value of `mcs.testing.kubelet.PodStartFailure`, and selects how the pods fail.
     """
 
     cluster: str

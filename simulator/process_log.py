@@ -9,7 +9,7 @@ from typing import Any, Final, Protocol, TypeVar
 
 from mcs.adapters.nats.append_limits import get_stream_for_subject
 from mcs.errors import LogLost
-from mcs.ports import EventLog, Reader, Stored, Stream, StreamInfo
+from mcs.ports import EventLog, Reader, StoredMessage, Stream, StreamInfo
 from mcs.testing.api_server.registry import Request
 from simulator.active_faults import ActiveFaults
 from simulator.process_instance import ProcessInstance
@@ -115,12 +115,12 @@ class ProcessLog(ABC):
         """Return the current state of a stream."""
         return await self._execute(lambda: self._log.info(stream))
 
-    async def get(self, stream: Stream, sequence: int, subject: str = "") -> Stored | None:
+    async def get(self, stream: Stream, sequence: int, subject: str = "") -> StoredMessage | None:
         """Return the message with the given sequence number, or None if it is not stored."""
         self._observer.read(self._process, subject or _get_wildcard_subject(stream))
         return await self._execute(lambda: self._log.get(stream, sequence, subject))
 
-    async def last(self, stream: Stream, subject: str) -> Stored | None:
+    async def last(self, stream: Stream, subject: str) -> StoredMessage | None:
         """Return the last message on a subject, or None if the subject has no messages."""
         self._observer.read(self._process, subject)
         return await self._execute(lambda: self._log.last(stream, subject))
@@ -177,7 +177,9 @@ class FaultyReader:
         """The sequence number up to which `next` has returned every message."""
         return self._reader.position
 
-    async def next(self, *, limit: int = 1000, timeout_s: float | None = None) -> list[Stored]:
+    async def next(
+        self, *, limit: int = 1000, timeout_s: float | None = None
+    ) -> list[StoredMessage]:
         """Return the next messages after the injected delay, or an empty list after a timeout."""
         await self._instance.wait_until_running()
         max_delay_s = self._faults.delivery_s.get(self._process, 0.0)

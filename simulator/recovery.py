@@ -122,9 +122,9 @@ def _list_unsettled_pods(world: World) -> list[str]:
         for pod in cluster.api.objects(PODS):
             metadata = pod["metadata"]
             ended = pod.get("status", {}).get("phase") in ENDED
-            delegate = world.keys.proxy_uid in (metadata.get("labels") or {})
+            delegate = world.keys.proxy_uid_label in (metadata.get("labels") or {})
             waits = not pod["spec"].get("nodeName") and not delegate
-            if waits and world.keys.finalizer in (metadata.get("finalizers") or ()):
+            if waits and world.keys.proxy_finalizer in (metadata.get("finalizers") or ()):
                 # After its cluster has rejoined, a proxy may still show an outdated reason while
                 # its remote delegate has yet to finish. Seeds 1367 and 2089 found this case.
                 reason = bool(list_other_gates(pod["spec"]) or _has_reason(pod))

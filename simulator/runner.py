@@ -16,7 +16,7 @@ from typing import Any, Final
 import msgspec
 
 from mcs.kubernetes.kinds import LEASES
-from mcs.ports import Stored, Stream
+from mcs.ports import StoredMessage, Stream
 from mcs.testing.api_server.registry import Request
 from mcs.testing.virtual_time import run_virtually
 from simulator.checkers import Violation
@@ -59,7 +59,7 @@ class RunResult(msgspec.Struct, kw_only=True):
     pods: int = 0
     fault_counts: dict[str, int] = {}
     notes: list[TraceNote] = []
-    log: list[Stored] = []
+    log: list[StoredMessage] = []
 
 
 def run(plan: Plan, *, keep_trace: bool = False) -> RunResult:

@@ -11,14 +11,14 @@ from collections.abc import Awaitable, Callable
 from typing import Any, Final, assert_never
 
 from mcs.errors import ClusterError, NotFound, Unreachable
-from mcs.events.observations import Verb
+from mcs.events.observations import OperatorAction
 from mcs.kubernetes.kinds import NAMESPACES, NODES, PODS, Pod
 from mcs.kubernetes.ownership import is_gated
 from mcs.kubernetes.pods.pod_groups import ONE_CLUSTER, SPREAD
 from mcs.names import GATE as MCS_GATE
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL
 from mcs.ports import Patch
-from mcs.testing.kubelet import EXIT_CODE, RUN_FOR, Trouble
+from mcs.testing.kubelet import EXIT_CODE, RUN_FOR, PodStartFailure
 from simulator.clusters import (
     CLAIM_NAME,
     HIGH_PRIORITY_CLASS,
@@ -88,7 +88,7 @@ class Users:
                 await self._delete(await self._list_delegates(), item.number, item.grace_s)
             case ReleasePod():
                 if deleted := await self._delete(await self._list_proxies(), item.number, None):
-                    self._world.append_command(Verb.RELEASE, *deleted)
+                    self._world.append_command(OperatorAction.RELEASE, *deleted)
             case OpenGate():
                 await self._open_gate(item.number)
             case _:
@@ -101,9 +101,9 @@ class Users:
             case RemoveNode():
                 await self._remove_node(self._world.clusters[item.cluster], item)
             case CordonCluster():
-                self._world.append_command(Verb.CORDON, item.cluster)
+                self._world.append_command(OperatorAction.CORDON, item.cluster)
                 await self._fault_phase.wait(item.for_s)
-                self._world.append_command(Verb.UNCORDON, item.cluster)
+                self._world.append_command(OperatorAction.UNCORDON, item.cluster)
             case CloseNamespace():
                 cluster = self._world.clusters[item.cluster]
                 await self._label_namespace(cluster, None)
@@ -111,7 +111,7 @@ class Users:
                 await self._label_namespace(cluster, NAMESPACE_ENABLED)
             case BreakStarts():
                 kubelet = self._world.clusters[item.cluster].kubelet
-                kubelet.trouble = Trouble(item.trouble)
+                kubelet.trouble = PodStartFailure(item.trouble)
                 await self._fault_phase.wait(item.for_s)
                 kubelet.trouble = None
             case StopAgents():
@@ -149,17 +149,17 @@ class Users:
     ) -> dict[str, Any]:
         """Build the manifest of one pod of a burst or a Job."""
         keys = self._world.keys
-        annotations = {keys.elect: "", RUN_FOR: f"{item.run_s:g}", "note": POD_MARKER}
+        annotations = {keys.elect_annotation: "", RUN_FOR: f"{item.run_s:g}", "note": POD_MARKER}
         spec: dict[str, Any] = {"restartPolicy": "Never", "terminationGracePeriodSeconds": 2}
         stay_s = 300
         if isinstance(item, Burst):
             exit_code, stay_s = item.exit_code, item.stay_s
             if item.plain:
-                del annotations[keys.elect]
+                del annotations[keys.elect_annotation]
             if item.signal_s:
                 del annotations[RUN_FOR]
             if item.pin:
-                annotations[keys.clustername] = item.pin
+                annotations[keys.clustername_annotation] = item.pin
             if item.selector:
                 spec["nodeSelector"] = {"there": "is-none"}
             if item.claim:
@@ -172,8 +172,11 @@ class Users:
                 spec["schedulingGates"] = [{"name": GATE}]
         if isinstance(item, Gang | Job) and item.size:
             spread = isinstance(item, Gang) and item.spread
-            annotations[keys.group], annotations[keys.group_size] = item.name, str(item.size)
-            annotations[keys.group_placement] = SPREAD if spread else ONE_CLUSTER
+            annotations[keys.group_annotation], annotations[keys.group_size_annotation] = (
+                item.name,
+                str(item.size),
+            )
+            annotations[keys.group_placement_annotation] = SPREAD if spread else ONE_CLUSTER
         if exit_code:
             annotations[EXIT_CODE] = str(exit_code)
         spec["tolerations"] = [
@@ -245,11 +248,11 @@ class Users:
         )
 
     async def _list_proxies(self) -> list[tuple[SimulatedCluster, Pod]]:
-        elect = self._world.keys.elect
+        elect = self._world.keys.elect_annotation
         return await self._list_pods(lambda pod: elect in (pod.metadata.annotations or {}))
 
     async def _list_delegates(self) -> list[tuple[SimulatedCluster, Pod]]:
-        label = self._world.keys.proxy_uid
+        label = self._world.keys.proxy_uid_label
         return await self._list_pods(lambda pod: label in (pod.metadata.labels or {}))
 
     async def _list_pods(
@@ -326,7 +329,7 @@ class Users:
             for process in processes:
                 process.take_down()
         await self._fault_phase.wait(item.silent_s)
-        self._world.append_command(Verb.REMOVE, item.cluster)
+        self._world.append_command(OperatorAction.REMOVE, item.cluster)
         await self._fault_phase.wait(item.for_s)
         if item.cut:
             self._world.reconnect(item.cluster)

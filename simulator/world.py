@@ -19,7 +19,7 @@ from mcs.agent.controllers import CONTROLLERS
 from mcs.events import codec, subjects
 from mcs.events.decisions import Policy
 from mcs.events.frames import SCHEMA, ObservationFrame
-from mcs.events.observations import OperatorCommanded, Verb
+from mcs.events.observations import OperatorAction, OperatorCommanded
 from mcs.kubernetes.kinds import PODS, SECRETS
 from mcs.names import OPERATOR, Keys
 from mcs.ports import Stream
@@ -129,7 +129,7 @@ class World:
         self.checkers.check_output(process, text)
         self.notes.append(TraceNote(self.clock.monotonic(), process, text))
 
-    def append_command(self, verb: Verb, cluster: str, name: str = "") -> None:
+    def append_command(self, verb: OperatorAction, cluster: str, name: str = "") -> None:
         """Append an operator command about a cluster, or about its pod `name`, to the log."""
         event = OperatorCommanded(
             id=f"{verb}-{self.broker.streams[Stream.OBSERVATIONS].last}",
@@ -140,7 +140,7 @@ class World:
             by="simulation",
         )
         frame = ObservationFrame(cluster=OPERATOR, channel=verb, events=(event,))
-        self.broker.store([(subjects.operator(verb), codec.encode(frame))])
+        self.broker.store([(subjects.build_operator_subject(verb), codec.encode(frame))])
 
     async def run(self) -> None:
         """Run the clusters and all processes until cancelled.

@@ -10,12 +10,12 @@ from pathlib import Path
 from typing import NamedTuple
 
 from mcs.events.forecasts import Forecast
-from mcs.planning.estimate.alibaba_trace import read_trace
+from mcs.planning.estimate.alibaba_trace import read_alibaba_trace
 from mcs.planning.estimate.autoscaler import AutoscalerSettings
 from mcs.planning.estimate.synthetic import MODELS, WorkloadSize, generate_workload
 from mcs.planning.estimate.workload_simulation import WorkloadSimulation
 from mcs.planning.forecast import forecast
-from mcs.planning.workload import create_random
+from mcs.planning.workload import create_seeded_generator
 
 LOADS = {"steady": 1.3, "bursts": 1.4, "diurnal": 1.3, "heavy-tail": 1.5}
 """Load factor for each model at which pods wait, but the queue does not grow without bound."""
@@ -35,7 +35,7 @@ class ForecastingSimulation(WorkloadSimulation):
 
     def __init__(self, workload, seed, max_forecasts):
         super().__init__(workload, "most-replicas", AutoscalerSettings())
-        self._random = create_random("cases", seed)
+        self._random = create_seeded_generator("cases", seed)
         self._max_forecasts = max_forecasts
         self._forecasts = {}
 
@@ -64,7 +64,9 @@ def collect_cases(model, seeds, *, pods=1500, most=10):
     """Simulate one workload of the model for each seed, with at most `most` forecasts each."""
     cases = []
     for seed in seeds:
-        workload = generate_workload(model, WorkloadSize(pods=pods), seed).speed_up(LOADS[model])
+        workload = generate_workload(model, WorkloadSize(pods=pods), seed).speed_up_arrivals(
+            LOADS[model]
+        )
         cases += ForecastingSimulation(workload, seed, most).collect_cases()
     return cases
 
@@ -94,7 +96,9 @@ def main(paths):
     )
     write_line("|---|---|---|---|---|")
     if paths:
-        workload = read_trace([Path(path) for path in paths], clusters=4, seed=1).speed_up(1000)
+        workload = read_alibaba_trace(
+            [Path(path) for path in paths], clusters=4, seed=1
+        ).speed_up_arrivals(1000)
         cases = ForecastingSimulation(workload, 1, 60).collect_cases()
         write_line(format_row("Alibaba's trace", cases))
         return

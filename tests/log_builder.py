@@ -1,7 +1,7 @@
 """Builds small logs for tests, with frames as agents and schedulers write them."""
 
-from mcs.decisions.cycle import schedule
-from mcs.decisions.cycle_frames import frame_cycle
+from mcs.decisions.cycle import compute_cycle_decisions
+from mcs.decisions.cycle_frames import build_cycle_frames
 from mcs.events import codec, subjects
 from mcs.events.decisions import (
     Excluded,
@@ -177,7 +177,7 @@ class World:
     def command(self, **fields):
         event = OperatorCommanded(**fields)
         frame = ObservationFrame(cluster="_operator", channel=event.verb, events=(event,))
-        return self.store(subjects.operator(event.verb), codec.encode(frame))
+        return self.store(subjects.build_operator_subject(event.verb), codec.encode(frame))
 
     def tick(self, seconds=1, times=1):
         for _ in range(times):
@@ -195,7 +195,7 @@ class World:
 
     def cycle(self):
         """Decide, append and fold one cycle, and return its events."""
-        events = schedule(self.state)
+        events = compute_cycle_decisions(self.state)
         if events:
             self._append(events)
         return events
@@ -212,17 +212,17 @@ class World:
             if frame.index == 0:
                 assert state.digest() == frame.state_digest, f"I3 at cycle {frame.cycle}"
                 assert state.observed.digest == frame.observations_digest
-            state.decide(sequence, subject, data, frame)
+            state.fold_decision_frame(sequence, subject, data, frame)
         while state.observed.sequence < len(self.observations):
             state.observe(*self.observations[state.observed.sequence])
         return state
 
     def _append(self, events):
         term = max(1, self.state.term)
-        cycle = frame_cycle(self.state, term, tuple(events))
+        cycle = build_cycle_frames(self.state, term, tuple(events))
         for index, (frame, (subject, data)) in enumerate(
             zip(cycle.frames, cycle.messages, strict=True)
         ):
             sequence = cycle.after + index + 1
             self.decisions.append((sequence, subject, data, frame))
-            self.state.decide(sequence, subject, data, frame)
+            self.state.fold_decision_frame(sequence, subject, data, frame)

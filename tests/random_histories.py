@@ -4,7 +4,7 @@ of properties that must hold for every log.
 
 import random
 
-from mcs.decisions.cycle import schedule
+from mcs.decisions.cycle import compute_cycle_decisions
 from mcs.events import subjects
 from mcs.events.constraints import Dependency
 from mcs.events.decisions import Policy, SchedulerHeartbeat
@@ -18,10 +18,10 @@ from mcs.events.observations import (
     NodePoolObserved,
     ObjectGone,
     ObjectObserved,
+    OperatorAction,
     Phase,
     PodGone,
     ProxyGone,
-    Verb,
     VirtualNodeObserved,
 )
 from mcs.projections.placement import PlacementStage
@@ -82,7 +82,7 @@ class RandomWorld(World):
         super()._append(events)
 
     def mark(self):
-        self._append(schedule(self.state) or (SchedulerHeartbeat(),))
+        self._append(compute_cycle_decisions(self.state) or (SchedulerHeartbeat(),))
 
     def join_cluster(self, cluster, **fields):
         nodes = [node(f"n{i}", cpu=self.random.choice((400, 1000)), more={"gpu": i % 2})
@@ -224,9 +224,9 @@ class RandomWorld(World):
         self.tick(self.random.choice((0.0004, 1, 2, 40)), times=self.random.randint(1, 5))
 
     def send_command(self):
-        verb = self.random.choice(list(Verb))
+        verb = self.random.choice(list(OperatorAction))
         named = {}
-        if verb is Verb.RELEASE and self.state.backlog.proxies:
+        if verb is OperatorAction.RELEASE and self.state.backlog.proxies:
             chosen = self.random.choice(list(self.state.backlog.proxies.values()))
             named = {"namespace": chosen.namespace, "name": chosen.name}
         cluster = self.random.choice(self.joined)
@@ -259,7 +259,7 @@ def fold_tail(state, world):
         if frame.index == 0:
             assert state.digest() == frame.state_digest, f"I3 at cycle {frame.cycle}"
             assert state.observed.digest == frame.observations_digest
-        state.decide(sequence, subject, data, frame)
+        state.fold_decision_frame(sequence, subject, data, frame)
     while state.observed.sequence < len(world.observations):
         state.observe(*world.observations[state.observed.sequence])
     return state

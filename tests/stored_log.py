@@ -5,7 +5,7 @@ import asyncio
 from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.process.clock import SystemClock
 from mcs.errors import LogLost
-from mcs.ports import Stored, Stream, StreamInfo
+from mcs.ports import StoredMessage, Stream, StreamInfo
 from mcs.query.audit.export import copy_log_to_archive
 
 
@@ -21,10 +21,10 @@ class StoredLog:
     @classmethod
     def of(cls, world):
         """Build the log of a `World`. Each decision gets the time of its last observation."""
-        observations = [Stored(*message) for message in world.observations]
+        observations = [StoredMessage(*message) for message in world.observations]
         times = {stored.sequence: stored.time_ns for stored in observations}
         decisions = [
-            Stored(sequence, subject, times.get(frame.based_on, world.now_ns), data)
+            StoredMessage(sequence, subject, times.get(frame.based_on, world.now_ns), data)
             for sequence, subject, data, frame in world.decisions
         ]
         return cls(observations, decisions)

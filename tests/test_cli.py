@@ -12,7 +12,7 @@ import pytest
 import mcs
 from mcs import cli
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.errors import BadSettings, LogLost, NotFound, Unavailable
 from mcs.testing.nats_server import embedded_server, free_port
 from tests.log_builder import World, node, proxy
@@ -53,7 +53,7 @@ def served(tmp_path_factory):
 
     async def fill(url):
         log = await connect(url)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         for _, subject, _, data in world.observations:
             await log.append([(subject, data)])
         for _, subject, data, _ in world.decisions:

@@ -20,15 +20,15 @@ from mcs.decisions.policies.registry import ARGUED, FORMS, PLAIN
 from mcs.deployment.workloads import METRICS_PORT, build_app_labels
 from mcs.events import constraints, decisions, observations
 from mcs.events.decisions import (
-    Cause,
     Decision,
     Exclusion,
     PlacementWithdrawn,
     PodPlaced,
     Policy,
     ProxyReleased,
+    TerminationCause,
 )
-from mcs.events.event import LogPosition, Part
+from mcs.events.event import EventPart, LogPosition
 from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.events.observations import (
     DelegateGone,
@@ -36,12 +36,12 @@ from mcs.events.observations import (
     DelegateRejected,
     Observation,
     Phase,
-    Unknown,
+    UnknownEvent,
 )
 from mcs.install.checks.catalogue import ALL_CHECKS
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS, Keys
 from mcs.projections.ledger import Ledger
-from mcs.projections.placement import PlacementIntent, PlacementStage
+from mcs.projections.placement import PlacementDesiredState, PlacementStage
 
 ROOT = Path(__file__).parents[1]
 DOCS = ROOT / "docs"
@@ -51,7 +51,9 @@ PARTS = [
     part
     for module in (observations, decisions, constraints)
     for part in vars(module).values()
-    if isinstance(part, type) and issubclass(part, Part) and part not in (Part, Unknown)
+    if isinstance(part, type)
+    and issubclass(part, EventPart)
+    and part not in (EventPart, UnknownEvent)
 ]
 HEADING = re.compile(r"^(#+) (.+)$", re.MULTILINE)
 
@@ -142,7 +144,9 @@ def test_the_event_catalogue_lists_every_field_of_a_frame(title, frame):
 def test_the_event_catalogue_lists_every_reason_that_a_decision_can_have():
     text = (DOCS / "events.md").read_text()
 
-    assert [each for enum in (Exclusion, Cause) for each in enum if f"`{each}`" not in text] == []
+    assert [
+        each for enum in (Exclusion, TerminationCause) for each in enum if f"`{each}`" not in text
+    ] == []
 
 
 @pytest.mark.parametrize("event", get_args(Decision), ids=lambda event: event.__name__)
@@ -160,7 +164,7 @@ def test_the_event_catalogue_gives_the_correct_nats_subject_for_each_decision(ev
         for name in ("term", "rules", "schema", "number", "decided", "started")
         if name in required
     }
-    cause = {"reason": Cause.OPERATOR} if "reason" in required else {}
+    cause = {"reason": TerminationCause.OPERATOR} if "reason" in required else {}
     sample = msgspec.convert(required | numbers | cause, event, strict=False)
 
     text = sections("events.md")[titles()[event]]
@@ -201,7 +205,7 @@ REACH = {
     "REJECTED": "`delegate.rejected`",
     "GONE": "`delegate.gone`",
 }
-WITHDRAWN = {**ROUTE, "name": "p", "delegate": "d", "reason": Cause.PROXY_DELETED}
+WITHDRAWN = {**ROUTE, "name": "p", "delegate": "d", "reason": TerminationCause.PROXY_DELETED}
 INTENT_EVENTS = {
     "`placement.withdrawn`, unstarted_only": PlacementWithdrawn(**WITHDRAWN, unstarted_only=True),
     "`placement.withdrawn`": PlacementWithdrawn(**WITHDRAWN),
@@ -212,7 +216,7 @@ INTENT_EVENTS = {
         name="p",
         placement=ID,
         target="c2",
-        reason=Cause.PROXY_DELETED,
+        reason=TerminationCause.PROXY_DELETED,
     ),
 }
 STEPS = {
@@ -243,7 +247,7 @@ def real_table(read, events, reach):
     ("title", "read", "events", "reach", "states"),
     [
         ("Placements: stage", lambda p: p.stage, STAGE_EVENTS, REACH, PlacementStage),
-        ("Placements: intent", lambda p: p.intent, INTENT_EVENTS, STEPS, PlacementIntent),
+        ("Placements: intent", lambda p: p.intent, INTENT_EVENTS, STEPS, PlacementDesiredState),
     ],
 )
 def test_the_documented_state_transitions_match_the_ledger(title, read, events, reach, states):

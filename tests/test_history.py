@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from mcs.errors import BadSettings
-from mcs.history import Alternatives, History, Listener, NotInLog, open_history
+from mcs.history import History, Listener, NotInLog, WhatIfScenarios, open_history
 
 PAGE = (Path(__file__).parents[1] / "docs/python-api.md").read_text()
 EXPORTS = Path(__file__).parent / "histories/exports"
@@ -52,7 +52,7 @@ async def test_queries_report_through_callbacks_and_print_nothing(capfd):
         status = await log.status()
         assert await log.changes("100d") == await log.changes()
         assert (await log.usage()).checkpoint == status.checkpoint
-        answer = (await log.record()).what_if(Alternatives.from_options(policies=["binpack"]))
+        answer = (await log.record()).what_if(WhatIfScenarios.from_options(policies=["binpack"]))
         assert await log.size() is None
 
     assert answer.outcomes[-1].name == "binpack"

@@ -50,8 +50,8 @@ def test_delegate_names_with_a_hash_suffix_are_unique_and_at_most_253_characters
 
 
 def test_the_domain_of_the_annotation_keys_is_configurable():
-    assert Keys().elect == "multicluster.admiralty.io/elect"
-    assert Keys("example.org").clustername == "example.org/clustername"
+    assert Keys().elect_annotation == "multicluster.admiralty.io/elect"
+    assert Keys("example.org").clustername_annotation == "example.org/clustername"
     assert Keys("example.org").is_mcs_key("example.org/x")
     assert not Keys("example.org").is_mcs_key("example.organic/x")
 

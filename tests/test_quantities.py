@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from mcs.errors import BadQuantity
-from mcs.quantities import MAX_AMOUNT, add, bounded, maximum, parse, parse_all, render
+from mcs.quantities import MAX_AMOUNT, add, clamp_amounts, maximum, parse, parse_all, render
 
 
 @pytest.mark.parametrize(
@@ -57,5 +57,5 @@ def test_resource_lists_are_parsed_in_name_order_and_support_sum_and_maximum():
 
 
 def test_resource_amounts_have_the_same_bounds_as_in_kubernetes():
-    assert bounded({"b": 2**70, "a": -1, "c": 5}) == {"a": 0, "b": MAX_AMOUNT, "c": 5}
+    assert clamp_amounts({"b": 2**70, "a": -1, "c": 5}) == {"a": 0, "b": MAX_AMOUNT, "c": 5}
     assert parse_all({"memory": "9Ei"}) == {"memory": MAX_AMOUNT}

@@ -7,7 +7,7 @@ from mcs.events import codec
 from mcs.events.decisions import Insufficient, PodDeferred, PodPlaced
 from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.events.observations import DelegateObserved, Phase, ProxyObserved
-from mcs.ports import Stored
+from mcs.ports import StoredMessage
 from mcs.text.log_lines import LogFormatter, format_log_line
 from mcs.text.styled_text import to_plain_text
 
@@ -61,7 +61,7 @@ def test_the_log_excerpt_in_the_readme_matches_the_output_of_mcs_log():
         *clock, sequence = map(int, PLACE.match(line).groups())
         hours, minutes, seconds, milliseconds = clock
         time_ns = ((hours * 60 + minutes) * 60 + seconds) * 10**9 + milliseconds * 10**6
-        stored = Stored(sequence, subject, time_ns, codec.encode(frame))
+        stored = StoredMessage(sequence, subject, time_ns, codec.encode(frame))
         printed += [
             to_plain_text(format_log_line(each)) for each in formatter.format_message(stored)
         ]

@@ -116,7 +116,7 @@ def to_alternative_name(host: str) -> x509.GeneralName:
         return x509.DNSName(host)
 
 
-def list_hosts(certificate: x509.Certificate) -> list[str]:
+def list_certificate_hosts(certificate: x509.Certificate) -> list[str]:
     """Return the DNS names and IP addresses that a server certificate is valid for, sorted."""
     names = get_alternative_names(certificate)
     return sorted(

@@ -21,7 +21,7 @@ REQUIREMENTS: Final[dict[Extra, str]] = {
 """The requirement of each extra, as declared in pyproject.toml."""
 
 
-def format_install_advice(extra: Extra) -> str:
+def format_extra_install_hint(extra: Extra) -> str:
     """Return advice on installing a Python extra, such as `parquet`, where mcs is installed."""
     if getattr(sys, "frozen", False):
         return (

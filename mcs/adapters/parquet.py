@@ -26,7 +26,7 @@ from mcs.adapters.archive.writer import (
 from mcs.errors import BadFrame, BadSettings, LogLost
 from mcs.events import codec
 from mcs.events.frames import DecisionFrame, ObservationFrame
-from mcs.ports import Stored, Stream, StreamInfo
+from mcs.ports import StoredMessage, Stream, StreamInfo
 
 _MESSAGE_COLUMNS: Final[dict[str, Any]] = {
     "time": pa.timestamp("us", tz="UTC"),
@@ -46,7 +46,9 @@ _ROW_BYTES: Final = 1000
 
 
 @contextlib.contextmanager
-def open_tables(folder: Path, streams: Mapping[Stream, StreamInfo]) -> Iterator[ParquetTables]:
+def open_parquet_tables(
+    folder: Path, streams: Mapping[Stream, StreamInfo]
+) -> Iterator[ParquetTables]:
     """Open a Parquet table for each event type in the given streams.
 
     The new tables replace the tables in the folder only when the context exits without an error.
@@ -93,7 +95,7 @@ class ParquetTables:
         self._tables = tables
         self._buffered_bytes = 0
 
-    def add(self, stored: Stored) -> None:
+    def add(self, stored: StoredMessage) -> None:
         """Add a row for each event in a log message.
 
         Raises:

@@ -27,21 +27,21 @@ from mcs.agent.leader_election import LeaderElector
 from mcs.agent.membership import (
     Epoch,
     check_cluster_name,
-    end_epoch_on_removal,
+    end_epoch_on_cluster_removal,
     fetch_cluster_uid,
     join_federation,
     leave_federation,
     watch_for_newer_agent,
 )
-from mcs.agent.observer.publisher import Publisher
+from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.agent.reporters.heartbeat import publish_heartbeats
 from mcs.agent.sealed.requests import SealedRequests
 from mcs.agent.sealed.streams import SealedStreams
 from mcs.errors import ClusterError, LeadershipLost, LogLost, McsError, Unavailable
 from mcs.events.observations import ClusterJoined
-from mcs.log.checked_log import CheckedLog
+from mcs.log.checked_log import IntegrityCheckedLog
 from mcs.names import Keys
-from mcs.ports import Clock, Cluster, EventLog, NodeServers, Requests, Sealing
+from mcs.ports import Clock, Cluster, EventLog, NodeServers, RequestReplyClient, Sealing
 from mcs.runtime.control.resyncs import serve_resync_requests
 from mcs.runtime.endless_tasks import EndlessTaskGroup
 from mcs.runtime.retry import retry
@@ -92,8 +92,8 @@ class Agent:
         *,
         cluster: Cluster,
         log: EventLog,
-        requests: Requests,
-        streams: Requests | None = None,
+        requests: RequestReplyClient,
+        streams: RequestReplyClient | None = None,
         servers: NodeServers | None = None,
         sealing: Sealing,
         clock: Clock,
@@ -174,7 +174,7 @@ class Agent:
         except* LogLost:
             # The event log has lost messages. Save the log positions that this agent has seen in
             # the Lease, so that the next leading agent also detects the loss.
-            await self._lease.save_log_positions()
+            await self._lease.save_log_positions_in_lease()
             raise
         finally:
             self.context = None
@@ -198,14 +198,14 @@ class Agent:
         async with EndlessTaskGroup() as term:
             renewing = term.create_task(self._lease.renew())
             reset = f"delete the Lease {self._lease.name} and start again"
-            checked_log = CheckedLog(
+            checked_log = IntegrityCheckedLog(
                 self._log, self._clock, reset=reset, partial=True, known=self._lease.known
             )
             # Verify that this is the expected event log before joining, so that the agent appends
             # nothing to a replaced or damaged log.
-            await checked_log.check()
+            await checked_log.check_integrity()
             epoch = await self._await_unless_stopped(self._join(checked_log))
-            publisher = Publisher(
+            publisher = ObservationPublisher(
                 checked_log.append,
                 self._clock,
                 self.settings.cluster,
@@ -249,11 +249,11 @@ class Agent:
                     await leave_federation(publisher, "stopped")
                     # As a side effect, `check` records the log position of the agent's last event.
                     # That position is saved in the Lease when the agent releases it.
-                    await checked_log.check()
+                    await checked_log.check_integrity()
             publishing.cancel()
             renewing.cancel()
 
-    async def _join(self, checked_log: CheckedLog) -> Epoch:
+    async def _join(self, checked_log: IntegrityCheckedLog) -> Epoch:
         event = ClusterJoined(
             id=self._draw_id(),
             uid=await fetch_cluster_uid(self._cluster),
@@ -264,12 +264,14 @@ class Agent:
         )
         return await join_federation(checked_log, self._clock, self.settings.cluster, event)
 
-    async def _serve(self, context: AgentContext, epoch: Epoch, checked_log: CheckedLog) -> None:
+    async def _serve(
+        self, context: AgentContext, epoch: Epoch, checked_log: IntegrityCheckedLog
+    ) -> None:
         """Run the observer, the shared informers and the controllers until cancelled."""
-        end_epoch_on_removal(context.cluster_status, context.name, epoch)
+        end_epoch_on_cluster_removal(context.cluster_status, context.name, epoch)
         async with EndlessTaskGroup() as tasks:
             tasks.create_task(watch_for_newer_agent(checked_log, context.name, epoch))
-            tasks.create_task(checked_log.watch(self.settings.heartbeat_s))
+            tasks.create_task(checked_log.check_integrity_periodically(self.settings.heartbeat_s))
             tasks.create_task(publish_heartbeats(context, kubernetes=epoch.join.kubernetes))
             tasks.create_task(
                 serve_resync_requests(self._requests, context.name, context.observer.request_resync)

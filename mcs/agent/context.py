@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine
 from typing import Any
 
-from mcs.agent.fenced_cluster import FencedCluster
+from mcs.agent.fenced_cluster import LeaderOnlyWriteClient
 from mcs.agent.leader_election import LeaderElector
 from mcs.agent.observer.namespace_preferences import NamespacePreferences
-from mcs.agent.observer.observer import Observer
-from mcs.agent.observer.publisher import Publisher
+from mcs.agent.observer.observer import ClusterObserver
+from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.agent.sealed.requests import SealedRequests
 from mcs.agent.sealed.streams import SealedStreams
 from mcs.log.cluster_status import ClusterStatus
 from mcs.log.placement_ledger import PlacementLedger
 from mcs.names import Keys, parse_cluster_name
-from mcs.ports import Clock, Cluster, EventLog, NodeServers, Requests
+from mcs.ports import Clock, Cluster, EventLog, NodeServers, RequestReplyClient
 from mcs.runtime.event_recorder import EventRecorder
 from mcs.runtime.informers.namespaces import NamespaceInformer
 from mcs.runtime.informers.nodes import NodeInformer
@@ -45,12 +45,12 @@ class AgentContext:
 
     def __init__(
         self,
-        publisher: Publisher,
+        publisher: ObservationPublisher,
         settings: AgentSettings,
         *,
         cluster: Cluster,
         log: EventLog,
-        requests: Requests,
+        requests: RequestReplyClient,
         sealed: SealedRequests,
         streams: SealedStreams,
         servers: NodeServers | None,
@@ -60,7 +60,7 @@ class AgentContext:
         self.name = settings.cluster
         self.keys = Keys(settings.domain)
         self.settings = settings
-        self.cluster = FencedCluster(cluster, lease.is_leader)
+        self.cluster = LeaderOnlyWriteClient(cluster, lease.is_leader)
         self.log = log
         self.requests = requests
         self.sealed = sealed
@@ -82,7 +82,7 @@ class AgentContext:
         is_target = TARGET in settings.roles
         self.placements = PlacementLedger.for_target(log, self.name) if is_target else None
         self.objects = ReferencedObjectInformer(self.cluster, clock)
-        self.observer = Observer(
+        self.observer = ClusterObserver(
             publisher,
             clock,
             self.keys,

@@ -14,8 +14,8 @@ from mcs.agent.copies.namespace_access import NamespaceAccessController
 from mcs.agent.copies.originals import CopyRequestHandler
 from mcs.agent.copies.shared_services import TOPIC as SERVICES
 from mcs.agent.copies.shared_services import ServiceCopyController, ServiceRequestHandler
-from mcs.agent.executor.executor import Executor
-from mcs.agent.feedback.feedback import FeedbackController
+from mcs.agent.executor.executor import PlacementExecutor
+from mcs.agent.feedback.feedback import ProxyFeedbackController
 from mcs.agent.peers.evictions import ProxyEvictor
 from mcs.agent.peers.manifests import MANIFESTS_TOPIC, ManifestResponder
 from mcs.agent.peers.pod_streams import PodStreamServer
@@ -30,14 +30,14 @@ from mcs.agent.virtual_nodes.kubelet_authorization import KubeletAuthorizer
 from mcs.agent.virtual_nodes.kubelet_servers import KubeletServers
 from mcs.agent.virtual_nodes.queue_quotas import QueueQuotaController
 from mcs.agent.virtual_nodes.targets import TargetHeartbeats
-from mcs.agent.webhook.identity import whoami
+from mcs.agent.webhook.identity import fetch_own_username
 from mcs.runtime.endless_tasks import EndlessTaskGroup
 from mcs.settings import SOURCE, TARGET
 
 
 async def grant_namespace_access(context: AgentContext) -> None:
     """Grant this agent access to ConfigMaps and Secrets in the namespaces that opted in."""
-    user = await whoami(context.cluster, context.clock)
+    user = await fetch_own_username(context.cluster, context.clock)
     await NamespaceAccessController(context.cluster, context.clock, user).run()
 
 
@@ -47,11 +47,11 @@ async def run_proxy_controllers(context: AgentContext) -> None:
     They bind, update, evict and release proxies. They also send targets the pod manifests, and the
     ConfigMaps, Secrets and Services that the pods use.
     """
-    feedback = FeedbackController(context)
+    feedback = ProxyFeedbackController(context)
     originals = CopyRequestHandler(context, feedback.ledger)
     manifests = ManifestResponder(context, feedback.ledger)
     services = ServiceRequestHandler(context, feedback.ledger, feedback.services, feedback.ready)
-    feedback.subscribe(manifests.on_event)
+    feedback.subscribe(manifests.on_ledger_changed)
     async with EndlessTaskGroup() as tasks:
         tasks.create_task(feedback.run())
         tasks.create_task(ProxyEvictor(context).run())
@@ -82,7 +82,7 @@ async def run_virtual_node_controllers(context: AgentContext) -> None:
 
 
 CONTROLLERS: Final[tuple[tuple[str, Controller], ...]] = (
-    (TARGET, lambda context: Executor(context).run()),
+    (TARGET, lambda context: PlacementExecutor(context).run()),
     (TARGET, lambda context: ServiceCopyController(context).run()),
     (TARGET, lambda context: DelegateEventReporter(context).run()),
     (TARGET, lambda context: KarpenterReader(context).run()),

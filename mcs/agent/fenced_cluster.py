@@ -12,7 +12,7 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 
-class FencedCluster:
+class LeaderOnlyWriteClient:
     """A `Cluster` that allows writes only while this process is the leader.
 
     Once `is_leader` returns False, every write raises `LeadershipLost`, because another process may

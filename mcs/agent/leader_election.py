@@ -23,7 +23,7 @@ from mcs.kubernetes.kinds import LEASES, Lease, LeaseSpec
 from mcs.log.checked_log import StreamFingerprint
 from mcs.names import Keys
 from mcs.ports import Clock, Cluster, Stream
-from mcs.runtime.timestamps import format_micro_time
+from mcs.runtime.timestamps import format_metav1_micro_time
 from mcs.settings import LeaseSettings
 
 _logger = logging.getLogger(__name__)
@@ -100,7 +100,7 @@ class LeaderElector:
                 self._renewed_s = None
                 raise LeadershipLost(f"the Lease was not renewed for {self._settings.renew_s} s")
 
-    async def save_log_positions(self) -> None:
+    async def save_log_positions_in_lease(self) -> None:
         """Save the known event log positions in the Lease immediately, for the next leader.
 
         Failures are only logged.
@@ -197,7 +197,7 @@ class LeaderElector:
         self.known = known
 
     def _build_spec(self, before: LeaseSpec) -> dict[str, object]:
-        now = format_micro_time(self._clock.now())
+        now = format_metav1_micro_time(self._clock.now())
         spec: dict[str, object] = {
             "holderIdentity": self.identity,
             "leaseDurationSeconds": self._settings.duration_s,

@@ -15,7 +15,7 @@ import sys
 from contextlib import aclosing, suppress
 from typing import Final, NamedTuple
 
-from mcs.agent.observer.publisher import BACKOFF_S, MAX_BACKOFF_S, Publisher
+from mcs.agent.observer.publisher import BACKOFF_S, MAX_BACKOFF_S, ObservationPublisher
 from mcs.errors import BadFrame, BadSettings, LeadershipLost, Unavailable, Uncertain
 from mcs.events import codec, subjects
 from mcs.events.decisions import ClusterRemoved
@@ -25,10 +25,10 @@ from mcs.kubernetes.kinds import NAMESPACES
 from mcs.log.cluster_status import ClusterStatus
 from mcs.log.consumer import StreamConsumer
 from mcs.log.joins import find_joined_cluster
-from mcs.log.ranges import read_range
-from mcs.ports import Clock, Cluster, EventLog, Stored, Stream
+from mcs.log.ranges import read_message_range
+from mcs.ports import Clock, Cluster, EventLog, StoredMessage, Stream
 from mcs.runtime.retry import retry
-from mcs.runtime.timestamps import format_micro_time
+from mcs.runtime.timestamps import format_metav1_micro_time
 
 # mcs identifies a cluster by the uid of this namespace. The namespace exists in every cluster and
 # cannot be deleted.
@@ -101,7 +101,7 @@ async def join_federation(
     before = (await with_retries(lambda: log.info(Stream.OBSERVATIONS))).last
     await with_retries(lambda: check_cluster_name(log, cluster, join_event.uid))
     subject = subjects.observation(cluster, subjects.CLUSTER)
-    at = format_micro_time(clock.now())
+    at = format_metav1_micro_time(clock.now())
     frame = ObservationFrame(cluster=cluster, channel=subjects.CLUSTER, at=at, events=(join_event,))
     data = codec.encode(frame)
     await with_retries(lambda: log.append([(subject, data)]))
@@ -117,7 +117,7 @@ async def watch_for_newer_agent(log: EventLog, cluster: str, epoch: Epoch) -> No
         LeadershipLost: A newer agent has joined.
     """
 
-    def check_frame(stored: Stored, frame: ObservationFrame) -> None:
+    def check_frame(stored: StoredMessage, frame: ObservationFrame) -> None:
         for event in frame.events:
             # Only a join by another agent process matters. This agent's own join can appear in the
             # log a second time if its append was retried, so skip a join with the same id.
@@ -138,7 +138,7 @@ async def watch_for_newer_agent(log: EventLog, cluster: str, epoch: Epoch) -> No
     await StreamConsumer(log, Stream.OBSERVATIONS, subject, after=epoch.number).run(check_frame)
 
 
-def end_epoch_on_removal(cluster_status: ClusterStatus, cluster: str, epoch: Epoch) -> None:
+def end_epoch_on_cluster_removal(cluster_status: ClusterStatus, cluster: str, epoch: Epoch) -> None:
     """End the epoch with `LeadershipLost` when an operator removes this cluster.
 
     The error is raised from `cluster_status.run`.
@@ -156,7 +156,7 @@ def end_epoch_on_removal(cluster_status: ClusterStatus, cluster: str, epoch: Epo
     cluster_status.subscribe(check_removal)
 
 
-async def leave_federation(publisher: Publisher, reason: str) -> None:
+async def leave_federation(publisher: ObservationPublisher, reason: str) -> None:
     """Publish that the agent is stopping, after all observations that are already queued."""
     await publisher.publish(subjects.CLUSTER, ClusterLeft(reason=reason))
 
@@ -167,7 +167,9 @@ async def _find_first_sequence(log: EventLog, subject: str, after: int, data: by
     An append that got no response may still have been stored, so a join can be in the log more than
     once. Readers use the first copy.
     """
-    messages = read_range(log, Stream.OBSERVATIONS, after=after, upto=sys.maxsize, subject=subject)
+    messages = read_message_range(
+        log, Stream.OBSERVATIONS, after=after, upto=sys.maxsize, subject=subject
+    )
     async with aclosing(messages):
         async for stored in messages:
             if stored.data == data:
@@ -179,7 +181,9 @@ async def _was_removed(log: EventLog, cluster: str, since: int) -> bool:
     """Return whether the scheduler removed the cluster after it had read observation `since`."""
     info, subject = await log.info(Stream.DECISIONS), subjects.GLOBAL_DECISIONS
     before = max(info.first - 1, 0)
-    decisions = read_range(log, Stream.DECISIONS, after=before, upto=info.last, subject=subject)
+    decisions = read_message_range(
+        log, Stream.DECISIONS, after=before, upto=info.last, subject=subject
+    )
     async with aclosing(decisions):
         async for stored in decisions:
             with suppress(BadFrame):

@@ -22,7 +22,7 @@ def describe_wait_reasons(context: AgentContext | None, unready_reason: str = ""
     """
     queues: Json = {}
     for name, queue in sorted(QUEUES.items()):
-        oldest, waited_s = queue.longest_waiting or ("", 0.0)
+        oldest, waited_s = queue.longest_waiting_key or ("", 0.0)
         queues[name] = {"depth": queue.depth, "oldest": oldest, "waited_s": round(waited_s, 1)}
     return {
         "waits_for": unready_reason or _describe_startup_wait(context),

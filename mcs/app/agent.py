@@ -17,11 +17,11 @@ from mcs.adapters.nats.event_log import JetStream
 from mcs.adapters.process.clock import SystemClock
 from mcs.adapters.process.lifecycle import freeze_gc
 from mcs.adapters.process.metrics import (
-    instrument_cluster,
-    instrument_log,
+    instrument_api_client,
+    instrument_event_log,
     register_controller_metrics,
 )
-from mcs.adapters.process.sealing import HpkeSealing
+from mcs.adapters.process.sealing import HpkeEncryption
 from mcs.agent.agent import Agent
 from mcs.agent.cluster_properties import read_cluster_property_labels
 from mcs.agent.controllers import CONTROLLERS, grant_namespace_access
@@ -106,7 +106,7 @@ async def run_agent(
         )
         api_client = await connect(kubeconfig, context)
         stack.push_async_callback(api_client.close)
-        cluster = instrument_cluster(api_client, registry)
+        cluster = instrument_api_client(api_client, registry)
         labels = _start_reading_labels(stack, cluster, settings)
         check_availability = SchedulerAvailability(connections).get_unavailable_reason
         admission = await start_webhook(
@@ -197,11 +197,11 @@ def _build_agent(
     return Agent(
         settings,
         cluster=cluster,
-        log=instrument_log(log, clock, registry),
+        log=instrument_event_log(log, clock, registry),
         requests=log,
         streams=streams,
         servers=servers,
-        sealing=HpkeSealing(),
+        sealing=HpkeEncryption(),
         clock=clock,
         draw_id=generate_id,
         controllers=[(settings.roles[0], grant_namespace_access), *CONTROLLERS],

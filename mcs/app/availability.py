@@ -48,7 +48,9 @@ class SchedulerAvailability:
             async with asyncio.timeout(_TIMEOUT_S):
                 await log.connection.connected.wait()
                 if time.monotonic() - self._checked_s >= _CACHE_S:
-                    is_stale = await log.get_idle_s(Stream.DECISIONS) >= _SCHEDULER_TIMEOUT_S
+                    is_stale = (
+                        await log.get_seconds_since_append(Stream.DECISIONS) >= _SCHEDULER_TIMEOUT_S
+                    )
                     self._cached_reason = "no mcs scheduler is active" if is_stale else ""
                     self._checked_s = time.monotonic()
         except (TimeoutError, LogError):

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from mcs.adapters.archive.format import ExportManifest
 from mcs.adapters.archive.writer import open_archive
-from mcs.adapters.extras import format_install_advice
+from mcs.adapters.extras import format_extra_install_hint
 from mcs.adapters.process.clock import SystemClock
 from mcs.app.history import connect_history
 from mcs.app.log_source import LogSource
@@ -46,16 +46,16 @@ async def export_tables(
         BadSettings: The extra `parquet` is not installed.
     """
     try:
-        from mcs.adapters.parquet import open_tables
+        from mcs.adapters.parquet import open_parquet_tables
     except ImportError as error:
         raise BadSettings(
-            f"--parquet needs pyarrow ({error}). {format_install_advice('parquet')}"
+            f"--parquet needs pyarrow ({error}). {format_extra_install_hint('parquet')}"
         ) from error
 
     async with connect_history(source, name="mcs export") as history:
         streams = await history.streams()
         total = sum(info.last - info.first + 1 for info in streams.values())
-        with open_tables(folder, streams) as tables:
+        with open_parquet_tables(folder, streams) as tables:
             async with aclosing(history.messages(streams)) as messages:
                 async for stored in messages:
                     tables.add(stored)

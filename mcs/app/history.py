@@ -5,13 +5,13 @@ from __future__ import annotations
 import contextlib
 from collections.abc import AsyncGenerator
 
-from mcs.adapters.archive.reader import FolderLog
+from mcs.adapters.archive.reader import ExportedEventLog
 from mcs.adapters.process.clock import SystemClock
 from mcs.adapters.process.fork import ProcessFork
 from mcs.app.log_source import Log, LogSource, open_log
 from mcs.query.history import History
 from mcs.query.progress import NoticeCallback, ProgressCallback, ignore_progress_or_notice
-from mcs.query.reader import ExportInfo, StateReader
+from mcs.query.reader import LogExportInfo, StateReader
 
 
 @contextlib.asynccontextmanager
@@ -49,10 +49,10 @@ def create_history(
     `folder` is the path of an exported log, for use in messages.
     """
     export = storage = None
-    if isinstance(log, FolderLog):
-        export = ExportInfo(
+    if isinstance(log, ExportedEventLog):
+        export = LogExportInfo(
             folder=folder or str(log.folder),
-            is_complete=not log.manifest.missing_messages,
+            is_complete=not log.manifest.unexported_message_count,
             read_checkpoint=lambda: log.checkpoint,
         )
     else:

@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from mcs.adapters.archive.reader import FolderLog, open_exported_log
-from mcs.adapters.nats.credentials import NatsCredentials, read_certificate_member
-from mcs.adapters.nats.credentials_folder import CredentialsFolder, get_default_folder
+from mcs.adapters.archive.reader import ExportedEventLog, open_exported_log
+from mcs.adapters.nats.credentials import NatsCredentials, read_nats_user_from_certificate
+from mcs.adapters.nats.credentials_folder import CredentialsFolder, get_default_credentials_folder
 from mcs.adapters.nats.event_log import JetStream, connect
 from mcs.adapters.nats.tls import read_certificate_expiry
 from mcs.adapters.process.clock import SystemClock
-from mcs.app.member_permissions import check_permissions
+from mcs.app.member_permissions import check_nats_permissions
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME
 from mcs.errors import NoStream, Unavailable
@@ -26,7 +26,7 @@ from mcs.runtime.retry import retry
 if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry
 
-Log = JetStream | FolderLog
+Log = JetStream | ExportedEventLog
 """A live log in NATS, or an exported log in a folder."""
 DEFAULT_URL: Final = "nats://127.0.0.1:4222"
 DEFAULT_OPERATOR: Final = NatsMember(NatsRole.OPERATOR, DEFAULT_MEMBER_NAME)
@@ -105,7 +105,9 @@ async def open_nats(source: LogSource, *, name: str) -> AsyncGenerator[JetStream
         url = await stack.enter_async_context(forward_port_if_needed(url))
         log = await connect(url, credentials=credentials, name=name)
         try:
-            await check_permissions(log, credentials, NatsMember(source.needs, source.member.name))
+            await check_nats_permissions(
+                log, credentials, NatsMember(source.needs, source.member.name)
+            )
             yield log
         finally:
             await log.close()
@@ -133,7 +135,7 @@ def find_nats_login(source: LogSource) -> tuple[str, NatsCredentials]:
     Raises:
         BadSettings: The folder is invalid or has no credentials for the member.
     """
-    folder = Path(source.nats_dir) if source.nats_dir else get_default_folder()
+    folder = Path(source.nats_dir) if source.nats_dir else get_default_credentials_folder()
     # Do not use the default credentials folder if it does not exist or if the user gave a NATS URL.
     # That URL might belong to another federation, which must not receive the default credentials.
     if not source.nats_dir and (source.url or not folder.exists()):
@@ -154,7 +156,7 @@ def describe_nats_user(source: LogSource) -> str:
     if source.folder:
         return ""
     login = source.credentials if source.demo_dir else find_nats_login(source)[1]
-    member = source.member if source.demo_dir else read_certificate_member(login.tls_cert)
+    member = source.member if source.demo_dir else read_nats_user_from_certificate(login.tls_cert)
     if member is not None:
         return f"{member.role} {member.name}"
     return login.user or login.creds_file or login.nkey_file or login.tls_cert

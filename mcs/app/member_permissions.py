@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from mcs.adapters.nats.credentials import NatsCredentials, read_certificate_member
+from mcs.adapters.nats.credentials import NatsCredentials, read_nats_user_from_certificate
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.nats.event_log import JetStream
 from mcs.deployment.nats_accounts import LOG_ACCOUNT, NatsMember, NatsRole, has_permissions_of
@@ -28,7 +28,7 @@ _ACTIONS: Final = {
 }
 
 
-async def check_permissions(
+async def check_nats_permissions(
     log: JetStream, credentials: NatsCredentials, needed: NatsMember
 ) -> None:
     """Check that the NATS user in the client certificate has all permissions of user `needed`.
@@ -37,7 +37,7 @@ async def check_permissions(
         BadSettings: The member lacks the permissions. The message says whose credentials were used,
             and which credentials to use instead.
     """
-    member = read_certificate_member(credentials.tls_cert)
+    member = read_nats_user_from_certificate(credentials.tls_cert)
     if member is None or has_permissions_of(member, needed) or not await _has_account(log, member):
         return
     directory = Path(credentials.tls_cert).parent

@@ -17,13 +17,13 @@ from mcs.deployment.nats_accounts import NatsRole
 from mcs.errors import Unavailable, Uncertain
 from mcs.events import codec, subjects
 from mcs.events.frames import ObservationFrame
-from mcs.events.observations import OperatorCommanded, Verb
+from mcs.events.observations import OperatorAction, OperatorCommanded
 from mcs.names import OPERATOR
 from mcs.ports import EventLog, Stream
 from mcs.projections.state import State
 from mcs.query.errors import NotInLog
 from mcs.query.status.model import SCHEDULER_INACTIVE_AFTER_S
-from mcs.runtime.timestamps import format_micro_time
+from mcs.runtime.timestamps import format_metav1_micro_time
 
 _ATTEMPTS: Final = 3
 _MAX_SUGGESTIONS: Final = 10
@@ -31,15 +31,15 @@ _ERASE_TIMEOUT_S: Final = 120.0
 _POLL_S: Final = 0.5
 
 _EFFECTS: Final = {
-    Verb.CORDON: "the scheduler places no new pods in {cluster}",
-    Verb.UNCORDON: "the scheduler may place pods in {cluster} again",
-    Verb.REMOVE: "the scheduler removes {cluster} and releases the pods placed there",
-    Verb.RELEASE: "the scheduler releases {namespace}/{name}",
-    Verb.ERASE: "the scheduler erases all earlier events",
+    OperatorAction.CORDON: "the scheduler places no new pods in {cluster}",
+    OperatorAction.UNCORDON: "the scheduler may place pods in {cluster} again",
+    OperatorAction.REMOVE: "the scheduler removes {cluster} and releases the pods placed there",
+    OperatorAction.RELEASE: "the scheduler releases {namespace}/{name}",
+    OperatorAction.ERASE: "the scheduler erases all earlier events",
 }
 
 
-async def send_command(
+async def send_operator_command(
     source: LogSource,
     verb: str,
     cluster: str = "",
@@ -61,7 +61,7 @@ async def send_command(
         # A retried append can store this command in the log twice. The unique ID lets readers of
         # the log recognize and ignore the duplicate.
         id=uuid.uuid4().hex,
-        verb=Verb(verb),
+        verb=OperatorAction(verb),
         cluster=cluster,
         namespace=namespace,
         name=name,
@@ -75,9 +75,14 @@ async def send_command(
         _validate_command(state, command)
         now_s = time.time()
         frame = ObservationFrame(
-            cluster=OPERATOR, channel=command.verb, at=format_micro_time(now_s), events=(command,)
+            cluster=OPERATOR,
+            channel=command.verb,
+            at=format_metav1_micro_time(now_s),
+            events=(command,),
         )
-        sequence = await _append(log, subjects.operator(command.verb), codec.encode(frame))
+        sequence = await _append(
+            log, subjects.build_operator_subject(command.verb), codec.encode(frame)
+        )
     effect = _EFFECTS[command.verb].format(
         cluster=command.cluster, namespace=command.namespace, name=command.name
     )
@@ -94,7 +99,7 @@ async def erase_log(
     Args:
         source: The log in NATS.
         by: The operator's name in the log.
-        on_sent: A function that receives the result of `send_command` before the wait begins.
+        on_sent: A function that receives the result of `send_operator_command` before the wait begins.
 
     Returns:
         The first sequence of each stream afterwards.
@@ -104,7 +109,7 @@ async def erase_log(
     """
     async with open_nats(source, name="mcs erase") as log:
         before = (await log.info(Stream.OBSERVATIONS)).last
-        on_sent(await send_command(source, "erase", by=by))
+        on_sent(await send_operator_command(source, "erase", by=by))
         deadline_s = time.monotonic() + _ERASE_TIMEOUT_S
         while (await log.info(Stream.OBSERVATIONS)).first <= before:
             if time.monotonic() > deadline_s:
@@ -119,12 +124,12 @@ async def erase_log(
 def _validate_command(state: State, command: OperatorCommanded) -> None:
     """Raise `NotInLog` if an operator's command names an unknown cluster or pod."""
     members = state.membership.members
-    if command.verb is Verb.ERASE:
+    if command.verb is OperatorAction.ERASE:
         return
     if command.cluster not in members:
         clusters = ", ".join(sorted(members)) or "none yet"
         raise NotInLog(f"no cluster {command.cluster} has joined; clusters: {clusters}")
-    if command.verb is not Verb.RELEASE:
+    if command.verb is not OperatorAction.RELEASE:
         return
     if not state.backlog.find(command.cluster, command.namespace, command.name):
         deleting = sorted(
@@ -141,7 +146,7 @@ def _validate_command(state: State, command: OperatorCommanded) -> None:
 
 def _format_deletion_hint(state: State, command: OperatorCommanded) -> str:
     """Return a hint for the operator if the pod to release is not being deleted."""
-    if command.verb is not Verb.RELEASE:
+    if command.verb is not OperatorAction.RELEASE:
         return ""
     proxies = state.backlog.find(command.cluster, command.namespace, command.name)
     if any(proxy.deleting for proxy in proxies):

@@ -12,7 +12,7 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.adapters.process.fork import ProcessFork
 from mcs.adapters.process.lifecycle import freeze_gc
 from mcs.adapters.process.metrics import (
-    instrument_log,
+    instrument_event_log,
     register_log_size_metrics,
     register_state_metrics,
 )
@@ -21,7 +21,7 @@ from mcs.app.process import ProcessSettings, generate_id, serve_metrics
 from mcs.decisions.capacity import kernel
 from mcs.planning.forecast import forecast_if_federation_is_small
 from mcs.projections.state import State
-from mcs.scheduler.rehearsal import rehearse
+from mcs.scheduler.rehearsal import rehearse_policy
 from mcs.scheduler.scheduler import Scheduler
 from mcs.settings import SchedulerSettings
 
@@ -66,7 +66,7 @@ async def run_scheduler(
         log = await wait_for_log(stack, source, "mcs scheduler")
         connections.append(log)
         scheduler = Scheduler(
-            instrument_log(log, clock, registry),
+            instrument_event_log(log, clock, registry),
             log,
             clock,
             settings,
@@ -81,7 +81,9 @@ async def run_scheduler(
         await scheduler.run()
 
 
-async def run_rehearsal(source: LogSource, scoring_policy: str, process: ProcessSettings) -> None:
+async def run_scheduler_dry_run(
+    source: LogSource, scoring_policy: str, process: ProcessSettings
+) -> None:
     """Try out a scoring policy on the live log without writing decisions, until cancelled.
 
     Raises:
@@ -103,4 +105,4 @@ async def run_rehearsal(source: LogSource, scoring_policy: str, process: Process
         )
         log = await wait_for_log(stack, source, "mcs scheduler --rehearse")
         connections.append(log)
-        await rehearse(log, log.snapshots, SystemClock(), scoring_policy)
+        await rehearse_policy(log, log.snapshots, SystemClock(), scoring_policy)

@@ -6,7 +6,7 @@ import logging
 from contextlib import aclosing, closing
 from typing import TYPE_CHECKING, Final
 
-from mcs.adapters.extras import format_install_advice
+from mcs.adapters.extras import format_extra_install_hint
 from mcs.adapters.process.clock import SystemClock
 from mcs.errors import BadSettings, Refused, Unavailable
 from mcs.query.history import History
@@ -48,7 +48,7 @@ def _create_sender() -> SpanSender:
         from mcs.adapters.otlp import SpanSender
     except ImportError as error:
         raise BadSettings(
-            f"mcs trace needs the OpenTelemetry exporter ({error}). {format_install_advice('otel')}"
+            f"mcs trace needs the OpenTelemetry exporter ({error}). {format_extra_install_hint('otel')}"
         ) from error
     return SpanSender()
 

@@ -30,7 +30,7 @@ from mcs.kubernetes.admission.registration import (
     WebhookService,
     WebhookUrl,
 )
-from mcs.kubernetes.admission.result_review import review_task_result
+from mcs.kubernetes.admission.result_review import review_argo_task_result
 from mcs.names import Keys
 from mcs.ports import Cluster
 from mcs.settings import TARGET, AgentSettings
@@ -101,14 +101,14 @@ async def start_webhook(
         return review_pod(
             body,
             keys,
-            budget.charge,
+            budget.charge_or_get_denial,
             home=local_target,
             labels=await labels(),
             away=unavailable_reason,
         )
 
     async def review_result(body: bytes) -> tuple[int, bytes]:
-        return review_task_result(body)
+        return review_argo_task_result(body)
 
     async def serve_hints(body: bytes) -> tuple[int, bytes]:
         return review_annotation_mistakes(body, keys)

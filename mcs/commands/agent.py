@@ -10,7 +10,7 @@ from mcs.commands.cli_support.option_types import LABEL
 from mcs.commands.cli_support.options import (
     format_help_epilog,
     nats_options,
-    option,
+    option_with_env_var,
     pop_log_source,
     process_options,
 )
@@ -36,40 +36,40 @@ from mcs.commands.cli_support.processes import (
         notes=STOPPING_NOTE,
     )
 )
-@option("--cluster NAME", required=True, help="This cluster's name in the federation.")
+@option_with_env_var("--cluster NAME", required=True, help="This cluster's name in the federation.")
 @nats_options
 @cluster_options
-@option(
+@option_with_env_var(
     "--webhook-port PORT",
     "port",
     type=click.IntRange(1, 65535),
     default=9443,
     help="Port of the webhook.",
 )
-@option(
+@option_with_env_var(
     "--foreign-certificate",
     is_flag=True,
     help="Read the webhook certificate, but let another controller such as cert-manager manage it.",
 )
-@option(
+@option_with_env_var(
     "--node-address IP",
     help="IP address at which the API server and pods reach this agent. It enables `kubectl "
     "logs`, `kubectl exec` and Services for remote pods. Default: disabled.",
 )
-@option(
+@option_with_env_var(
     "--node-port PORT",
     type=click.IntRange(1, 65535),
     default=10250,
     help="First of 1000 ports on --node-address. Virtual nodes use one port each from the start "
     "of the range, and Services use its last port.",
 )
-@option(
+@option_with_env_var(
     "--node-certificate FILE",
     help="Serving certificate (PEM) for --node-address. It is needed if the API server verifies "
     "kubelet certificates.",
 )
-@option("--node-key FILE", help="Private key for --node-certificate.")
-@option(
+@option_with_env_var("--node-key FILE", help="Private key for --node-certificate.")
+@option_with_env_var(
     "--joined-network PATTERN",
     "joined_networks",
     multiple=True,
@@ -77,7 +77,7 @@ from mcs.commands.cli_support.processes import (
     "show the IP addresses of pods in these targets, and Services send traffic directly to "
     "them.",
 )
-@option(
+@option_with_env_var(
     "--pool POOL",
     "pools",
     multiple=True,
@@ -86,7 +86,7 @@ from mcs.commands.cli_support.processes import (
     "maximum number of nodes. You can append labels (KEY=VALUE) and taints "
     "(KEY=VALUE:EFFECT). Karpenter NodePools are detected automatically.",
 )
-@option(
+@option_with_env_var(
     "--label KEY=VALUE",
     "labels",
     multiple=True,
@@ -94,14 +94,14 @@ from mcs.commands.cli_support.processes import (
     help="Label of this cluster, such as price=3. Pods select clusters by label in the same way "
     "as they select nodes. May be repeated.",
 )
-@option(
+@option_with_env_var(
     "--heartbeat SECONDS",
     "heartbeat_s",
     type=click.FloatRange(min=0.1),
     default=5.0,
     help="Interval between heartbeats. Keep it well below the scheduler's --lost-after.",
 )
-@option(
+@option_with_env_var(
     "--log-budget MIB",
     type=click.IntRange(min=0),
     default=256,
@@ -116,7 +116,7 @@ def agent(**options: Any) -> None:
     """
     from mcs.adapters.http.node_server import TcpNodeServers
     from mcs.app.agent import run_agent
-    from mcs.kubernetes.nodes.node_pools import parse_pool
+    from mcs.kubernetes.nodes.node_pools import parse_node_pool_option
     from mcs.names import parse_cluster_name
 
     # Reject an invalid name with a specific error before anything starts.
@@ -126,7 +126,7 @@ def agent(**options: Any) -> None:
     key_pair = {"certificate": options["node_certificate"], "key": options["node_key"]}
     options["log_budget"] <<= 20
     options["own_certificate"] = not options["foreign_certificate"]
-    options["pools"] = tuple(parse_pool(text) for text in options["pools"])
+    options["pools"] = tuple(parse_node_pool_option(text) for text in options["pools"])
     work = run_agent(
         source,
         to_agent_settings(options),

@@ -12,7 +12,7 @@ from mcs.commands.cli_support.name_completion import source_option
 from mcs.commands.cli_support.options import (
     format_help_epilog,
     json_option,
-    option,
+    option_with_env_var,
     pop_log_source,
     reading_options,
 )
@@ -36,7 +36,7 @@ MAX_BYTES: Final = 3 * 1024 * 1024
         "not run in any cluster.",
     )
 )
-@option(
+@option_with_env_var(
     "--filename",
     "-f",
     "files",
@@ -45,7 +45,7 @@ MAX_BYTES: Final = 3 * 1024 * 1024
     required=True,
     help="Manifest in YAML or JSON, or - for standard input. May be repeated.",
 )
-@option(
+@option_with_env_var(
     "--namespace",
     "-n",
     metavar="NAME",
@@ -63,7 +63,7 @@ def ask(
     If a pod would not start, the output gives the reason for each cluster. The manifest can contain
     any object with a pod template. This is a dry run that changes neither the log nor any cluster.
     """
-    from mcs.commands.cli_support.output import SafeConsole, echo_json
+    from mcs.commands.cli_support.output import SanitizingConsole, echo_json
     from mcs.commands.cli_support.queries import run_query
     from mcs.kubernetes.pod_templates import find_pod_templates
     from mcs.names import Keys
@@ -80,8 +80,8 @@ def ask(
     if as_json:
         echo_json(convert_dry_run_to_json(result.answers, result.source, Keys()))
     else:
-        SafeConsole().print(render_dry_run(result.answers, result.source, Keys()))
-    if any(answer.waiting for answer in result.answers):
+        SanitizingConsole().print(render_dry_run(result.answers, result.source, Keys()))
+    if any(answer.waiting_pod_count for answer in result.answers):
         can_all_run = all(answer.could_ever_run for answer in result.answers)
         raise click.exceptions.Exit(EXIT_WOULD_WAIT if can_all_run else EXIT_CANNOT_RUN)
 

@@ -8,7 +8,7 @@ import click
 
 from mcs.commands.cli_support.options import (
     format_help_epilog,
-    option,
+    option_with_env_var,
     process_options,
 )
 from mcs.commands.cli_support.processes import (
@@ -27,7 +27,7 @@ from mcs.commands.cli_support.processes import (
         notes=STOPPING_NOTE,
     )
 )
-@option(
+@option_with_env_var(
     "--cluster NAME",
     help="This cluster's name in the federation. While no agent responds, elected pods that are "
     "allowed to run in this cluster run locally.",

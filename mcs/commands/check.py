@@ -11,7 +11,7 @@ from mcs.commands.cli_support.options import (
     format_help_epilog,
     json_option,
     nats_options,
-    option,
+    option_with_env_var,
     pop_log_source,
 )
 
@@ -27,21 +27,23 @@ EXIT_CHECK_FAILED: Final = 9
     )
 )
 @nats_options
-@option("--kubeconfig FILE", help="Kubeconfig file. Default: the same as for kubectl.")
-@option(
+@option_with_env_var("--kubeconfig FILE", help="Kubeconfig file. Default: the same as for kubectl.")
+@option_with_env_var(
     "--context NAME",
     "contexts",
     multiple=True,
     help="Kubeconfig context of a cluster to check. May be repeated. Default: all contexts.",
 )
-@option("--namespace NAME", default="mcs-system", help="Namespace in which mcs is installed.")
+@option_with_env_var(
+    "--namespace NAME", default="mcs-system", help="Namespace in which mcs is installed."
+)
 @json_option
 def check(*, as_json: bool, **options: Any) -> None:
     """Diagnose an installation, and print the command that fixes each problem.
 
     This command changes nothing. It creates test pods only as dry runs.
     """
-    from mcs.commands.cli_support.output import SafeConsole, echo_json
+    from mcs.commands.cli_support.output import SanitizingConsole, echo_json
     from mcs.install.checks.check import CheckSeverity
     from mcs.install.checks.report import check_results_to_json, format_check_report
     from mcs.install.diagnosis import run_all_checks as run_checks
@@ -54,7 +56,7 @@ def check(*, as_json: bool, **options: Any) -> None:
     if as_json:
         echo_json(check_results_to_json(results))
     else:
-        console = SafeConsole(highlight=False)
+        console = SanitizingConsole(highlight=False)
         for line in format_check_report(results):
             # Do not break long lines, because users copy the suggested commands.
             console.print(to_rich_text(line), soft_wrap=True)

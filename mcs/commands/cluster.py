@@ -72,6 +72,6 @@ def remove(*, name: str, by: str, confirm_dead: bool, **options: Any) -> None:
 
 
 def _send(verb: str, name: str, by: str, options: dict[str, Any]) -> None:
-    from mcs.app.operator_commands import send_command
+    from mcs.app.operator_commands import send_operator_command
 
-    click.echo(asyncio.run(send_command(pop_log_source(options), verb, name, by=by)))
+    click.echo(asyncio.run(send_operator_command(pop_log_source(options), verb, name, by=by)))

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from mcs.commands.cli_support.options import format_help_epilog, option
+from mcs.commands.cli_support.options import format_help_epilog, option_with_env_var
 
 
 @click.command(
@@ -16,15 +16,15 @@ from mcs.commands.cli_support.options import format_help_epilog, option
         ("mcs log --demo-dir ./mcs-demo", "read the demo's log afterwards"),
     )
 )
-@option("--dir DIR", default="mcs-demo", help="Folder for the logs of all runs.")
-@option("--fresh", is_flag=True, help="Delete the logs of earlier runs.")
-@option(
+@option_with_env_var("--dir DIR", default="mcs-demo", help="Folder for the logs of all runs.")
+@option_with_env_var("--fresh", is_flag=True, help="Delete the logs of earlier runs.")
+@option_with_env_var(
     "--speed FACTOR",
     type=click.FloatRange(min=0.1, max=100),
     default=1.0,
     help="Speed of the simulated clusters.",
 )
-@option("--plain", is_flag=True, help="Print plain lines instead of the live view.")
+@option_with_env_var("--plain", is_flag=True, help="Print plain lines instead of the live view.")
 def demo(*, dir: str, fresh: bool, speed: float, plain: bool) -> None:
     """Run mcs with two simulated clusters and a real nats-server, on this machine.
 

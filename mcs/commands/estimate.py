@@ -4,7 +4,11 @@ from __future__ import annotations
 
 import click
 
-from mcs.commands.cli_support.options import format_help_epilog, is_on_command_line, option
+from mcs.commands.cli_support.options import (
+    format_help_epilog,
+    is_on_command_line,
+    option_with_env_var,
+)
 from mcs.commands.cli_support.workloads import load_option, load_workload
 
 
@@ -20,16 +24,18 @@ from mcs.commands.cli_support.workloads import load_option, load_workload
     )
 )
 @click.argument("workload", nargs=-1, required=True)
-@option(
+@option_with_env_var(
     "--policy TEXT",
     "policies",
     multiple=True,
     show_default="most-replicas",
     help="Placement policy to simulate. May be repeated.",
 )
-@option("--separate/--no-separate", default=True, hidden=True)
-@option("--clusters N", type=click.IntRange(1, 1000), default=4, help="Number of clusters.")
-@option(
+@option_with_env_var("--separate/--no-separate", default=True, hidden=True)
+@option_with_env_var(
+    "--clusters N", type=click.IntRange(1, 1000), default=4, help="Number of clusters."
+)
+@option_with_env_var(
     "--nodes N",
     type=click.IntRange(1, 10_000),
     default=None,
@@ -37,7 +43,7 @@ from mcs.commands.cli_support.workloads import load_option, load_workload
     help="Number of nodes per cluster, each with 16 cpu and 64Gi. Not for traces, which define "
     "their own nodes.",
 )
-@option(
+@option_with_env_var(
     "--pods N",
     type=click.IntRange(1),
     default=None,
@@ -45,7 +51,7 @@ from mcs.commands.cli_support.workloads import load_option, load_workload
     help="Number of pods.",
 )
 @load_option
-@option(
+@option_with_env_var(
     "--pool POOL",
     "pools",
     envvar=None,
@@ -53,21 +59,21 @@ from mcs.commands.cli_support.workloads import load_option, load_workload
     help="Also simulate autoscaling, with this node pool in each cluster. The format is that of "
     "`mcs agent --pool`.",
 )
-@option(
+@option_with_env_var(
     "--boot SECONDS",
     "boot_s",
     type=click.IntRange(0),
     default=120,
     help="Time until a new node of --pool is ready.",
 )
-@option(
+@option_with_env_var(
     "--idle SECONDS",
     "idle_s",
     type=click.IntRange(0),
     default=600,
     help="Time until an empty node of --pool is removed.",
 )
-@option(
+@option_with_env_var(
     "--grow-after SECONDS",
     "after_s",
     envvar=None,
@@ -75,15 +81,17 @@ from mcs.commands.cli_support.workloads import load_option, load_workload
     default=0,
     help="Time that a pod waits for free capacity before its cluster scales up.",
 )
-@option(
+@option_with_env_var(
     "--trials N",
     type=click.IntRange(0, 1000),
     default=5,
     help="Number of trials to find the minimum number of nodes. Each trial removes nodes in a "
     "random order. 0 skips this step.",
 )
-@option("--seed N", type=click.IntRange(0), default=0, help="Seed for all random choices.")
-@option("--json", "as_json", is_flag=True, help="Print JSON instead of tables.")
+@option_with_env_var(
+    "--seed N", type=click.IntRange(0), default=0, help="Seed for all random choices."
+)
+@option_with_env_var("--json", "as_json", is_flag=True, help="Print JSON instead of tables.")
 def estimate(
     *,
     workload: tuple[str, ...],
@@ -112,7 +120,7 @@ def estimate(
     import msgspec
 
     from mcs.events.decisions import Policy
-    from mcs.kubernetes.nodes.node_pools import parse_pool
+    from mcs.kubernetes.nodes.node_pools import parse_node_pool_option
     from mcs.planning.estimate.autoscaler import AutoscalerSettings
     from mcs.planning.estimate.comparison import compare_simulations
     from mcs.planning.estimate.report import print_estimate_report
@@ -125,10 +133,13 @@ def estimate(
         # Reject an unknown policy before the simulation starts.
         create_simulation_policy(policy)
     autoscaler = AutoscalerSettings(
-        pools=tuple(map(parse_pool, pools)), boot_s=boot_s, idle_s=idle_s, after_s=after_s
+        pools=tuple(map(parse_node_pool_option, pools)),
+        boot_s=boot_s,
+        idle_s=idle_s,
+        after_s=after_s,
     )
     simulated = load_workload(workload, clusters=clusters, nodes=nodes, pods=pods, seed=seed)
-    simulated = simulated.speed_up(load)
+    simulated = simulated.speed_up_arrivals(load)
     compared = compare_simulations(
         simulated, policies, autoscaler, separate=separate, trials=trials, seed=seed
     )

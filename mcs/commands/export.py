@@ -10,7 +10,7 @@ import click
 
 from mcs.commands.cli_support.options import (
     format_help_epilog,
-    option,
+    option_with_env_var,
     pop_log_source,
     reading_options,
 )
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     )
 )
 @reading_options
-@option(
+@option_with_env_var(
     "--parquet",
     is_flag=True,
     help="Write one Parquet table for each kind of event instead of JSON lines. Existing tables "

@@ -15,7 +15,7 @@ from mcs.commands.cli_support.install_options import (
 )
 from mcs.commands.cli_support.nats_members import resolve_credentials_folder
 from mcs.commands.cli_support.option_types import NAMESPACE
-from mcs.commands.cli_support.options import format_help_epilog, option
+from mcs.commands.cli_support.options import format_help_epilog, option_with_env_var
 
 
 @click.command(
@@ -33,7 +33,7 @@ from mcs.commands.cli_support.options import format_help_epilog, option
 )
 @image_option
 @replicas_option
-@option(
+@option_with_env_var(
     "--open-namespace NAME",
     "namespaces",
     type=NAMESPACE,
@@ -41,7 +41,7 @@ from mcs.commands.cli_support.options import format_help_epilog, option
     help="Let pods of this namespace run in the same namespace of all these clusters. May be "
     "repeated.",
 )
-@option(
+@option_with_env_var(
     "--ui",
     is_flag=True,
     help="Also deploy the web UI next to the scheduler. Anyone who may forward ports there can "

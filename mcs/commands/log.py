@@ -14,7 +14,7 @@ from mcs.commands.cli_support import name_completion
 from mcs.commands.cli_support.options import (
     SINCE_HELP,
     format_help_epilog,
-    option,
+    option_with_env_var,
     pop_log_source,
     reading_options,
 )
@@ -35,21 +35,27 @@ _DAY_NS: Final = 86_400_000_000_000
     )
 )
 @reading_options
-@option("--follow", "-f", is_flag=True, help="Keep printing new events.")
-@option(
+@option_with_env_var("--follow", "-f", is_flag=True, help="Keep printing new events.")
+@option_with_env_var(
     "--cluster NAME",
     help="Print only the events of this cluster.",
     shell_complete=name_completion.clusters,
 )
-@option(
+@option_with_env_var(
     "--pod NS/NAME",
     help="Print only the events of this elected pod.",
     shell_complete=name_completion.pods,
 )
-@option("--since TIME", help=SINCE_HELP)
-@option("--all", "everything", is_flag=True, help="Include heartbeats and other routine events.")
-@option("--json", "as_json", is_flag=True, help="Print one complete JSON object for each event.")
-@option("--cloudevents", is_flag=True, help="Print each event as a CloudEvent 1.0 in JSON.")
+@option_with_env_var("--since TIME", help=SINCE_HELP)
+@option_with_env_var(
+    "--all", "everything", is_flag=True, help="Include heartbeats and other routine events."
+)
+@option_with_env_var(
+    "--json", "as_json", is_flag=True, help="Print one complete JSON object for each event."
+)
+@option_with_env_var(
+    "--cloudevents", is_flag=True, help="Print each event as a CloudEvent 1.0 in JSON."
+)
 def log(*, follow: bool, cluster: str, pod: str, since: str, **options: Any) -> None:
     """Print the events of the log, oldest first.
 
@@ -80,11 +86,11 @@ async def print_events(
     cloudevents: bool = False,
 ) -> tuple[int, int]:
     """Print events as they arrive, and return how many were shown and how many were hidden."""
-    from mcs.commands.cli_support.output import SafeConsole, echo_json
+    from mcs.commands.cli_support.output import SanitizingConsole, echo_json
     from mcs.text import log_lines
     from mcs.text.rich_text import to_rich_text
 
-    console = SafeConsole(highlight=False, soft_wrap=not sys.stdout.isatty())
+    console = SanitizingConsole(highlight=False, soft_wrap=not sys.stdout.isatty())
     shown = hidden = 0
     async with aclosing(entries):
         async for entry in entries:

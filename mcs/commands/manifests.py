@@ -12,13 +12,13 @@ from mcs.commands.cli_support.option_types import DOMAIN, NAMESPACE, NETWORK, SE
 from mcs.commands.cli_support.options import (
     combine_options,
     format_help_epilog,
-    option,
+    option_with_env_var,
     pop_log_source,
     reading_options,
 )
 from mcs.commands.cli_support.processes import REFUSE_HELP
 
-domain_option = option(
+domain_option = option_with_env_var(
     "--domain",
     metavar="NAME",
     type=DOMAIN,
@@ -26,13 +26,13 @@ domain_option = option(
     help="Domain prefix of annotations and labels.",
 )
 _deployment_options = combine_options(
-    option(
+    option_with_env_var(
         "--nats",
         metavar="URL",
         default="tls://nats.mcs-nats:4222",
         help="URLs at which the pods reach the NATS servers.",
     ),
-    option(
+    option_with_env_var(
         "--nats-secret",
         metavar="NAME",
         type=SECRET,
@@ -41,14 +41,16 @@ _deployment_options = combine_options(
         "mcs-agent-nats, mcs-scheduler-nats or mcs-ui-nats.",
     ),
     image_option,
-    option(
+    option_with_env_var(
         "--namespace",
         metavar="NAME",
         type=NAMESPACE,
         default="mcs-system",
         help="Namespace to deploy to.",
     ),
-    option("--service-monitor", is_flag=True, help="Add a ServiceMonitor for Prometheus Operator."),
+    option_with_env_var(
+        "--service-monitor", is_flag=True, help="Add a ServiceMonitor for Prometheus Operator."
+    ),
 )
 _replicated_options = combine_options(
     _deployment_options,
@@ -70,25 +72,27 @@ def manifests() -> None:
         "Deployment.",
     )
 )
-@option("--cluster", metavar="NAME", required=True, help="The cluster's name in the federation.")
-@option(
+@option_with_env_var(
+    "--cluster", metavar="NAME", required=True, help="The cluster's name in the federation."
+)
+@option_with_env_var(
     "--source",
     is_flag=True,
     help="Make the cluster only a source, in which elected pods are created.",
 )
-@option(
+@option_with_env_var(
     "--target",
     is_flag=True,
     help="Make the cluster only a target, in which pods run. Default: both source and target.",
 )
-@option(
+@option_with_env_var(
     "--foreign-certificate",
     is_flag=True,
     help="Let cert-manager manage the webhook certificate. You must create a Certificate named "
     "mcs-webhook.",
 )
-@option("--refuse-while-away", is_flag=True, help=REFUSE_HELP)
-@option(
+@option_with_env_var("--refuse-while-away", is_flag=True, help=REFUSE_HELP)
+@option_with_env_var(
     "--api-server",
     metavar="CIDR",
     type=NETWORK,
@@ -125,7 +129,7 @@ def agent(**options: Any) -> None:
         "available in the target.",
     )
 )
-@option(
+@option_with_env_var(
     "--namespace",
     "namespaces",
     metavar="NAME",
@@ -134,16 +138,16 @@ def agent(**options: Any) -> None:
     required=True,
     help="Namespace in which workflows run. May be repeated.",
 )
-@option(
+@option_with_env_var(
     "--installed",
     is_flag=True,
     help="Omit the CRDs, because Argo Workflows is already installed in the target.",
 )
 def argo(namespaces: tuple[str, ...], installed: bool) -> None:
     """Print what a target needs to run Argo Workflows steps from other clusters."""
-    from mcs.deployment.manifests import render_task_result_manifests
+    from mcs.deployment.manifests import render_argo_task_result_manifests
 
-    click.echo(render_task_result_manifests(namespaces, definitions=not installed), nl=False)
+    click.echo(render_argo_task_result_manifests(namespaces, definitions=not installed), nl=False)
 
 
 @manifests.command(
@@ -157,21 +161,23 @@ def argo(namespaces: tuple[str, ...], installed: bool) -> None:
     )
 )
 @reading_options
-@option("--queue", metavar="NAME", type=NAMESPACE, required=True, help="The queue's name.")
-@option(
+@option_with_env_var(
+    "--queue", metavar="NAME", type=NAMESPACE, required=True, help="The queue's name."
+)
+@option_with_env_var(
     "--namespace",
     metavar="NAME",
     type=NAMESPACE,
     default="default",
     help="Namespace of the queue's users.",
 )
-@option(
+@option_with_env_var(
     "--share",
     type=click.IntRange(0, 100),
     default=100,
     help="Quota, as a percentage of the capacity of all targets.",
 )
-@option(
+@option_with_env_var(
     "--agent-namespace",
     metavar="NAME",
     type=NAMESPACE,
@@ -185,14 +191,14 @@ def kueue(
     """Print a Kueue queue whose quota is a share of the federation's current capacity."""
     from mcs.commands.cli_support.queries import run_query
     from mcs.deployment.manifests import to_yaml
-    from mcs.deployment.queues import QueueSettings, build_queue_objects
+    from mcs.deployment.queues import KueueQueueSettings, build_kueue_objects
     from mcs.query.status.model import sum_target_capacity
 
-    settings = QueueSettings(
+    settings = KueueQueueSettings(
         name=queue, namespace=namespace, share=share, agent=agent_namespace, domain=domain
     )
     state = run_query(pop_log_source(options), lambda history: history.at())
-    click.echo(to_yaml(build_queue_objects(settings, sum_target_capacity(state))), nl=False)
+    click.echo(to_yaml(build_kueue_objects(settings, sum_target_capacity(state))), nl=False)
 
 
 @manifests.command(

@@ -15,12 +15,16 @@ from mcs.commands.cli_support.nats_members import (
     update_credentials_folder,
     utc_now,
 )
-from mcs.commands.cli_support.options import combine_options, format_help_epilog, option
+from mcs.commands.cli_support.options import (
+    combine_options,
+    format_help_epilog,
+    option_with_env_var,
+)
 from mcs.deployment.nats_server import list_initial_members
 
 _member_options = combine_options(
     nats_dir_option,
-    option(
+    option_with_env_var(
         "--role",
         type=click.Choice(["cluster", "scheduler", "operator", "auditor", "admin"]),
         default="cluster",
@@ -44,7 +48,7 @@ def nats() -> None:
     )
 )
 @nats_dir_option
-@option(
+@option_with_env_var(
     "--host NAME",
     "hosts",
     multiple=True,

@@ -31,7 +31,7 @@ def release(*, pod: str, by: str, **options: Any) -> None:
     Use this command if a pod is stuck in Terminating because its target cluster is unreachable.
     When the target comes back, its agent deletes the delegate.
     """
-    from mcs.app.operator_commands import send_command
+    from mcs.app.operator_commands import send_operator_command
 
     parts = pod.split("/")
     if len(parts) != 3 or not all(parts):
@@ -40,5 +40,7 @@ def release(*, pod: str, by: str, **options: Any) -> None:
         )
     cluster, namespace, name = parts
     source = pop_log_source(options)
-    sending = send_command(source, "release", cluster, namespace=namespace, name=name, by=by)
+    sending = send_operator_command(
+        source, "release", cluster, namespace=namespace, name=name, by=by
+    )
     click.echo(asyncio.run(sending))

@@ -14,7 +14,7 @@ from mcs.commands.cli_support.options import (
     format_help_epilog,
     is_on_command_line,
     json_option,
-    option,
+    option_with_env_var,
     pop_log_source,
     reading_options,
 )
@@ -36,15 +36,19 @@ if TYPE_CHECKING:
 @reading_options
 @at_option
 @json_option
-@option("--follow", "-f", is_flag=True, help="Play back the log from --since to --at.")
-@option(
+@option_with_env_var("--follow", "-f", is_flag=True, help="Play back the log from --since to --at.")
+@option_with_env_var(
     "--speed FACTOR",
     type=click.FloatRange(min=0, min_open=True),
     default=10.0,
     help="Playback speed for --follow, in seconds of the log per second.",
 )
-@option("--since MOMENT", help="Start of the playback for --follow, in the same format as --at.")
-@option("--plain", is_flag=True, help="With --follow, print plain lines instead of the live view.")
+@option_with_env_var(
+    "--since MOMENT", help="Start of the playback for --follow, in the same format as --at."
+)
+@option_with_env_var(
+    "--plain", is_flag=True, help="With --follow, print plain lines instead of the live view."
+)
 def replay(*, at: str, as_json: bool, follow: bool, **options: Any) -> None:
     """Show the output of `mcs status` for a past point in time.
 
@@ -70,14 +74,14 @@ def replay(*, at: str, as_json: bool, follow: bool, **options: Any) -> None:
 
 def _play(source: LogSource, *, since: str, at: str, speed: float, plain: bool) -> None:
     """Play back the log from `since` to `at`, in a live view or as lines."""
-    from mcs.commands.cli_support.output import SafeConsole
+    from mcs.commands.cli_support.output import SanitizingConsole
     from mcs.commands.cli_support.progress import QueryProgressDisplay
     from mcs.commands.cli_support.queries import run_query
     from mcs.query.status.replay_view import ReplayView, format_playback_step
     from mcs.text.amounts import format_duration
     from mcs.text.rich_text import to_rich_text
 
-    console, progress = SafeConsole(highlight=False), QueryProgressDisplay()
+    console, progress = SanitizingConsole(highlight=False), QueryProgressDisplay()
     is_live = console.is_terminal and not plain
 
     async def play(history: History) -> tuple[LogPlayer, int, float]:

@@ -11,7 +11,7 @@ from mcs.commands.cli_support.options import (
     format_help_epilog,
     is_on_command_line,
     nats_options,
-    option,
+    option_with_env_var,
     pop_log_source,
     process_options,
 )
@@ -33,28 +33,28 @@ from mcs.commands.cli_support.processes import (
 )
 @nats_options
 @process_options
-@option(
+@option_with_env_var(
     "--score POLICY",
     default="most-replicas",
     help="How to choose among the clusters in which a pod fits: most-replicas, binpack, spread, "
     "cheapest, prefer-home, prefer:CLUSTER,CLUSTER,… or a weighted sum such as "
     "2*most-replicas+spread (policy).",
 )
-@option(
+@option_with_env_var(
     "--lost-after SECONDS",
     "lost_after_s",
     type=click.IntRange(min=10),
     default=40,
     help="Time without a heartbeat after which a cluster is considered lost (policy).",
 )
-@option(
+@option_with_env_var(
     "--stuck-after SECONDS",
     "stuck_after_s",
     type=click.IntRange(min=1),
     default=30,
     help="Time after which a pod that has not started is retried in another cluster (policy).",
 )
-@option(
+@option_with_env_var(
     "--grow-after SECONDS",
     "grow_after_s",
     type=click.IntRange(min=0),
@@ -62,28 +62,28 @@ from mcs.commands.cli_support.processes import (
     help="Time that a pod which fits nowhere waits for free capacity before a cluster scales up "
     "for it (policy).",
 )
-@option(
+@option_with_env_var(
     "--grow-within SECONDS",
     "grow_within_s",
     type=click.IntRange(min=1),
     default=600,
     help="Time that a pod waits for a new node before it is retried in another cluster (policy).",
 )
-@option(
+@option_with_env_var(
     "--backoff SECONDS",
     "backoff_s",
     type=click.IntRange(min=1),
     default=10,
     help="Initial back-off before a pod is retried in a cluster that rejected it (policy).",
 )
-@option(
+@option_with_env_var(
     "--backoff-max SECONDS",
     "backoff_max_s",
     type=click.IntRange(min=1),
     default=300,
     help="Maximum back-off before a pod is retried in a cluster that rejected it (policy).",
 )
-@option(
+@option_with_env_var(
     "--snapshot-every SECONDS",
     "snapshot_every_s",
     type=click.IntRange(min=0),
@@ -91,20 +91,20 @@ from mcs.commands.cli_support.processes import (
     help="Interval between snapshots of the state, which speed up restarts. 0 disables snapshots "
     "and log trimming.",
 )
-@option(
+@option_with_env_var(
     "--keep HOURS",
     type=click.FloatRange(min=1),
     default=48.0,
     help="Minimum time for which NATS retains events. To keep them longer, use `mcs export`.",
 )
-@option(
+@option_with_env_var(
     "--log-limit MIB",
     type=click.IntRange(min=0),
     default=0,
     help="Size limit for the log in NATS. Above 80% of the limit, the retention time is reduced. "
     "0 disables the limit.",
 )
-@option(
+@option_with_env_var(
     "--rehearse POLICY",
     help="Try this policy without placing pods. The process follows the log, never becomes "
     "active, and reports every hour where it would have placed pods.",
@@ -117,20 +117,22 @@ def scheduler(**options: Any) -> None:
     Options marked (policy) apply to the whole federation, because a scheduler records them in the
     log when it becomes active. Give all replicas the same values.
     """
-    from mcs.app.scheduler import run_rehearsal, run_scheduler
-    from mcs.decisions.policies.registry import scoring
+    from mcs.app.scheduler import run_scheduler, run_scheduler_dry_run
+    from mcs.decisions.policies.registry import parse_scoring_policy
     from mcs.settings import SchedulerSettings
 
     # Reject an invalid policy at startup. A standby would otherwise fail only when it takes over.
-    scoring(options["score"])
+    parse_scoring_policy(options["score"])
     source = pop_log_source(options, "scheduler")
     if (policy := options.pop("rehearse")) or is_on_command_line("rehearse"):
         # `--rehearse "$POLICY"` passes an empty policy if the shell variable is unset. That mistake
         # must not start a real scheduler that places pods. An empty policy therefore also takes
         # this branch, and this call rejects it as invalid.
-        scoring(policy)
+        parse_scoring_policy(policy)
         run_until_stopped(
-            "scheduler", options, run_rehearsal(source, policy, to_process_settings(options))
+            "scheduler",
+            options,
+            run_scheduler_dry_run(source, policy, to_process_settings(options)),
         )
         return
     options |= {"keep_s": options["keep"] * 3600, "log_limit_bytes": options["log_limit"] << 20}

@@ -9,7 +9,7 @@ import click
 from mcs.commands.cli_support.options import (
     format_help_epilog,
     json_option,
-    option,
+    option_with_env_var,
     pop_log_source,
     reading_options,
 )
@@ -25,13 +25,13 @@ from mcs.commands.cli_support.options import (
     )
 )
 @reading_options
-@option(
+@option_with_env_var(
     "--since TIME",
     envvar=None,
     help="Show the changes since this time: a duration before now (10m, 2h30m, 1d) or an RFC 3339 "
     "time.",
 )
-@option(
+@option_with_env_var(
     "--forecasts",
     is_flag=True,
     help="Show how accurate past forecasts of start times were. This may take minutes.",
@@ -42,11 +42,11 @@ def status(*, since: str, forecasts: bool, as_json: bool, **options: Any) -> Non
 
     The command computes the state from the log and does not contact any cluster.
     """
-    from mcs.commands.cli_support.output import SafeConsole, echo_json
+    from mcs.commands.cli_support.output import SanitizingConsole, echo_json
     from mcs.commands.cli_support.queries import run_query, validate_point_in_time_options
     from mcs.commands.cli_support.status_output import print_status
     from mcs.query.forecasts import forecast_accuracy_to_json, format_forecast_accuracy
-    from mcs.query.status.changes_since import format_changes
+    from mcs.query.status.changes_since import format_federation_changes
 
     source = pop_log_source(options)
     if since and forecasts:
@@ -57,12 +57,12 @@ def status(*, since: str, forecasts: bool, as_json: bool, **options: Any) -> Non
         if as_json:
             echo_json(forecast_accuracy_to_json(accuracy))
         else:
-            SafeConsole().print(format_forecast_accuracy(accuracy))
+            SanitizingConsole().print(format_forecast_accuracy(accuracy))
     elif since:
         changes = run_query(source, lambda history: history.changes(since))
         if as_json:
             echo_json(changes)
         else:
-            SafeConsole(highlight=False).print(format_changes(changes))
+            SanitizingConsole(highlight=False).print(format_federation_changes(changes))
     else:
         print_status(source, as_json=as_json)

@@ -7,12 +7,16 @@ from typing import Any
 
 import click
 
-from mcs.adapters.nats.streams import JetStreamSetupReport, StreamSetupResult, apply_streams
+from mcs.adapters.nats.streams import (
+    JetStreamSetupReport,
+    StreamSetupResult,
+    create_or_validate_streams,
+)
 from mcs.app.log_source import open_nats
 from mcs.commands.cli_support.options import (
     format_help_epilog,
     nats_options,
-    option,
+    option_with_env_var,
     pop_log_source,
 )
 
@@ -34,10 +38,10 @@ def streams() -> None:
     ),
 )
 @nats_options
-@option(
+@option_with_env_var(
     "--replicas", type=click.IntRange(1, 5), default=1, help="Number of replicas of each stream."
 )
-@option(
+@option_with_env_var(
     "--change",
     is_flag=True,
     help="Correct the settings of existing streams, unless that could lose data.",
@@ -58,7 +62,7 @@ def apply(*, replicas: int, change: bool, **options: Any) -> None:
 
 async def _apply(source: Any, replicas: int, *, change: bool) -> JetStreamSetupReport:
     async with open_nats(source, name="mcs streams") as log:
-        return await apply_streams(log, replicas=replicas, change=change)
+        return await create_or_validate_streams(log, replicas=replicas, change=change)
 
 
 def _print_stream(stream: StreamSetupResult, *, change: bool) -> None:

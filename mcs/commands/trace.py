@@ -9,7 +9,7 @@ import click
 from mcs.commands.cli_support.options import (
     SINCE_HELP,
     format_help_epilog,
-    option,
+    option_with_env_var,
     pop_log_source,
     reading_options,
 )
@@ -25,9 +25,9 @@ from mcs.commands.cli_support.options import (
     )
 )
 @reading_options
-@option("--pod NS/NAME", help="Send only the traces of this elected pod.")
-@option("--since TIME", help=SINCE_HELP)
-@option("--follow", "-f", is_flag=True, help="Keep sending new spans.")
+@option_with_env_var("--pod NS/NAME", help="Send only the traces of this elected pod.")
+@option_with_env_var("--since TIME", help=SINCE_HELP)
+@option_with_env_var("--follow", "-f", is_flag=True, help="Keep sending new spans.")
 def trace(*, pod: str, since: str, follow: bool, **options: Any) -> None:
     """Build traces of pods from the log, and send them to an OpenTelemetry collector.
 

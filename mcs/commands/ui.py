@@ -13,7 +13,7 @@ from mcs.app.log_source import LogSource, register_certificate_metric, wait_for_
 from mcs.app.process import ProcessSettings, run_process, serve_metrics
 from mcs.commands.cli_support.options import (
     format_help_epilog,
-    option,
+    option_with_env_var,
     pop_log_source,
     process_options,
     reading_options,
@@ -29,7 +29,7 @@ from mcs.ui import backend
     )
 )
 @reading_options
-@option(
+@option_with_env_var(
     "--listen",
     metavar="HOST:PORT",
     default="127.0.0.1:8440",

@@ -63,10 +63,10 @@ def uninstall(*, clusters: tuple[str, ...], nats_dir: str, delete_pods: bool) ->
 async def _remove_from_federation(clusters: Sequence[str], nats_dir: str) -> None:
     """Remove clusters from the federation, so that the scheduler releases their pods."""
     from mcs.app.log_source import LogSource
-    from mcs.app.operator_commands import send_command
+    from mcs.app.operator_commands import send_operator_command
     from mcs.query.errors import NotInLog
 
     for name in clusters:
         # The cluster may never have joined.
         with contextlib.suppress(NotInLog):
-            click.echo(await send_command(LogSource(nats_dir=nats_dir), "remove", name))
+            click.echo(await send_operator_command(LogSource(nats_dir=nats_dir), "remove", name))

@@ -10,7 +10,7 @@ from mcs.commands.cli_support.options import (
     SINCE_HELP,
     format_help_epilog,
     json_option,
-    option,
+    option_with_env_var,
     pop_log_source,
     reading_options,
 )
@@ -25,8 +25,8 @@ GROUP_FIELDS = ("source", "namespace", "user", "target")
         ("mcs usage --log /backup/mcs --since 30d --json", "from an exported log"),
     )
 )
-@option("--since TIME", default="1d", help=SINCE_HELP)
-@option(
+@option_with_env_var("--since TIME", default="1d", help=SINCE_HELP)
+@option_with_env_var(
     "--by FIELDS",
     default="source,target",
     help="Fields to group by, separated by commas: source, namespace, user or target.",
@@ -40,7 +40,7 @@ def usage(*, since: str, by: str, as_json: bool, **options: Any) -> None:
     the log, so everyone who reads the same export gets the same result. To confirm that two reports
     used the same log, pass the printed checkpoint to `mcs verify --expect`.
     """
-    from mcs.commands.cli_support.output import SafeConsole, echo_json
+    from mcs.commands.cli_support.output import SanitizingConsole, echo_json
     from mcs.commands.cli_support.queries import run_query, validate_point_in_time_options
     from mcs.query.status.status_table import format_checkpoint_line
     from mcs.query.usage import format_usage, usage_to_json
@@ -57,6 +57,6 @@ def usage(*, since: str, by: str, as_json: bool, **options: Any) -> None:
     if as_json:
         echo_json(usage_to_json(report))
         return
-    console = SafeConsole()
+    console = SanitizingConsole()
     console.print(format_usage(report, fields))
     console.print(format_checkpoint_line(report.checkpoint), soft_wrap=True)

@@ -10,7 +10,7 @@ import click
 from mcs.commands.cli_support.options import (
     format_help_epilog,
     json_option,
-    option,
+    option_with_env_var,
     pop_log_source,
     reading_options,
 )
@@ -30,7 +30,7 @@ EXIT_INCOMPLETE: Final = 4
     )
 )
 @reading_options
-@option(
+@option_with_env_var(
     "--expect CHECKPOINT",
     help="Check that the log contains this checkpoint, as printed by `mcs status` or `mcs export`.",
 )
@@ -41,7 +41,7 @@ def verify(*, expect: str, as_json: bool, **options: Any) -> None:
     For the first difference, the command prints the expected frame, the actual frame and the
     preceding events.
     """
-    from mcs.commands.cli_support.output import SafeConsole, echo_json
+    from mcs.commands.cli_support.output import SanitizingConsole, echo_json
     from mcs.commands.cli_support.progress import QueryProgressDisplay
     from mcs.commands.cli_support.queries import run_query
     from mcs.events.checkpoints import Checkpoint
@@ -73,5 +73,5 @@ def verify(*, expect: str, as_json: bool, **options: Any) -> None:
         view = format_verification(
             findings, events, seconds=result.seconds, exported=result.is_export
         )
-        SafeConsole(highlight=False).print(view)
+        SanitizingConsole(highlight=False).print(view)
     sys.exit(EXIT_CODES[get_verification_verdict(findings)])

@@ -12,7 +12,7 @@ from mcs.commands.cli_support.options import (
     format_help_epilog,
     is_on_command_line,
     json_option,
-    option,
+    option_with_env_var,
     pop_log_source,
     reading_options,
 )
@@ -32,28 +32,28 @@ from mcs.commands.cli_support.workloads import load_option, load_workload
     ),
 )
 @click.argument("workload", nargs=-1)
-@option("--since TIME", default="1d", help=SINCE_HELP)
-@option("--until TIME", help="End time, in the same format as --since. Default: now.")
-@option(
+@option_with_env_var("--since TIME", default="1d", help=SINCE_HELP)
+@option_with_env_var("--until TIME", help="End time, in the same format as --since. Default: now.")
+@option_with_env_var(
     "--policy TEXT",
     "policies",
     multiple=True,
     help="Placement policy to simulate. May be repeated.",
 )
-@option(
+@option_with_env_var(
     "--without CLUSTER",
     multiple=True,
     help="Remove all nodes of this cluster. May be repeated.",
     shell_complete=name_completion.clusters,
 )
-@option(
+@option_with_env_var(
     "--add CLUSTER=N",
     "added",
     multiple=True,
     help="Add N nodes to a cluster, modeled on its existing nodes. May be repeated.",
 )
 @load_option
-@option(
+@option_with_env_var(
     "--clusters N",
     type=click.IntRange(1, 1000),
     default=4,
@@ -82,17 +82,17 @@ def what_if(
 
     WORKLOAD is a trace or a model, as for `mcs estimate`. It is used instead of the log.
     """
-    from mcs.commands.cli_support.output import SafeConsole, echo_json
+    from mcs.commands.cli_support.output import SanitizingConsole, echo_json
     from mcs.commands.cli_support.progress import QueryProgressDisplay
     from mcs.commands.cli_support.queries import run_query, validate_point_in_time_options
     from mcs.planning.what_if.report import render_what_if_report
-    from mcs.query.what_if import Alternatives, simulate_workload
+    from mcs.query.what_if import WhatIfScenarios, simulate_workload
 
     if workload and (is_on_command_line("since") or is_on_command_line("until")):
         raise click.UsageError("--since and --until apply only to the log, not to a trace or model")
     if is_on_command_line("clusters") and not workload:
         raise click.UsageError("--clusters applies only to a trace or model, not to the log")
-    alternatives = Alternatives.from_options(
+    alternatives = WhatIfScenarios.from_options(
         policies=policies, without=without, add=added, load=load
     )
     source = pop_log_source(options)
@@ -107,4 +107,4 @@ def what_if(
     if as_json:
         echo_json(answer)
     else:
-        SafeConsole(highlight=False).print(render_what_if_report(answer))
+        SanitizingConsole(highlight=False).print(render_what_if_report(answer))

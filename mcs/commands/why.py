@@ -12,7 +12,7 @@ from mcs.commands.cli_support.options import (
     at_option,
     format_help_epilog,
     json_option,
-    option,
+    option_with_env_var,
     pop_log_source,
     reading_options,
 )
@@ -29,7 +29,7 @@ from mcs.commands.cli_support.options import (
 @reading_options
 @source_option
 @at_option
-@option(
+@option_with_env_var(
     "--compare MOMENT",
     help="Also show what has changed for the pod since this point in time, in the same format as "
     "--at.",
@@ -46,7 +46,7 @@ def why(*, pod: str, cluster: str, at: str, compare: str, as_json: bool, **optio
     from mcs.commands.cli_support.output import create_wide_console, echo_json
     from mcs.commands.cli_support.queries import run_query, validate_point_in_time_options
     from mcs.query.events import parse_namespaced_pod_name
-    from mcs.query.why.comparison import format_comparison
+    from mcs.query.why.comparison import format_cluster_fit_changes
     from mcs.query.why.why_table import format_explanation
 
     source = pop_log_source(options)
@@ -62,4 +62,6 @@ def why(*, pod: str, cluster: str, at: str, compare: str, as_json: bool, **optio
     for each in pods:
         console.print(format_explanation(each.explanation, each.evidence))
         if each.comparison is not None:
-            console.print(format_comparison(each.comparison.clusters, each.comparison.since_ns))
+            console.print(
+                format_cluster_fit_changes(each.comparison.clusters, each.comparison.since_ns)
+            )

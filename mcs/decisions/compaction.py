@@ -19,12 +19,12 @@ from typing import Final
 from mcs.decisions.cycle_budget import CycleBudget
 from mcs.decisions.withdrawals import build_release
 from mcs.events.decisions import (
-    Cause,
     CompactionCompleted,
     CompactionStarted,
     KnownCluster,
     PlacementRestated,
     ProxyReleased,
+    TerminationCause,
 )
 from mcs.names import is_virtual_node_name
 from mcs.projections.membership import ClusterMember
@@ -38,23 +38,23 @@ MAX_RELEASES: Final = 1000
 _NS_PER_S: Final = 1_000_000_000
 
 
-def compact(state: State, budget: CycleBudget) -> bool:
+def advance_compaction(state: State, budget: CycleBudget) -> bool:
     """Start or continue a compaction if one is due, and return False if work remains."""
     compaction = state.compaction
     if not compaction.started:
         if _is_due(state):
-            budget.take_all(
+            budget.try_add_all_decisions(
                 (_build_start_event(state), *islice(_list_pending_releases(state), MAX_RELEASES))
             )
             return False
         return True
-    ids = state.ledger.list_decided_before(
+    ids = state.ledger.list_placement_ids_before(
         compaction.started, after=compaction.cursor, limit=MAX_PLACEMENTS
     )
     events = (_restate(state.ledger.placements[id]) for id in ids)
-    if not all(budget.take(event) for event in events) or len(ids) == MAX_PLACEMENTS:
+    if not all(budget.try_add_decision(event) for event in events) or len(ids) == MAX_PLACEMENTS:
         return False
-    return budget.take(CompactionCompleted(started=compaction.started))
+    return budget.try_add_decision(CompactionCompleted(started=compaction.started))
 
 
 def _is_due(state: State) -> bool:
@@ -89,9 +89,9 @@ def _list_pending_releases(state: State) -> list[ProxyReleased]:
     proxies = state.backlog.proxies
     uids = sorted(uid for uid, proxy in proxies.items() if proxy.released)
     return [
-        build_release(proxies[uid], None, Cause.PROXY_DELETED)
+        build_release(proxies[uid], None, TerminationCause.PROXY_DELETED)
         for uid in uids
-        if state.ledger.get_latest(uid) is None
+        if state.ledger.get_latest_placement(uid) is None
     ]
 
 

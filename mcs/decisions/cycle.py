@@ -18,7 +18,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from mcs.decisions.capacity.selection import ClusterSelector
-from mcs.decisions.compaction import compact
+from mcs.decisions.compaction import advance_compaction
 from mcs.decisions.cycle_budget import CycleBudget
 from mcs.decisions.delegate_updates import update_delegates
 from mcs.decisions.placement import place_pods
@@ -45,18 +45,18 @@ def decide(state: State) -> CycleResult:
     budget = CycleBudget(state.policy)
     for name in sorted(state.membership.members):
         event = _decide_cluster(state, state.membership.members[name])
-        if event is not None and not budget.take(event):
-            return CycleResult(budget.taken, is_complete=False)
+        if event is not None and not budget.try_add_decision(event):
+            return CycleResult(budget.accepted_decisions, is_complete=False)
     finished = (
         decide_withdrawals(state, budget)
         and update_delegates(state, budget)
         and place_pods(state, budget)
     )
-    finished = finished and compact(state, budget)
-    return CycleResult(budget.taken, finished)
+    finished = finished and advance_compaction(state, budget)
+    return CycleResult(budget.accepted_decisions, finished)
 
 
-def schedule(state: State) -> tuple[Decision, ...]:
+def compute_cycle_decisions(state: State) -> tuple[Decision, ...]:
     """Run one cycle and return only its events."""
     return decide(state).events
 

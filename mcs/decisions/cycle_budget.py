@@ -44,18 +44,18 @@ class CycleBudget:
         self._by_subject: dict[str, int] = {}
 
     @property
-    def taken(self) -> tuple[Decision, ...]:
+    def accepted_decisions(self) -> tuple[Decision, ...]:
         """The accepted decisions, in order."""
         return tuple(self._events)
 
-    def take(self, event: Decision) -> bool:
+    def try_add_decision(self, event: Decision) -> bool:
         """Add a decision if it fits, and return whether it was added.
 
         The first decision always fits, so that every cycle makes progress.
         """
         return self._add(event, first=not self._events)
 
-    def take_all(self, events: Sequence[Decision]) -> bool:
+    def try_add_all_decisions(self, events: Sequence[Decision]) -> bool:
         """Add all of the decisions or none of them, and return whether they were added."""
         before = len(self._events), self.bytes, self._frames, dict(self._by_subject)
         if all(self._add(event) for event in events):
@@ -66,7 +66,7 @@ class CycleBudget:
 
     def fits_empty_cycle(self, events: Sequence[Decision]) -> bool:
         """Return whether the decisions would fit into an empty cycle."""
-        return CycleBudget(self._policy).take_all(events)
+        return CycleBudget(self._policy).try_add_all_decisions(events)
 
     def _add(self, event: Decision, *, first: bool = False) -> bool:
         """Add a decision if it fits or is the cycle's first, and return whether it was added."""

@@ -33,7 +33,7 @@ class FramedCycle(msgspec.Struct, frozen=True):
     messages: tuple[tuple[str, bytes], ...]
 
 
-def frame_cycle(
+def build_cycle_frames(
     state: State, term: int, events: tuple[Decision, ...], *, schema: int = SCHEMA
 ) -> FramedCycle:
     """Return the frames that record the events of a cycle, given the state before that cycle."""

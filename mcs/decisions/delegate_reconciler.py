@@ -36,12 +36,12 @@ import msgspec
 from mcs.events.observations import DelegateGone, End
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.status import delegate_status
-from mcs.kubernetes.status.delegate_start import has_started
+from mcs.kubernetes.status.delegate_start import has_delegate_started
 from mcs.names import is_virtual_node_name
-from mcs.projections.placement import Placement, PlacementIntent, PlacementStage
+from mcs.projections.placement import Placement, PlacementDesiredState, PlacementStage
 
 
-class CreationState(Enum):
+class DelegateCreationState(Enum):
     """The progress of the API request with which this agent creates a delegate.
 
     Attributes:
@@ -68,7 +68,7 @@ class DelegateView(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     pod: Pod | None = None
-    creation: CreationState = CreationState.NONE
+    creation: DelegateCreationState = DelegateCreationState.NONE
     left: bool = False
     reported: bool = False
 
@@ -111,7 +111,7 @@ class WaitForChange(msgspec.Struct, frozen=True):
     reason: str
 
 
-class NoStep(msgspec.Struct, frozen=True):
+class NoActionNeeded(msgspec.Struct, frozen=True):
     """The result of a reconciliation that has nothing to do, because the delegate is as decided."""
 
 
@@ -121,11 +121,13 @@ DelegateStep = (
     | BindToVirtualNode
     | ReportDelegateGone
     | WaitForChange
-    | NoStep
+    | NoActionNeeded
 )
 
 
-def reconcile(placement: Placement, view: DelegateView, *, removed: int = 0) -> DelegateStep:
+def reconcile_delegate(
+    placement: Placement, view: DelegateView, *, removed: int = 0
+) -> DelegateStep:
     """Return the executor's next step for a placement.
 
     Args:
@@ -143,22 +145,22 @@ def _reconcile_present(placement: Placement, pod: Pod) -> DelegateStep:
     if pod.metadata.uid == placement.uid:
         return _reconcile_local_pod(placement, pod)
     match placement.intent:
-        case PlacementIntent.WANTED if not placement.decided:
+        case PlacementDesiredState.WANTED if not placement.decided:
             return WaitForChange("the delegate is kept, although its placement is not in the log")
-        case PlacementIntent.WANTED if placement.stage.is_final:
+        case PlacementDesiredState.WANTED if placement.stage.is_final:
             return WaitForChange(
                 "the delegate exists after its logged end, and will be deleted on release"
             )
-        case PlacementIntent.WANTED:
-            return NoStep()
-        case PlacementIntent.WITHDRAWN_IF_UNSTARTED if (
-            placement.wanted or not placement.stage.is_final
+        case PlacementDesiredState.WANTED:
+            return NoActionNeeded()
+        case PlacementDesiredState.WITHDRAWN_IF_UNSTARTED if (
+            placement.should_delegate_run or not placement.stage.is_final
         ):
             return _delete_unstarted(placement, pod)
         case (
-            PlacementIntent.WITHDRAWN_IF_UNSTARTED
-            | PlacementIntent.WITHDRAWN
-            | PlacementIntent.RELEASED
+            PlacementDesiredState.WITHDRAWN_IF_UNSTARTED
+            | PlacementDesiredState.WITHDRAWN
+            | PlacementDesiredState.RELEASED
         ):
             return _delete(placement, pod)
 
@@ -168,22 +170,23 @@ def _reconcile_local_pod(placement: Placement, pod: Pod) -> DelegateStep:
 
     The pod moves only if it is reassigned to another cluster before it has a node in this one.
     """
-    leaves = placement.intent is PlacementIntent.WITHDRAWN_IF_UNSTARTED and is_virtual_node_name(
-        placement.node
+    leaves = (
+        placement.intent is PlacementDesiredState.WITHDRAWN_IF_UNSTARTED
+        and is_virtual_node_name(placement.node)
     )
     if leaves and not pod.spec.node_name and not pod.metadata.deletion_timestamp:
         return BindToVirtualNode(placement.node)
-    return NoStep()
+    return NoActionNeeded()
 
 
 def _delete_unstarted(placement: Placement, pod: Pod) -> DelegateStep:
-    if placement.wanted:
+    if placement.should_delegate_run:
         # The scheduler withdrew the placement on the condition that its delegate had not started.
         # The delegate did start, so the withdrawal does not apply and the delegate is kept.
-        return NoStep()
+        return NoActionNeeded()
     if pod.metadata.deletion_timestamp:
         return WaitForChange("the delegate is being deleted")
-    if has_started(delegate_status.extract_status(pod), deleting=False):
+    if has_delegate_started(delegate_status.extract_delegate_status(pod), deleting=False):
         return WaitForChange(
             "the delegate has started and is kept, but its start is not in the log yet"
         )
@@ -216,22 +219,22 @@ def _delete(placement: Placement, pod: Pod) -> DelegateStep:
 
 def _reconcile_absent(placement: Placement, view: DelegateView, removed: int) -> DelegateStep:
     if placement.stage.is_final:
-        return NoStep()
-    if view.creation is CreationState.OPEN:
+        return NoActionNeeded()
+    if view.creation is DelegateCreationState.OPEN:
         return WaitForChange("the outcome of the create request is not known yet")
     if placement.stage is not PlacementStage.DECIDED or view.left or view.reported:
         # The executor has its own copy of this message, which it uses after it has reported that a
         # delegate ended. If you change this message, change the executor's copy too.
         return WaitForChange("its end is not in the log yet")
-    if view.creation is CreationState.LOST:
+    if view.creation is DelegateCreationState.LOST:
         return _report_gone(placement, End.UNKNOWN)
-    if view.creation is CreationState.MADE:
+    if view.creation is DelegateCreationState.MADE:
         return WaitForChange("the delegate was created, but the watch has not shown it yet")
     return _reconcile_unseen(placement, removed)
 
 
 def _reconcile_unseen(placement: Placement, removed: int) -> DelegateStep:
-    if not placement.wanted:
+    if not placement.should_delegate_run:
         # The placement was withdrawn and has no delegate. If the log contains the decision that
         # placed the pod, the delegate was never created. If that decision was trimmed from the log,
         # a delegate might have existed earlier, so report the outcome as unknown.
@@ -239,7 +242,7 @@ def _reconcile_unseen(placement: Placement, removed: int) -> DelegateStep:
     if not placement.decided:
         # The log does not contain the decision that placed this pod. A delegate must never be
         # created without that decision.
-        return NoStep()
+        return NoActionNeeded()
     if placement.decided < removed:
         return WaitForChange("this cluster was removed after the placement, which will be released")
     return CreateDelegatePod()

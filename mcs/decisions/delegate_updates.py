@@ -13,13 +13,13 @@ def update_delegates(state: State, budget: CycleBudget) -> bool:
     updates = (
         _build_update(state, state.backlog.proxies[uid]) for uid in sorted(state.backlog.changed)
     )
-    return all(budget.take(event) for event in updates if event is not None)
+    return all(budget.try_add_decision(event) for event in updates if event is not None)
 
 
 def _build_update(state: State, proxy: Proxy) -> DelegateUpdated | None:
     """Return the update for a proxy's delegate, or None if that delegate is about to end."""
-    live = state.ledger.get_live(proxy.uid)
-    if live is None or not live.wanted or proxy.may_need_cleanup:
+    live = state.ledger.get_live_placement(proxy.uid)
+    if live is None or not live.should_delegate_run or proxy.may_need_cleanup:
         return None
     return DelegateUpdated(
         placement=live.id,

@@ -22,7 +22,7 @@ from mcs.decisions.gang_placement import (
 )
 from mcs.decisions.preemption import PreemptionPlanner
 from mcs.decisions.scale_up import may_scale_up
-from mcs.events.decisions import Fits, GroupTooLarge, Incomplete
+from mcs.events.decisions import Fits, GroupIncomplete, GroupTooLarge
 from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster, WaitingReasons
 from mcs.projections.groups import GroupKey, GroupMembers
 from mcs.projections.state import State
@@ -69,7 +69,10 @@ class FreeGangCapacity:
 
     def reserve(self, shape: EquivalenceClass, cluster: str) -> str:
         """Reserve capacity for one pod in a cluster where it fits, and return the node's name."""
-        fits = (e.scores.fit(shape.requests, shape.constraints, cluster) for e in self._selectors)
+        fits = (
+            e.scores.compute_cluster_fit(shape.requests, shape.constraints, cluster)
+            for e in self._selectors
+        )
         node = next(fit.node for fit in fits if fit.node)
         self._selection.reserve(NodeChoice(cluster, node), shape.requests)
         return node
@@ -90,27 +93,31 @@ def place_group(
     waiting = [uid for *_, uid in members.waiting]
     count = count_needed_members(members.size, placed=len(members.served), waiting=len(waiting))
     if count is None:
-        return GangOutcome(waiting_for=WaitingReasons({}, Incomplete(size=members.size)))
-    group_cluster = "" if members.spread else _find_group_cluster(state, members)
+        return GangOutcome(waiting_for=WaitingReasons({}, GroupIncomplete(size=members.size)))
+    group_cluster = "" if members.may_span_clusters else _find_group_cluster(state, members)
     if not count:
         return GangOutcome(group_cluster=group_cluster)
     classes = [
-        pods for uid in waiting[:count] if (pods := state.backlog.queue.get_class(uid)) is not None
+        pods
+        for uid in waiting[:count]
+        if (pods := state.backlog.queue.get_equivalence_class(uid)) is not None
     ]
     candidates = [
         GangMember(shape=pods, clusters=_list_allowed_clusters(selection, pods, group_cluster))
         for pods in classes
     ]
-    places = place_gang(candidates, FreeGangCapacity(selection, grows=False), spread=members.spread)
+    places = place_gang(
+        candidates, FreeGangCapacity(selection, grows=False), spread=members.may_span_clusters
+    )
     if places is None and preemption.may_preempt(classes[0]):
-        places = place_gang(candidates, preemption, spread=members.spread)
+        places = place_gang(candidates, preemption, spread=members.may_span_clusters)
     if (
         places is None
         and selection.scale_up_selector
         and may_scale_up(state, state.backlog.proxies[waiting[0]])
     ):
         places = place_gang(
-            candidates, FreeGangCapacity(selection, grows=True), spread=members.spread
+            candidates, FreeGangCapacity(selection, grows=True), spread=members.may_span_clusters
         )
     if places is None:
         return GangOutcome(fits=False, group_cluster=group_cluster)
@@ -166,7 +173,7 @@ def _list_allowed_clusters(
 
 def _find_group_cluster(state: State, members: GroupMembers) -> str:
     """Return the target with the most live placements of a group, or "" if there is none."""
-    placements = (state.ledger.get_live(uid) for uid in members.declared)
+    placements = (state.ledger.get_live_placement(uid) for uid in members.declared)
     return choose_group_cluster(
         Counter(placement.target for placement in placements if placement is not None)
     )

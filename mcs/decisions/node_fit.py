@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from mcs.decisions.taints import is_tolerated
-from mcs.events.constraints import Constraints, Term
+from mcs.events.constraints import Constraints, NodeSelectorTerm
 from mcs.events.decisions import Excluded, Exclusion
 from mcs.projections.nodes import NodeState
 from mcs.quantities import PODS, Resources
@@ -65,7 +65,7 @@ def fits_empty_node(requests: Resources, constraints: Constraints, node: NodeSta
     return count_replicas(requests, node, {})[0] > 0 and not find_node_exclusion(constraints, node)
 
 
-def _matches_term(term: Term, node: NodeState) -> bool:
+def _matches_term(term: NodeSelectorTerm, node: NodeState) -> bool:
     if not term.labels and not term.fields:
         return False
     fields = {"metadata.name": node.name}

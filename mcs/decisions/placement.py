@@ -33,7 +33,7 @@ from mcs.decisions.pod_decisions import build_pod_deferred, build_pod_placed
 from mcs.decisions.preemption import PreemptionPlanner
 from mcs.decisions.relocation import relocate_stuck_pods
 from mcs.decisions.scale_up import may_scale_up
-from mcs.events.decisions import BeyondBudget, PodPlaced
+from mcs.events.decisions import GroupExceedsCycleBudget, PodPlaced
 from mcs.names import PodKey, format_delegate_name
 from mcs.projections.equivalence import EquivalenceClass, QueueOrder, WaitingReasons
 from mcs.projections.groups import GroupKey
@@ -117,7 +117,9 @@ class PlacementCycle:
             # the temporary reservations of this cycle have changed it.
             version, partial_version = self._get_versions()
             scores.settled = (
-                version if has_all_classes and self.preemption.is_complete else partial_version
+                version
+                if has_all_classes and self.preemption.is_search_complete
+                else partial_version
             )
         return True
 
@@ -129,10 +131,10 @@ class PlacementCycle:
         A partial cycle evaluates only some classes or clusters. Its key includes the cycle
         number, because the next cycle evaluates others.
         """
-        version = self.selection.version(self._state)
+        version = self.selection.get_cache_key(self._state)
         return version, (version, self._state.cycle)
 
-    def place(self) -> bool:
+    def place_without_deferring(self) -> bool:
         """Place the pods that fit without deferring any. Return False if the budget runs out."""
         return self._place(self._select_classes()[0])
 
@@ -140,7 +142,7 @@ class PlacementCycle:
         """Return the equivalence classes for this cycle, and whether no class was omitted."""
         by_namespace: dict[tuple[str, str], list[EquivalenceClass]] = {}
         for key, pods in self._state.backlog.queue.classes.items():
-            if self.selection.filter.is_reachable(key.source):
+            if self.selection.filter.is_source_alive(key.source):
                 by_namespace.setdefault((key.source, key.namespace), []).append(pods)
         share = max(1, MAX_CLASSES // max(1, len(by_namespace)))
         count = sum(map(len, by_namespace.values()))
@@ -209,7 +211,7 @@ class PlacementCycle:
             return True
         proxy = self._state.backlog.proxies[uid]
         event = self._build_decision(proxy, choice)
-        if not self._budget.take(event):
+        if not self._budget.try_add_decision(event):
             return False
         self.selection.reserve(choice, event.requests)
         if proxy.group is not None:
@@ -221,7 +223,7 @@ class PlacementCycle:
     def _pin_group(self, proxy: Proxy, target: str) -> None:
         """Pin a pod group to this member's target, unless the group is pinned or may spread."""
         members = self._state.backlog.queue.groups[proxy.group_key]
-        if not self._groups[proxy.group_key].group_cluster and not members.spread:
+        if not self._groups[proxy.group_key].group_cluster and not members.may_span_clusters:
             self._groups[proxy.group_key] = GangOutcome(group_cluster=target)
 
     def _evaluate_group(self, gang: GroupKey) -> GangOutcome | None:
@@ -234,12 +236,12 @@ class PlacementCycle:
         events = [
             self._build_decision(proxies[uid], choice) for uid, choice in outcome.places.items()
         ]
-        if events and not self._budget.take_all(events):
+        if events and not self._budget.try_add_all_decisions(events):
             for uid, choice in outcome.places.items():
                 self.selection.cancel_reservation(choice, proxies[uid].requests)
             if self._budget.fits_empty_cycle(events):
                 return None
-            outcome = GangOutcome(waiting_for=WaitingReasons({}, BeyondBudget()))
+            outcome = GangOutcome(waiting_for=WaitingReasons({}, GroupExceedsCycleBudget()))
         self._groups[gang] = outcome
         self._placed_uids.update(outcome.places)
         return outcome
@@ -263,13 +265,15 @@ class PlacementCycle:
             for uid in unplaced.pods.list_pods_with_stale_reasons(reasons)
             if uid not in self._placed_uids
         )
-        return all(self._budget.take(build_pod_deferred(proxy, reasons)) for proxy in changed)
+        return all(
+            self._budget.try_add_decision(build_pod_deferred(proxy, reasons)) for proxy in changed
+        )
 
     def _choose_delegate_name(self, proxy: Proxy, target: str) -> str:
         """Return a delegate name that no live placement and no decision of this cycle uses."""
         # A pod that runs in its source cluster needs no separate delegate, so the placement uses
         # the name of the pod itself.
-        if target == proxy.source and proxy.may_stay:
+        if target == proxy.source and proxy.can_run_locally:
             return proxy.name
         key = PodKey(proxy.namespace, proxy.name)
         name = format_delegate_name(proxy.source, key)

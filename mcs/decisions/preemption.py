@@ -103,20 +103,20 @@ class PreemptionPlanner:
         self._victims: dict[NodeChoice, list[tuple[str, ...]]] = {}
 
     @property
-    def is_complete(self) -> bool:
+    def is_search_complete(self) -> bool:
         """Whether this cycle's preemption search covered all clusters and all waiting pods."""
         clusters = self._selection.filter.clusters
         has_all_clusters = not self._candidates or len(self._examined_clusters) == len(clusters)
-        return has_all_clusters and not (self.is_exhausted or self._postponed)
+        return has_all_clusters and not (self.is_search_limit_reached or self._postponed)
 
     @property
-    def is_exhausted(self) -> bool:
+    def is_search_limit_reached(self) -> bool:
         """Whether the limit of examined nodes is reached, so that no further search may start."""
         return self._examined_nodes > MAX_NODES
 
     def may_preempt(self, pods: EquivalenceClass) -> bool:
         """Return whether these pods can preempt others and this cycle seeks victims for them."""
-        if not self._get_priorities(pods) or self.is_exhausted:
+        if not self._get_priorities(pods) or self.is_search_limit_reached:
             return False
         later = pods in self._skipped_classes
         self._postponed |= later
@@ -263,7 +263,7 @@ class PreemptionPlanner:
         if find_node_exclusion(pods.constraints, node):
             return None
         used, priority = (
-            self._selection.scores.get_used(cluster, name),
+            self._selection.scores.get_used_resources(cluster, name),
             self._get_priorities(pods)[cluster],
         )
         free = {each: offered.get(each, 0) - used.get(each, 0) for each in required}
@@ -389,7 +389,7 @@ class PreemptionPlanner:
             if charge is None or proxy is None:
                 continue
             resolved = self._resolve_priority(cluster, _get_class_name(proxy.needs))
-            if placement.in_place:
+            if placement.runs_locally:
                 by_node[charge.node].append(VictimCandidate(proxy.priority, id, charge.requests))
             elif resolved is not None:
                 by_node[charge.node].append(VictimCandidate(resolved.priority, id, charge.requests))

@@ -38,7 +38,7 @@ from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.pods.constraints import list_non_mcs_scheduling_gates
 from mcs.kubernetes.status import scheduled_condition
 from mcs.names import Keys, format_virtual_node_name, get_pool_of_prospective_node
-from mcs.projections.placement import Placement, PlacementIntent, PlacementStage
+from mcs.projections.placement import Placement, PlacementDesiredState, PlacementStage
 
 BOUND_ELSEWHERE = "BoundElsewhere"
 DELEGATE_VANISHED = "DelegateVanished"
@@ -103,7 +103,7 @@ class ShowDelegateStatus(msgspec.Struct, frozen=True):
     waits: str = ""
 
 
-class ExplainWaiting(msgspec.Struct, frozen=True):
+class ShowWaitReason(msgspec.Struct, frozen=True):
     """The step that shows in the `PodScheduled` condition why the proxy waits."""
 
     reason: str
@@ -142,7 +142,7 @@ class ReleaseProxy(msgspec.Struct, frozen=True):
 ProxyStep = (
     BindProxy
     | ShowDelegateStatus
-    | ExplainWaiting
+    | ShowWaitReason
     | FinishProxy
     | CollectWorkflowResults
     | DeleteProxy
@@ -155,7 +155,7 @@ def reconcile_proxy(view: ProxyView, keys: Keys) -> tuple[ProxyStep, ...]:
     proxy, latest = view.proxy, view.latest
     if view.released is not None:
         return _release(view, view.released, keys)
-    if latest is not None and latest.live and latest.in_place:
+    if latest is not None and latest.live and latest.runs_locally:
         return ()
     if proxy.metadata.deletion_timestamp:
         return _show(view, latest)
@@ -187,7 +187,7 @@ def _follow(view: ProxyView, latest: Placement) -> tuple[ProxyStep, ...]:
     if finish := _finish(latest):
         return (finish,)
     if latest.stage is PlacementStage.DECIDED and latest.problem:
-        why = ExplainWaiting(
+        why = ShowWaitReason(
             scheduled_condition.WAITING_FOR_DELEGATE, user_messages.format_delayed_creation(latest)
         )
         return (*_bind(view, latest), why)
@@ -201,7 +201,7 @@ def _release(view: ProxyView, released: ProxyReleased, keys: Keys) -> tuple[Prox
     proxy, latest = view.proxy, view.latest
     meta = proxy.metadata
     finalizers = meta.finalizers or ()
-    has_finalizer = keys.finalizer in finalizers
+    has_finalizer = keys.proxy_finalizer in finalizers
     deleting = meta.deletion_timestamp is not None
     # Decide whether to delete the released proxy. A finished proxy is kept, like any finished pod,
     # unless its deletion has already begun. When the grace period is over, removing the last
@@ -251,7 +251,7 @@ def _finish(latest: Placement) -> FinishProxy | None:
             return FinishProxy(
                 phase=Phase.FAILED, reason="", message=f"its delegate ended: {where}"
             )
-        case End.UNKNOWN if latest.wanted and not latest.deleting:
+        case End.UNKNOWN if latest.should_delegate_run and not latest.deleting:
             message = f"its delegate ({where}) vanished, and its end was not seen"
             return FinishProxy(phase=Phase.FAILED, reason=DELEGATE_VANISHED, message=message)
         case _:
@@ -259,7 +259,7 @@ def _finish(latest: Placement) -> FinishProxy | None:
 
 
 def _bind(view: ProxyView, latest: Placement) -> tuple[ProxyStep, ...]:
-    if view.proxy.spec.node_name or latest.intent >= PlacementIntent.WITHDRAWN:
+    if view.proxy.spec.node_name or latest.intent >= PlacementDesiredState.WITHDRAWN:
         return ()
     unseen = latest.target in view.lost and latest.live
     return (BindProxy(format_virtual_node_name(latest.target)),) if latest.started or unseen else ()
@@ -315,7 +315,7 @@ def _explain(view: ProxyView) -> tuple[ProxyStep, ...]:
         parts.append(format_deferral(view.deferred))
     if view.ignored:
         parts.append(user_messages.NO_DECISION_MESSAGE)
-    return (ExplainWaiting(reason, "; ".join(parts)),) if parts else ()
+    return (ShowWaitReason(reason, "; ".join(parts)),) if parts else ()
 
 
 def _has_ended(proxy: Pod) -> bool:

@@ -9,16 +9,16 @@ from collections.abc import Mapping
 from typing import Final, assert_never
 
 from mcs.events.decisions import (
-    BeyondBudget,
-    Cause,
     Excluded,
     Exclusion,
     Fits,
+    GroupExceedsCycleBudget,
+    GroupIncomplete,
     GroupTooLarge,
     GroupVerdict,
-    Incomplete,
     Insufficient,
     PodDeferred,
+    TerminationCause,
     Verdict,
 )
 from mcs.events.forecasts import Forecast
@@ -43,7 +43,7 @@ _REMEDIES: Final = {
 }
 
 
-def format_reason(reason: Exclusion | Cause) -> str:
+def format_reason(reason: Exclusion | TerminationCause) -> str:
     """Return a reason code for display, with spaces instead of hyphens."""
     return reason.replace("-", " ")
 
@@ -94,9 +94,9 @@ def format_verdict(verdict: Verdict) -> str:
 def format_group_verdict(verdict: GroupVerdict) -> str:
     """Describe why a pod group was not tried in any cluster."""
     match verdict:
-        case Incomplete(size=size):
+        case GroupIncomplete(size=size):
             return f"its group waits for members: {size} are placed together, or none"
-        case BeyondBudget():
+        case GroupExceedsCycleBudget():
             return "its group is too large to be placed at once"
         case _:
             assert_never(verdict)

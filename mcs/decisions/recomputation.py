@@ -14,9 +14,9 @@ from __future__ import annotations
 
 from enum import StrEnum
 
-from mcs.decisions.cycle import schedule
-from mcs.decisions.cycle_frames import FramedCycle, frame_cycle
-from mcs.decisions.policies.registry import known
+from mcs.decisions.cycle import compute_cycle_decisions
+from mcs.decisions.cycle_frames import FramedCycle, build_cycle_frames
+from mcs.decisions.policies.registry import is_known_scoring_policy
 from mcs.events.decisions import (
     Decision,
     Policy,
@@ -48,7 +48,11 @@ def get_cycle_reproducibility(state: State, first_frame: DecisionFrame) -> Cycle
     rules, schema = get_cycle_versions(state, first_frame)
     if state.is_schema_outdated(schema):
         return CycleReproducibility.FOREIGN_RULES
-    if rules != RULES or schema > SCHEMA or not known(_get_policy(state, first_frame).score):
+    if (
+        rules != RULES
+        or schema > SCHEMA
+        or not is_known_scoring_policy(_get_policy(state, first_frame).score)
+    ):
         return CycleReproducibility.FOREIGN_RULES
     if any(isinstance(event, SchedulerClaimed) for event in first_frame.events):
         return CycleReproducibility.CLAIMED
@@ -78,9 +82,9 @@ def recompute_cycle(state: State, first_frame: DecisionFrame) -> FramedCycle:
     events: tuple[Decision, ...] = first_frame.events
     claimed = get_cycle_reproducibility(state, first_frame) is CycleReproducibility.CLAIMED
     if not claimed:
-        events = schedule(state) or (SchedulerHeartbeat(),)
+        events = compute_cycle_decisions(state) or (SchedulerHeartbeat(),)
     _, schema = get_cycle_versions(state, first_frame)
-    return frame_cycle(state, state.term + claimed, events, schema=schema)
+    return build_cycle_frames(state, state.term + claimed, events, schema=schema)
 
 
 def find_leadership_claim_error(state: State, first_frame: DecisionFrame) -> str:

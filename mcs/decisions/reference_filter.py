@@ -22,7 +22,7 @@ from mcs.projections.equivalence import EquivalenceKey
 from mcs.projections.objects import NAMESPACE, ReferencedObjects
 
 
-def find_unmet_reference(
+def find_unusable_referenced_object(
     objects: ReferencedObjects, pods: EquivalenceKey, target: str
 ) -> Excluded | None:
     """Return an exclusion if the pods cannot use a referenced object in the target, or None."""

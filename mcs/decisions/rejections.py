@@ -103,7 +103,7 @@ def format_creation_error(error: ClusterError) -> str:
     return error.message
 
 
-def is_definite_failure(error: ClusterError) -> bool:
+def is_definite_create_failure(error: ClusterError) -> bool:
     """Return whether a failed create request certainly stored nothing.
 
     That is not certain if the response is missing or unreadable, or for most 5xx responses. For
@@ -136,7 +136,7 @@ def reject_missing_dependency(placement: Placement, message: str) -> DelegateRej
     return _build_rejection(placement, DEPENDENCY_MISSING, message)
 
 
-def reject_local_run(placement: Placement) -> DelegateRejected:
+def reject_ungated_local_pod(placement: Placement) -> DelegateRejected:
     """Return the rejection for a pod that can no longer run locally.
 
     Its scheduling gate was removed for a remote placement, and Kubernetes does not allow adding a

@@ -28,10 +28,10 @@ from mcs.decisions.gang_scheduling import FreeGangCapacity, reserve_in_other_clu
 from mcs.decisions.preemption import PreemptionPlanner
 from mcs.decisions.scale_up import waits_for_node
 from mcs.decisions.withdrawals import build_withdrawal
-from mcs.events.decisions import Cause
+from mcs.events.decisions import TerminationCause
 from mcs.names import format_virtual_node_name, is_virtual_node_name
 from mcs.projections.equivalence import EquivalenceClass
-from mcs.projections.placement import Placement, PlacementIntent
+from mcs.projections.placement import Placement, PlacementDesiredState
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 
@@ -52,16 +52,21 @@ def relocate_stuck_pods(
     for placement in _find_candidates(state):
         grows = bool(state.inventory.get_pool_to_scale_up(placement.id))
         lacks_node = placement.seen is not None and not placement.seen.node
-        key = (queue.classify(proxies[placement.uid]).key, placement.target, grows, lacks_node)
+        key = (
+            queue.compute_equivalence_class(proxies[placement.uid]).key,
+            placement.target,
+            grows,
+            lacks_node,
+        )
         if placement.uid in done or key in unmovable:
             continue
         moving = _list_moving_together(state, placement)
         done.update(each.uid for each in moving)
-        classes = [queue.classify(proxies[each.uid]) for each in moving]
+        classes = [queue.compute_equivalence_class(proxies[each.uid]) for each in moving]
         capacities: list[GangCapacity[EquivalenceClass]] = [
             FreeGangCapacity(selection, grows=False)
         ]
-        if lacks_node and not preemption.is_exhausted:
+        if lacks_node and not preemption.is_search_limit_reached:
             capacities.append(preemption)
         if grows:
             capacities.append(FreeGangCapacity(selection, grows=True))
@@ -78,15 +83,15 @@ def relocate_stuck_pods(
         # therefore gets a second withdrawal, which includes the name.
         events = [
             build_withdrawal(
-                *(each, Cause.CANNOT_START),
+                *(each, TerminationCause.CANNOT_START),
                 unstarted_only=True,
-                node=format_virtual_node_name(destination) if each.in_place else "",
+                node=format_virtual_node_name(destination) if each.runs_locally else "",
             )
             for each in moving
-            if each.intent is PlacementIntent.WANTED
-            or (each.in_place and not is_virtual_node_name(each.node))
+            if each.intent is PlacementDesiredState.WANTED
+            or (each.runs_locally and not is_virtual_node_name(each.node))
         ]
-        if events and not budget.take_all(events):
+        if events and not budget.try_add_all_decisions(events):
             return False
     return True
 
@@ -101,16 +106,16 @@ def _find_candidates(state: State) -> Iterator[Placement]:
         placement = state.ledger.placements[id]
         # Skip placements that are not overdue yet. This check is cheap and runs before the others,
         # because thousands of pods can be waiting for an autoscaler to add nodes.
-        if placement.intent is PlacementIntent.WANTED and not _is_late(state, placement):
+        if placement.intent is PlacementDesiredState.WANTED and not _is_late(state, placement):
             continue
         proxy = state.backlog.proxies.get(placement.uid)
-        if not placement.stuck or proxy is None or _is_leaving(state, proxy, placement):
+        if not placement.is_delegate_stuck or proxy is None or _is_leaving(state, proxy, placement):
             continue
         if _is_bound_locally(placement):
             continue
-        if placement.intent is PlacementIntent.WITHDRAWN_IF_UNSTARTED:
+        if placement.intent is PlacementDesiredState.WITHDRAWN_IF_UNSTARTED:
             yield placement
-        elif placement.intent is PlacementIntent.WANTED:
+        elif placement.intent is PlacementDesiredState.WANTED:
             late.append(placement)
     begin = state.cycle * MAX_PODS % len(late) if len(late) > MAX_PODS else 0
     yield from (late[begin:] + late[:begin])[:MAX_PODS]
@@ -118,7 +123,7 @@ def _find_candidates(state: State) -> Iterator[Placement]:
 
 def _is_bound_locally(placement: Placement) -> bool:
     """Return whether a local pod is bound to a real node, from which it cannot be moved."""
-    return placement.in_place and placement.seen is not None and bool(placement.seen.node)
+    return placement.runs_locally and placement.seen is not None and bool(placement.seen.node)
 
 
 def _is_late(state: State, placement: Placement) -> bool:
@@ -133,7 +138,7 @@ def _is_leaving(state: State, proxy: Proxy, placement: Placement) -> bool:
     target = state.membership.members.get(placement.target)
     if target is None or target.lost:
         return True
-    return proxy.may_need_cleanup or placement.deleting or placement.refused
+    return proxy.may_need_cleanup or placement.deleting or placement.is_rejected_by_kubelet
 
 
 def _list_moving_together(state: State, placement: Placement) -> list[Placement]:
@@ -142,8 +147,10 @@ def _list_moving_together(state: State, placement: Placement) -> list[Placement]
     The list is empty if a member of the pod's group cannot move.
     """
     proxy = state.backlog.proxies[placement.uid]
-    if proxy.group is None or state.backlog.queue.groups[proxy.group_key].spread:
+    if proxy.group is None or state.backlog.queue.groups[proxy.group_key].may_span_clusters:
         return [placement]
     members = sorted(state.backlog.queue.groups[proxy.group_key].declared)
-    placements = [live for uid in members if (live := state.ledger.get_live(uid)) is not None]
+    placements = [
+        live for uid in members if (live := state.ledger.get_live_placement(uid)) is not None
+    ]
     return [] if any(each.started or _is_bound_locally(each) for each in placements) else placements

@@ -14,7 +14,7 @@ _NS_PER_S: Final = 1_000_000_000
 _TIMESTAMP_LENGTH: Final = len("2026-01-01T00:00:00")
 
 
-def get_unix_seconds(state: State) -> int:
+def get_log_time_unix_s(state: State) -> int:
     """Return the time of the last observation, in Unix seconds."""
     return state.now_ns // _NS_PER_S
 
@@ -33,7 +33,7 @@ def may_scale_up(state: State, proxy: Proxy) -> bool:
         # The creation time comes unvalidated from the source's agent. If it is invalid, allow the
         # scale-up, so that the pod does not wait forever.
         return True
-    return get_unix_seconds(state) - int(created.astype(np.int64)) >= after_s
+    return get_log_time_unix_s(state) - int(created.astype(np.int64)) >= after_s
 
 
 def waits_for_node(state: State, placement: Placement) -> bool:

@@ -45,7 +45,7 @@ class ProxyNotice(msgspec.Struct, frozen=True, kw_only=True):
     count: int = 1
 
 
-def relay_event(event: KubernetesEvent, placement: Placement) -> ProxyNotice:
+def convert_delegate_event_to_notice(event: KubernetesEvent, placement: Placement) -> ProxyNotice:
     """Convert an Event about a delegate to the corresponding Event on its proxy."""
     return ProxyNotice(
         type="Warning" if event.warning else "Normal",

@@ -37,36 +37,36 @@ class Reservation(msgspec.Struct, frozen=True, kw_only=True):
     ahead: bool = False
 
 
-class VerdictBasis(msgspec.Struct, frozen=True):
+class FactsBehindVerdict(msgspec.Struct, frozen=True):
     """The facts and reservations on which one cluster's verdict is based."""
 
     facts: tuple[Fact, ...]
     bookings: tuple[Reservation, ...]
 
 
-def find_verdict_basis(
+def find_facts_behind_verdict(
     state: State, selection: ClusterSelector, proxy: Proxy, cluster: str, verdict: Verdict
-) -> VerdictBasis:
+) -> FactsBehindVerdict:
     """Return the facts and earlier reservations that explain a cluster's verdict on a pod.
 
     The reservations of the current cycle are not included.
     """
     match verdict:
         case Excluded():
-            return VerdictBasis(_list_exclusion_facts(state, proxy, cluster, verdict), ())
+            return FactsBehindVerdict(_list_exclusion_facts(state, proxy, cluster, verdict), ())
         case Fits() | GroupTooLarge():
-            node = selection.fit(proxy, cluster).node
+            node = selection.compute_cluster_fit(proxy, cluster).node
         case Insufficient(resource=resource):
-            node = find_node_with_most_free(state, selection, proxy, cluster, resource)
+            node = find_node_with_most_free_capacity(state, selection, proxy, cluster, resource)
     used = [
         ("charge", key)
         for key, charge in state.inventory.allocations.items()
         if (charge.cluster, charge.node) == (cluster, node) and not charge.booking
     ]
-    return VerdictBasis((("node", cluster, node), *used), _list_reservations(state, cluster))
+    return FactsBehindVerdict((("node", cluster, node), *used), _list_reservations(state, cluster))
 
 
-def build_upcoming_reservation(proxy: Proxy, node: str) -> Reservation:
+def build_reservation_for_pod_ahead(proxy: Proxy, node: str) -> Reservation:
     """Return the reservation that a pod further ahead in the queue will make on a node."""
     return Reservation(
         placement=format_placement_id(proxy.uid, proxy.attempts + 1),
@@ -78,24 +78,24 @@ def build_upcoming_reservation(proxy: Proxy, node: str) -> Reservation:
     )
 
 
-def find_node_with_most_free(
+def find_node_with_most_free_capacity(
     state: State, selection: ClusterSelector, proxy: Proxy, cluster: str, resource: str
 ) -> str:
     """Return the eligible node that has the largest free amount of a resource, or "" if none.
 
     Ties go to the first name.
     """
-    free = get_free_by_node(state, selection, proxy, cluster, resource)
+    free = get_free_capacity_by_node(state, selection, proxy, cluster, resource)
     return min(free, key=lambda name: (-free[name], name), default="")
 
 
-def get_free_by_node(
+def get_free_capacity_by_node(
     state: State, selection: ClusterSelector, proxy: Proxy, cluster: str, resource: str
 ) -> dict[str, int]:
     """Return the free amount of a resource on each eligible node."""
     return {
         name: node.allocatable.get(resource, 0)
-        - selection.scores.get_used(cluster, name).get(resource, 0)
+        - selection.scores.get_used_resources(cluster, name).get(resource, 0)
         for name, node in state.inventory.nodes.get(cluster, {}).items()
         if not find_node_exclusion(proxy.constraints, node)
     }

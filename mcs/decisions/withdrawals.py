@@ -14,15 +14,21 @@ The module `relocation` withdraws stuck delegates that fit in another cluster.
 from __future__ import annotations
 
 from mcs.decisions.cycle_budget import CycleBudget
-from mcs.events.decisions import Cause, Decision, PlacementWithdrawn, ProxyEvicted, ProxyReleased
-from mcs.projections.placement import Placement, PlacementIntent
+from mcs.events.decisions import (
+    Decision,
+    PlacementWithdrawn,
+    ProxyEvicted,
+    ProxyReleased,
+    TerminationCause,
+)
+from mcs.projections.placement import Placement, PlacementDesiredState
 from mcs.projections.proxy import Proxy, ReleaseState
 from mcs.projections.state import State
 
 
 def decide_withdrawals(state: State, budget: CycleBudget) -> bool:
     """Add all due withdrawals, evictions and releases. Return False if the budget runs out."""
-    return all(budget.take(event) for event in _list_due_decisions(state))
+    return all(budget.try_add_decision(event) for event in _list_due_decisions(state))
 
 
 def _list_due_decisions(state: State) -> list[Decision]:
@@ -37,23 +43,27 @@ def _list_due_decisions(state: State) -> list[Decision]:
 def _decide_proxy_end(state: State, proxy: Proxy) -> Decision | None:
     if proxy.released:
         return None
-    live = state.ledger.get_live(proxy.uid)
+    live = state.ledger.get_live_placement(proxy.uid)
     if live is not None:
         if proxy.release is ReleaseState.REQUESTED and proxy.deleting:
-            return build_release(proxy, live, Cause.OPERATOR)
+            return build_release(proxy, live, TerminationCause.OPERATOR)
         if not (proxy.deleting or proxy.gone):
             return None
-        if live.intent is PlacementIntent.WITHDRAWN and not _is_grace_shortened(proxy, live):
+        if live.intent is PlacementDesiredState.WITHDRAWN and not _is_grace_shortened(proxy, live):
             return None
         return build_withdrawal(
             live,
-            Cause.PROXY_DELETED if proxy.deleting else Cause.PROXY_GONE,
+            TerminationCause.PROXY_DELETED if proxy.deleting else TerminationCause.PROXY_GONE,
             grace_s=proxy.grace_s if proxy.deleting else None,
         )
     if proxy.orphaned:
-        return build_release(proxy, state.ledger.get_latest(proxy.uid), Cause.CLUSTER_REMOVED)
+        return build_release(
+            proxy, state.ledger.get_latest_placement(proxy.uid), TerminationCause.CLUSTER_REMOVED
+        )
     if proxy.deleting and not proxy.gone:
-        return build_release(proxy, state.ledger.get_latest(proxy.uid), Cause.PROXY_DELETED)
+        return build_release(
+            proxy, state.ledger.get_latest_placement(proxy.uid), TerminationCause.PROXY_DELETED
+        )
     return None
 
 
@@ -65,15 +75,19 @@ def _is_grace_shortened(proxy: Proxy, live: Placement) -> bool:
 
 
 def _decide_placement_end(state: State, placement: Placement) -> Decision | None:
-    if placement.releasable:
-        return build_release(placement, placement, Cause.CLUSTER_REMOVED)
+    if placement.needs_proxy_release:
+        return build_release(placement, placement, TerminationCause.CLUSTER_REMOVED)
     proxy = state.backlog.proxies.get(placement.uid)
-    if proxy is None or proxy.deleting or proxy.gone or not placement.wanted:
+    if proxy is None or proxy.deleting or proxy.gone or not placement.should_delegate_run:
         return None
-    if placement.evictable:
+    if placement.needs_proxy_eviction:
         return _build_eviction(placement)
-    if placement.stuck and placement.refused and placement.intent is PlacementIntent.WANTED:
-        return build_withdrawal(placement, Cause.CANNOT_START, unstarted_only=True)
+    if (
+        placement.is_delegate_stuck
+        and placement.is_rejected_by_kubelet
+        and placement.intent is PlacementDesiredState.WANTED
+    ):
+        return build_withdrawal(placement, TerminationCause.CANNOT_START, unstarted_only=True)
     return None
 
 
@@ -84,13 +98,13 @@ def _build_eviction(placement: Placement) -> ProxyEvicted:
         namespace=placement.namespace,
         name=placement.name,
         placement=placement.id,
-        reason=Cause.DELEGATE_DELETED,
+        reason=TerminationCause.DELEGATE_DELETED,
     )
 
 
 def build_withdrawal(
     placement: Placement,
-    reason: Cause,
+    reason: TerminationCause,
     *,
     grace_s: int | None = None,
     unstarted_only: bool = False,
@@ -113,7 +127,7 @@ def build_withdrawal(
 
 
 def build_release(
-    pod: Proxy | Placement, placement: Placement | None, reason: Cause
+    pod: Proxy | Placement, placement: Placement | None, reason: TerminationCause
 ) -> ProxyReleased:
     """Build the decision to release a proxy.
 

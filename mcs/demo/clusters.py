@@ -21,7 +21,7 @@ from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.kube_scheduler import KubeScheduler
 from mcs.testing.kubelet import Kubelet
 from mcs.testing.nodes import add_node
-from mcs.testing.webhook import admission
+from mcs.testing.webhook import build_proxy_mutator
 
 NODE_ALLOCATABLE: Final = {"cpu": "940m", "memory": "2700Mi", "pods": "110"}
 NAMESPACE: Final = "default"
@@ -48,7 +48,7 @@ class DemoCluster:
     def __init__(self, name: str, clock: Clock, keys: Keys) -> None:
         self.name = name
         self.api = MemoryCluster(name, clock)
-        self.api.mutators.append(admission(keys, home=name, user="demo"))
+        self.api.mutators.append(build_proxy_mutator(keys, home=name, user="demo"))
         self.nodes = [f"{name}-n{number}" for number in (1, 2, 3)]
         self._clock = clock
 

@@ -14,9 +14,9 @@ from typing import Any, Final, TypeVar
 
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.nats.event_log import JetStream, connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.adapters.process.clock import SystemClock
-from mcs.adapters.process.sealing import HpkeSealing
+from mcs.adapters.process.sealing import HpkeEncryption
 from mcs.agent.agent import Agent
 from mcs.agent.controllers import CONTROLLERS
 from mcs.demo.clock import ScaledClock
@@ -29,7 +29,7 @@ from mcs.errors import McsError, Unavailable
 from mcs.names import Keys
 from mcs.scheduler.scheduler import Scheduler
 from mcs.settings import AgentSettings, SchedulerSettings
-from mcs.testing.workflows import Outcome, run_steps
+from mcs.testing.workflows import WorkflowStepResult, run_steps
 
 T = TypeVar("T")
 
@@ -85,7 +85,7 @@ class DemoFederation:
                 self.tasks.append(self.agent_tasks[-1])
         await self.wait_until(self.is_ready_and_idle, "the agents to join")
 
-    async def play_scenario(self, scenario: DemoScenario) -> list[Outcome]:
+    async def play_scenario(self, scenario: DemoScenario) -> list[WorkflowStepResult]:
         """Create a scenario's pods in cluster1, and wait until all of them have finished.
 
         Raises:
@@ -176,7 +176,7 @@ async def run_demo_federation(
 
     federation = DemoFederation(speed, log_in)
     async with contextlib.AsyncExitStack() as stack:
-        await apply_streams(await log_in(ADMIN))
+        await create_or_validate_streams(await log_in(ADMIN))
         scheduler = await log_in(SCHEDULER)
         # A starting scheduler normally waits to see whether another scheduler is active. The demo
         # has only one scheduler, so this wait can be short.
@@ -217,7 +217,7 @@ def _create_agent(cluster: DemoCluster, log: JetStream) -> Agent:
         cluster=cluster.api,
         log=log,
         requests=log,
-        sealing=HpkeSealing(),
+        sealing=HpkeEncryption(),
         clock=SystemClock(),
         draw_id=_draw_id,
         controllers=CONTROLLERS,

@@ -16,7 +16,7 @@ from mcs.kubernetes.ownership import is_proxy
 from mcs.kubernetes.pods.pod_decoding import decode_pod
 from mcs.log.reader import StreamPositions, read_chronologically
 from mcs.names import Keys
-from mcs.ports import Change, Clock, EventLog
+from mcs.ports import Clock, EventLog, WatchEventType
 from mcs.testing.api_server import Json
 from mcs.testing.workflows import RUN
 from mcs.text.log_lines import LogFormatter, LogLine
@@ -85,18 +85,23 @@ class DemoObserver:
                         self.on_event(line)
 
     def _on_write(
-        self, cluster: DemoCluster, change: Change, resource: str, manifest: Json, _before: object
+        self,
+        cluster: DemoCluster,
+        change: WatchEventType,
+        resource: str,
+        manifest: Json,
+        _before: object,
     ) -> None:
         """Update a workflow step's progress after its pod was written to an API server."""
-        if resource != PODS.path() or change is Change.DELETED:
+        if resource != PODS.path() or change is WatchEventType.DELETED:
             return
         pod = decode_pod(msgspec.json.encode(manifest))
         meta, now_s = pod.metadata, self._clock.monotonic()
         labels = meta.labels or {}
         if meta.namespace != NAMESPACE:
             return
-        if self._keys.proxy_uid in labels:
-            name = (meta.annotations or {}).get(self._keys.proxy_name, "")
+        if self._keys.proxy_uid_label in labels:
+            name = (meta.annotations or {}).get(self._keys.proxy_name_annotation, "")
             run = labels.get(RUN, "")
             if (known := self.steps.get((run, name))) is not None:
                 _update_step(known, cluster.name, pod, now_s)

@@ -49,8 +49,8 @@ class DemoClusterCapacity(msgspec.Struct, frozen=True, kw_only=True):
 def build_scenarios(keys: Keys) -> tuple[DemoScenario, ...]:
     """Return all scenarios, in the order in which the demo plays them."""
     both = ("cluster1", "cluster2")
-    elected = {keys.elect: ""}
-    pinned = elected | {keys.clustername: PINNED_CLUSTER}
+    elected = {keys.elect_annotation: ""}
+    pinned = elected | {keys.clustername_annotation: PINNED_CLUSTER}
     return (
         DemoScenario(
             run="alone",
@@ -91,7 +91,7 @@ def compute_demo_cluster_capacity(inventory: Inventory, cluster: str) -> DemoClu
         for name, node in nodes.items()
     )
     requests = {CPU: parse(CPU, STEP_CPU)}
-    slots = ClusterScores(inventory).fit(requests, Constraints(), cluster).total
+    slots = ClusterScores(inventory).compute_cluster_fit(requests, Constraints(), cluster).total
     return DemoClusterCapacity(free_milli=free, slots=slots)
 
 

@@ -52,9 +52,7 @@ class PlainScreen:
 
     def end(self, result: ScenarioResult) -> None:
         """Print how long a scenario took."""
-        took = (
-            f"{result.scenario.title}: took {result.took_s:.1f} s, at best {result.fastest_s:.0f} s"
-        )
+        took = f"{result.scenario.title}: took {result.duration_s:.1f} s, at best {result.fastest_s:.0f} s"
         self._console.print(f"\n{took}", highlight=False)
 
     def _print(self, line: LogLine) -> None:
@@ -87,7 +85,7 @@ class LiveScreen(LiveView):
         self._scenario = None
         took = Text.assemble(
             (result.scenario.title, "bold"),
-            f"  took {result.took_s:.1f} s, at best {result.fastest_s:.0f} s",
+            f"  took {result.duration_s:.1f} s, at best {result.fastest_s:.0f} s",
         )
         self.print(Group(Text(), took, render_step_chart(result)))
 
@@ -151,7 +149,7 @@ def _build_panel(cluster: DemoCluster) -> ClusterPanel:
         ready=np.ones(len(names), np.bool_),
         cordoned=np.zeros(len(names), np.bool_),
     )
-    return ClusterPanel(cluster=cluster.name, gauges=nodes.group(steps))
+    return ClusterPanel(cluster=cluster.name, gauges=nodes.sum_cpu_by_node_group(steps))
 
 
 def _build_pair(step: WorkflowStepProgress) -> PodRow:

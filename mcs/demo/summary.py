@@ -13,7 +13,7 @@ from rich.text import Text
 
 from mcs.demo.observer import WorkflowStepProgress
 from mcs.demo.scenarios import DemoClusterCapacity, DemoScenario
-from mcs.testing.workflows import Outcome
+from mcs.testing.workflows import WorkflowStepResult
 from mcs.text.rich_text import to_rich_text
 from mcs.text.styled_text import build_text, cluster, command, good, node, quiet
 from mcs.text.tables import create_table
@@ -35,11 +35,11 @@ class ScenarioResult(msgspec.Struct, frozen=True, kw_only=True):
     scenario: DemoScenario
     fastest_s: float
     capacities: Mapping[str, DemoClusterCapacity]
-    outcomes: tuple[Outcome, ...]
+    outcomes: tuple[WorkflowStepResult, ...]
     step_runs: tuple[WorkflowStepProgress, ...]
 
     @property
-    def took_s(self) -> float:
+    def duration_s(self) -> float:
         """The time from the creation of the first pod to the end of the last pod."""
         return max(outcome.ended_s for outcome in self.outcomes)
 
@@ -99,8 +99,8 @@ def _render_durations(played: Sequence[ScenarioResult], speed: float) -> Table:
     table.columns[0].no_wrap = False
     for result in played:
         slots = sum(result.capacities[name].slots for name in result.scenario.clusters)
-        over = result.took_s - result.fastest_s
-        took = Text(f"{result.took_s:.1f} s", "bold green" if result.succeeded else "bold red")
+        over = result.duration_s - result.fastest_s
+        took = Text(f"{result.duration_s:.1f} s", "bold green" if result.succeeded else "bold red")
         table.add_row(
             Text(result.scenario.title),
             str(slots),

@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import cast
 
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import Kind, Unread
+from mcs.kubernetes.kinds import Kind, MetadataOnlyObject
 
 
-def derive_kind(manifest: Json) -> Kind[Unread]:
+def get_kind_of_manifest(manifest: Json) -> Kind[MetadataOnlyObject]:
     """Return the kind of a manifest that mcs installs.
 
     The kind is namespaced if the manifest has a namespace. The plural follows the rule that
@@ -19,4 +19,4 @@ def derive_kind(manifest: Json) -> Kind[Unread]:
     plural = f"{singular[:-1]}ies" if singular.endswith("y") else f"{singular}s"
     metadata = cast(Json, manifest["metadata"])
     api = str(manifest["apiVersion"])
-    return Kind(Unread, name, plural, api=api, namespaced="namespace" in metadata)
+    return Kind(MetadataOnlyObject, name, plural, api=api, namespaced="namespace" in metadata)

@@ -17,7 +17,7 @@ from mcs.deployment.rbac import (
     build_agent_rbac,
     build_cert_controller_rbac,
 )
-from mcs.deployment.task_results import build_task_result_objects
+from mcs.deployment.task_results import build_argo_task_result_objects
 from mcs.deployment.workloads import (
     DeploymentSettings,
     build_deployment,
@@ -31,7 +31,7 @@ from mcs.kubernetes.admission.annotation_policies import (
     ANNOTATIONS_POLICY,
     BINDINGS_POLICY,
     build_annotations_policy,
-    build_bindings_policy,
+    build_pod_binding_admission_policy,
 )
 from mcs.kubernetes.admission.change_policy import CHANGES_POLICY, build_unsupported_changes_policy
 from mcs.kubernetes.admission.fallback_policy import build_fallback_policy
@@ -154,9 +154,11 @@ def build_ui_objects(settings: DeploymentSettings) -> list[Json]:
     ]
 
 
-def render_task_result_manifests(namespaces: Sequence[str], *, definitions: bool = True) -> str:
+def render_argo_task_result_manifests(
+    namespaces: Sequence[str], *, definitions: bool = True
+) -> str:
     """Return, as YAML, the objects that let Argo Workflows steps write results in a target."""
-    return to_yaml(build_task_result_objects(namespaces, definitions=definitions))
+    return to_yaml(build_argo_task_result_objects(namespaces, definitions=definitions))
 
 
 def _build_cert_controller(settings: DeploymentSettings, environment: dict[str, str]) -> list[Json]:
@@ -217,7 +219,7 @@ def _build_policies(namespace: str, keys: Keys) -> list[Json]:
         build_policy_binding(CHANGES_POLICY),
         build_annotations_policy(user, keys),
         build_policy_binding(ANNOTATIONS_POLICY),
-        build_bindings_policy(user, keys),
+        build_pod_binding_admission_policy(user, keys),
         build_policy_binding(BINDINGS_POLICY),
         build_gate_policy(user, keys),
         build_policy_binding(GATE_POLICY),

@@ -147,7 +147,7 @@ def has_permissions_of(member: NatsMember, needed: NatsMember) -> bool:
             return member.role is role
 
 
-def build_server_settings(members: Iterable[NatsMember], certificates: str) -> Json:
+def build_nats_server_settings(members: Iterable[NatsMember], certificates: str) -> Json:
     """Build the nats-server configuration, except for its port and its storage.
 
     Args:
@@ -186,7 +186,7 @@ def build_nats_accounts(members: Iterable[NatsMember]) -> Json:
     clusters = [
         parse_cluster_name(each.name) for each in sorted_members if each.role is NatsRole.CLUSTER
     ]
-    requests = subjects.control("*", "*", "*")
+    requests = subjects.build_request_subject("*", "*", "*")
     by_name: dict[str, Json] = {
         LOG_ACCOUNT: {
             "jetstream": "enabled",
@@ -194,14 +194,20 @@ def build_nats_accounts(members: Iterable[NatsMember]) -> Json:
             "exports": _build_log_exports(),
             "mappings": _RESTORE_CONSUMER_NAME,
             "imports": [
-                _build_import(REQUESTS_ACCOUNT, subjects.control("*", subjects.SCHEDULER, "*")),
+                _build_import(
+                    REQUESTS_ACCOUNT, subjects.build_request_subject("*", subjects.SCHEDULER, "*")
+                ),
                 _build_import(SYSTEM_ACCOUNT, RELOAD_SUBJECT),
             ],
         },
         SYSTEM_ACCOUNT: {"exports": _build_system_exports()},
         REQUESTS_ACCOUNT: {
             "exports": [{"service": requests}],
-            "mappings": {requests: subjects.incoming(subjects.control("$1", "$2", "$3"))},
+            "mappings": {
+                requests: subjects.to_incoming_request_subject(
+                    subjects.build_request_subject("$1", "$2", "$3")
+                )
+            },
             "imports": [
                 _build_import(LOG_ACCOUNT, _build_incoming_subject(subjects.SCHEDULER)),
                 *(_build_import(name, _build_incoming_subject(name)) for name in clusters),
@@ -224,7 +230,7 @@ def build_nats_accounts(members: Iterable[NatsMember]) -> Json:
                     _build_import(LOG_ACCOUNT, _restrict_to_mcs_consumers(each))
                     for each in list_publish_subjects(NatsRole.CLUSTER, name)
                 ),
-                _build_import(REQUESTS_ACCOUNT, subjects.control("*", name, "*")),
+                _build_import(REQUESTS_ACCOUNT, subjects.build_request_subject("*", name, "*")),
             ],
             "mappings": _SPLIT_CONSUMER_NAME,
             "limits": _LIMITS,
@@ -263,7 +269,7 @@ def list_publish_subjects(role: NatsRole, cluster: str = "") -> list[str]:
                 *_list_common_read_subjects(_STREAMS),
             ]
         case NatsRole.OPERATOR:
-            return [subjects.operator("*"), *list_publish_subjects(NatsRole.AUDITOR)]
+            return [subjects.build_operator_subject("*"), *list_publish_subjects(NatsRole.AUDITOR)]
         case NatsRole.AUDITOR:
             return [
                 *_list_read_subjects("OBSERVATIONS", [">"]),
@@ -279,8 +285,8 @@ def list_publish_subjects(role: NatsRole, cluster: str = "") -> list[str]:
             return [
                 subjects.DECISIONS,
                 subjects.TICKS,
-                subjects.control("*", subjects.SCHEDULER, "*"),
-                subjects.control(subjects.SCHEDULER, "_standby", "*"),
+                subjects.build_request_subject("*", subjects.SCHEDULER, "*"),
+                subjects.build_request_subject(subjects.SCHEDULER, "_standby", "*"),
                 "$O.mcs-snapshots.>",
                 *(f"{_API}.STREAM.PURGE.{stream}" for stream in _EVERY_STREAM),
                 *list_publish_subjects(NatsRole.AUDITOR),
@@ -325,8 +331,12 @@ def _build_log_user_permissions(role: NatsRole) -> Json:
     the subject on which the log delivers messages in this account, but the server delivers them
     only if a client subscribes to exactly that subject.
     """
-    requests = subjects.control(subjects.SCHEDULER, "*", "*")
-    request_subjects = [requests, subjects.incoming(requests)] if role is NatsRole.SCHEDULER else []
+    requests = subjects.build_request_subject(subjects.SCHEDULER, "*", "*")
+    request_subjects = (
+        [requests, subjects.to_incoming_request_subject(requests)]
+        if role is NatsRole.SCHEDULER
+        else []
+    )
     return {
         "publish": {"allow": [*list_publish_subjects(role), "_INBOX.>"]},
         "subscribe": {"allow": ["_INBOX.>", *request_subjects]},
@@ -365,7 +375,7 @@ def _build_system_exports() -> list[Json]:
 
 
 def _build_incoming_subject(cluster: str) -> str:
-    return subjects.incoming(subjects.control(cluster, "*", "*"))
+    return subjects.to_incoming_request_subject(subjects.build_request_subject(cluster, "*", "*"))
 
 
 def _restrict_to_mcs_consumers(subject: str) -> str:

@@ -12,7 +12,7 @@ import json
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from mcs.deployment.nats_accounts import NatsMember, NatsRole, build_server_settings
+from mcs.deployment.nats_accounts import NatsMember, NatsRole, build_nats_server_settings
 from mcs.kubernetes.json_data import Json
 
 CONFIGURATION_FILE: Final = "nats.conf"
@@ -57,14 +57,14 @@ def render_server_configuration(members: Iterable[NatsMember]) -> str:
         {
             "port": 4222,
             "jetstream": {"store_dir": "../data", "sync_interval": "always"},
-            **build_server_settings(members, "."),
+            **build_nats_server_settings(members, "."),
         }
     )
 
 
 def render_nats_chart_values(members: Iterable[NatsMember]) -> str:
     """Return values for the official NATS Helm chart that configure TLS and the accounts."""
-    settings = build_server_settings(members, "")
+    settings = build_nats_server_settings(members, "")
     del settings["tls"]
     # A route is a connection between two NATS servers. The same CA signs the certificates of
     # servers and of clients, so a valid certificate does not prove that the peer is a server.

@@ -18,7 +18,7 @@ FLAVOR_NAME: Final = "any-cluster"
 _ROLE: Final = "mcs-agent-queues"
 
 
-class QueueSettings(msgspec.Struct, frozen=True, kw_only=True):
+class KueueQueueSettings(msgspec.Struct, frozen=True, kw_only=True):
     """The options of `mcs manifests kueue`.
 
     Attributes:
@@ -36,7 +36,7 @@ class QueueSettings(msgspec.Struct, frozen=True, kw_only=True):
     domain: str = Keys().domain
 
 
-def build_queue_objects(settings: QueueSettings, capacity: Mapping[str, int]) -> list[Json]:
+def build_kueue_objects(settings: KueueQueueSettings, capacity: Mapping[str, int]) -> list[Json]:
     """Build the Kueue and RBAC objects of a queue whose quota is a percentage of `capacity`.
 
     The quota lists all resources, because Kueue does not admit a pod that requests a resource that
@@ -66,7 +66,7 @@ def build_queue_objects(settings: QueueSettings, capacity: Mapping[str, int]) ->
             "kind": CLUSTER_QUEUES.name,
             "metadata": {
                 "name": settings.name,
-                "annotations": {Keys(settings.domain).quota: f"{settings.share}%"},
+                "annotations": {Keys(settings.domain).queue_quota_annotation: f"{settings.share}%"},
             },
             "spec": {
                 "namespaceSelector": {},

@@ -11,7 +11,9 @@ from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.objects.task_results import RESULTS_ROLE, TASK_RESULTS
 
 
-def build_task_result_objects(namespaces: Sequence[str], *, definitions: bool = True) -> list[Json]:
+def build_argo_task_result_objects(
+    namespaces: Sequence[str], *, definitions: bool = True
+) -> list[Json]:
     """Build the RBAC objects and the CRD for Argo's WorkflowTaskResults.
 
     Args:

@@ -1,6 +1,6 @@
 """Encodes frames as JSON and decodes them.
 
-An event with an unknown tag or invalid fields is returned as `Unknown`, and the other events of its
+An event with an unknown tag or invalid fields is returned as `UnknownEvent`, and the other events of its
 frame are still decoded. A frame whose header cannot be decoded raises `BadFrame`.
 """
 
@@ -15,7 +15,7 @@ from mcs.events import subjects
 from mcs.events.decisions import Decision
 from mcs.events.event import Count, LogPosition
 from mcs.events.frames import DecisionFrame, ObservationFrame
-from mcs.events.observations import Observation, Unknown
+from mcs.events.observations import Observation, UnknownEvent
 
 T = TypeVar("T")
 
@@ -66,7 +66,9 @@ def encode(frame: ObservationFrame | DecisionFrame) -> bytes:
     return _encoder.encode(frame)
 
 
-def decode_observation(subject: str, data: bytes) -> tuple[ObservationFrame, tuple[Unknown, ...]]:
+def decode_observation(
+    subject: str, data: bytes
+) -> tuple[ObservationFrame, tuple[UnknownEvent, ...]]:
     """Decode a message of OBSERVATIONS.
 
     Returns:
@@ -79,7 +81,7 @@ def decode_observation(subject: str, data: bytes) -> tuple[ObservationFrame, tup
         cluster, channel = subjects.parse_observation(subject)
     except BadSubject as error:
         raise BadFrame(str(error)) from error
-    unknown: tuple[Unknown, ...] = ()
+    unknown: tuple[UnknownEvent, ...] = ()
     try:
         frame = _observations.decode(data)
     except UNREADABLE:
@@ -95,7 +97,7 @@ def decode_observation(subject: str, data: bytes) -> tuple[ObservationFrame, tup
     return frame, unknown
 
 
-def decode_decision(subject: str, data: bytes) -> tuple[DecisionFrame, tuple[Unknown, ...]]:
+def decode_decision(subject: str, data: bytes) -> tuple[DecisionFrame, tuple[UnknownEvent, ...]]:
     """Decode a message of DECISIONS.
 
     Returns:
@@ -117,7 +119,7 @@ def decode_decision(subject: str, data: bytes) -> tuple[DecisionFrame, tuple[Unk
     return DecisionFrame(events=events, **fields), unknown
 
 
-def _decode_observation_leniently(data: bytes) -> tuple[ObservationFrame, tuple[Unknown, ...]]:
+def _decode_observation_leniently(data: bytes) -> tuple[ObservationFrame, tuple[UnknownEvent, ...]]:
     try:
         header = msgspec.json.decode(data, type=_ObservationHeader)
     except UNREADABLE as error:
@@ -129,14 +131,14 @@ def _decode_observation_leniently(data: bytes) -> tuple[ObservationFrame, tuple[
 
 def _decode_events(
     raws: list[msgspec.Raw], decoder: msgspec.json.Decoder[T]
-) -> tuple[tuple[T, ...], tuple[Unknown, ...]]:
+) -> tuple[tuple[T, ...], tuple[UnknownEvent, ...]]:
     events: list[T] = []
-    unknown: list[Unknown] = []
+    unknown: list[UnknownEvent] = []
     for raw in raws:
         try:
             events.append(decoder.decode(raw))
         except UNREADABLE as error:
-            unknown.append(Unknown(tag=_read_tag(raw), error=str(error)))
+            unknown.append(UnknownEvent(tag=_read_tag(raw), error=str(error)))
     return tuple(events), tuple(unknown)
 
 

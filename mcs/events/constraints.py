@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from mcs.events.event import Count, Part
+from mcs.events.event import Count, EventPart
 
 
-class Toleration(Part, frozen=True, kw_only=True):
+class Toleration(EventPart, frozen=True, kw_only=True):
     """An entry of a pod's `spec.tolerations`.
 
     An empty key with the operator `Exists` tolerates every taint.
@@ -19,7 +19,7 @@ class Toleration(Part, frozen=True, kw_only=True):
     effect: str = ""
 
 
-class Taint(Part, frozen=True, kw_only=True):
+class Taint(EventPart, frozen=True, kw_only=True):
     """An entry of a node's `spec.taints`."""
 
     key: str
@@ -27,7 +27,7 @@ class Taint(Part, frozen=True, kw_only=True):
     effect: str = ""
 
 
-class Requirement(Part, frozen=True, kw_only=True):
+class Requirement(EventPart, frozen=True, kw_only=True):
     """A requirement on a label or field of a node.
 
     The operator is `In`, `NotIn`, `Exists`, `DoesNotExist`, `Gt` or `Lt`.
@@ -63,7 +63,7 @@ class Requirement(Part, frozen=True, kw_only=True):
         return left > right if self.operator == "Gt" else left < right
 
 
-class Term(Part, frozen=True, kw_only=True):
+class NodeSelectorTerm(EventPart, frozen=True, kw_only=True):
     """A node selector term, which matches a node if all of its requirements hold.
 
     As in Kubernetes, an empty term matches no node.
@@ -73,14 +73,14 @@ class Term(Part, frozen=True, kw_only=True):
     fields: tuple[Requirement, ...] = ()
 
 
-class Preference(Part, frozen=True, kw_only=True):
+class Preference(EventPart, frozen=True, kw_only=True):
     """A preferred node selector term, with a weight from 1 to 100."""
 
     weight: Count
-    term: Term
+    term: NodeSelectorTerm
 
 
-class Constraints(Part, frozen=True, kw_only=True):
+class Constraints(EventPart, frozen=True, kw_only=True):
     """The requirements and preferences that a pod has for its node.
 
     Attributes:
@@ -92,12 +92,12 @@ class Constraints(Part, frozen=True, kw_only=True):
     """
 
     selector: dict[str, str] = {}
-    affinity: tuple[Term, ...] | None = None
+    affinity: tuple[NodeSelectorTerm, ...] | None = None
     tolerations: tuple[Toleration, ...] = ()
     preferred: tuple[Preference, ...] = ()
 
 
-class Dependency(Part, frozen=True, kw_only=True, order=True):
+class Dependency(EventPart, frozen=True, kw_only=True, order=True):
     """An object that a pod refers to by kind and name.
 
     If `optional` is true, the pod also runs without the object.
@@ -111,7 +111,7 @@ class Dependency(Part, frozen=True, kw_only=True, order=True):
         return f"{self.kind} {self.name}"
 
 
-class Group(Part, frozen=True, kw_only=True):
+class Group(EventPart, frozen=True, kw_only=True):
     """A group of pods in one source and namespace that are placed together or not at all.
 
     Attributes:
@@ -123,3 +123,7 @@ class Group(Part, frozen=True, kw_only=True):
     name: str
     size: Count
     spread: bool = False
+
+
+# Earlier releases used this name, which must stay importable.
+Term = NodeSelectorTerm

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from enum import StrEnum
 
-from mcs.events.event import Count, Event, Part
+from mcs.events.event import Count, Event, EventPart
 from mcs.events.observations import DelegateObserved, End
 
 
@@ -59,7 +59,7 @@ class Exclusion(StrEnum):
     NODE_AFFINITY = "unmatched-node-affinity"
 
 
-class Cause(StrEnum):
+class TerminationCause(StrEnum):
     """The reason why a placement is withdrawn, or a proxy is evicted or released."""
 
     PROXY_DELETED = "proxy-deleted"
@@ -70,17 +70,19 @@ class Cause(StrEnum):
     OPERATOR = "operator"
 
 
-class Fits(Part, tag="fits", tag_field="verdict", frozen=True, kw_only=True):
+class Fits(EventPart, tag="fits", tag_field="verdict", frozen=True, kw_only=True):
     """The verdict that the pod currently fits in the cluster."""
 
 
-class Insufficient(Part, tag="insufficient", tag_field="verdict", frozen=True, kw_only=True):
+class Insufficient(EventPart, tag="insufficient", tag_field="verdict", frozen=True, kw_only=True):
     """The verdict that no eligible node has enough free capacity of the named resource."""
 
     resource: str
 
 
-class Excluded(Part, tag="excluded", tag_field="verdict", frozen=True, kw_only=True, order=True):
+class Excluded(
+    EventPart, tag="excluded", tag_field="verdict", frozen=True, kw_only=True, order=True
+):
     """The verdict that a scheduling filter rules out the cluster for the pod.
 
     The verdict holds until the pod or the cluster changes.
@@ -95,14 +97,16 @@ class Excluded(Part, tag="excluded", tag_field="verdict", frozen=True, kw_only=T
     detail: str = ""
 
 
-class GroupTooLarge(Part, tag="group-too-large", tag_field="verdict", frozen=True, kw_only=True):
+class GroupTooLarge(
+    EventPart, tag="group-too-large", tag_field="verdict", frozen=True, kw_only=True
+):
     """The verdict that the pod fits in the cluster, but its whole group does not."""
 
 
 Verdict = Fits | Insufficient | Excluded | GroupTooLarge
 
 
-class Incomplete(Part, tag="incomplete", tag_field="verdict", frozen=True, kw_only=True):
+class GroupIncomplete(EventPart, tag="incomplete", tag_field="verdict", frozen=True, kw_only=True):
     """The verdict that a pod group cannot be placed, because it has too few members so far.
 
     Fewer than `size` members are waiting or placed.
@@ -111,14 +115,16 @@ class Incomplete(Part, tag="incomplete", tag_field="verdict", frozen=True, kw_on
     size: Count
 
 
-class BeyondBudget(Part, tag="beyond-budget", tag_field="verdict", frozen=True, kw_only=True):
+class GroupExceedsCycleBudget(
+    EventPart, tag="beyond-budget", tag_field="verdict", frozen=True, kw_only=True
+):
     """The verdict that a pod group needs more decisions than one cycle is allowed to write."""
 
 
-GroupVerdict = Incomplete | BeyondBudget
+GroupVerdict = GroupIncomplete | GroupExceedsCycleBudget
 
 
-class Policy(Part, frozen=True, kw_only=True):
+class Policy(EventPart, frozen=True, kw_only=True):
     """The settings of the scheduler, which are recorded in the log when they take effect.
 
     Durations are in log time unless noted otherwise.
@@ -257,7 +263,7 @@ class PlacementWithdrawn(PlacementDecision, tag="placement.withdrawn", frozen=Tr
         node: For a local pod that found no node in its source, the virtual node to bind it to.
     """
 
-    reason: Cause
+    reason: TerminationCause
     grace_s: Count | None = None
     unstarted_only: bool = False
     node: str = ""
@@ -279,7 +285,7 @@ class ProxyEvicted(ProxyDecision, tag="proxy.evicted", frozen=True, kw_only=True
     """
 
     placement: str
-    reason: Cause
+    reason: TerminationCause
 
 
 class ProxyReleased(ProxyDecision, tag="proxy.released", frozen=True, kw_only=True):
@@ -291,7 +297,7 @@ class ProxyReleased(ProxyDecision, tag="proxy.released", frozen=True, kw_only=Tr
 
     placement: str = ""
     target: str = ""
-    reason: Cause
+    reason: TerminationCause
 
 
 class ClusterLost(Event, tag="cluster.lost", frozen=True, kw_only=True):
@@ -312,7 +318,7 @@ class ClusterRemoved(Event, tag="cluster.removed", frozen=True, kw_only=True):
     cluster: str
 
 
-class KnownCluster(Part, frozen=True, kw_only=True):
+class KnownCluster(EventPart, frozen=True, kw_only=True):
     """A cluster's identity from its last join, and whether the cluster is lost or removed."""
 
     name: str
@@ -391,3 +397,9 @@ Decision = (
     | CompactionCompleted
 )
 """The union of all events in DECISIONS."""
+
+
+# Earlier releases used these names, which must stay importable.
+BeyondBudget = GroupExceedsCycleBudget
+Cause = TerminationCause
+Incomplete = GroupIncomplete

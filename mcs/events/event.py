@@ -29,11 +29,11 @@ class Event(
     """
 
 
-class Part(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
+class EventPart(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
     """The base class of structured values inside an event."""
 
 
-class LogPosition(Part, frozen=True, kw_only=True):
+class LogPosition(EventPart, frozen=True, kw_only=True):
     """The sequence and digest of a message in a stream.
 
     The default value stands for the beginning of the stream.
@@ -41,3 +41,7 @@ class LogPosition(Part, frozen=True, kw_only=True):
 
     sequence: Count = 0
     digest: str = ""
+
+
+# Earlier releases used this name, which must stay importable.
+Part = EventPart

@@ -14,7 +14,7 @@ from typing import Final
 import msgspec
 
 from mcs.events.constraints import Constraints, Dependency, Group, Taint
-from mcs.events.event import Count, Event, LogPosition, Number, Part
+from mcs.events.event import Count, Event, EventPart, LogPosition, Number
 
 
 class ClusterJoined(Event, tag="cluster.joined", frozen=True, kw_only=True):
@@ -330,7 +330,7 @@ class DelegateObserved(Event, tag="delegate.observed", frozen=True, kw_only=True
     status: msgspec.Raw = msgspec.Raw(b"{}")
 
 
-class KubernetesEvent(Part, frozen=True, kw_only=True):
+class KubernetesEvent(EventPart, frozen=True, kw_only=True):
     """A Kubernetes Event (`v1`) about a delegate, such as one from the kubelet."""
 
     reason: str
@@ -414,7 +414,7 @@ class Ticked(Event, tag="clock.ticked", frozen=True, kw_only=True):
     decision: LogPosition = LogPosition()
 
 
-class Verb(StrEnum):
+class OperatorAction(StrEnum):
     """The action that an operator's command requests.
 
     Attributes:
@@ -437,7 +437,7 @@ class OperatorCommanded(Event, tag="operator.commanded", frozen=True, kw_only=Tr
     """
 
     id: str
-    verb: Verb
+    verb: OperatorAction
     cluster: str = ""
     namespace: str = ""
     name: str = ""
@@ -447,7 +447,7 @@ class OperatorCommanded(Event, tag="operator.commanded", frozen=True, kw_only=Tr
 _TAG: Final = re.compile(r"[a-z][a-z0-9]{0,30}\.[a-z][a-z0-9]{0,30}\Z")
 
 
-class Unknown(Part, frozen=True, kw_only=True):
+class UnknownEvent(EventPart, frozen=True, kw_only=True):
     """An event that this version cannot decode, and therefore skips."""
 
     tag: str
@@ -492,3 +492,8 @@ Observation = (
     | OperatorCommanded
 )
 """The union of all events in OBSERVATIONS."""
+
+
+# Earlier releases used these names, which must stay importable.
+Unknown = UnknownEvent
+Verb = OperatorAction

@@ -47,7 +47,7 @@ def observation(cluster: str, channel: str) -> str:
     return f"mcs.obs.{cluster}.{channel}"
 
 
-def operator(verb: str) -> str:
+def build_operator_subject(verb: str) -> str:
     """Return the subject of an operator's command."""
     return f"mcs.obs._operator.{verb}"
 
@@ -60,7 +60,7 @@ def decision(target: str = "", source: str = "") -> str:
     return f"mcs.dec.{target or NO_CLUSTER}.{source or NO_CLUSTER}"
 
 
-def control(asked: str, asker: str, what: str) -> str:
+def build_request_subject(asked: str, asker: str, what: str) -> str:
     """Return the NATS subject on which an agent or a scheduler sends a request.
 
     Args:
@@ -71,12 +71,12 @@ def control(asked: str, asker: str, what: str) -> str:
     return f"mcs.ctl.{asked}.{asker}.{what}"
 
 
-def asker(control: str) -> str:
+def get_request_sender(control: str) -> str:
     """Return the sender of a request, given the request's subject."""
     return control.split(".")[3]
 
 
-def incoming(control: str) -> str:
+def to_incoming_request_subject(control: str) -> str:
     """Convert a request's subject to the subject on which the recipient's account receives it.
 
     This applies to a cluster that has its own NATS account. The subject differs from the sender's
@@ -85,7 +85,7 @@ def incoming(control: str) -> str:
     return control.replace("mcs.ctl.", _INCOMING, 1)
 
 
-def control_of(incoming: str) -> str:
+def to_outgoing_request_subject(incoming: str) -> str:
     """Convert the subject on which a request arrived back to the subject that the sender used.
 
     This is the inverse of `incoming`. Any other subject is returned unchanged.
@@ -155,3 +155,11 @@ def matches(pattern: str, subject: str) -> bool:
         if index >= len(tokens) or expected not in ("*", tokens[index]):
             return False
     return len(pattern_tokens) == len(tokens)
+
+
+# Earlier releases used these names, which must stay importable.
+asker = get_request_sender
+control = build_request_subject
+control_of = to_outgoing_request_subject
+incoming = to_incoming_request_subject
+operator = build_operator_subject

@@ -17,7 +17,7 @@ from mcs.errors import BadSettings, ClusterError
 CONNECTIONS: Final = 4
 
 
-class ContextConnection(msgspec.Struct, frozen=True, kw_only=True):
+class KubeContextConnection(msgspec.Struct, frozen=True, kw_only=True):
     """A kubeconfig context with its API client and cluster uid, or with its connection error."""
 
     name: str
@@ -26,9 +26,9 @@ class ContextConnection(msgspec.Struct, frozen=True, kw_only=True):
     error: str = ""
 
 
-async def open_contexts(
+async def connect_to_kube_contexts(
     stack: contextlib.AsyncExitStack, kubeconfig: str | None, names: Sequence[str]
-) -> list[ContextConnection]:
+) -> list[KubeContextConnection]:
     """Connect to kubeconfig contexts, and keep only the first context for each cluster."""
     opened = await asyncio.gather(*(_open_context(stack, kubeconfig, name) for name in names))
     seen: set[str] = set()
@@ -42,10 +42,12 @@ async def open_contexts(
 
 async def _open_context(
     stack: contextlib.AsyncExitStack, kubeconfig: str | None, name: str
-) -> ContextConnection:
+) -> KubeContextConnection:
     try:
         cluster = await connect(kubeconfig, name, connections=CONNECTIONS)
         stack.push_async_callback(cluster.close)
-        return ContextConnection(name=name, cluster=cluster, uid=await fetch_cluster_uid(cluster))
+        return KubeContextConnection(
+            name=name, cluster=cluster, uid=await fetch_cluster_uid(cluster)
+        )
     except (BadSettings, ClusterError) as error:
-        return ContextConnection(name=name, error=str(error))
+        return KubeContextConnection(name=name, error=str(error))

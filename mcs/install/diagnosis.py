@@ -31,11 +31,14 @@ from mcs.install.checks.check import (
     run_checks,
 )
 from mcs.install.checks.cluster_facts import ClusterFacts
-from mcs.install.checks.collectors.cluster import collect_cluster_facts, list_workflow_namespaces
-from mcs.install.checks.collectors.log import collect_log_facts
-from mcs.install.checks.federation import FEDERATION_CHECKS, LogFacts
+from mcs.install.checks.collectors.cluster import (
+    collect_cluster_facts,
+    list_argo_workflow_namespaces,
+)
+from mcs.install.checks.collectors.log import collect_event_log_health_data
+from mcs.install.checks.federation import FEDERATION_CHECKS, EventLogHealthData
 from mcs.install.checks.nats import NATS_CHECKS, NatsFacts
-from mcs.install.contexts import ContextConnection, open_contexts
+from mcs.install.contexts import KubeContextConnection, connect_to_kube_contexts
 from mcs.install.nats_facts import collect_nats_facts
 
 
@@ -49,7 +52,7 @@ class _NatsData(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     nats: NatsFacts
-    log: LogFacts | None = None
+    log: EventLogHealthData | None = None
     schemas: dict[str, int] = {}
     ahead_s: float | None = None
 
@@ -71,7 +74,7 @@ async def run_all_checks(
     names = contexts or list_context_names(kubeconfig)
     async with contextlib.AsyncExitStack() as stack:
         nats_data, opened = await asyncio.gather(
-            _read_nats(source), open_contexts(stack, kubeconfig, names)
+            _read_nats(source), connect_to_kube_contexts(stack, kubeconfig, names)
         )
         clusters = await _read_clusters(namespace, nats_data, opened)
     results = run_checks(
@@ -131,7 +134,7 @@ def _check_cluster(facts: ClusterFacts, *, requested: bool) -> tuple[CheckResult
         return run_checks(
             LOG_ONLY_CHECKS if requested else (CONTEXT_CHECK, *LOG_ONLY_CHECKS), facts, subject
         )
-    if facts.installed or facts.name:
+    if facts.is_mcs_installed or facts.name:
         return run_checks(CLUSTER_CHECKS, facts, subject)
     return run_checks((*API_SERVER_CHECKS, INSTALLED_CHECK), facts, subject) if requested else ()
 
@@ -151,7 +154,7 @@ async def _read_log(connection: JetStream, source: LogSource) -> _NatsData:
     if nats.unsuitable or nats.missing:
         return _NatsData(nats=nats, ahead_s=ahead_s)
     history = create_history(connection)
-    log = await collect_log_facts(history, time.time() + (ahead_s or 0.0))
+    log = await collect_event_log_health_data(history, time.time() + (ahead_s or 0.0))
     schemas = {
         name: await history.read_agent_schema_version(name) for name in log.state.membership.members
     }
@@ -159,7 +162,7 @@ async def _read_log(connection: JetStream, source: LogSource) -> _NatsData:
 
 
 async def _read_clusters(
-    namespace: str, nats_data: _NatsData, contexts: Sequence[ContextConnection]
+    namespace: str, nats_data: _NatsData, contexts: Sequence[KubeContextConnection]
 ) -> list[ClusterFacts]:
     """Collect data about each member cluster, and then about contexts that are not members."""
     state = nats_data.log.state if nats_data.log is not None and not nats_data.log.error else None
@@ -181,7 +184,7 @@ async def _read_clusters(
     )
 
     async def read(
-        name: str, context: ContextConnection | None
+        name: str, context: KubeContextConnection | None
     ) -> tuple[ClusterFacts, frozenset[str]]:
         known = replace(shared, name=name, schema=nats_data.schemas.get(name, SCHEMA))
         if context is None:
@@ -194,7 +197,7 @@ async def _read_clusters(
         )
         if nats_data.ahead_s is not None:
             facts = replace(facts, ahead_s=facts.ahead_s - nats_data.ahead_s, reference="NATS")
-        return facts, await list_workflow_namespaces(context.cluster)
+        return facts, await list_argo_workflow_namespaces(context.cluster)
 
     return _add_cross_cluster_facts(await asyncio.gather(*(read(*place) for place in clusters)))
 

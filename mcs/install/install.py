@@ -20,7 +20,7 @@ from mcs.install.kind_images import load_image_into_kind
 from mcs.install.members import wait_for_clusters_to_join
 from mcs.install.nats import (
     create_streams,
-    find_nats_cluster,
+    find_cluster_hosting_nats,
     install_nats_server,
     use_existing_nats_server,
 )
@@ -131,7 +131,7 @@ async def _choose_layout(
     Existing components stay where they are. New components go to the first cluster, but NATS is not
     installed if the credentials folder belongs to another server.
     """
-    server = scheduler = await find_nats_cluster(sites)
+    server = scheduler = await find_cluster_hosting_nats(sites)
     if server is None and folder.exists():
         # NATS runs outside the given clusters. If the credentials folder names a kubeconfig
         # context, `mcs install` installed NATS and a scheduler in that cluster earlier, and no new

@@ -14,14 +14,14 @@ import msgspec
 
 from mcs.adapters.kubernetes.port_forward import build_port_forward_url
 from mcs.adapters.nats.credentials_folder import PORT, CredentialsFolder
-from mcs.adapters.nats.streams import apply_streams, compare_streams
+from mcs.adapters.nats.streams import compare_stream_configs, create_or_validate_streams
 from mcs.app.log_source import LogSource, open_nats
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.deployment.nats_objects import NATS_SERVICE, SERVER_POD, build_nats_objects
 from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME, SERVER_NAMESPACE, list_initial_members
 from mcs.errors import BadSettings, LogError, McsError, NotFound, NotReady
 from mcs.install.nats_reload import format_nats_update_instructions, reload_nats
-from mcs.install.ownership import get_owner
+from mcs.install.ownership import describe_object_owner
 from mcs.install.rollouts import wait_for_workloads
 from mcs.install.sites import InstallationSite, connect_to_clusters
 from mcs.install.waiting import InstallProgress, poll_until_ready
@@ -42,7 +42,7 @@ _CONNECT_S: Final = 3.0
 _ADDRESS_KINDS: Final = ("Namespace", "Service")
 
 
-async def find_nats_cluster(sites: Iterable[InstallationSite]) -> InstallationSite | None:
+async def find_cluster_hosting_nats(sites: Iterable[InstallationSite]) -> InstallationSite | None:
     """Return the cluster in which mcs installed NATS, or None.
 
     A server that something else manages, such as the official Helm chart, does not count.
@@ -52,7 +52,7 @@ async def find_nats_cluster(sites: Iterable[InstallationSite]) -> InstallationSi
     """
     for site in sites:
         service = await _read_service(site)
-        if service is not None and not get_owner(service.metadata):
+        if service is not None and not describe_object_owner(service.metadata):
             return site
     return None
 
@@ -77,7 +77,9 @@ async def install_nats_server(
         BadSettings: The folder cannot be used, or another tool manages NATS in this cluster.
         ClusterError: The API server rejected an object.
     """
-    if (service := await _read_service(site)) and (manager := get_owner(service.metadata)):
+    if (service := await _read_service(site)) and (
+        manager := describe_object_owner(service.metadata)
+    ):
         raise BadSettings(
             f"{site.name} has NATS in {SERVER_NAMESPACE} already, from {manager}: use it, with the "
             "credentials that `mcs nats init` made for it (--nats-dir)"
@@ -169,10 +171,10 @@ async def create_streams(folder: CredentialsFolder, progress: InstallProgress) -
 
     async def poll() -> str:
         async with open_nats(build_log_source(folder, NatsRole.ADMIN), name="mcs install") as log:
-            await apply_streams(log)
+            await create_or_validate_streams(log)
             # Check whether the settings of the streams differ from those that mcs requires. The
             # number of replicas is not compared, because administrators are free to choose it.
-            different = any((await compare_streams(log)).values())
+            different = any((await compare_stream_configs(log)).values())
         if different:
             progress.warn("The streams in NATS differ from what mcs needs: see `mcs streams apply`")
         return ""

@@ -9,14 +9,14 @@ from pathlib import Path
 import msgspec
 
 from mcs.adapters.certificates import get_days_until_expiry
-from mcs.adapters.nats.credentials_folder import CredentialsFolder, get_default_folder
-from mcs.adapters.nats.event_log import JetStream, is_unauthenticated_remote
+from mcs.adapters.nats.credentials_folder import CredentialsFolder, get_default_credentials_folder
+from mcs.adapters.nats.event_log import JetStream, is_remote_server_without_auth
 from mcs.adapters.nats.server_stats import (
     fetch_account_storage_usage,
     fetch_server_stats,
     get_server_certificate,
 )
-from mcs.adapters.nats.streams import check_server, compare_streams
+from mcs.adapters.nats.streams import check_nats_server_support, compare_stream_configs
 from mcs.app.log_source import LogSource, find_nats_login
 from mcs.errors import BadSettings
 from mcs.install.checks.nats import JetStreamStorageUsage, NatsFacts
@@ -37,17 +37,17 @@ async def collect_nats_facts(log: JetStream, source: LogSource) -> tuple[NatsFac
     if served := get_server_certificate(log.connection):
         certificates["nats-server"] = get_days_until_expiry(served)
     facts = NatsFacts(
-        is_open=is_unauthenticated_remote(log.connection.client), certificates=certificates
+        is_open=is_remote_server_without_auth(log.connection.client), certificates=certificates
     )
     try:
-        await check_server(log.connection)
+        await check_nats_server_support(log.connection)
     except BadSettings as error:
         return msgspec.structs.replace(facts, unsuitable=str(error)), None
     before_s = time.time()
     servers = await fetch_server_stats(log.connection)
     local_s = (before_s + time.time()) / 2
     account = await fetch_account_storage_usage(log.connection)
-    streams = await compare_streams(log)
+    streams = await compare_stream_configs(log)
     facts = msgspec.structs.replace(
         facts,
         disks=(
@@ -76,7 +76,9 @@ def read_certificate_expiries(source: LogSource) -> dict[str, float]:
     Raises:
         BadSettings: The credentials cannot be read.
     """
-    folder = CredentialsFolder(Path(source.nats_dir) if source.nats_dir else get_default_folder())
+    folder = CredentialsFolder(
+        Path(source.nats_dir) if source.nats_dir else get_default_credentials_folder()
+    )
     if folder.exists() and (folder.server / CERTIFICATE).exists():
         return {
             f"{member.role} {member.name}": get_days_until_expiry(

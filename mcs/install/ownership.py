@@ -8,7 +8,7 @@ from typing import Final, cast
 
 import msgspec
 
-from mcs.deployment.kinds import derive_kind
+from mcs.deployment.kinds import get_kind_of_manifest
 from mcs.deployment.manifests import SCHEDULER_APP, UI_APP
 from mcs.deployment.nats_objects import NATS_SERVICE, SERVER_POD
 from mcs.deployment.permissions import AGENT_APP
@@ -16,7 +16,7 @@ from mcs.deployment.rbac import CERT_CONTROLLER
 from mcs.errors import BadSettings, NotFound, NotReady
 from mcs.install.sites import InstallationSite, build_namespace
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import CLAIMS, NAMESPACES, Kind, Metadata, Unread
+from mcs.kubernetes.kinds import CLAIMS, NAMESPACES, Kind, Metadata, MetadataOnlyObject
 from mcs.kubernetes.status.rollout import DEPLOYMENTS, STATEFUL_SETS
 
 CREATED_BY_ANNOTATION: Final = "multicluster-scheduler/created-by"
@@ -37,7 +37,7 @@ _DEFAULT_OBJECTS: Final = {("configmaps", "kube-root-ca.crt"), ("serviceaccounts
 _TRANSIENT_RESOURCES: Final = {"events", "leases"}
 
 
-def get_owner(metadata: Metadata) -> str:
+def describe_object_owner(metadata: Metadata) -> str:
     """Return an object's first owner, or else its `managed-by` label, or an empty string."""
     for reference in metadata.owner_references or ():
         return f"{reference.kind} {reference.name}"
@@ -55,7 +55,7 @@ async def check_no_foreign_owners(site: InstallationSite, objects: Sequence[Json
         metadata = cast(Json, manifest["metadata"])
         name, namespace = str(metadata["name"]), str(metadata.get("namespace", ""))
         try:
-            existing = await site.api.get(derive_kind(manifest), name, namespace=namespace)
+            existing = await site.api.get(get_kind_of_manifest(manifest), name, namespace=namespace)
         except NotFound:
             return ""
         full_name = "/".join(filter(None, (namespace, name)))
@@ -63,7 +63,7 @@ async def check_no_foreign_owners(site: InstallationSite, objects: Sequence[Json
         return (
             ""
             if is_unowned
-            else f"{manifest['kind']} {full_name} of {get_owner(existing.metadata)}"
+            else f"{manifest['kind']} {full_name} of {describe_object_owner(existing.metadata)}"
         )
 
     foreign = list(filter(None, await asyncio.gather(*map(describe_conflict, objects))))
@@ -118,7 +118,7 @@ async def is_empty_namespace_created_by_install(
     return True
 
 
-async def _discover_kinds(site: InstallationSite) -> list[Kind[Unread]]:
+async def _discover_kinds(site: InstallationSite) -> list[Kind[MetadataOnlyObject]]:
     """Return the namespaced resource types that support `list`, except Events and Leases."""
     kinds = []
     for path in ("/api", "/apis"):
@@ -129,7 +129,7 @@ async def _discover_kinds(site: InstallationSite) -> list[Kind[Unread]]:
             name = group.get("metadata", {}).get("name")
             api = "/".join(filter(None, (name, version["version"])))
             kinds += [
-                Kind(Unread, resource["resource"], resource["resource"], api=api)
+                Kind(MetadataOnlyObject, resource["resource"], resource["resource"], api=api)
                 for resource in version.get("resources", ())
                 if resource["scope"] == "Namespaced" and "list" in resource["verbs"]
                 if resource["resource"] not in _TRANSIENT_RESOURCES

@@ -9,14 +9,14 @@ from typing import Final, NamedTuple, cast
 
 from mcs.adapters.kubernetes.cluster import KubernetesCluster, connect
 from mcs.adapters.kubernetes.configuration import list_context_names
-from mcs.deployment.kinds import derive_kind
+from mcs.deployment.kinds import get_kind_of_manifest
 from mcs.deployment.manifests import UI_APP
 from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.rbac import SOURCE_AND_TARGET
 from mcs.errors import BadName, BadSettings, NotFound
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import NAMESPACES
-from mcs.kubernetes.status.rollout import DEPLOYMENTS, get_environment
+from mcs.kubernetes.status.rollout import DEPLOYMENTS, get_workload_env_vars
 from mcs.names import DEFAULT_DOMAIN, MAX_CLUSTER_NAME, parse_cluster_name
 from mcs.ports import Patch
 
@@ -52,7 +52,7 @@ class InstallationSite(NamedTuple):
             metadata = cast(Json, manifest["metadata"])
             namespace = str(metadata.get("namespace", ""))
             await self.api.patch(
-                derive_kind(manifest),
+                get_kind_of_manifest(manifest),
                 str(metadata["name"]),
                 manifest,
                 namespace=namespace,
@@ -147,6 +147,6 @@ def resolve_cluster_name(given_name: str, installed_name: str, context: str) -> 
 async def _read_environment(api: KubernetesCluster, name: str) -> dict[str, str]:
     """Return the environment variables of an mcs Deployment, or {} if it does not exist."""
     try:
-        return get_environment(await api.get(DEPLOYMENTS, name, namespace=NAMESPACE))
+        return get_workload_env_vars(await api.get(DEPLOYMENTS, name, namespace=NAMESPACE))
     except NotFound:
         return {}

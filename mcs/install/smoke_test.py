@@ -113,7 +113,10 @@ def _build_test_pod(source: InstallationSite, target: str, image: str) -> Json:
     return {
         "apiVersion": "v1",
         "kind": "Pod",
-        "metadata": {"name": _POD, "annotations": {keys.elect: "", keys.clustername: target}},
+        "metadata": {
+            "name": _POD,
+            "annotations": {keys.elect_annotation: "", keys.clustername_annotation: target},
+        },
         "spec": {
             "restartPolicy": "Never",
             "securityContext": RESTRICTED_POD_CONTEXT,

@@ -15,11 +15,11 @@ import msgspec
 
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.agent.copies.namespace_access import ROLE_BINDINGS
-from mcs.deployment.kinds import derive_kind
+from mcs.deployment.kinds import get_kind_of_manifest
 from mcs.deployment.nats_accounts import NatsRole
 from mcs.deployment.nats_server import SERVER_NAMESPACE
 from mcs.errors import BadSettings, NotFound
-from mcs.install.nats import find_nats_cluster
+from mcs.install.nats import find_cluster_hosting_nats
 from mcs.install.ownership import (
     check_namespaces_safe_to_delete,
     is_empty_namespace_created_by_install,
@@ -84,7 +84,7 @@ async def uninstall(
     """
     async with connect_to_clusters(clusters) as sites:
         names = {site.name for site in sites}
-        server = await find_nats_cluster(sites)
+        server = await find_cluster_hosting_nats(sites)
         members = folder.list_members() if folder.exists() else {}
         others = sorted({each.name for each in members if each.role is NatsRole.CLUSTER} - names)
         if server is not None and others:
@@ -188,7 +188,7 @@ def _list_agent_created_kinds(keys: Keys) -> list[tuple[Kind[Any], str]]:
     """
     copied = (CONFIG_MAPS, SECRETS, SERVICES, NETWORK_POLICIES)
     return [
-        *((kind, keys.source) for kind in copied),
+        *((kind, keys.source_label) for kind in copied),
         (ENDPOINT_SLICES, f"{MANAGED_BY_LABEL}={GATEWAY_MANAGER}"),
         (LEASES, _VIRTUAL_NODE_SELECTOR),
         (NODES, _VIRTUAL_NODE_SELECTOR),
@@ -201,7 +201,7 @@ async def remove_pod_finalizers(site: InstallationSite) -> None:
     This covers more than proxies, because a pod keeps the finalizer if its user removes the
     scheduling gate.
     """
-    finalizer = Keys(site.domain).finalizer
+    finalizer = Keys(site.domain).proxy_finalizer
 
     async def remove_finalizer(pod: Pod) -> None:
         kept = [each for each in pod.metadata.finalizers or () if each != finalizer]
@@ -230,7 +230,7 @@ async def _delete_manifests(
         metadata = msgspec.convert(manifest["metadata"], Metadata, strict=False)
         if manifest["kind"] != "Namespace" and metadata.namespace != NAMESPACE:
             await delete_and_wait(
-                site, derive_kind(manifest), [Object(metadata=metadata)], progress
+                site, get_kind_of_manifest(manifest), [Object(metadata=metadata)], progress
             )
 
 

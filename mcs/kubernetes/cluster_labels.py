@@ -14,9 +14,9 @@ from itertools import islice
 from typing import Final, cast
 
 from mcs.errors import BadName
-from mcs.events.constraints import Preference, Requirement, Term
+from mcs.events.constraints import NodeSelectorTerm, Preference, Requirement
 from mcs.kubernetes.json_data import Json, get_dict, get_list
-from mcs.kubernetes.kinds import Camel, Kind, Object
+from mcs.kubernetes.kinds import CamelCaseStruct, Kind, Object
 from mcs.names import parse_cluster_name
 
 CLUSTER_NAME_LABEL: Final = "cluster.clusterset.k8s.io"
@@ -30,7 +30,7 @@ _MAX_PREFERRED: Final = 16
 _REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
-class _PropertySpec(Camel, frozen=True, kw_only=True):
+class _PropertySpec(CamelCaseStruct, frozen=True, kw_only=True):
     value: str = ""
 
 
@@ -81,7 +81,9 @@ def parse_preferred_clusters(text: str) -> tuple[Preference, ...]:
     return tuple(
         Preference(
             weight=100 * (len(names) - rank),
-            term=Term(labels=(Requirement(key=CLUSTER_NAME_LABEL, operator="In", values=(name,)),)),
+            term=NodeSelectorTerm(
+                labels=(Requirement(key=CLUSTER_NAME_LABEL, operator="In", values=(name,)),)
+            ),
         )
         for rank, name in enumerate(names)
     )

@@ -25,11 +25,13 @@ KEY: Final = "tls.key"
 LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 
 
-class Camel(msgspec.Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
+class CamelCaseStruct(
+    msgspec.Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True
+):
     """Base class for Kubernetes structs, whose field names are lowerCamelCase in JSON."""
 
 
-class OwnerReference(Camel, frozen=True, kw_only=True):
+class OwnerReference(CamelCaseStruct, frozen=True, kw_only=True):
     """An entry of `metadata.ownerReferences`."""
 
     api_version: str = ""
@@ -39,7 +41,7 @@ class OwnerReference(Camel, frozen=True, kw_only=True):
     controller: bool | None = None
 
 
-class Metadata(Camel, frozen=True, kw_only=True):
+class Metadata(CamelCaseStruct, frozen=True, kw_only=True):
     """The `metadata` of a Kubernetes object."""
 
     name: str = ""
@@ -55,7 +57,7 @@ class Metadata(Camel, frozen=True, kw_only=True):
     owner_references: tuple[OwnerReference, ...] | None = None
 
 
-class ManagedFields(Camel, frozen=True, kw_only=True):
+class ManagedFields(CamelCaseStruct, frozen=True, kw_only=True):
     """An entry of `metadata.managedFields`, which lists the fields that one client wrote."""
 
     manager: str = ""
@@ -69,20 +71,20 @@ class ManagedMetadata(Metadata, frozen=True, kw_only=True):
     managed_fields: tuple[ManagedFields, ...] | None = None
 
 
-class Object(Camel, frozen=True, kw_only=True):
+class Object(CamelCaseStruct, frozen=True, kw_only=True):
     """Base class for Kubernetes objects, with only their metadata."""
 
     metadata: Metadata = Metadata()
 
 
-class ResourceRequirements(Camel, frozen=True, kw_only=True):
+class ResourceRequirements(CamelCaseStruct, frozen=True, kw_only=True):
     """The resource requests and limits of a container or a pod."""
 
     requests: dict[str, str | int | float] | None = None
     limits: dict[str, str | int | float] | None = None
 
 
-class Container(Camel, frozen=True, kw_only=True):
+class Container(CamelCaseStruct, frozen=True, kw_only=True):
     """A container in a pod spec."""
 
     name: str = ""
@@ -92,7 +94,7 @@ class Container(Camel, frozen=True, kw_only=True):
     resources: ResourceRequirements | None = None
 
 
-class TolerationSpec(Camel, frozen=True, kw_only=True):
+class TolerationSpec(CamelCaseStruct, frozen=True, kw_only=True):
     """An entry of a pod's `spec.tolerations`."""
 
     key: str | None = None
@@ -102,7 +104,7 @@ class TolerationSpec(Camel, frozen=True, kw_only=True):
     toleration_seconds: int | None = None
 
 
-class RequirementSpec(Camel, frozen=True, kw_only=True):
+class RequirementSpec(CamelCaseStruct, frozen=True, kw_only=True):
     """A requirement on one node label or field (`NodeSelectorRequirement`)."""
 
     key: str = ""
@@ -110,58 +112,58 @@ class RequirementSpec(Camel, frozen=True, kw_only=True):
     values: tuple[str, ...] | None = None
 
 
-class TermSpec(Camel, frozen=True, kw_only=True):
+class TermSpec(CamelCaseStruct, frozen=True, kw_only=True):
     """A node selector term, which matches a node that satisfies all of its requirements."""
 
     match_expressions: tuple[RequirementSpec, ...] | None = None
     match_fields: tuple[RequirementSpec, ...] | None = None
 
 
-class NodeSelectorSpec(Camel, frozen=True, kw_only=True):
+class NodeSelectorSpec(CamelCaseStruct, frozen=True, kw_only=True):
     """Required node affinity, which matches a node that satisfies any of its terms."""
 
     node_selector_terms: tuple[TermSpec, ...] | None = None
 
 
-class PreferenceSpec(Camel, frozen=True, kw_only=True):
+class PreferenceSpec(CamelCaseStruct, frozen=True, kw_only=True):
     """A weighted term of preferred node affinity."""
 
     weight: int = 0
     preference: TermSpec = TermSpec()
 
 
-class NodeAffinitySpec(Camel, frozen=True, kw_only=True):
+class NodeAffinitySpec(CamelCaseStruct, frozen=True, kw_only=True):
     """A pod's `spec.affinity.nodeAffinity`."""
 
     required_during_scheduling_ignored_during_execution: NodeSelectorSpec | None = None
     preferred_during_scheduling_ignored_during_execution: tuple[PreferenceSpec, ...] | None = None
 
 
-class AffinitySpec(Camel, frozen=True, kw_only=True):
+class AffinitySpec(CamelCaseStruct, frozen=True, kw_only=True):
     """A pod's `spec.affinity`, of which mcs reads only the node affinity."""
 
     node_affinity: NodeAffinitySpec | None = None
 
 
-class Gate(Camel, frozen=True, kw_only=True):
+class Gate(CamelCaseStruct, frozen=True, kw_only=True):
     """An entry of a pod's `spec.schedulingGates`."""
 
     name: str = ""
 
 
-class ReadinessGate(Camel, frozen=True, kw_only=True):
+class ReadinessGate(CamelCaseStruct, frozen=True, kw_only=True):
     """An entry of a pod's `spec.readinessGates`."""
 
     condition_type: str = ""
 
 
-class SchedulingGroup(Camel, frozen=True, kw_only=True):
+class SchedulingGroup(CamelCaseStruct, frozen=True, kw_only=True):
     """A pod's `spec.schedulingGroup`, which names its pod group in Kubernetes 1.36."""
 
     pod_group_name: str | None = None
 
 
-class WorkloadRef(Camel, frozen=True, kw_only=True):
+class WorkloadRef(CamelCaseStruct, frozen=True, kw_only=True):
     """A pod's `spec.workloadRef`, which names its pod group in Kubernetes 1.35."""
 
     name: str = ""
@@ -169,7 +171,7 @@ class WorkloadRef(Camel, frozen=True, kw_only=True):
     pod_group_replica_key: str | None = None
 
 
-class PodSpec(Camel, frozen=True, kw_only=True):
+class PodSpec(CamelCaseStruct, frozen=True, kw_only=True):
     """The fields of a pod's `spec` that mcs reads."""
 
     node_name: str | None = None
@@ -192,7 +194,7 @@ class PodSpec(Camel, frozen=True, kw_only=True):
     subdomain: str | None = None
 
 
-class Condition(Camel, frozen=True, kw_only=True):
+class Condition(CamelCaseStruct, frozen=True, kw_only=True):
     """An entry of an object's `status.conditions`."""
 
     type: str = ""
@@ -202,7 +204,7 @@ class Condition(Camel, frozen=True, kw_only=True):
     last_transition_time: str | None = None
 
 
-class PodStatus(Camel, frozen=True, kw_only=True):
+class PodStatus(CamelCaseStruct, frozen=True, kw_only=True):
     """The fields of a pod's `status` that mcs reads or forwards."""
 
     phase: str | None = None
@@ -218,7 +220,7 @@ class PodStatus(Camel, frozen=True, kw_only=True):
     pod_ips: Raw = msgspec.field(name="podIPs", default=NOTHING)
 
 
-class Origin(msgspec.Struct, frozen=True, kw_only=True):
+class RawProxyFields(msgspec.Struct, frozen=True, kw_only=True):
     """The undecoded `spec` and `managedFields` of a proxy, from which its delegate is built.
 
     See `mcs.kubernetes.pods.pod_decoding`.
@@ -238,10 +240,10 @@ class Pod(Object, frozen=True, kw_only=True):
 
     spec: PodSpec = PodSpec()
     status: PodStatus = PodStatus()
-    origin: Origin | None = None
+    origin: RawProxyFields | None = None
 
 
-class TaintSpec(Camel, frozen=True, kw_only=True):
+class TaintSpec(CamelCaseStruct, frozen=True, kw_only=True):
     """A taint on a node or a device."""
 
     key: str = ""
@@ -250,13 +252,13 @@ class TaintSpec(Camel, frozen=True, kw_only=True):
     time_added: str | None = None
 
 
-class NodeInfo(Camel, frozen=True, kw_only=True):
+class NodeInfo(CamelCaseStruct, frozen=True, kw_only=True):
     """A node's `status.nodeInfo`."""
 
     kubelet_version: str = ""
 
 
-class NodeSpec(Camel, frozen=True, kw_only=True):
+class NodeSpec(CamelCaseStruct, frozen=True, kw_only=True):
     """The fields of a node's `spec` that mcs reads."""
 
     taints: tuple[TaintSpec, ...] | None = None
@@ -264,14 +266,14 @@ class NodeSpec(Camel, frozen=True, kw_only=True):
     provider_id: str | None = msgspec.field(name="providerID", default=None)
 
 
-class UserInfo(Camel, frozen=True, kw_only=True):
+class UserInfo(CamelCaseStruct, frozen=True, kw_only=True):
     """An authenticated user, as a TokenReview reports it (`authentication.k8s.io/v1`)."""
 
     username: str = ""
     groups: tuple[str, ...] = ()
 
 
-class NodeAddress(Camel, frozen=True, kw_only=True):
+class NodeAddress(CamelCaseStruct, frozen=True, kw_only=True):
     """An entry of a node's `status.addresses`."""
 
     type: str = ""
@@ -284,13 +286,13 @@ class KubeletEndpoint(msgspec.Struct, frozen=True, kw_only=True):
     port: int = msgspec.field(default=0, name="Port")
 
 
-class DaemonEndpoints(Camel, frozen=True, kw_only=True):
+class DaemonEndpoints(CamelCaseStruct, frozen=True, kw_only=True):
     """A node's `status.daemonEndpoints`."""
 
     kubelet_endpoint: KubeletEndpoint = KubeletEndpoint()
 
 
-class NodeStatus(Camel, frozen=True, kw_only=True):
+class NodeStatus(CamelCaseStruct, frozen=True, kw_only=True):
     """The fields of a node's `status` that mcs reads."""
 
     capacity: dict[str, str] | None = None
@@ -313,7 +315,7 @@ class Namespace(Object, frozen=True, kw_only=True):
     """A Kubernetes Namespace, of which mcs reads only the metadata."""
 
 
-class ServicePort(Camel, frozen=True, kw_only=True):
+class ServicePort(CamelCaseStruct, frozen=True, kw_only=True):
     """An entry of a Service's `spec.ports`."""
 
     name: str | None = None
@@ -323,7 +325,7 @@ class ServicePort(Camel, frozen=True, kw_only=True):
     target_port: int | str | None = None
 
 
-class ServiceSpec(Camel, frozen=True, kw_only=True):
+class ServiceSpec(CamelCaseStruct, frozen=True, kw_only=True):
     """The fields of a Service's `spec` that mcs reads and copies to targets."""
 
     type: str | None = None
@@ -340,7 +342,7 @@ class Service(Object, frozen=True, kw_only=True):
     spec: ServiceSpec = ServiceSpec()
 
 
-class LeaseSpec(Camel, frozen=True, kw_only=True):
+class LeaseSpec(CamelCaseStruct, frozen=True, kw_only=True):
     """The `spec` of a Lease."""
 
     holder_identity: str | None = None
@@ -363,19 +365,19 @@ class Secret(Object, frozen=True, kw_only=True):
     data: dict[str, str] | None = None
 
 
-class ObjectReference(Camel, frozen=True, kw_only=True):
+class ObjectReference(CamelCaseStruct, frozen=True, kw_only=True):
     """A reference to the object that an Event is about."""
 
     uid: str = ""
 
 
-class EventSource(Camel, frozen=True, kw_only=True):
+class EventSource(CamelCaseStruct, frozen=True, kw_only=True):
     """The component that reported an Event."""
 
     component: str = ""
 
 
-class EventSeries(Camel, frozen=True, kw_only=True):
+class EventSeries(CamelCaseStruct, frozen=True, kw_only=True):
     """The number of occurrences of a repeated Event."""
 
     count: int = 0
@@ -394,21 +396,21 @@ class CoreEvent(Object, frozen=True, kw_only=True):
     reporting_component: str | None = None
 
 
-class Unread(Object, frozen=True, kw_only=True):
+class MetadataOnlyObject(Object, frozen=True, kw_only=True):
     """An object of which only the metadata is decoded. List requests do not transfer the rest."""
 
 
-class LimitsStatus(Camel, frozen=True, kw_only=True):
+class ResourceQuotaStatus(CamelCaseStruct, frozen=True, kw_only=True):
     """The `status` of a ResourceQuota."""
 
     used: dict[str, str] | None = None
 
 
-class Limits(Object, frozen=True, kw_only=True):
+class QuotaOrLimitRange(Object, frozen=True, kw_only=True):
     """A ResourceQuota or a LimitRange. A LimitRange has no status."""
 
     spec: Raw = NOTHING
-    status: LimitsStatus = LimitsStatus()
+    status: ResourceQuotaStatus = ResourceQuotaStatus()
 
 
 class PriorityClass(Object, frozen=True, kw_only=True):
@@ -500,32 +502,40 @@ NAMESPACES: Final = Kind(Namespace, "Namespace", "namespaces", namespaced=False)
 EVENTS: Final = Kind(CoreEvent, "Event", "events")
 SERVICES: Final = Kind(Service, "Service", "services")
 SECRETS: Final = Kind(Secret, "Secret", "secrets")
-CONFIG_MAPS: Final = Kind(Unread, "ConfigMap", "configmaps")
-CLAIMS: Final = Kind(Unread, "PersistentVolumeClaim", "persistentvolumeclaims")
-SERVICE_ACCOUNTS: Final = Kind(Unread, "ServiceAccount", "serviceaccounts")
-QUOTAS: Final = Kind(Limits, "ResourceQuota", "resourcequotas")
-LIMIT_RANGES: Final = Kind(Limits, "LimitRange", "limitranges")
+CONFIG_MAPS: Final = Kind(MetadataOnlyObject, "ConfigMap", "configmaps")
+CLAIMS: Final = Kind(MetadataOnlyObject, "PersistentVolumeClaim", "persistentvolumeclaims")
+SERVICE_ACCOUNTS: Final = Kind(MetadataOnlyObject, "ServiceAccount", "serviceaccounts")
+QUOTAS: Final = Kind(QuotaOrLimitRange, "ResourceQuota", "resourcequotas")
+LIMIT_RANGES: Final = Kind(QuotaOrLimitRange, "LimitRange", "limitranges")
 PRIORITY_CLASSES: Final = Kind(
     PriorityClass, "PriorityClass", "priorityclasses", api="scheduling.k8s.io/v1", namespaced=False
 )
 RUNTIME_CLASSES: Final = Kind(
-    Unread, "RuntimeClass", "runtimeclasses", api="node.k8s.io/v1", namespaced=False
+    MetadataOnlyObject, "RuntimeClass", "runtimeclasses", api="node.k8s.io/v1", namespaced=False
 )
 STORAGE_CLASSES: Final = Kind(
-    Unread, "StorageClass", "storageclasses", api="storage.k8s.io/v1", namespaced=False
+    MetadataOnlyObject, "StorageClass", "storageclasses", api="storage.k8s.io/v1", namespaced=False
 )
 CSI_DRIVERS: Final = Kind(
-    Unread, "CSIDriver", "csidrivers", api="storage.k8s.io/v1", namespaced=False
+    MetadataOnlyObject, "CSIDriver", "csidrivers", api="storage.k8s.io/v1", namespaced=False
 )
 NETWORK_POLICIES: Final = Kind(
     NetworkPolicy, "NetworkPolicy", "networkpolicies", api="networking.k8s.io/v1"
 )
-ROLES: Final = Kind(Unread, "Role", "roles", api="rbac.authorization.k8s.io/v1")
+ROLES: Final = Kind(MetadataOnlyObject, "Role", "roles", api="rbac.authorization.k8s.io/v1")
 LEASES: Final = Kind(Lease, "Lease", "leases", api="coordination.k8s.io/v1")
 WEBHOOKS: Final = Kind(
-    Unread,
+    MetadataOnlyObject,
     "MutatingWebhookConfiguration",
     "mutatingwebhookconfigurations",
     api="admissionregistration.k8s.io/v1",
     namespaced=False,
 )
+
+
+# Earlier releases used these names, which must stay importable.
+Camel = CamelCaseStruct
+Limits = QuotaOrLimitRange
+LimitsStatus = ResourceQuotaStatus
+Origin = RawProxyFields
+Unread = MetadataOnlyObject

@@ -24,21 +24,24 @@ from mcs.events.observations import (
 )
 from mcs.kubernetes.kinds import Node, Pod, Raw
 from mcs.kubernetes.nodes.node_pools import KARPENTER_POOL_LABEL
-from mcs.kubernetes.objects.copies import restore_original_names
-from mcs.kubernetes.objects.dependencies import list_dependencies
+from mcs.kubernetes.objects.copies import restore_names_of_copied_objects
+from mcs.kubernetes.objects.dependencies import list_pod_dependencies
 from mcs.kubernetes.objects.task_results import list_task_result_dependencies
 from mcs.kubernetes.ownership import find_local_placement, is_virtual_node
 from mcs.kubernetes.pod_phase import get_phase
-from mcs.kubernetes.pods.constraints import extract_constraints, list_non_mcs_scheduling_gates
+from mcs.kubernetes.pods.constraints import (
+    extract_scheduling_constraints,
+    list_non_mcs_scheduling_gates,
+)
 from mcs.kubernetes.pods.mirror_record import get_unmirrored_annotations, remove_mirrored_conditions
-from mcs.kubernetes.pods.pod_groups import parse_group_leniently
-from mcs.kubernetes.pods.resource_requests import compute_bound_requests, compute_pod_requests
+from mcs.kubernetes.pods.pod_groups import parse_pod_group_leniently
+from mcs.kubernetes.pods.resource_requests import compute_bound_pod_requests, compute_pod_requests
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.kubernetes.status import delegate_status
 from mcs.kubernetes.status.delegate_start import (
-    describe_start_problem,
+    describe_pod_start_problem,
     find_unschedulable_message,
-    has_started,
+    has_delegate_started,
 )
 from mcs.names import SCHEDULER_NAME, VIRTUAL_NODE_PREFIX, Keys, PlacementId, is_virtual_node_name
 from mcs.quantities import Resources, parse_all
@@ -99,7 +102,7 @@ def find_node_pool(labels: dict[str, str], keys: Keys) -> str:
 
 def observe_virtual_node(node: Node, keys: Keys) -> VirtualNodeObserved | None:
     """Return the observation of a virtual node, or None for any other node."""
-    target = (node.metadata.labels or {}).get(keys.target, "")
+    target = (node.metadata.labels or {}).get(keys.target_label, "")
     if not is_virtual_node(node) or not target:
         return None
     return VirtualNodeObserved(target=target, cordoned=bool(node.spec.unschedulable))
@@ -122,7 +125,7 @@ def observe_pod(pod: Pod) -> PodObserved | None:
         namespace=pod.metadata.namespace,
         name=pod.metadata.name,
         node=pod.spec.node_name or "",
-        requests=compute_bound_requests(pod)
+        requests=compute_bound_pod_requests(pod)
         if pod.spec.node_name
         else compute_pod_requests(pod.spec),
         priority=pod.spec.priority or 0,
@@ -150,8 +153,8 @@ def observe_proxy(pod: Pod, keys: Keys) -> ProxyObserved:
         created=pod.metadata.creation_timestamp or "",
         priority=pod.spec.priority or 0,
         ended=ended,
-        group=parse_group_leniently(pod, keys),
-        user=(pod.metadata.annotations or {}).get(keys.creator, "")[:MAX_USER_LENGTH],
+        group=parse_pod_group_leniently(pod, keys),
+        user=(pod.metadata.annotations or {}).get(keys.creator_annotation, "")[:MAX_USER_LENGTH],
     )
     try:
         is_local = find_local_placement(pod, keys) is not None
@@ -160,7 +163,7 @@ def observe_proxy(pod: Pod, keys: Keys) -> ProxyObserved:
         if is_local and pod.spec.node_name:
             requests, node_constraints = (
                 compute_pod_requests(pod.spec),
-                extract_constraints(pod.spec),
+                extract_scheduling_constraints(pod.spec),
             )
             return msgspec.structs.replace(
                 identity, requests=requests, constraints=node_constraints
@@ -171,8 +174,10 @@ def observe_proxy(pod: Pod, keys: Keys) -> ProxyObserved:
             digest="" if is_local or ended else user.digest,
             gates=list_non_mcs_scheduling_gates(pod.spec),
             requests=compute_pod_requests(user.pod.spec),
-            constraints=extract_constraints(user.pod.spec, user.pod.admitted_tolerations),
-            dependencies=(*list_dependencies(user.spec), *list_task_result_dependencies(pod)),
+            constraints=extract_scheduling_constraints(
+                user.pod.spec, user.pod.admitted_tolerations
+            ),
+            dependencies=(*list_pod_dependencies(user.spec), *list_task_result_dependencies(pod)),
             pinned_to=_find_pinned_cluster(pod, keys),
             may_stay=pod.spec.scheduler_name != SCHEDULER_NAME,
         )
@@ -189,19 +194,19 @@ def _find_pinned_cluster(pod: Pod, keys: Keys) -> str:
     is pinned to the target of that node, because a binding cannot be changed.
     """
     annotations = pod.metadata.annotations or {}
-    if keys.placement in annotations and is_virtual_node_name(pod.spec.node_name):
+    if keys.placement_annotation in annotations and is_virtual_node_name(pod.spec.node_name):
         return (pod.spec.node_name or "").removeprefix(VIRTUAL_NODE_PREFIX)
-    return annotations.get(keys.clustername, "").strip()
+    return annotations.get(keys.clustername_annotation, "").strip()
 
 
-def measure_log_bytes(value: object) -> int:
+def measure_encoded_size(value: object) -> int:
     """Return the number of bytes that a value occupies in the event log."""
     return len(_encoder.encode(value))
 
 
 def check_observation_size(observation: object) -> str:
     """Return an error message if a pod's observation is too large for the event log, or else ""."""
-    size = measure_log_bytes(observation)
+    size = measure_encoded_size(observation)
     if size <= MAX_OBSERVED_BYTES:
         return ""
     return (
@@ -238,22 +243,22 @@ def observe_delegate(
     """
     phase, status = (
         get_phase(pod),
-        delegate_status.extract_status(remove_mirrored_conditions(pod, keys)),
+        delegate_status.extract_delegate_status(remove_mirrored_conditions(pod, keys)),
     )
     metadata = pod.metadata
     # The delegate uses copies of ConfigMaps and Secrets, whose names differ from the originals.
     # Replace these names in status messages with the original names, which the user knows.
-    if keys.copies in (metadata.annotations or {}):
-        text = bytes(delegate_status.encode_status(status)).decode()
-        with_original_names = restore_original_names(
+    if keys.copies_annotation in (metadata.annotations or {}):
+        text = bytes(delegate_status.encode_delegate_status(status)).decode()
+        with_original_names = restore_names_of_copied_objects(
             text, metadata.annotations or {}, metadata.labels or {}, keys
         )
-        status = delegate_status.decode_status(Raw(with_original_names.encode()))
+        status = delegate_status.decode_delegate_status(Raw(with_original_names.encode()))
     deleting = pod.metadata.deletion_timestamp is not None
     is_local = find_local_placement(pod, keys) is not None
     # A local pod that has ended always counts as started, even if the kubelet rejected it. The
     # failed pod is the user's original pod, so mcs cannot retry it in another cluster.
-    started = has_started(status, deleting=deleting) or (is_local and phase.ended)
+    started = has_delegate_started(status, deleting=deleting) or (is_local and phase.ended)
     # If a pod has a nominated node, kube-scheduler has preempted other pods to make room for it.
     # The pod is only waiting until they terminate, so no problem is reported.
     is_progressing = started or bool(pod.status.nominated_node_name)
@@ -268,11 +273,11 @@ def observe_delegate(
         started=started,
         problem=""
         if is_progressing
-        else describe_start_problem(status) or _describe_scheduling_gates(pod) or problem,
+        else describe_pod_start_problem(status) or _describe_scheduling_gates(pod) or problem,
         deleting=deleting,
         # The annotations of a local pod belong to the user, and must not be written to the log.
         annotations={} if is_local else _limit_annotations(get_unmirrored_annotations(pod, keys)),
-        status=delegate_status.encode_status(status),
+        status=delegate_status.encode_delegate_status(status),
     )
 
 
@@ -295,4 +300,4 @@ def _compute_delegate_usage(pod: Pod, phase: Phase) -> Resources:
     """Return the resources that a delegate uses on its node, or its requests if it is unbound."""
     if phase.ended:
         return {}
-    return compute_bound_requests(pod) if pod.spec.node_name else compute_pod_requests(pod.spec)
+    return compute_bound_pod_requests(pod) if pod.spec.node_name else compute_pod_requests(pod.spec)

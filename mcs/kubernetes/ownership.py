@@ -57,7 +57,7 @@ def find_delegate_owner(pod: Pod, keys: Keys) -> DelegateOwner | None:
     """Return the source and placement in a pod's labels, or None if it is not a delegate."""
     labels = pod.metadata.labels or {}
     uid, attempt, source = (
-        labels.get(key, "") for key in (keys.proxy_uid, keys.attempt, keys.source)
+        labels.get(key, "") for key in (keys.proxy_uid_label, keys.attempt_label, keys.source_label)
     )
     if not uid or not source:
         return None
@@ -118,7 +118,7 @@ def is_gated(pod: Pod) -> bool:
 
 def find_local_placement(pod: Pod, keys: Keys) -> PlacementId | None:
     """Return the placement of an elected pod that runs in its source cluster, or else None."""
-    value = (pod.metadata.annotations or {}).get(keys.placement, "")
+    value = (pod.metadata.annotations or {}).get(keys.placement_annotation, "")
     uid, _, attempt = value.rpartition(".")
     # A pod that was cloned from a local pod inherits the placement annotation. Ignore the
     # annotation unless it contains the UID of this pod.

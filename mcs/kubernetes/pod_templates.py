@@ -20,9 +20,12 @@ from mcs.kubernetes.admission.not_elected import has_elect_annotation
 from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.objects.claim_templates import ClaimTemplate, add_device_claim_requests
-from mcs.kubernetes.objects.dependencies import CLAIM_TEMPLATE, list_dependencies
-from mcs.kubernetes.pods.constraints import extract_constraints, list_non_mcs_scheduling_gates
-from mcs.kubernetes.pods.pod_groups import parse_group
+from mcs.kubernetes.objects.dependencies import CLAIM_TEMPLATE, list_pod_dependencies
+from mcs.kubernetes.pods.constraints import (
+    extract_scheduling_constraints,
+    list_non_mcs_scheduling_gates,
+)
+from mcs.kubernetes.pods.pod_groups import parse_pod_group
 from mcs.kubernetes.pods.resource_requests import compute_pod_requests
 from mcs.names import Keys
 
@@ -73,7 +76,7 @@ class PodTemplate(NamedTuple):
         except (msgspec.DecodeError, TypeError, AttributeError) as error:
             raise BadManifest(f"{self.name}: the pod template is invalid: {error}") from error
         annotations = pod.metadata.annotations or {}
-        pinned = annotations.get(keys.clustername, "").strip()
+        pinned = annotations.get(keys.clustername_annotation, "").strip()
         proxy = ProxyObserved(
             uid=f"{self.name}#{number}",
             namespace=pod.metadata.namespace,
@@ -81,13 +84,13 @@ class PodTemplate(NamedTuple):
             created=created,
             digest=self.name,
             requests=compute_pod_requests(pod.spec),
-            constraints=extract_constraints(pod.spec),
+            constraints=extract_scheduling_constraints(pod.spec),
             priority=pod.spec.priority or 0,
             gates=list_non_mcs_scheduling_gates(pod.spec),
-            dependencies=list_dependencies(spec),
+            dependencies=list_pod_dependencies(spec),
             pinned_to=pinned,
             may_stay=pinned in {"", source},
-            group=parse_group(pod, keys),
+            group=parse_pod_group(pod, keys),
         )
         return add_device_claim_requests(proxy, self.claims)
 

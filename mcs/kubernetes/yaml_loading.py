@@ -26,7 +26,7 @@ MAX_INTEGER_CHARACTERS: Final = 100
 _TOO_DEEP: Final = f"values are nested more than {MAX_DEPTH} levels deep. Use fewer levels"
 
 
-class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]
+class ManifestYamlLoader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]
     """PyYAML's safe loader, in C if that is installed. Subclass it to change how tags resolve."""
 
     def construct_object(self, node: yaml.Node, deep: bool = False) -> Any:
@@ -46,7 +46,7 @@ class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[mis
 
 
 def load_yaml_documents(
-    data: bytes, *, loader: type[Loader] = Loader, first_only: bool = False
+    data: bytes, *, loader: type[ManifestYamlLoader] = ManifestYamlLoader, first_only: bool = False
 ) -> list[Any]:
     """Load the documents of a YAML or JSON text in UTF-8 or UTF-16.
 

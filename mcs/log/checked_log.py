@@ -25,7 +25,7 @@ import msgspec
 from mcs.errors import REMEDY, LogLost, Unavailable, Uncertain
 from mcs.events.frames import digest
 from mcs.log.cross_checks import check_decision_has_its_observations
-from mcs.ports import Clock, EventLog, Reader, Stored, Stream, StreamInfo
+from mcs.ports import Clock, EventLog, Reader, StoredMessage, Stream, StreamInfo
 
 # The shortest time in which a NATS server can restart.
 RESTART_S: Final = 0.5
@@ -56,7 +56,7 @@ class StreamFingerprint(msgspec.Struct, frozen=True):
     time_ns: int = 0
     subject: str = ""
 
-    def matches(self, message: Stored | None) -> bool:
+    def matches(self, message: StoredMessage | None) -> bool:
         """Return whether a message read from the log is the message that was fingerprinted.
 
         `message` must have been read at the position of this fingerprint.
@@ -67,7 +67,7 @@ class StreamFingerprint(msgspec.Struct, frozen=True):
         return same and self.time_ns in {0, message.time_ns}
 
 
-class CheckedLog:
+class IntegrityCheckedLog:
     """An `EventLog` wrapper that refuses to append to a log that has lost messages.
 
     Args:
@@ -119,7 +119,7 @@ class CheckedLog:
         This method raises the exceptions of both `EventLog.append` and `check`.
         """
         while self._checked != self._log.disconnects:
-            await self.check()
+            await self.check_integrity()
         try:
             last = await self._log.append(messages, expected_last=expected_last)
         except (Uncertain, Unavailable):
@@ -146,18 +146,18 @@ class CheckedLog:
             self._check_identity(stream, info, self.known[stream])
         return info
 
-    async def get(self, stream: Stream, sequence: int, subject: str = "") -> Stored | None:
+    async def get(self, stream: Stream, sequence: int, subject: str = "") -> StoredMessage | None:
         """Return the message at `sequence` or None, and remember the message to detect its loss."""
         stored = await self._log.get(stream, sequence, subject)
         if stored is not None:
             self._record_stored(stored)
         return stored
 
-    async def last(self, stream: Stream, subject: str) -> Stored | None:
+    async def last(self, stream: Stream, subject: str) -> StoredMessage | None:
         """Return the last message on `subject`, or None."""
         return await self._log.last(stream, subject)
 
-    async def check(self) -> Mapping[Stream, StreamInfo]:
+    async def check_integrity(self) -> Mapping[Stream, StreamInfo]:
         """Check that neither stream has lost messages, and return each stream's `StreamInfo`.
 
         Raises:
@@ -173,26 +173,26 @@ class CheckedLog:
                 await self._clock.sleep(RECHECK_DELAY_S)
                 return await self._check_once()
 
-    async def try_check(self) -> bool:
+    async def try_check_integrity(self) -> bool:
         """Run `check`, but return False instead of raising if the log does not respond."""
         try:
-            await self.check()
+            await self.check_integrity()
         except Unavailable as error:
             _logger.warning("cannot check the log for lost messages: %s", error)
             return False
         return True
 
-    async def watch(self, every_s: float) -> None:
+    async def check_integrity_periodically(self, every_s: float) -> None:
         """Check the log for lost messages now and every `every_s` seconds, until cancelled.
 
         Raises:
             LogLost: The log lost messages or was replaced.
         """
         while True:
-            await self.try_check()
+            await self.try_check_integrity()
             await self._clock.sleep(every_s)
 
-    def _record_stored(self, stored: Stored) -> None:
+    def _record_stored(self, stored: StoredMessage) -> None:
         known = self.known.get(Stream.of(stored.subject))
         if known is not None and stored.sequence >= known.position:
             self._record(stored.sequence, stored.subject, stored.data, stored.time_ns)
@@ -228,7 +228,7 @@ class CheckedLog:
             {each: list(self._unverified[each]) for each in Stream},
         )
         streams = {stream: await self._log.info(stream) for stream in _CHECK_ORDER}
-        ends: dict[Stream, Stored | None] = {}
+        ends: dict[Stream, StoredMessage | None] = {}
         for stream, info in streams.items():
             for older in unverified[stream]:
                 await self._verify_message(stream, info, older)
@@ -253,7 +253,7 @@ class CheckedLog:
         self._checked = disconnects
         return streams
 
-    def _replace_known(self, stream: Stream, end: Stored) -> None:
+    def _replace_known(self, stream: Stream, end: StoredMessage) -> None:
         """Remember `end` as the newest message seen in a stream, after a successful loss check.
 
         Unlike `_record`, this does not keep the previous message for another check.
@@ -267,7 +267,7 @@ class CheckedLog:
 
     async def _verify_message(
         self, stream: Stream, info: StreamInfo, known: StreamFingerprint
-    ) -> Stored | None:
+    ) -> StoredMessage | None:
         """Check that the log still contains a message that was seen earlier.
 
         Return the message, or None if it was trimmed.
@@ -301,7 +301,7 @@ class CheckedLog:
 class _RecordingReader:
     """A `Reader` wrapper that passes the last message of each batch to a callback."""
 
-    def __init__(self, reader: Reader, record: Callable[[Stored], None]) -> None:
+    def __init__(self, reader: Reader, record: Callable[[StoredMessage], None]) -> None:
         self._reader = reader
         self._record = record
 
@@ -310,7 +310,9 @@ class _RecordingReader:
         """The sequence up to which `next` has returned every matching message."""
         return self._reader.position
 
-    async def next(self, *, limit: int = 1000, timeout_s: float | None = None) -> list[Stored]:
+    async def next(
+        self, *, limit: int = 1000, timeout_s: float | None = None
+    ) -> list[StoredMessage]:
         """Return the next batch of messages, and pass the last message to the callback."""
         messages = await self._reader.next(limit=limit, timeout_s=timeout_s)
         if messages:

@@ -23,11 +23,11 @@ from mcs.events.decisions import (
     KnownCluster,
     PolicyActivated,
 )
-from mcs.events.event import LogPosition, Part
+from mcs.events.event import EventPart, LogPosition
 from mcs.events.frames import SCHEMA, DecisionFrame
 from mcs.log.consumer import StreamConsumer
-from mcs.log.ranges import read_range
-from mcs.ports import EventLog, Stored, Stream
+from mcs.log.ranges import read_message_range
+from mcs.ports import EventLog, StoredMessage, Stream
 
 # A cycle is appended as one atomic batch, which holds at most this many frames.
 _MAX_CYCLE_FRAMES: Final = 1000
@@ -37,7 +37,7 @@ ClusterStatusListener = Callable[[str], None]
 """A callback that receives the name of a cluster whose status changed. It must not block."""
 
 
-class ClusterRemoval(Part, frozen=True, kw_only=True):
+class ClusterRemoval(EventPart, frozen=True, kw_only=True):
     """The log position at which a cluster was removed from the federation.
 
     Attributes:
@@ -80,7 +80,7 @@ class ClusterStatus:
         return self._consumer.last
 
     @property
-    def newest_based_on(self) -> int:
+    def last_decided_observation_sequence(self) -> int:
         """The sequence of the last observation that preceded the newest federation-wide decision.
 
         This is the `based_on` of that decision's frame.
@@ -91,7 +91,7 @@ class ClusterStatus:
         """Call `listener` for every future change of a cluster's status."""
         self._listeners.append(listener)
 
-    def subscribe_schema(self, set_schema: Callable[[int], None]) -> None:
+    def subscribe_to_schema_version(self, set_schema: Callable[[int], None]) -> None:
         """Call `set_schema` with the active event schema version, now and at each activation.
 
         The value is capped at the newest schema that this version supports. Call this method after
@@ -138,7 +138,7 @@ class ClusterStatus:
             if cluster.removed and name not in self.removed:
                 self.removed[name] = ClusterRemoval(sequence=sequence, based_on=based_on)
 
-    def _fold(self, stored: Stored, frame: DecisionFrame) -> None:
+    def _fold(self, stored: StoredMessage, frame: DecisionFrame) -> None:
         for event in frame.events:
             match event:
                 case ClusterLost():
@@ -177,7 +177,9 @@ async def find_first_compaction(log: EventLog) -> CompactionStarted | None:
     if info.first <= 1:
         return None
     upto = min(info.last, info.first + _MAX_CYCLE_FRAMES)
-    decisions = read_range(log, Stream.DECISIONS, after=info.first - 1, upto=upto, subject=subject)
+    decisions = read_message_range(
+        log, Stream.DECISIONS, after=info.first - 1, upto=upto, subject=subject
+    )
     async with aclosing(decisions):
         async for stored in decisions:
             with suppress(BadFrame):

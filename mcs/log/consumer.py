@@ -2,7 +2,7 @@
 
 Unreadable frames are skipped and counted. In OBSERVATIONS, a writer resends a frame if its append
 got no response, so the consumer also skips duplicates and frames of an earlier epoch. In DECISIONS,
-each frame refers to its predecessor on the same subject. `SubjectChains` uses these references to
+each frame refers to its predecessor on the same subject. `DecisionHashChainVerifier` uses these references to
 skip foreign frames and to detect missing ones.
 """
 
@@ -17,9 +17,9 @@ from mcs.errors import BadFrame, LogLost, Unavailable
 from mcs.events import codec
 from mcs.events.event import LogPosition
 from mcs.events.frames import DecisionFrame, ObservationFrame, digest
-from mcs.events.observations import ResyncStarted, Unknown
-from mcs.log.subject_chains import DecisionMessage, SubjectChains
-from mcs.ports import EventLog, Reader, Stored, Stream
+from mcs.events.observations import ResyncStarted, UnknownEvent
+from mcs.log.subject_chains import DecisionHashChainVerifier, DecisionMessage
+from mcs.ports import EventLog, Reader, StoredMessage, Stream
 from mcs.runtime.counters import COUNTERS
 
 F = TypeVar("F", bound=ObservationFrame | DecisionFrame)
@@ -35,11 +35,11 @@ POLL_INTERVAL_S: Final = 0.1
 MAX_UNKNOWN_TAGS: Final = 64
 _UNREADABLE_EVENT: Final = "unreadable event"
 
-_Decode = Callable[[str, bytes], tuple[F, tuple[Unknown, ...]]]
+_Decode = Callable[[str, bytes], tuple[F, tuple[UnknownEvent, ...]]]
 _logger = logging.getLogger(__name__)
 
 
-def _unreadable_event_reason(event: Unknown) -> str:
+def _unreadable_event_reason(event: UnknownEvent) -> str:
     """Return the metric label for an event that cannot be read.
 
     The writer chooses the event's tag, so only the first few tags get their own series.
@@ -101,7 +101,7 @@ class StreamConsumer(Generic[F]):
         self.floor = 0
         self.based_on: int | None = None
         self.newest_based_on = 0
-        self._chains = SubjectChains()
+        self._chains = DecisionHashChainVerifier()
         # The epoch and number of the last accepted frame, by subject.
         self._numbers: dict[str, tuple[int, int]] = {}
         # For each subject, the number and digest of a frame that arrived after a gap in the frame
@@ -116,7 +116,7 @@ class StreamConsumer(Generic[F]):
         while self.position < sequence:
             await self._moved.wait()
 
-    async def run(self, handler: Callable[[Stored, F], None]) -> None:
+    async def run(self, handler: Callable[[StoredMessage, F], None]) -> None:
         """Call `handler` with each frame until cancelled.
 
         The handler is synchronous, and `position` advances after it returns.
@@ -151,7 +151,7 @@ class StreamConsumer(Generic[F]):
             await reader.close()
 
     async def _catch_up(
-        self, reader: Reader, handler: Callable[[Stored, F], None], goal: int
+        self, reader: Reader, handler: Callable[[StoredMessage, F], None], goal: int
     ) -> None:
         """Handle all frames up to sequence `goal`, which NATS reported as the end of the stream.
 
@@ -162,7 +162,9 @@ class StreamConsumer(Generic[F]):
             self._handle(await reader.next(limit=READ_LIMIT, timeout_s=POLL_INTERVAL_S), handler)
             await asyncio.sleep(0)
 
-    def _handle(self, messages: list[Stored], handler: Callable[[Stored, F], None]) -> None:
+    def _handle(
+        self, messages: list[StoredMessage], handler: Callable[[StoredMessage, F], None]
+    ) -> None:
         for stored in messages:
             frame = self._decode_frame(stored)
             if self.stream is Stream.DECISIONS:
@@ -173,7 +175,7 @@ class StreamConsumer(Generic[F]):
         self._moved.set()
         self._moved = asyncio.Event()
 
-    def _decode_frame(self, stored: Stored) -> F | None:
+    def _decode_frame(self, stored: StoredMessage) -> F | None:
         try:
             frame, unknown = self._decode(stored.subject, stored.data)
         except BadFrame as error:
@@ -183,7 +185,7 @@ class StreamConsumer(Generic[F]):
             self._skip(stored, _unreadable_event_reason(event), event.error)
         return frame
 
-    def _should_skip(self, stored: Stored, frame: ObservationFrame | DecisionFrame) -> bool:
+    def _should_skip(self, stored: StoredMessage, frame: ObservationFrame | DecisionFrame) -> bool:
         """Return whether an observation frame is a duplicate, is outdated or has an invalid epoch.
 
         Joins, operator commands and ticks have no epoch and are never skipped.
@@ -208,7 +210,9 @@ class StreamConsumer(Generic[F]):
         self._numbers[stored.subject] = current
         return False
 
-    def _is_duplicate_after_gap(self, stored: Stored, frame: ObservationFrame, number: int) -> bool:
+    def _is_duplicate_after_gap(
+        self, stored: StoredMessage, frame: ObservationFrame, number: int
+    ) -> bool:
         """Log a gap in the frame numbers, and return whether `frame` was already handled.
 
         `number` is the last frame number before the gap. The frame after a gap is handled, but its
@@ -233,7 +237,7 @@ class StreamConsumer(Generic[F]):
         return False
 
     def _follow_chain(
-        self, stored: Stored, frame: F | None, handler: Callable[[Stored, F], None]
+        self, stored: StoredMessage, frame: F | None, handler: Callable[[StoredMessage, F], None]
     ) -> None:
         """Check a decision against its subject's hash chain, and handle the verified frames."""
         decision = frame if isinstance(frame, DecisionFrame) else None
@@ -246,7 +250,7 @@ class StreamConsumer(Generic[F]):
         self._handle_decisions(accepted, handler)
 
     def _handle_decisions(
-        self, accepted: list[DecisionMessage], handler: Callable[[Stored, F], None]
+        self, accepted: list[DecisionMessage], handler: Callable[[StoredMessage, F], None]
     ) -> None:
         if accepted and self.based_on is None and accepted[0].frame is not None:
             self.based_on = accepted[0].frame.based_on
@@ -255,7 +259,7 @@ class StreamConsumer(Generic[F]):
                 self.newest_based_on = frame.based_on
             handler(stored, cast("F", frame))
 
-    def _skip(self, stored: Stored, reason: str, detail: str) -> None:
+    def _skip(self, stored: StoredMessage, reason: str, detail: str) -> None:
         self.skipped += 1
         COUNTERS["frames_skipped", reason] += 1
         where = f"{self.stream} {stored.sequence} ({stored.subject})"

@@ -15,11 +15,11 @@ from mcs.events import codec, subjects
 from mcs.events.event import LogPosition
 from mcs.events.frames import digest
 from mcs.events.observations import Ticked
-from mcs.ports import EventLog, Stored, Stream
+from mcs.ports import EventLog, StoredMessage, Stream
 
 
 async def check_decision_has_its_observations(
-    log: EventLog, decision: Stored | None, last_observation: int
+    log: EventLog, decision: StoredMessage | None, last_observation: int
 ) -> None:
     """Check that the log contains the observations that a decision was based on.
 
@@ -78,7 +78,7 @@ async def check_decision_is_stored(log: EventLog, position: LogPosition, error_p
         )
 
 
-async def check_last_tick_has_its_decision(log: EventLog) -> None:
+async def check_clock_tick_decision_is_stored(log: EventLog) -> None:
     """Check that the log contains the decision that the last clock tick refers to.
 
     Raises:

@@ -12,7 +12,7 @@ from collections import deque
 
 from mcs.errors import LogLost
 from mcs.events import subjects
-from mcs.ports import EventLog, Reader, Stored, Stream
+from mcs.ports import EventLog, Reader, StoredMessage, Stream
 from mcs.projections.state import State
 
 # The maximum number of messages to request from a reader at once.
@@ -51,10 +51,10 @@ class MergedStreams:
         self._log = log
         self._decisions: Reader | None = None
         self._observations: Reader | None = None
-        self._pending: deque[Stored] = deque()
+        self._pending: deque[StoredMessage] = deque()
 
     @property
-    def idle_s(self) -> float:
+    def seconds_since_last_activity(self) -> float:
         """The seconds since the last observation that was not a heartbeat, by the log's clock."""
         return (
             (self.state.now_ns - self._last_activity_ns) / 1e9
@@ -111,7 +111,7 @@ class MergedStreams:
                     f"decision {stored.sequence} was based on observations that differ from those "
                     f"now stored: OBSERVATIONS has changed at or before message {frame.based_on}"
                 )
-            self.state.decide(*message, frame)
+            self.state.fold_decision_frame(*message, frame)
         return bool(arrived)
 
     async def fold_observations_up_to(self, sequence: int) -> None:
@@ -155,12 +155,12 @@ class MergedStreams:
         self._pending.extend(await self.read_observations(timeout_s=0.0))
         return any(not subjects.is_heartbeat(stored.subject) for stored in self._pending)
 
-    async def read_observations(self, *, timeout_s: float | None) -> list[Stored]:
+    async def read_observations(self, *, timeout_s: float | None) -> list[StoredMessage]:
         """Read the next observations without folding them."""
         assert self._observations is not None
         return await self._observations.next(limit=_READ_LIMIT, timeout_s=timeout_s)
 
-    def _observe(self, stored: Stored) -> None:
+    def _observe(self, stored: StoredMessage) -> None:
         if not subjects.is_heartbeat(stored.subject):
             self._last_activity_ns = stored.time_ns
         self.state.observe(stored.sequence, stored.subject, stored.time_ns, stored.data)

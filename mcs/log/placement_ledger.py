@@ -22,7 +22,7 @@ from mcs.events.decisions import PlacementDecision, ProxyReleased
 from mcs.events.event import LogPosition
 from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.log.consumer import StreamConsumer
-from mcs.ports import EventLog, Stored, Stream
+from mcs.ports import EventLog, StoredMessage, Stream
 from mcs.projections.ledger import DelegateEvent, Ledger
 from mcs.projections.placement import Placement
 from mcs.runtime.counters import COUNTERS
@@ -35,7 +35,7 @@ EARLY_RETENTION_NS: Final = 600 * 10**9
 
 _logger = logging.getLogger(__name__)
 
-LedgerListener = Callable[[Stored, Decision | Observation, Placement | None], None]
+LedgerListener = Callable[[StoredMessage, Decision | Observation, Placement | None], None]
 """A callback for each folded event and the placement it changed, if any. It must not block."""
 
 
@@ -63,7 +63,7 @@ class PlacementLedger:
         self._own = own
         # Observations of delegates that were read before the decision that placed them, by
         # placement id.
-        self._early: dict[str, list[tuple[Stored, str, DelegateEvent]]] = {}
+        self._early: dict[str, list[tuple[StoredMessage, str, DelegateEvent]]] = {}
         # The number of buffered observations in `_early` from each cluster.
         self._early_counts: Counter[str] = Counter()
         self._listeners: list[LedgerListener] = []
@@ -120,7 +120,7 @@ class PlacementLedger:
                 await self.decisions.caught_up.wait()
             tasks.create_task(self.observations.run(self._observe))
 
-    def _decide(self, stored: Stored, frame: DecisionFrame) -> None:
+    def _decide(self, stored: StoredMessage, frame: DecisionFrame) -> None:
         for event in frame.events:
             placement = None
             if isinstance(event, PlacementDecision | ProxyReleased):
@@ -131,7 +131,7 @@ class PlacementLedger:
                 self._fold_early(placement)
         self._drop_early(before_ns=stored.time_ns - EARLY_RETENTION_NS)
 
-    def _observe(self, stored: Stored, frame: ObservationFrame) -> None:
+    def _observe(self, stored: StoredMessage, frame: ObservationFrame) -> None:
         source = subjects.delegate_source(frame.channel) or ""
         self.sources.add(source)
         for event in frame.events:
@@ -152,7 +152,7 @@ class PlacementLedger:
             else:
                 self._reject(stored, event)
 
-    def _buffer_early(self, stored: Stored, cluster: str, event: DelegateEvent) -> None:
+    def _buffer_early(self, stored: StoredMessage, cluster: str, event: DelegateEvent) -> None:
         """Buffer an observation until the decision for its placement is read."""
         if self._early_counts[cluster] >= MAX_EARLY_OBSERVATIONS:
             self._reject(stored, event)
@@ -182,7 +182,7 @@ class PlacementLedger:
             for _, cluster, _ in self._early.pop(placement):
                 self._early_counts[cluster] -= 1
 
-    def _reject(self, stored: Stored, event: DelegateEvent) -> None:
+    def _reject(self, stored: StoredMessage, event: DelegateEvent) -> None:
         COUNTERS["frames_skipped", "delegate of another cluster"] += 1
         _logger.error(
             "skipped observation %d (%s): placement %s does not belong to the reporting cluster",
@@ -192,7 +192,7 @@ class PlacementLedger:
         )
 
     def _notify(
-        self, stored: Stored, event: Decision | Observation, placement: Placement | None
+        self, stored: StoredMessage, event: Decision | Observation, placement: Placement | None
     ) -> None:
         for listener in self._listeners:
             listener(stored, event, placement)

@@ -22,11 +22,11 @@ from mcs.events import codec
 from mcs.events.frames import DecisionFrame
 from mcs.log.reader import (
     StreamPositions,
-    find_last_matching,
+    find_last_matching_sequence,
     read_newest_timestamp_ns,
     read_timestamp_ns,
 )
-from mcs.ports import EventLog, Stored, Stream
+from mcs.ports import EventLog, StoredMessage, Stream
 from mcs.text.amounts import format_clock_time, parse_since_ns
 
 _POSITION_PATTERN: Final = re.compile(r"(dec|cycle|obs)[: ]\s*(\d{1,19})\Z")
@@ -122,8 +122,10 @@ async def _resolve_time(
         raise NoSuchMoment(
             f"{when} UTC is in the future: the log ends at {_format_log_time(newest)}"
         )
-    decision = await find_last_matching(log, Stream.DECISIONS, ends, lambda s: s.time_ns <= time_ns)
-    observed = await find_last_matching(
+    decision = await find_last_matching_sequence(
+        log, Stream.DECISIONS, ends, lambda s: s.time_ns <= time_ns
+    )
+    observed = await find_last_matching_sequence(
         log, Stream.OBSERVATIONS, ends, lambda s: s.time_ns <= time_ns
     )
     if decision and (frame := await read_decision_frame(log, decision)).index + 1 < frame.count:
@@ -156,7 +158,7 @@ async def _resolve_decision(
 
 
 async def _resolve_cycle(log: EventLog, number: int, ends: StreamPositions) -> ResolvedPointInTime:
-    last = await find_last_matching(
+    last = await find_last_matching_sequence(
         log, Stream.DECISIONS, ends, lambda s: _decode_frame(s).cycle <= number
     )
     if last:
@@ -172,7 +174,7 @@ async def _resolve_observation(
     log: EventLog, number: int, ends: StreamPositions
 ) -> ResolvedPointInTime:
     await _check_sequence(log, Stream.OBSERVATIONS, number, ends, "observation")
-    last = await find_last_matching(
+    last = await find_last_matching_sequence(
         log, Stream.DECISIONS, ends, lambda s: _decode_frame(s).based_on < number
     )
     return await _add_timestamps(log, StreamPositions(last, number))
@@ -214,7 +216,7 @@ async def read_decision_frame(log: EventLog, sequence: int) -> DecisionFrame:
     return _decode_frame(stored)
 
 
-def _decode_frame(stored: Stored) -> DecisionFrame:
+def _decode_frame(stored: StoredMessage) -> DecisionFrame:
     try:
         return codec.decode_decision(stored.subject, stored.data)[0]
     except BadFrame as error:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator
 from typing import Final
 
-from mcs.ports import EventLog, Stored, Stream
+from mcs.ports import EventLog, StoredMessage, Stream
 
 _PAGE_SIZE: Final = 1000
 # How often a reader with a subject filter checks whether it has reached the end of the range. If
@@ -14,9 +14,9 @@ _PAGE_SIZE: Final = 1000
 _POLL_INTERVAL_S: Final = 0.1
 
 
-async def read_range(
+async def read_message_range(
     log: EventLog, stream: Stream, *, after: int, upto: int, subject: str = ""
-) -> AsyncGenerator[Stored, None]:
+) -> AsyncGenerator[StoredMessage, None]:
     """Yield the messages after sequence `after` and up to `upto`, optionally filtered by subject.
 
     The generator keeps a reader open, so use it with `contextlib.aclosing`.

@@ -13,8 +13,8 @@ from itertools import chain
 from typing import Final, NamedTuple
 
 from mcs.log.merged_streams import MergedStreams
-from mcs.log.ranges import read_range
-from mcs.ports import EventLog, Stored, Stream
+from mcs.log.ranges import read_message_range
+from mcs.ports import EventLog, StoredMessage, Stream
 from mcs.projections.state import State
 
 _PAGE_SIZE: Final = 1000
@@ -61,7 +61,7 @@ class StreamPositions(NamedTuple):
         return self.decisions if stream is Stream.DECISIONS else self.observations
 
     @property
-    def total(self) -> int:
+    def total_messages(self) -> int:
         """The number of messages in both streams up to this position, including trimmed ones."""
         return self.decisions + self.observations
 
@@ -100,12 +100,12 @@ def _report_progress(
     progress: FoldProgressCallback | None, state: State, ends: StreamPositions
 ) -> None:
     if progress is not None:
-        progress(state.decided.sequence + state.observed.sequence, ends.total)
+        progress(state.decided.sequence + state.observed.sequence, ends.total_messages)
 
 
 async def read_chronologically(
     log: EventLog, end_position: StreamPositions, *, since_ns: int = 0, follow: bool = False
-) -> AsyncGenerator[Stored, None]:
+) -> AsyncGenerator[StoredMessage, None]:
     """Yield the messages of both streams in the order of their server timestamps.
 
     If two timestamps are equal, the observation comes first.
@@ -119,7 +119,9 @@ async def read_chronologically(
     """
     after = {stream: await _find_start(log, stream, end_position, since_ns) for stream in Stream}
     sources = {
-        stream: read_range(log, stream, after=after[stream], upto=end_position.get_sequence(stream))
+        stream: read_message_range(
+            log, stream, after=after[stream], upto=end_position.get_sequence(stream)
+        )
         for stream in Stream
     }
     async with aclosing(sources[Stream.OBSERVATIONS]), aclosing(sources[Stream.DECISIONS]):
@@ -161,15 +163,17 @@ async def _find_start(log: EventLog, stream: Stream, ends: StreamPositions, sinc
     first = (await log.info(stream)).first
     if not since_ns:
         return first - 1
-    before = await find_last_matching(log, stream, ends, lambda stored: stored.time_ns < since_ns)
+    before = await find_last_matching_sequence(
+        log, stream, ends, lambda stored: stored.time_ns < since_ns
+    )
     return max(first - 1, before - _LOOKBACK_MESSAGES)
 
 
-async def find_last_matching(
+async def find_last_matching_sequence(
     log: EventLog,
     stream: Stream,
     end_position: StreamPositions,
-    predicate: Callable[[Stored], bool],
+    predicate: Callable[[StoredMessage], bool],
 ) -> int:
     """Find the sequence of the last message that satisfies a predicate, or 0 if none does.
 
@@ -188,12 +192,12 @@ async def find_last_matching(
     return high if high >= head else 0
 
 
-def get_chronological_key(stored: Stored) -> tuple[int, bool]:
+def get_chronological_key(stored: StoredMessage) -> tuple[int, bool]:
     """Return the key that sorts messages by server timestamp, with observations first on a tie."""
     return stored.time_ns, Stream.of(stored.subject) is Stream.DECISIONS
 
 
-async def _follow(log: EventLog, ends: StreamPositions) -> AsyncGenerator[Stored, None]:
+async def _follow(log: EventLog, ends: StreamPositions) -> AsyncGenerator[StoredMessage, None]:
     """Yield new messages indefinitely, in sorted batches that are a tenth of a second apart."""
     # A decision is always written after the observations that it is based on. Read DECISIONS first,
     # so that those observations are already stored when OBSERVATIONS is read.

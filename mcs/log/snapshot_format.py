@@ -22,7 +22,7 @@ from mcs.errors import BadSnapshot, NewerFormat
 from mcs.events.event import LogPosition
 from mcs.events.frames import SCHEMA
 from mcs.ports import Stream, StreamInfo
-from mcs.projections.serialization import dump, restore
+from mcs.projections.serialization import deserialize_state, serialize_state
 from mcs.projections.state import RULES, State
 
 N = TypeVar("N", bound="_Versions")
@@ -73,7 +73,7 @@ def encode_snapshot(
         state=state.digest(),
         streams={stream.value: info.identity for stream, info in stream_infos.items()},
     )
-    rest = msgspec.json.encode(head) + b"\n" + dump(state)
+    rest = msgspec.json.encode(head) + b"\n" + serialize_state(state)
     return _compute_checksum(rest) + b" " + rest
 
 
@@ -91,7 +91,7 @@ def decode_snapshot(data: bytes) -> tuple[SnapshotHeader, State]:
     if _compute_checksum(rest) != checksum:
         raise BadSnapshot("the snapshot is damaged: its checksum does not match")
     head = _decode_header(line, SnapshotHeader)
-    state = restore(body)
+    state = deserialize_state(body)
     if (state.decided, state.observed) != (head.decided, head.observed):
         raise BadSnapshot(
             "the snapshot is damaged: the log position in its body differs from its header"

@@ -24,7 +24,7 @@ from typing import Final, NamedTuple
 from mcs.errors import BadFrame, BadSnapshot, LogLost, McsError, NewerFormat, Unavailable
 from mcs.events import codec
 from mcs.log.snapshot_format import SnapshotHeader, decode_snapshot, encode_snapshot
-from mcs.ports import Clock, EventLog, Fork, Snapshots, Stream, StreamInfo
+from mcs.ports import ChildProcessRunner, Clock, EventLog, Snapshots, Stream, StreamInfo
 from mcs.projections.state import RULES, State
 from mcs.settings import SchedulerSettings
 
@@ -37,7 +37,7 @@ def format_snapshot_name(decision_sequence: int, *, base: bool) -> str:
     return f"{_BASE_PREFIX if base else 'decision-'}{decision_sequence:012d}"
 
 
-def parse_base_sequence(name: str) -> int | None:
+def parse_base_snapshot_sequence(name: str) -> int | None:
     """Parse the decision sequence from the name of a base snapshot, or else return None."""
     return int(name.removeprefix(_BASE_PREFIX)) if name.startswith(_BASE_PREFIX) else None
 
@@ -138,7 +138,7 @@ class Snapshotter:
     def __init__(
         self,
         snapshots: Snapshots | None,
-        fork: Fork | None,
+        fork: ChildProcessRunner | None,
         clock: Clock,
         settings: SchedulerSettings,
     ) -> None:
@@ -151,7 +151,7 @@ class Snapshotter:
         self._interval_start_s = 0.0
         self._saving: set[asyncio.Task[None]] = set()
 
-    def restart_interval(self, state: State, streams: Mapping[Stream, StreamInfo]) -> None:
+    def reset_snapshot_timer(self, state: State, streams: Mapping[Stream, StreamInfo]) -> None:
         """Reset the timer and the message count that determine when the next snapshot is due."""
         self._streams = streams
         self._position = state.position
@@ -169,7 +169,7 @@ class Snapshotter:
             return
         if not base and (self._saving or not self._is_due(state)):
             return
-        self.restart_interval(state, self._streams)
+        self.reset_snapshot_timer(state, self._streams)
         streams, now_s = self._streams, self._clock.now()
         # A forked process encodes the state, so the scheduler can keep modifying its own copy.
         data = self._fork.start(lambda: encode_snapshot(state, streams, now_s))
@@ -200,7 +200,11 @@ class Snapshotter:
                 raise BadSnapshot("the snapshot that was read back differs from the one written")
             took_s = self._clock.monotonic() - began_s
             _logger.info("snapshot %s stored: %s in %.1f s", name, _format_size(len(data)), took_s)
-            kept = [each for each in await snapshots.names() if parse_base_sequence(each) is None]
+            kept = [
+                each
+                for each in await snapshots.names()
+                if parse_base_snapshot_sequence(each) is None
+            ]
             for old in kept[self._settings.snapshots_kept :]:
                 await snapshots.delete(old)
         except McsError as error:

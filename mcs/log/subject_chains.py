@@ -20,13 +20,13 @@ import msgspec
 from mcs.errors import LogLost
 from mcs.events.event import LogPosition
 from mcs.events.frames import DecisionFrame, digest
-from mcs.ports import Stored
+from mcs.ports import StoredMessage
 
 
 class DecisionMessage(NamedTuple):
     """A message from DECISIONS with its decoded frame, which is None if decoding failed."""
 
-    stored: Stored
+    stored: StoredMessage
     frame: DecisionFrame | None
 
 
@@ -50,7 +50,7 @@ class _Chain(msgspec.Struct):
     rival: DecisionMessage | None = None
 
 
-class SubjectChains:
+class DecisionHashChainVerifier:
     """A filter that accepts a decision only if it links to the previous one on its subject.
 
     Attributes:
@@ -58,7 +58,7 @@ class SubjectChains:
     """
 
     def __init__(self) -> None:
-        self.foreign: list[Stored] = []
+        self.foreign: list[StoredMessage] = []
         self._chains: dict[str, _Chain] = {}
         self._catching_up = True
 

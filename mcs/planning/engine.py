@@ -43,7 +43,7 @@ from mcs.projections.membership import ChannelProgress, ClusterMember
 from mcs.projections.observation_folds import OBSERVATION_FOLDS
 from mcs.projections.placement import Placement
 from mcs.projections.state import RULES, State
-from mcs.runtime.timestamps import format_meta_time
+from mcs.runtime.timestamps import format_metav1_time
 
 UNLIMITED: Final = 1 << 40
 """Value for a limit or timeout of the policy that a simulation never reaches."""
@@ -128,7 +128,7 @@ def decide_until_stable(state: State) -> list[Decision]:
             return decisions
 
 
-class SimulatedRun(msgspec.Struct, Generic[Time], gc=False):
+class SimulatedPodRun(msgspec.Struct, Generic[Time], gc=False):
     """One uninterrupted run of a pod on a node.
 
     Attributes:
@@ -169,8 +169,8 @@ class SimulationEngine(ABC, Generic[Time]):
     def __init__(self, state: State) -> None:
         self.state = state
         self.now: Time = 0
-        self.runs: list[SimulatedRun[Time]] = []
-        self.running: dict[str, SimulatedRun[Time]] = {}
+        self.runs: list[SimulatedPodRun[Time]] = []
+        self.running: dict[str, SimulatedPodRun[Time]] = {}
         self._terminating: set[str] = set()
         self._start_ns, self._start_elapsed_ms = state.now_ns, state.elapsed_ms
         # This is a heap of (time, rank, tie breaker, serial number, action).
@@ -181,7 +181,7 @@ class SimulationEngine(ABC, Generic[Time]):
     def get_duration(self, uid: str) -> Time | None:
         """Return how long a starting pod will run, or None if it does not finish by itself."""
 
-    def get_step_size(self) -> int | None:
+    def get_events_per_cycle(self) -> int | None:
         """Return how many events to handle before the scheduler runs again.
 
         None means all events that have the same time.
@@ -207,7 +207,7 @@ class SimulationEngine(ABC, Generic[Time]):
         """Handle a placement by starting the pod on its reserved node."""
         self.start_pod(event.uid, event.placement, event.target, event.node)
 
-    def on_finished(self, run: SimulatedRun[Time]) -> None:
+    def on_finished(self, run: SimulatedPodRun[Time]) -> None:
         """Handle a pod that has run for its full duration and has freed its capacity."""
 
     def call_at(self, time: Time, action: Callable[[], object], tie_breaker: str = "") -> None:
@@ -217,7 +217,7 @@ class SimulationEngine(ABC, Generic[Time]):
         """
         self._push(time, _SCHEDULED, tie_breaker, action)
 
-    def add_inputs(
+    def add_external_events(
         self,
         inputs: Iterable[tuple[Time, _Input]],
         handle: Callable[[_Input], None],
@@ -236,7 +236,7 @@ class SimulationEngine(ABC, Generic[Time]):
         self._queue_next_input(iter(inputs), handle, _EARLY_INPUT if first else _LATE_INPUT)
 
     @property
-    def queued_events(self) -> int:
+    def queued_event_count(self) -> int:
         """The number of queued events. Each series of external inputs counts as one event."""
         return len(self._events)
 
@@ -245,7 +245,7 @@ class SimulationEngine(ABC, Generic[Time]):
         events = self._events
         while events and events[0][0] <= until and not self.is_finished():
             runs_before = len(self.runs)
-            size = self.get_step_size()
+            size = self.get_events_per_cycle()
             if size is None:
                 self._advance(events[0][0])
                 while events and events[0][0] <= self.now:
@@ -280,7 +280,7 @@ class SimulationEngine(ABC, Generic[Time]):
 
     def start_pod(self, uid: str, placement_id: str, target: str, node: str) -> None:
         """Start a placed pod on a node, and schedule its end."""
-        run = SimulatedRun(uid, target, node, self.now)
+        run = SimulatedPodRun(uid, target, node, self.now)
         self.runs.append(run)
         self.running[uid] = run
         if (duration := self.get_duration(uid)) is not None:
@@ -292,7 +292,7 @@ class SimulationEngine(ABC, Generic[Time]):
             if self.ms_per_time_unit is not None:
                 # Forecasts are based on the run times of finished pods. A run time is recorded only
                 # if the pod's status has a start time, so give the simulated pod a start time.
-                start_time = format_meta_time(self.state.now_ns // 1_000_000_000)
+                start_time = format_metav1_time(self.state.now_ns // 1_000_000_000)
                 run.status = msgspec.Raw(b'{"startTime":"%s"}' % start_time.encode())
             self._report_phase(self.state.ledger.placements[placement_id], run, Phase.RUNNING)
 
@@ -300,7 +300,7 @@ class SimulationEngine(ABC, Generic[Time]):
         """Remove a running or waiting pod from the state, and free its capacity."""
         run = self._stop(uid)
         self._terminating.discard(uid)
-        placement = self.state.ledger.get_live(uid)
+        placement = self.state.ledger.get_live_placement(uid)
         if placement is not None:
             if self.reports_delegates and run is not None and cause is End.SUCCEEDED:
                 self._report_phase(placement, run, Phase.SUCCEEDED)
@@ -362,14 +362,14 @@ class SimulationEngine(ABC, Generic[Time]):
             state.elapsed_ms = self._start_elapsed_ms + passed_ms
             state.backlog.queue.advance_time(state.elapsed_ms)
 
-    def _finish(self, run: SimulatedRun[Time]) -> None:
+    def _finish(self, run: SimulatedPodRun[Time]) -> None:
         # The pod may have been preempted or deleted since its end was scheduled. In that case,
         # ignore the scheduled end.
         if self.running.get(run.uid) is run:
             self.end_pod(run.uid, End.SUCCEEDED)
             self.on_finished(run)
 
-    def _stop(self, uid: str) -> SimulatedRun[Time] | None:
+    def _stop(self, uid: str) -> SimulatedPodRun[Time] | None:
         run = self.running.pop(uid, None)
         if run is not None:
             run.end = self.now
@@ -389,7 +389,7 @@ class SimulationEngine(ABC, Generic[Time]):
             else:
                 self.remove_delegate(placement, End.NEVER_CREATED)
 
-    def _report_phase(self, placement: Placement, run: SimulatedRun[Time], phase: Phase) -> None:
+    def _report_phase(self, placement: Placement, run: SimulatedPodRun[Time], phase: Phase) -> None:
         event = DelegateObserved(
             placement=placement.id,
             namespace=placement.namespace,

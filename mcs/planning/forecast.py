@@ -26,17 +26,17 @@ from mcs.events.decisions import Decision, PodPlaced, Policy
 from mcs.events.forecasts import Forecast
 from mcs.events.observations import ProxyObserved
 from mcs.planning.engine import SimulationEngine, fold_simulated_observations, remove_policy_limits
-from mcs.planning.workload import create_random
+from mcs.planning.workload import create_seeded_generator
 from mcs.projections.decision_folds import fold_decisions
 from mcs.projections.proxy import Proxy
 from mcs.projections.run_history import (
     MAX_RUNS,
-    PastRuns,
+    WorkloadPastRuns,
     get_start_time,
     get_workload_key,
     parse_timestamp,
 )
-from mcs.projections.serialization import dump, restore
+from mcs.projections.serialization import deserialize_state, serialize_state
 from mcs.projections.state import State
 
 DEFAULT_DRAWS: Final = 19
@@ -85,11 +85,13 @@ def forecast(
     if not state.history.kinds or not uids:
         return dict.fromkeys(uids, Forecast())
     running, patterns = _list_running_pods(state), _collect_arrival_patterns(state)
-    random = create_random("forecast", state.now_ns)
+    random = create_seeded_generator("forecast", state.now_ns)
     snapshot = _dump_without_pods(state, {pod.uid for pod in running})
     waits: dict[str, list[float]] = {uid: [] for uid in uids}
     for draw in range(1, draws + 1):
-        future = _FutureSimulation(restore(snapshot), waits.keys(), running, patterns, random)
+        future = _FutureSimulation(
+            deserialize_state(snapshot), waits.keys(), running, patterns, random
+        )
         future.run()
         for uid, samples in waits.items():
             samples.append(future.placed_at.get(uid, math.inf))
@@ -128,7 +130,7 @@ def _list_running_pods(state: State) -> list[_RunningPod]:
 class _ArrivalPattern(NamedTuple):
     """The recent arrivals of similar pods, as their ages within the last `span_s` seconds."""
 
-    runs: PastRuns
+    runs: WorkloadPastRuns
     ages_s: list[int]
     span_s: int
 
@@ -169,7 +171,7 @@ def _dump_without_pods(state: State, uids: Collection[str]) -> bytes:
 
     Every sample restores the result, which is several times faster without the pods.
     """
-    data = msgspec.json.decode(dump(state))
+    data = msgspec.json.decode(serialize_state(state))
     for part, name in (("backlog", "proxies"), ("ledger", "placements")):
         data[part][name] = [entry for entry in data[part][name] if entry["uid"] not in uids]
     ledger = data["ledger"]
@@ -199,7 +201,7 @@ class _Arrival(NamedTuple):
     """A simulated future pod, with a unique number and the run history of similar pods."""
 
     number: int
-    runs: PastRuns
+    runs: WorkloadPastRuns
 
 
 def _generate_arrivals(
@@ -252,19 +254,19 @@ class _FutureSimulation(SimulationEngine[float]):
                 free_capacity = partial(state.inventory.free_allocation, pod.placement)
                 self.call_at(random.choice(pod.remaining_s), free_capacity, pod.placement)
         self._handled_events = 0
-        self._event_limit = max(_MIN_EVENT_LIMIT, _EVENT_LIMIT_PER_POD * self.queued_events)
-        self.add_inputs(_generate_arrivals(patterns, random), self._submit)
+        self._event_limit = max(_MIN_EVENT_LIMIT, _EVENT_LIMIT_PER_POD * self.queued_event_count)
+        self.add_external_events(_generate_arrivals(patterns, random), self._submit)
 
     def get_duration(self, uid: str) -> float | None:
         """Draw a duration from earlier runs of similar pods, or return None if too few ran."""
         durations_s = _list_remaining_durations(self.state, self.state.backlog.proxies[uid])
         return self._random.choice(durations_s) if durations_s else None
 
-    def get_step_size(self) -> int:
+    def get_events_per_cycle(self) -> int:
         """Return the size of the next batch of events, and count these events as handled."""
         # The event queue holds one event for the end of each running pod, and one event for the
         # next pod arrival. Subtract the arrival to get the number of running pods.
-        running_pods = self.queued_events - 1
+        running_pods = self.queued_event_count - 1
         size = 1 + max(
             running_pods // _RUNNING_PODS_PER_EVENT,
             self._handled_events // _HANDLED_EVENTS_PER_EVENT,
@@ -283,9 +285,9 @@ class _FutureSimulation(SimulationEngine[float]):
     def run_scheduler(self) -> Sequence[Decision]:
         """Run only the placement step of a cycle, since nothing fails in a forecast."""
         budget = CycleBudget(self.state.policy)
-        PlacementCycle(self.state, budget).place()
-        fold_decisions(self.state, budget.taken, self.state.decided.sequence + 1)
-        return budget.taken
+        PlacementCycle(self.state, budget).place_without_deferring()
+        fold_decisions(self.state, budget.accepted_decisions, self.state.decided.sequence + 1)
+        return budget.accepted_decisions
 
     def on_placed(self, event: PodPlaced) -> None:
         """Start the pod, and record the time if a forecast was requested for it."""

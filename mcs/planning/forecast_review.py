@@ -1,7 +1,7 @@
 """Measures the accuracy of wait forecasts by recomputing them for past states of the log.
 
 A forecast depends only on the state, so the log determines every forecast that could have been
-made. Fold the log with a `ForecastReviewer`, and compare its forecasts with the actual waits.
+made. Fold the log with a `ForecastAccuracyTracker`, and compare its forecasts with the actual waits.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from mcs.planning.forecast import forecast
 from mcs.projections.state import DecodedDecision, Listener, State
 
 
-class ForecastReview(msgspec.Struct, kw_only=True):
+class ForecastWithActualWait(msgspec.Struct, kw_only=True):
     """A wait forecast for one pod, together with the pod's actual wait.
 
     Attributes:
@@ -42,14 +42,14 @@ class ForecastReview(msgspec.Struct, kw_only=True):
         return self.waited_s <= limit_s
 
 
-class ForecastScore(msgspec.Struct, frozen=True, kw_only=True):
+class ForecastHitCount(msgspec.Struct, frozen=True, kw_only=True):
     """The accuracy of forecasts: `held` were correct, and `of` have a known outcome."""
 
     held: int
     of: int
 
 
-def score_forecasts(reviews: list[ForecastReview], forecast_field: str) -> ForecastScore:
+def score_forecasts(reviews: list[ForecastWithActualWait], forecast_field: str) -> ForecastHitCount:
     """Count how many pods were placed within their forecast time.
 
     `forecast_field` selects the time, and is either `likely_s` or `within_s`.
@@ -57,19 +57,21 @@ def score_forecasts(reviews: list[ForecastReview], forecast_field: str) -> Forec
     outcomes = [
         review.was_placed_within(getattr(review.forecast, forecast_field)) for review in reviews
     ]
-    return ForecastScore(held=outcomes.count(True), of=outcomes.count(True) + outcomes.count(False))
+    return ForecastHitCount(
+        held=outcomes.count(True), of=outcomes.count(True) + outcomes.count(False)
+    )
 
 
-class ForecastReviewer(Listener):
+class ForecastAccuracyTracker(Listener):
     """A log listener that forecasts a deferred pod's wait, at most once per `every_s` seconds."""
 
     def __init__(self, every_s: float) -> None:
-        self._reviews: dict[str, ForecastReview] = {}
+        self._reviews: dict[str, ForecastWithActualWait] = {}
         self._every_ns = int(every_s * 1e9)
         self._deferred: list[str] = []
         self._due_ns = 0
 
-    def collect_reviews(self, state: State) -> list[ForecastReview]:
+    def collect_reviews(self, state: State) -> list[ForecastWithActualWait]:
         """Return all forecasts, oldest first, each with the pod's actual wait so far."""
         for uid, review in self._reviews.items():
             if not review.placed and uid in state.backlog.proxies:
@@ -97,7 +99,7 @@ class ForecastReviewer(Listener):
             return
         self._due_ns = state.now_ns + self._every_ns
         proxy = state.backlog.proxies[new[0]]
-        self._reviews[proxy.uid] = ForecastReview(
+        self._reviews[proxy.uid] = ForecastWithActualWait(
             source=proxy.source,
             namespace=proxy.namespace,
             name=proxy.name,

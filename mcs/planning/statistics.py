@@ -30,7 +30,7 @@ class WaitStatistics(msgspec.Struct, frozen=True, kw_only=True):
     p99_s: int = 0
     max_s: int = 0
 
-    def format_cells(self) -> list[str]:
+    def format_table_cells(self) -> list[str]:
         """Return the fields as table cells, in the order of their definition."""
         times_s = (self.mean_s, self.p50_s, self.p90_s, self.p99_s, self.max_s)
         return [f"{self.no_wait:.1%}", *map(format_wait, times_s)]
@@ -68,7 +68,7 @@ def sum_resource_time(intervals: Iterable[tuple[Mapping[str, int], int]]) -> Res
     return totals
 
 
-def integrate_in_slices(
+def integrate_per_time_slice(
     boundaries: np.ndarray, times: Sequence[int], levels: Sequence[float]
 ) -> list[float]:
     """Integrate a step function over each slice of time between two adjacent boundaries.
@@ -87,7 +87,7 @@ def compute_utilization(used: float, capacity: float) -> float:
     return used / (capacity or 1)
 
 
-def sort_resources(names: Iterable[str]) -> list[str]:
+def sort_resource_names(names: Iterable[str]) -> list[str]:
     """Sort resource names for reports: cpu, memory, and then the others alphabetically."""
     return sorted(names, key=lambda name: (_LEADING_RESOURCES.get(name, 2), name))
 

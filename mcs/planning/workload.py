@@ -12,11 +12,11 @@ from functools import cached_property
 from random import Random
 from typing import Final
 
-from mcs.events.constraints import Constraints, Requirement, Term
+from mcs.events.constraints import Constraints, NodeSelectorTerm, Requirement
 from mcs.events.observations import NodeObserved, ProxyObserved
-from mcs.planning.statistics import sort_resources
+from mcs.planning.statistics import sort_resource_names
 from mcs.quantities import PODS, Resources
-from mcs.runtime.timestamps import format_meta_time
+from mcs.runtime.timestamps import format_metav1_time
 
 MAX_PODS_PER_NODE: Final = 110
 """Default of the kubelet's `--max-pods` option."""
@@ -25,7 +25,7 @@ NAMESPACE: Final = "default"
 """Namespace of all simulated pods. In every cluster, it accepts delegates from all sources."""
 
 
-def create_random(purpose: str, seed: int) -> Random:
+def create_seeded_generator(purpose: str, seed: int) -> Random:
     """Create a random generator that yields the same numbers for the same purpose and seed."""
     return Random(f"{purpose}/{seed}")  # noqa: S311 (not used for secrets)
 
@@ -65,7 +65,7 @@ class PodShape:
         labels = tuple(
             Requirement(key=key, operator="In", values=values) for key, values in self.selector
         )
-        return Constraints(affinity=(Term(labels=labels),)) if labels else Constraints()
+        return Constraints(affinity=(NodeSelectorTerm(labels=labels),)) if labels else Constraints()
 
     def matches(self, node: Node) -> bool:
         """Return whether the node's labels match the selector."""
@@ -101,7 +101,7 @@ class WorkloadPod:
             uid=self.name,
             namespace=NAMESPACE,
             name=self.name,
-            created=format_meta_time(created_s),
+            created=format_metav1_time(created_s),
             digest=self.name,
             requests=self.shape.requests,
             constraints=self.shape.constraints,
@@ -133,7 +133,7 @@ class SimulatedWorkload:
     def resources(self) -> tuple[str, ...]:
         """The names of the requested resources, with `cpu` and `memory` first."""
         names = {name for shape in {pod.shape for pod in self.pods} for name in shape.requests}
-        return tuple(sort_resources(names - {PODS}))
+        return tuple(sort_resource_names(names - {PODS}))
 
     @property
     def arrival_span_s(self) -> int:
@@ -157,7 +157,7 @@ class SimulatedWorkload:
         )
         return work / max(1, self.sum_capacity(resource) * self.arrival_span_s)
 
-    def speed_up(self, factor: float) -> SimulatedWorkload:
+    def speed_up_arrivals(self, factor: float) -> SimulatedWorkload:
         """Return a workload in which the same pods arrive `factor` times as fast."""
         if factor == 1:
             return self

@@ -6,7 +6,7 @@ therefore enters the digest only while its value differs from that default.
 
 There are two exceptions:
 
-- The digests in existing logs include some fields even at their default. `always_hashed` lists
+- The digests in existing logs include some fields even at their default. `mark_fields_always_hashed` lists
   those fields.
 - Events and their parts are hashed as they are written to the log, which omits their defaults.
 """
@@ -21,7 +21,7 @@ from typing import Any, NamedTuple, TypeVar, get_args
 import msgspec
 from msgspec.structs import FieldInfo, fields, force_setattr
 
-from mcs.events.event import Event, Part
+from mcs.events.event import Event, EventPart
 
 S = TypeVar("S", bound=msgspec.Struct)
 
@@ -40,7 +40,7 @@ class _Omissions(NamedTuple):
     nested: tuple[str, ...]
 
 
-def always_hashed(*names: str) -> Callable[[type[S]], type[S]]:
+def mark_fields_always_hashed(*names: str) -> Callable[[type[S]], type[S]]:
     """Return a class decorator that marks fields to be hashed even if they have their default.
 
     Never change an existing list, because stored digests depend on it. A new field or a new struct
@@ -66,7 +66,7 @@ def omit_new_fields_at_default(value: Any) -> Any:
     if type(value) is int:
         return value
     if isinstance(value, msgspec.Struct):
-        return _omit_from_struct(value) if has_added_fields(type(value)) else value
+        return _omit_from_struct(value) if has_fields_omitted_from_hash(type(value)) else value
     if isinstance(value, dict):
         return {key: omit_new_fields_at_default(item) for key, item in value.items()}
     if isinstance(value, list | tuple):
@@ -75,7 +75,7 @@ def omit_new_fields_at_default(value: Any) -> Any:
 
 
 @cache
-def has_added_fields(cls: type) -> bool:
+def has_fields_omitted_from_hash(cls: type) -> bool:
     """Return whether a struct type has fields that are not hashed while at their default.
 
     Nested struct types count too.
@@ -112,7 +112,7 @@ def _find_omissions(cls: type[msgspec.Struct]) -> _Omissions:
 def _contains_added_fields(annotation: Any, visited: set[type]) -> bool:
     if not (isinstance(annotation, type) and issubclass(annotation, msgspec.Struct)):
         return any(_contains_added_fields(argument, visited) for argument in get_args(annotation))
-    if issubclass(annotation, Event | Part) or annotation in visited:
+    if issubclass(annotation, Event | EventPart) or annotation in visited:
         return False
     visited.add(annotation)
     return bool(_list_added_fields(annotation)) or any(

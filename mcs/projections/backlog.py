@@ -22,7 +22,7 @@ from mcs.projections.proxy import (
     WAITING,
     Backoff,
     Proxy,
-    encode_gates,
+    encode_scheduling_gates,
 )
 from mcs.projections.scheduling_queue import SchedulingQueue
 
@@ -77,7 +77,7 @@ class ProxyTable:
             requests=event.requests,
             constraints=event.constraints,
             priority=event.priority,
-            gates=encode_gates(event.gates, may_stay=event.may_stay),
+            gates=encode_scheduling_gates(event.gates, may_stay=event.may_stay),
             pinned_to=event.pinned_to,
             needs=select_dependencies_required_in_target(event.dependencies)
             if event.dependencies
@@ -110,20 +110,20 @@ class ProxyTable:
         self.proxies[event.uid] = proxy
         if event.user:
             self.users[event.uid] = event.user
-        self.refresh(event.uid)
+        self.refresh_phase_and_indexes(event.uid)
 
     def mark_deleting(self, uid: str, grace_s: int | None) -> None:
         """Record that the deletion of a proxy was requested, with its grace period."""
         if proxy := self.proxies.get(uid):
             proxy.deleting = True
             proxy.grace_s = grace_s
-            self.refresh(uid)
+            self.refresh_phase_and_indexes(uid)
 
     def mark_gone(self, uid: str) -> None:
         """Record that a proxy no longer exists. It is dropped once it has no live placement."""
         if proxy := self.proxies.get(uid):
             proxy.presence = GONE
-            self.refresh(uid)
+            self.refresh_phase_and_indexes(uid)
 
     def complete_resync(self, source: str, resync_sequence: int, *, outdated: bool = False) -> None:
         """Mark the proxies of a source as gone if a full resync did not list them.
@@ -135,18 +135,18 @@ class ProxyTable:
                 that could run locally, so those that wait or run remotely are kept.
         """
         for uid in self._find_unlisted(source, resync_sequence):
-            live = self._ledger.get_live(uid)
-            runs_locally = live is not None and live.in_place and live.seen is not None
-            if runs_locally or not (outdated and self.proxies[uid].may_stay):
+            live = self._ledger.get_live_placement(uid)
+            runs_locally = live is not None and live.runs_locally and live.seen is not None
+            if runs_locally or not (outdated and self.proxies[uid].can_run_locally):
                 self.mark_gone(uid)
 
     def mark_ended(self, uid: str) -> None:
         """Record that a proxy will not run again."""
         if proxy := self.proxies.get(uid):
             proxy.phase = ENDED
-        self.refresh(uid)
+        self.refresh_phase_and_indexes(uid)
 
-    def back_off(
+    def back_off_from_cluster(
         self,
         uid: str,
         cluster: str,
@@ -171,41 +171,43 @@ class ProxyTable:
             proxy.backoff[cluster] = Backoff.create_next(
                 before, now_ms, reason, (initial_backoff_ms, max_backoff_ms), known_objects
             )
-        self.refresh(uid)
+        self.refresh_phase_and_indexes(uid)
 
     # -- Decisions and commands ------------------------------------------------------------------
 
-    def place(self, uid: str) -> None:
+    def mark_placed(self, uid: str) -> None:
         """Record that a proxy has a new placement."""
         if proxy := self.proxies.get(uid):
             proxy.attempts += 1
             proxy.deferred = proxy.deferred_group = None
-        self.refresh(uid)
+        self.refresh_phase_and_indexes(uid)
 
-    def pin(self, uid: str, target: str) -> None:
+    def pin_to_target(self, uid: str, target: str) -> None:
         """Record that a proxy can run only in the given target from this point on."""
         if proxy := self.proxies.get(uid):
             proxy.pinned_to = target
-            self.refresh(uid)
+            self.refresh_phase_and_indexes(uid)
 
-    def defer(self, uid: str, reasons: VerdictsByCluster, group: GroupVerdict | None) -> None:
+    def record_waiting_reasons(
+        self, uid: str, reasons: VerdictsByCluster, group: GroupVerdict | None
+    ) -> None:
         """Record the reasons why a proxy waits."""
         if proxy := self.proxies.get(uid):
             proxy.deferred = reasons
             proxy.deferred_group = group
-            self.refresh(uid)
+            self.refresh_phase_and_indexes(uid)
 
     def request_release(self, source: str, namespace: str, name: str) -> None:
         """Record an operator's request to release the proxies with this name."""
         for proxy in self.find(source, namespace, name):
             proxy.release = max(proxy.release, REQUESTED)
-            self.refresh(proxy.uid)
+            self.refresh_phase_and_indexes(proxy.uid)
 
     def release(self, uid: str) -> None:
         """Record that a proxy was released."""
         if proxy := self.proxies.get(uid):
             proxy.release = DECIDED
-        self.refresh(uid)
+        self.refresh_phase_and_indexes(uid)
 
     def remove_cluster(self, source: str, sequence: int) -> None:
         """Mark all proxies of a removed cluster as gone.
@@ -220,11 +222,11 @@ class ProxyTable:
                 continue
             proxy = self.proxies[uid]
             proxy.presence = REMOVED
-            self.refresh(uid)
+            self.refresh_phase_and_indexes(uid)
 
     # -- Indexes ---------------------------------------------------------------------------------
 
-    def refresh(self, uid: str, *, changed: bool = True) -> None:
+    def refresh_phase_and_indexes(self, uid: str, *, changed: bool = True) -> None:
         """Recompute a proxy's phase from its placements, and update the indexes.
 
         A proxy that is gone and has no live placement is dropped, together with its placements.
@@ -233,7 +235,7 @@ class ProxyTable:
             uid: The UID of the proxy.
             changed: Whether the proxy itself may have changed, and not only its placements.
         """
-        live = self._ledger.get_live(uid)
+        live = self._ledger.get_live_placement(uid)
         proxy = self.proxies.get(uid)
         if proxy is not None:
             phase = ENDED if proxy.phase is ENDED else PLACED if live is not None else WAITING
@@ -256,7 +258,7 @@ class ProxyTable:
             else:
                 self.changed.pop(uid, None)
         if proxy is None and live is None:
-            self._ledger.forget(uid)
+            self._ledger.remove_placements_of_proxy(uid)
 
     def dump(self) -> ProxyTableDump:
         """Return the backlog's content for a snapshot, without copying the content."""
@@ -268,7 +270,7 @@ class ProxyTable:
         self.users = dump.users
         for proxy in dump.proxies:
             self.proxies[proxy.uid] = proxy
-            self.refresh(proxy.uid)
+            self.refresh_phase_and_indexes(proxy.uid)
 
     def digest(self) -> str:
         """Return the digest of all proxies."""

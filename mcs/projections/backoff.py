@@ -79,7 +79,7 @@ class BackoffTable(msgspec.Struct):
         """End the back-off of a target or node pool, and reset its duration."""
         self.known.pop(_encode_key(key), None)
 
-    def forget(self, cluster: str) -> None:
+    def remove_cluster(self, cluster: str) -> None:
         """Drop all back-offs that name a removed cluster as their target or source."""
         for stored_key in list(self.known):
             key = _decode_key(stored_key)
@@ -89,7 +89,7 @@ class BackoffTable(msgspec.Struct):
             if cluster in names:
                 del self.known[stored_key]
 
-    def get_active_pools(self, now_ms: int) -> dict[tuple[str, str], Backoff]:
+    def get_node_pool_backoffs(self, now_ms: int) -> dict[tuple[str, str], Backoff]:
         """Return the unexpired back-offs of node pools, by `NodePoolBackoffKey`."""
         active = self.get_active(now_ms).items() if self.known else ()
         return {key: backoff for key, backoff in active if isinstance(key, NodePoolBackoffKey)}

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import msgspec
 
-from mcs.projections.added_fields import always_hashed
+from mcs.projections.added_fields import mark_fields_always_hashed
 
 
-@always_hashed("since_ns started cursor completed demanded_by erased")
+@mark_fields_always_hashed("since_ns started cursor completed demanded_by erased")
 class CompactionProgress(msgspec.Struct):
     """The progress of the current compaction, and the results of earlier ones.
 
@@ -29,7 +29,7 @@ class CompactionProgress(msgspec.Struct):
     demanded_by: str = ""
     erased: int = 0
 
-    def begin(self, sequence: int, now_ns: int, *, erases: bool) -> None:
+    def record_start(self, sequence: int, now_ns: int, *, erases: bool) -> None:
         """Record that a compaction began at the given sequence of DECISIONS."""
         if erases:
             self.erased, self.demanded_by = sequence, ""
@@ -37,7 +37,7 @@ class CompactionProgress(msgspec.Struct):
         self.started = sequence
         self.cursor = ""
 
-    def complete(self) -> None:
+    def record_completion(self) -> None:
         """Record that the current compaction has finished."""
         self.completed = self.started
         self.started = 0

@@ -6,7 +6,6 @@ from collections.abc import Iterable, Sequence
 from typing import assert_never
 
 from mcs.events.decisions import (
-    Cause,
     ClusterLost,
     ClusterRecovered,
     ClusterRemoved,
@@ -23,6 +22,7 @@ from mcs.events.decisions import (
     ProxyReleased,
     SchedulerClaimed,
     SchedulerHeartbeat,
+    TerminationCause,
 )
 from mcs.names import VIRTUAL_NODE_PREFIX
 from mcs.projections.backoff import SCHEMA_WITH_DELAYS, NodePoolBackoffKey
@@ -55,7 +55,7 @@ def _fold_placements(state: ProjectionTables, events: Sequence[PodPlaced], seque
         place = (event.target, event.node)
         state.inventory.allocate(event.placement, *place, event.requests, booking=True)
     for event in events:
-        state.backlog.place(event.uid)
+        state.backlog.mark_placed(event.uid)
 
 
 def fold_decision(state: ProjectionTables, event: Decision, sequence: int) -> None:
@@ -72,12 +72,12 @@ def fold_decision(state: ProjectionTables, event: Decision, sequence: int) -> No
         case PolicyActivated():
             _activate(state, event)
         case PodDeferred():
-            state.backlog.defer(event.uid, event.reasons, event.group)
+            state.backlog.record_waiting_reasons(event.uid, event.reasons, event.group)
         case PlacementWithdrawn():
             _withdraw(state, event)
         case DelegateUpdated():
             state.ledger.apply(event)
-            state.backlog.refresh(event.uid)
+            state.backlog.refresh_phase_and_indexes(event.uid)
         case ProxyEvicted():
             state.ledger.mark_evicted(event.placement)
             state.backlog.mark_ended(event.uid)
@@ -89,9 +89,9 @@ def fold_decision(state: ProjectionTables, event: Decision, sequence: int) -> No
             state.membership.apply_decision(event)
         case ClusterRemoved():
             state.membership.apply_decision(event)
-            state.inventory.forget(event.cluster)
-            state.objects.forget(event.cluster)
-            state.rests.forget(event.cluster)
+            state.inventory.remove_cluster(event.cluster)
+            state.objects.remove_cluster(event.cluster)
+            state.rests.remove_cluster(event.cluster)
             state.ledger.mark_target_removed(event.cluster)
             state.backlog.remove_cluster(event.cluster, state.observed.sequence + 1)
         case PlacementRestated():
@@ -100,9 +100,9 @@ def fold_decision(state: ProjectionTables, event: Decision, sequence: int) -> No
             # compaction has progressed.
             state.compaction.cursor = event.placement
         case CompactionStarted():
-            state.compaction.begin(sequence, state.now_ns, erases=bool(event.erased_by))
+            state.compaction.record_start(sequence, state.now_ns, erases=bool(event.erased_by))
         case CompactionCompleted():
-            state.compaction.complete()
+            state.compaction.record_completion()
         case _:
             assert_never(event)
 
@@ -110,11 +110,11 @@ def fold_decision(state: ProjectionTables, event: Decision, sequence: int) -> No
 def _withdraw(state: ProjectionTables, event: PlacementWithdrawn) -> None:
     placement = state.ledger.apply(event)
     pool = state.inventory.get_pool_to_scale_up(event.placement)
-    if pool and placement is not None and event.reason is Cause.CANNOT_START:
+    if pool and placement is not None and event.reason is TerminationCause.CANNOT_START:
         state.back_off(NodePoolBackoffKey(event.target, pool), placement.problem)
     if event.node:
-        state.backlog.pin(event.uid, event.node.removeprefix(VIRTUAL_NODE_PREFIX))
-    state.backlog.refresh(event.uid, changed=False)
+        state.backlog.pin_to_target(event.uid, event.node.removeprefix(VIRTUAL_NODE_PREFIX))
+    state.backlog.refresh_phase_and_indexes(event.uid, changed=False)
 
 
 def _activate(state: ProjectionTables, event: PolicyActivated) -> None:
@@ -128,4 +128,4 @@ def _activate(state: ProjectionTables, event: PolicyActivated) -> None:
         state.rests.known.clear()
         state.ledger.clear_creation_errors()
     if event.schema < SCHEMA_WITH_AUTOSCALING:
-        state.inventory.prospects.forget("")
+        state.inventory.prospects.remove_cluster("")

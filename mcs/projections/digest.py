@@ -13,7 +13,7 @@ from typing import Final, Generic, TypeVar
 
 import msgspec
 
-from mcs.projections.added_fields import has_added_fields, omit_new_fields_at_default
+from mcs.projections.added_fields import has_fields_omitted_from_hash, omit_new_fields_at_default
 
 K = TypeVar("K")
 _MODULUS: Final = 1 << 128
@@ -65,7 +65,7 @@ class TableDigest(Generic[K]):
             if entry is not None:
                 if type(entry) is not plain_type:
                     entry_type: type = type(entry)
-                    if has_added_fields(entry_type):
+                    if has_fields_omitted_from_hash(entry_type):
                         entry = omit_new_fields_at_default(entry)
                     else:
                         plain_type = entry_type

@@ -23,7 +23,7 @@ _RECENT_FRAMES: Final = 64
 """The number of frame digests kept for each channel. A retry arrives soon or not at all."""
 
 
-class FrameOrigin(StrEnum):
+class FrameSequenceStatus(StrEnum):
     """Whether a frame is in order, a retry, late, after a gap, or not written by an agent.
 
     Attributes:
@@ -62,17 +62,17 @@ class _Channel:
 class FrameClassification(msgspec.Struct, frozen=True):
     """The classification of an observation frame, with the reason if the frame is forged."""
 
-    origin: FrameOrigin
+    origin: FrameSequenceStatus
     problem: str = ""
 
 
-_NEXT: Final = FrameClassification(FrameOrigin.NEXT)
-_RETRIED: Final = FrameClassification(FrameOrigin.RETRIED)
-_LATE: Final = FrameClassification(FrameOrigin.LATE)
-_GAP: Final = FrameClassification(FrameOrigin.GAP)
+_NEXT: Final = FrameClassification(FrameSequenceStatus.NEXT)
+_RETRIED: Final = FrameClassification(FrameSequenceStatus.RETRIED)
+_LATE: Final = FrameClassification(FrameSequenceStatus.LATE)
+_GAP: Final = FrameClassification(FrameSequenceStatus.GAP)
 
 
-class FrameOriginChecker:
+class FrameSequenceChecker:
     """A checker that detects retried, late, missing and forged observation frames.
 
     It must receive the frames in log order. `head` is the first sequence of the stream, which is
@@ -142,4 +142,4 @@ class FrameOriginChecker:
 
 
 def _classify_as_foreign(problem: str) -> FrameClassification:
-    return FrameClassification(FrameOrigin.FOREIGN, problem)
+    return FrameClassification(FrameSequenceStatus.FOREIGN, problem)

@@ -32,11 +32,13 @@ class GroupMembers:
         return max(group.size for group in self.declared.values())
 
     @property
-    def spread(self) -> bool:
+    def may_span_clusters(self) -> bool:
         """Whether the group may span several clusters, which requires every member to allow it."""
         return all(group.spread for group in self.declared.values())
 
-    def set(self, uid: str, group: Group, sort_key: QueueOrder | None, *, served: bool) -> None:
+    def set_member(
+        self, uid: str, group: Group, sort_key: QueueOrder | None, *, served: bool
+    ) -> None:
         """Add or update a member.
 
         Args:

@@ -16,10 +16,10 @@ from mcs.events.observations import NodeObserved, PodsObserved
 from mcs.names import get_pool_of_prospective_node
 from mcs.projections.digest import TableDigest
 from mcs.projections.inventory_dump import InventoryDump, convert_pods_dump_to_events, dump_pods
-from mcs.projections.node_usage import NodeRegistry, NodeUsageTable
+from mcs.projections.node_usage import NodeNumberRegistry, NodeUsageTable
 from mcs.projections.nodes import NodeAllocation, NodeAllocationsView, NodeState
 from mcs.projections.pods import UnmanagedPods
-from mcs.projections.prospective_nodes import ProspectiveNodes, is_prospective
+from mcs.projections.prospective_nodes import ProspectiveNodes, is_prospective_node
 from mcs.projections.reservations import Reservations
 from mcs.quantities import Resources
 
@@ -42,7 +42,7 @@ class Inventory:
         self.placed: dict[str, NodeAllocation] = {}
         self.usage: dict[str, NodeUsageTable] = {}
         self.cache: object | None = None
-        self._registry = NodeRegistry()
+        self._registry = NodeNumberRegistry()
         self.pods = UnmanagedPods(self._registry)
         self.prospects = ProspectiveNodes(self.usage, self._ensure_usage)
         self._reservations = Reservations(self.nodes, self.usage)
@@ -71,16 +71,16 @@ class Inventory:
             resync=resync_sequence,
         )
         self._nodes_digest.mark_changed((cluster, event.name))
-        self._ensure_usage(cluster).observe(event.name, exists=True)
-        self._reservations.update(cluster, event.name)
+        self._ensure_usage(cluster).set_node_exists(event.name, exists=True)
+        self._reservations.recompute_node_overcommitment(cluster, event.name)
 
     def drop_node(self, cluster: str, name: str) -> None:
         """Remove a node. The resources of its pods stay counted until those pods are gone."""
         if self.nodes.get(cluster, {}).pop(name, None) is None:
             return
         self._nodes_digest.mark_changed((cluster, name))
-        self._ensure_usage(cluster).observe(name, exists=False)
-        self._reservations.update(cluster, name)
+        self._ensure_usage(cluster).set_node_exists(name, exists=False)
+        self._reservations.recompute_node_overcommitment(cluster, name)
 
     def observe_pod(
         self,
@@ -96,9 +96,9 @@ class Inventory:
         before = self.pods.observe(
             self._ensure_usage(cluster), uid, node, requests, resync_sequence, priority=priority
         )
-        self._reservations.update(cluster, node)
+        self._reservations.recompute_node_overcommitment(cluster, node)
         if before is not None:
-            self._reservations.update(cluster, before)
+            self._reservations.recompute_node_overcommitment(cluster, before)
 
     def observe_pods(self, cluster: str, event: PodsObserved, resync_sequence: int) -> None:
         """Count the requests of many pods that mcs does not manage as used on their nodes.
@@ -106,13 +106,13 @@ class Inventory:
         The caller must first check with `event.fits` that the event is well formed.
         """
         self.pods.observe_many(self._ensure_usage(cluster), event, resync_sequence)
-        self._reservations.update_cluster(cluster)
+        self._reservations.recompute_cluster_overcommitment(cluster)
 
     def drop_pod(self, cluster: str, uid: str) -> None:
         """Free the resources of a pod that mcs does not manage."""
         before = self.pods.drop(self._ensure_usage(cluster), uid)
         if before is not None:
-            self._reservations.update(cluster, before)
+            self._reservations.recompute_node_overcommitment(cluster, before)
 
     def allocate(
         self,
@@ -144,9 +144,9 @@ class Inventory:
         self.placed[placement_id] = charge
         usage = self._ensure_usage(cluster)
         usage.add(usage.ensure_row(node), requests)
-        if booking and not is_prospective(node):
+        if booking and not is_prospective_node(node):
             self._reservations.add(cluster, node, requests)
-        self._reservations.update(cluster, node)
+        self._reservations.recompute_node_overcommitment(cluster, node)
 
     def free_allocation(self, key: str) -> None:
         """Free the node resources that a placement uses or reserves, if any."""
@@ -156,14 +156,14 @@ class Inventory:
         self._placed_digest.mark_changed(key)
         usage = self._ensure_usage(charge.cluster)
         usage.subtract(usage.ensure_row(charge.node), charge.requests)
-        if charge.booking and not is_prospective(charge.node):
+        if charge.booking and not is_prospective_node(charge.node):
             self._reservations.remove(charge.cluster, charge.node, charge.requests)
         elif charge.booking and not usage.get_used(charge.node):
             # The last reservation on this prospective node was just removed. A node pool prefers to
             # offer the prospective nodes that have reservations, so recompute which nodes the pool
             # offers.
             self.prospects.update_nodes(charge.cluster, get_pool_of_prospective_node(charge.node))
-        self._reservations.update(charge.cluster, charge.node)
+        self._reservations.recompute_node_overcommitment(charge.cluster, charge.node)
 
     def cancel_reservation(self, key: str) -> None:
         """Cancel a placement's reservation, unless its delegate is already bound.
@@ -189,14 +189,14 @@ class Inventory:
             self.drop_node(cluster, name)
         self.prospects.remove_unlisted(cluster, resync_sequence)
         self.pods.remove_unlisted(self._ensure_usage(cluster), resync_sequence)
-        self._reservations.update_cluster(cluster)
+        self._reservations.recompute_cluster_overcommitment(cluster)
 
-    def forget(self, cluster: str) -> None:
+    def remove_cluster(self, cluster: str) -> None:
         """Remove all nodes, node pools, pods and reservations of a cluster."""
         for name in list(self.nodes.get(cluster, {})):
             self.drop_node(cluster, name)
         self.nodes.pop(cluster, None)
-        self.prospects.forget(cluster)
+        self.prospects.remove_cluster(cluster)
         for key in [key for key, charge in self.placed.items() if charge.cluster == cluster]:
             self.free_allocation(key)
         for uid in list(self.pods.rows.get(cluster, {})):
@@ -232,7 +232,7 @@ class Inventory:
             self.nodes[cluster] = {node.name: node for node in nodes}
             for node in nodes:
                 self._nodes_digest.mark_changed((cluster, node.name))
-                self._ensure_usage(cluster).observe(node.name, exists=True)
+                self._ensure_usage(cluster).set_node_exists(node.name, exists=True)
         for cluster, pods in dump.pods.items():
             self.pods.rows.setdefault(cluster, {})
             for resync, event in convert_pods_dump_to_events(pods):

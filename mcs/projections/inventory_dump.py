@@ -8,7 +8,7 @@ import msgspec
 
 from mcs.events.observations import PodsObserved
 from mcs.projections.nodes import NodeAllocation, NodeState
-from mcs.projections.prospective_nodes import PoolState
+from mcs.projections.prospective_nodes import NodePoolState
 from mcs.quantities import Resources
 
 
@@ -34,7 +34,7 @@ class InventoryDump(msgspec.Struct):
     nodes: dict[str, list[NodeState]] = {}
     placed: dict[str, NodeAllocation] = {}
     pods: dict[str, PodsDump] = {}
-    pools: list[PoolState] = []
+    pools: list[NodePoolState] = []
 
 
 def dump_pods(pods: Iterator[tuple[str, str, Resources, int, int]]) -> PodsDump:

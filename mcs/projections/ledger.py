@@ -44,7 +44,7 @@ from mcs.projections.placement import (
     WITHDRAWN,
     WITHDRAWN_IF_UNSTARTED,
     Placement,
-    PlacementIntent,
+    PlacementDesiredState,
     PlacementStage,
 )
 
@@ -177,12 +177,12 @@ class Ledger:
         attempts = self.by_proxy.get(uid, {})
         return [attempts[number] for number in sorted(attempts)]
 
-    def get_latest(self, uid: str) -> Placement | None:
+    def get_latest_placement(self, uid: str) -> Placement | None:
         """Return the newest placement of a proxy, or None if it has none."""
         attempts = self.by_proxy.get(uid)
         return attempts[max(attempts)] if attempts else None
 
-    def get_live(self, uid: str) -> Placement | None:
+    def get_live_placement(self, uid: str) -> Placement | None:
         """Return the proxy's placement whose delegate exists or may still be created, if any.
 
         Only the newest placement of a proxy can be live.
@@ -193,7 +193,7 @@ class Ledger:
         latest = attempts[max(attempts)]
         return latest if latest.live else None
 
-    def list_decided_before(self, sequence: int, *, after: str, limit: int) -> list[str]:
+    def list_placement_ids_before(self, sequence: int, *, after: str, limit: int) -> list[str]:
         """Return up to `limit` sorted ids of placements that were decided before `sequence`.
 
         Args:
@@ -212,7 +212,7 @@ class Ledger:
         rest = islice(ids, bisect_right(ids, after), None)
         return list(islice(filter(is_older, rest), limit))
 
-    def forget(self, uid: str) -> None:
+    def remove_placements_of_proxy(self, uid: str) -> None:
         """Remove every placement of a proxy that is gone."""
         for placement in self.by_proxy.pop(uid, {}).values():
             self._unindex(placement)
@@ -262,7 +262,11 @@ class Ledger:
         self._update_attention(placement)
 
     def _update_attention(self, placement: Placement) -> None:
-        if placement.evictable or placement.stuck or placement.releasable:
+        if (
+            placement.needs_proxy_eviction
+            or placement.is_delegate_stuck
+            or placement.needs_proxy_release
+        ):
             self.attention[placement.id] = None
         else:
             self.attention.pop(placement.id, None)
@@ -311,7 +315,7 @@ def _restate(placement: Placement, event: PlacementRestated) -> None:
     placement.grace_s = event.grace_s
     placement.node = event.node or placement.node
     placement.stage = max(placement.stage, PlacementStage(event.stage))
-    placement.intent = max(placement.intent, PlacementIntent(event.intent))
+    placement.intent = max(placement.intent, PlacementDesiredState(event.intent))
     placement.seen = placement.seen or event.seen
     placement.started = placement.started or event.started
     placement.deleting = placement.deleting or event.deleting

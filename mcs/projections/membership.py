@@ -19,11 +19,11 @@ from mcs.events.frames import ObservationFrame
 from mcs.events.observations import (
     ClusterHeartbeat,
     ClusterJoined,
+    OperatorAction,
     OperatorCommanded,
     ResyncStarted,
-    Verb,
 )
-from mcs.projections.added_fields import always_hashed
+from mcs.projections.added_fields import mark_fields_always_hashed
 from mcs.projections.digest import TableDigest
 
 
@@ -45,7 +45,7 @@ class FrameAdmission(StrEnum):
     FOREIGN = "foreign"
 
 
-@always_hashed("number digest resync completed broken before_gap after_gap")
+@mark_fields_always_hashed("number digest resync completed broken before_gap after_gap")
 class ChannelProgress(msgspec.Struct):
     """The last accepted frame and the resync status of one channel in the current epoch.
 
@@ -68,7 +68,7 @@ class ChannelProgress(msgspec.Struct):
     after_gap: int = -1
 
 
-@always_hashed(
+@mark_fields_always_hashed(
     "epoch join key roles version channels last_seen_ms left lost removed removing cordoned",
     "cordons conflicting_uid heartbeat",
 )
@@ -119,7 +119,7 @@ class Membership:
         self.members: dict[str, ClusterMember] = {}
         self._digest: TableDigest[str] = TableDigest()
 
-    def admit(
+    def admit_frame(
         self, frame: ObservationFrame, sequence: int, digest: str, elapsed_ms: int
     ) -> FrameAdmission:
         """Accept an observation frame if it is the next one on its channel, and return the result.
@@ -206,11 +206,11 @@ class Membership:
         if member is None:
             return
         match event.verb:
-            case Verb.CORDON | Verb.UNCORDON:
-                member.cordoned = event.verb is Verb.CORDON
-            case Verb.REMOVE:
+            case OperatorAction.CORDON | OperatorAction.UNCORDON:
+                member.cordoned = event.verb is OperatorAction.CORDON
+            case OperatorAction.REMOVE:
                 member.removing = not member.removed
-            case Verb.RELEASE | Verb.ERASE:
+            case OperatorAction.RELEASE | OperatorAction.ERASE:
                 # The release and erase commands do not change the status of a cluster.
                 pass
         self._digest.mark_changed(event.cluster)

@@ -28,7 +28,7 @@ _WORD: Final = 1 << 64
 _HALF: Final = 1 << 63
 
 
-class NodeRegistry:
+class NodeNumberRegistry:
     """A registry that gives each node of the federation a number and caches its name's hash.
 
     The numbers of removed nodes are reused.
@@ -44,7 +44,7 @@ class NodeRegistry:
         self._lanes: HashArray = np.zeros((0, 2), np.uint64)
         self._pending: list[int] = []
 
-    def allocate(self, name: str, row: int) -> int:
+    def assign_number(self, name: str, row: int) -> int:
         """Assign a number to a node, and remember the node's row in its cluster's usage table."""
         if self._free:
             number = self._free.pop()
@@ -60,7 +60,7 @@ class NodeRegistry:
         """Release a node number for reuse."""
         self._free.append(number)
 
-    def get_hashes(self) -> HashArray:
+    def get_node_name_hashes(self) -> HashArray:
         """Return the hash of each node's name, indexed by node number.
 
         The names that were added since the last call are hashed first, in one batch.
@@ -81,13 +81,13 @@ class NodeUsageTable:
         cluster: The name of the cluster.
         rows: The row of each node, by name.
         names: The node name of each row.
-        places: The `NodeRegistry` number of each row's node.
+        places: The `NodeNumberRegistry` number of each row's node.
         used: One column of amounts for each resource.
         changes: The rows that changed recently, oldest first.
         since: The number of earlier changes that were dropped from `changes`.
     """
 
-    def __init__(self, cluster: str, places: NodeRegistry) -> None:
+    def __init__(self, cluster: str, places: NodeNumberRegistry) -> None:
         self.cluster = cluster
         self.rows: dict[str, int] = {}
         self.names: list[str] = []
@@ -120,15 +120,15 @@ class NodeUsageTable:
             row = self._free.pop() if self._free else self._append()
             self.rows[name] = row
             self.names[row] = name
-            self.places[row] = self._registry.allocate(f"{self.cluster}/{name}", row)
+            self.places[row] = self._registry.assign_number(f"{self.cluster}/{name}", row)
         return row
 
     def get_node_number(self, name: str) -> int:
-        """Return the `NodeRegistry` number of a node, or -1 if the node has no row."""
+        """Return the `NodeNumberRegistry` number of a node, or -1 if the node has no row."""
         row = self.rows.get(name)
         return self.places[row] if row is not None else -1
 
-    def observe(self, name: str, *, exists: bool) -> None:
+    def set_node_exists(self, name: str, *, exists: bool) -> None:
         """Record whether a node exists."""
         row = self.ensure_row(name)
         self._observed[row] = exists
@@ -161,7 +161,7 @@ class NodeUsageTable:
         if not self._counts[row]:
             self._free_row_if_unused(row)
 
-    def add_many(
+    def add_requests_of_pods(
         self,
         rows: Rows,
         request_indexes: npt.NDArray[np.intp],

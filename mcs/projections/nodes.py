@@ -8,13 +8,13 @@ from typing import Protocol
 import msgspec
 
 from mcs.events.constraints import Taint
-from mcs.projections.added_fields import always_hashed
+from mcs.projections.added_fields import mark_fields_always_hashed
 from mcs.projections.node_usage import NodeUsageTable
 from mcs.projections.pods import UnmanagedPods
 from mcs.quantities import Resources
 
 
-@always_hashed("resync")
+@mark_fields_always_hashed("resync")
 class NodeState(msgspec.Struct, gc=False):
     """A node as its agent last reported it.
 
@@ -62,7 +62,7 @@ class NodeTable(Protocol):
         ...
 
 
-@always_hashed("resync booking")
+@mark_fields_always_hashed("resync booking")
 class NodeAllocation(msgspec.Struct, gc=False):
     """The resources that one pod, delegate or reservation uses on a node.
 

@@ -14,7 +14,7 @@ from mcs.events.object_values import (
 )
 from mcs.events.observations import ObjectGone, ObjectObserved
 from mcs.kubernetes.objects.dependencies import PRIORITY_CLASS
-from mcs.projections.added_fields import always_hashed
+from mcs.projections.added_fields import mark_fields_always_hashed
 from mcs.projections.digest import TableDigest
 
 NAMESPACE: Final = "Namespace"
@@ -22,7 +22,7 @@ _CLUSTER_SCOPE: Final = ""
 """The namespace under which cluster-scoped objects are stored."""
 
 
-class ObjectState(msgspec.Struct, gc=False):
+class ReferencedObjectState(msgspec.Struct, gc=False):
     """The properties of one Kubernetes object, as its agent last reported them.
 
     `resync` is the sequence of the last full resync that listed the object.
@@ -32,7 +32,7 @@ class ObjectState(msgspec.Struct, gc=False):
     resync: int
 
 
-@always_hashed("objects changed")
+@mark_fields_always_hashed("objects changed")
 class NamespaceObjects(msgspec.Struct, gc=False):
     """The objects in one namespace of a cluster.
 
@@ -41,7 +41,7 @@ class NamespaceObjects(msgspec.Struct, gc=False):
         changed: The sequence of the last observation that added or changed an object.
     """
 
-    objects: dict[str, ObjectState] = {}
+    objects: dict[str, ReferencedObjectState] = {}
     changed: int = 0
 
 
@@ -96,7 +96,7 @@ class ReferencedObjects:
             if key.startswith(prefix)
         }
 
-    def get_last_change(self, cluster: str, namespace: str) -> int:
+    def get_last_change_sequence(self, cluster: str, namespace: str) -> int:
         """Return the sequence of the last change to any object that a namespace's pods can use.
 
         Only additions and updates count. This is the latest such sequence for the namespace and for
@@ -117,7 +117,7 @@ class ReferencedObjects:
         if previous is None or previous.value != event.value:
             scope.changed = sequence
             self.version += 1
-        scope.objects[key] = ObjectState(event.value, resync_sequence)
+        scope.objects[key] = ReferencedObjectState(event.value, resync_sequence)
         self._digest.mark_changed((cluster, event.namespace))
 
     def drop(self, cluster: str, event: ObjectGone) -> None:
@@ -139,7 +139,7 @@ class ReferencedObjects:
             if old:
                 self._record_removal(cluster, namespace)
 
-    def forget(self, cluster: str) -> None:
+    def remove_cluster(self, cluster: str) -> None:
         """Remove all objects of a cluster."""
         for namespace in self.clusters.pop(cluster, {}):
             self._digest.mark_changed((cluster, namespace))

@@ -45,7 +45,7 @@ from mcs.events.observations import (
 from mcs.names import split_placement_id
 from mcs.projections.backoff import SCHEMA_WITH_DELAYS, NodePoolBackoffKey, TargetBackoffKey
 from mcs.projections.ledger import DelegateEvent
-from mcs.projections.placement import ENDED, REJECTED, Placement, PlacementIntent
+from mcs.projections.placement import ENDED, REJECTED, Placement, PlacementDesiredState
 from mcs.projections.tables import SCHEMA_WITH_AUTOSCALING, SCHEMA_WITH_LOCAL_PODS, ProjectionTables
 
 ProxyEvent = ProxyObserved | ProxyDeleting | ProxyGone
@@ -226,15 +226,15 @@ def _fold_delegate(
                 ):
                     state.rests.end(NodePoolBackoffKey(target, pool))
                 state.inventory.allocate(placement.id, target, event.node, event.requests)
-            state.backlog.refresh(placement.uid, changed=False)
+            state.backlog.refresh_phase_and_indexes(placement.uid, changed=False)
         case DelegateRejected() | DelegateGone():
             state.inventory.free_allocation(placement.id)
             if _may_run_again(placement):
                 # The reason becomes part of decisions and of the state digest, so the text "never
                 # created" must not be reworded.
                 reason = placement.problem or placement.reason or "never created"
-                objects = state.objects.get_last_change(target, event.namespace)
-                state.backlog.back_off(
+                objects = state.objects.get_last_change_sequence(target, event.namespace)
+                state.backlog.back_off_from_cluster(
                     placement.uid,
                     target,
                     reason,
@@ -291,8 +291,10 @@ def _may_run_again(placement: Placement) -> bool:
     """Return whether a proxy can be placed again, because its delegate ended without running."""
     if placement.stage is REJECTED or placement.end is End.NEVER_CREATED:
         return True
-    withdrawn = placement.intent is PlacementIntent.WITHDRAWN_IF_UNSTARTED and not placement.started
-    return withdrawn or placement.refused
+    withdrawn = (
+        placement.intent is PlacementDesiredState.WITHDRAWN_IF_UNSTARTED and not placement.started
+    )
+    return withdrawn or placement.is_rejected_by_kubelet
 
 
 OBSERVATION_FOLDS: Final[Mapping[type[Observation], Fold]] = {

@@ -11,7 +11,7 @@ from enum import IntEnum
 import msgspec
 
 from mcs.events.observations import DelegateObserved, End, Phase
-from mcs.projections.added_fields import always_hashed
+from mcs.projections.added_fields import mark_fields_always_hashed
 
 
 class PlacementStage(IntEnum):
@@ -43,7 +43,7 @@ class PlacementStage(IntEnum):
 DECIDED, PENDING, STARTED, ENDED, REJECTED, GONE = PlacementStage
 
 
-class PlacementIntent(IntEnum):
+class PlacementDesiredState(IntEnum):
     """Whether a placement is wanted, withdrawn or released. The value only moves forward.
 
     Attributes:
@@ -59,10 +59,10 @@ class PlacementIntent(IntEnum):
     RELEASED = 3
 
 
-WANTED, WITHDRAWN_IF_UNSTARTED, WITHDRAWN, RELEASED = PlacementIntent
+WANTED, WITHDRAWN_IF_UNSTARTED, WITHDRAWN, RELEASED = PlacementDesiredState
 
 
-@always_hashed(
+@mark_fields_always_hashed(
     "source target namespace name delegate digest node requests decided since_ms stage intent",
     "reason message grace_s seen started deleting end evicted orphaned",
 )
@@ -97,7 +97,7 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
     decided: int = 0
     since_ms: int = 0
     stage: PlacementStage = PlacementStage.DECIDED
-    intent: PlacementIntent = PlacementIntent.WANTED
+    intent: PlacementDesiredState = PlacementDesiredState.WANTED
     reason: str = ""
     message: str = ""
     grace_s: int | None = None
@@ -109,12 +109,12 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
     orphaned: bool = False
 
     @property
-    def in_place(self) -> bool:
+    def runs_locally(self) -> bool:
         """Whether the pod runs locally as its own delegate, so that no second pod is created."""
         return bool(self.name) and (self.source, self.name) == (self.target, self.delegate)
 
     @property
-    def wanted(self) -> bool:
+    def should_delegate_run(self) -> bool:
         """Whether the delegate should run.
 
         A conditional withdrawal has no effect on a delegate that has already started.
@@ -137,13 +137,13 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
         return self.decided > 0 and self.live and self.stage < ENDED
 
     @property
-    def evictable(self) -> bool:
+    def needs_proxy_eviction(self) -> bool:
         """Whether the proxy must be evicted, because its delegate was deleted from outside mcs."""
         deleted = self.end is End.DELETED if self.end else self.deleting and self.stage < ENDED
-        return deleted and self.wanted and not (self.evicted or self.in_place)
+        return deleted and self.should_delegate_run and not (self.evicted or self.runs_locally)
 
     @property
-    def releasable(self) -> bool:
+    def needs_proxy_release(self) -> bool:
         """Whether the proxy must be released, because its target cluster was removed.
 
         This stays true even if the target has joined again.
@@ -151,12 +151,12 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
         return self.orphaned and self.live
 
     @property
-    def stuck(self) -> bool:
+    def is_delegate_stuck(self) -> bool:
         """Whether the delegate currently cannot be created or started."""
         return self.stage <= PENDING and self.intent is not RELEASED and bool(self.problem)
 
     @property
-    def refused(self) -> bool:
+    def is_rejected_by_kubelet(self) -> bool:
         """Whether a kubelet rejected the delegate before any container ran, as with `OutOfcpu`."""
         return self.phase.ended and not self.started and not self.deleting
 

@@ -1,7 +1,7 @@
 """The pods that mcs does not manage, stored in columns so that millions fit into memory.
 
-The row of a pod holds its node (a `NodeRegistry` number), its requests and priority (a
-`RequestTable` number), and the resync that last listed it. The digest is the sum of one hash for
+The row of a pod holds its node (a `NodeNumberRegistry` number), its requests and priority (a
+`ResourceRequestTable` number), and the resync that last listed it. The digest is the sum of one hash for
 each pod. It is updated at the end of a cycle, for the rows that changed.
 """
 
@@ -15,8 +15,8 @@ import numpy as np
 
 from mcs.events.observations import PodsObserved
 from mcs.projections.hashing import HashArray, combine_hashes, hash_texts
-from mcs.projections.node_usage import NodeRegistry, NodeUsageTable, Rows
-from mcs.projections.request_table import RequestTable
+from mcs.projections.node_usage import NodeNumberRegistry, NodeUsageTable, Rows
+from mcs.projections.request_table import ResourceRequestTable
 from mcs.quantities import Resources
 
 _MIN_GROWTH_ROWS: Final = 64
@@ -31,10 +31,10 @@ class UnmanagedPods:
     Methods take the usage table of the pod's cluster, and keep it up to date.
     """
 
-    def __init__(self, places: NodeRegistry) -> None:
+    def __init__(self, places: NodeNumberRegistry) -> None:
         self.rows: dict[str, dict[str, int]] = {}
         self._registry = places
-        self._request_table = RequestTable()
+        self._request_table = ResourceRequestTable()
         self._uids: list[str] = []
         self._free: list[int] = []
         self._node_column = np.zeros(0, np.int32)
@@ -101,7 +101,7 @@ class UnmanagedPods:
         place, request, resyncs = self._views
         place[row], request[row] = (
             usage.places[node_row],
-            self._request_table.acquire(requests, priority=priority),
+            self._request_table.add_references(requests, priority=priority),
         )
         resyncs[row] = resync_sequence
         self._marked.append(row)
@@ -127,7 +127,9 @@ class UnmanagedPods:
         request, node = np.array(event.request, np.intp), np.array(event.node, np.intp)
         node_numbers = np.array([usage.get_node_number(name) for name in event.nodes], np.int32)
         request_numbers = np.array(
-            list(map(self._request_table.find, event.requests, event.priorities or repeat(0))),
+            list(
+                map(self._request_table.find_index, event.requests, event.priorities or repeat(0))
+            ),
             np.int32,
         )
         # In a full resync, most pods have the same node and requests as before. For those pods,
@@ -175,7 +177,7 @@ class UnmanagedPods:
         place = self._node_column[rows]
         uids = hash_texts([self._uids[row] for row in rows.tolist()])
         places, request_ids = (
-            self._registry.get_hashes()[place],
+            self._registry.get_node_name_hashes()[place],
             self._request_table.lanes[self._request_column[rows]],
         )
         hashes = combine_hashes(uids, places, request_ids, self._resync[rows])
@@ -197,16 +199,16 @@ class UnmanagedPods:
         for number, count in enumerate(counts):
             if count:
                 priority = event.priorities[number] if event.priorities else 0
-                request_ids[number] = self._request_table.acquire(
+                request_ids[number] = self._request_table.add_references(
                     event.requests[number], count, priority
                 )
         nodes, places = np.zeros((2, len(event.nodes)), np.intp)
         for number in np.unique(node).tolist():
             nodes[number] = usage.ensure_row(event.nodes[number])
             places[number] = usage.places[nodes[number]]
-        usage.add_many(nodes[node], request, event.requests)
+        usage.add_requests_of_pods(nodes[node], request, event.requests)
         for place, number in previous:
-            usage.subtract(self._registry.rows[place], self._request_table.release(number))
+            usage.subtract(self._registry.rows[place], self._request_table.remove_reference(number))
         self._node_column[rows], self._request_column[rows] = places[node], request_ids[request]
 
     def _discharge(self, usage: NodeUsageTable, row: int) -> str:
@@ -214,7 +216,7 @@ class UnmanagedPods:
         place, request, _ = self._views
         node_row = self._registry.rows[place[row]]
         name = usage.names[node_row]
-        usage.subtract(node_row, self._request_table.release(request[row]))
+        usage.subtract(node_row, self._request_table.remove_reference(request[row]))
         return name
 
     def _allocate_row(self, uid: str) -> int:

@@ -14,7 +14,7 @@ import msgspec
 
 from mcs.events.observations import NodePoolObserved
 from mcs.names import PROSPECTIVE_NODE_PREFIX, format_prospective_node_name
-from mcs.projections.added_fields import always_hashed
+from mcs.projections.added_fields import mark_fields_always_hashed
 from mcs.projections.digest import TableDigest
 from mcs.projections.node_usage import NodeUsageTable
 from mcs.projections.nodes import NodeState
@@ -28,8 +28,8 @@ _DISK: Final = {EPHEMERAL_STORAGE: 1 << 50}
 """The disk size assumed for a pool that declares none, so that any pod's request fits."""
 
 
-@always_hashed("resync")
-class PoolState(msgspec.Struct, gc=False):
+@mark_fields_always_hashed("resync")
+class NodePoolState(msgspec.Struct, gc=False):
     """A node pool that can scale up, as its agent last reported it.
 
     `resync` is the sequence of the last full resync that listed the pool.
@@ -40,7 +40,7 @@ class PoolState(msgspec.Struct, gc=False):
     resync: int = 0
 
 
-def is_prospective(node: str) -> bool:
+def is_prospective_node(node: str) -> bool:
     """Return whether a node name belongs to a prospective node instead of a real one."""
     return node[:1] == PROSPECTIVE_NODE_PREFIX
 
@@ -74,7 +74,7 @@ class ProspectiveNodes:
     def __init__(
         self, usage: dict[str, NodeUsageTable], usage_of: Callable[[str], NodeUsageTable]
     ) -> None:
-        self.pools: dict[tuple[str, str], PoolState] = {}
+        self.pools: dict[tuple[str, str], NodePoolState] = {}
         self.nodes: dict[str, dict[str, NodeState]] = {}
         self.usage = usage
         self.cache: object | None = None
@@ -87,7 +87,7 @@ class ProspectiveNodes:
         if not event.allocatable:
             self.drop(cluster, event.name)
             return
-        self.pools[cluster, event.name] = PoolState(cluster, event, resync_sequence)
+        self.pools[cluster, event.name] = NodePoolState(cluster, event, resync_sequence)
         self.update_nodes(cluster, event.name)
 
     def drop(self, cluster: str, name: str) -> None:
@@ -95,7 +95,7 @@ class ProspectiveNodes:
         if self.pools.pop((cluster, name), None) is not None:
             self.update_nodes(cluster, name)
 
-    def forget(self, cluster: str) -> None:
+    def remove_cluster(self, cluster: str) -> None:
         """Remove all node pools of a cluster, or of every cluster if the name is empty."""
         for key in list(self.pools):
             if cluster in {"", key[0]}:
@@ -107,7 +107,7 @@ class ProspectiveNodes:
             if key[0] == cluster and pool.resync < resync_sequence:
                 self.drop(*key)
 
-    def set_backed_off(self, pools: AbstractSet[tuple[str, str]]) -> None:
+    def set_backed_off_pools(self, pools: AbstractSet[tuple[str, str]]) -> None:
         """Set the node pools that are backing off, so that their nodes are not offered to pods.
 
         Each pool is a (cluster, name) pair.
@@ -142,11 +142,11 @@ class ProspectiveNodes:
         for old in [old for old, node in nodes.items() if node.pool == name]:
             if old not in offered:
                 del nodes[old]
-                usage.observe(old, exists=False)
+                usage.set_node_exists(old, exists=False)
         for node_name, node in offered.items():
             if nodes.get(node_name) != node:
                 nodes[node_name] = node
-                usage.observe(node_name, exists=True)
+                usage.set_node_exists(node_name, exists=True)
 
     def _build_nodes(self, cluster: str, name: str, usage: NodeUsageTable) -> dict[str, NodeState]:
         """Return the nodes that a pool can currently add, by name."""

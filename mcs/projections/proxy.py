@@ -21,7 +21,7 @@ import msgspec
 from mcs.events.constraints import Constraints, Dependency, Group
 from mcs.events.decisions import GroupVerdict
 from mcs.names import GATE
-from mcs.projections.added_fields import always_hashed
+from mcs.projections.added_fields import mark_fields_always_hashed
 from mcs.projections.equivalence import QueueOrder, VerdictsByCluster, WaitingReasons
 from mcs.projections.groups import GroupKey
 from mcs.quantities import Resources
@@ -81,7 +81,7 @@ _OPEN_GATES: Final = ((), (GATE,))
 """The values of `Proxy.gates` that allow a placement: no gate, or only the gate of mcs."""
 
 
-def encode_gates(closed_gates: tuple[str, ...], *, may_stay: bool) -> tuple[str, ...]:
+def encode_scheduling_gates(closed_gates: tuple[str, ...], *, may_stay: bool) -> tuple[str, ...]:
     """Encode a pod's scheduling gates, and whether it may run locally, as `Proxy.gates`.
 
     Recorded digests and snapshots represent `may_stay` as the gate of mcs, so it cannot become a
@@ -90,7 +90,7 @@ def encode_gates(closed_gates: tuple[str, ...], *, may_stay: bool) -> tuple[str,
     return (*closed_gates, GATE) if may_stay else closed_gates
 
 
-@always_hashed("known_objects")
+@mark_fields_always_hashed("known_objects")
 class Backoff(msgspec.Struct, gc=False):
     """A period during which a cluster or node pool is not tried again after a failure.
 
@@ -127,7 +127,7 @@ class Backoff(msgspec.Struct, gc=False):
         return cls(now_ms + wait_ms, wait_ms, reason, known_objects)
 
 
-@always_hashed(
+@mark_fields_always_hashed(
     "needs missing group problem resync phase presence release deleting grace_s attempts",
     "backoff deferred deferred_group",
 )
@@ -136,7 +136,7 @@ class Proxy(msgspec.Struct, gc=False):
 
     Attributes:
         digest: The digest of the user's pod.
-        gates: The stored form of `closed_gates` and `may_stay` (see `encode_gates`).
+        gates: The stored form of `closed_gates` and `may_stay` (see `encode_scheduling_gates`).
         needs: The objects that its target must have.
         missing: The objects that its source lacks.
         group: The group with which it is placed, if any.
@@ -196,7 +196,7 @@ class Proxy(msgspec.Struct, gc=False):
         return self.release is DECIDED
 
     @property
-    def waits(self) -> bool:
+    def is_awaiting_placement(self) -> bool:
         """Whether the pod is ready to be placed."""
         return (
             self.phase is WAITING
@@ -218,12 +218,12 @@ class Proxy(msgspec.Struct, gc=False):
         )
 
     @property
-    def may_stay(self) -> bool:
+    def can_run_locally(self) -> bool:
         """Whether the pod itself can run in its source cluster, so that it needs no delegate."""
         return GATE in self.gates
 
     @property
-    def closed_gates(self) -> tuple[str, ...]:
+    def blocking_scheduling_gates(self) -> tuple[str, ...]:
         """The scheduling gates of other controllers that keep the pod from being placed."""
         return tuple(gate for gate in self.gates if gate != GATE)
 
@@ -237,7 +237,7 @@ class Proxy(msgspec.Struct, gc=False):
         return self.deleting or self.presence is not PRESENT or self.release is REQUESTED
 
     @property
-    def counts_for_group(self) -> bool:
+    def counts_as_group_member(self) -> bool:
         """Whether the pod counts as a group member. An ended pod counts until it is deleted."""
         if self.deleting or self.gone:
             return False

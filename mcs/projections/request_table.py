@@ -11,7 +11,7 @@ from mcs.quantities import Resources
 _encoder = msgspec.json.Encoder(order="sorted")
 
 
-class RequestTable:
+class ResourceRequestTable:
     """A reference-counted table that assigns an index to each distinct (requests, priority).
 
     A number is reused once no pod refers to it.
@@ -25,11 +25,11 @@ class RequestTable:
         self._counts: list[int] = []
         self._free: list[int] = []
 
-    def find(self, requests: Resources, priority: int = 0) -> int:
+    def find_index(self, requests: Resources, priority: int = 0) -> int:
         """Return the table index of a (requests, priority) pair, or -1 if no pod uses the pair."""
         return self._numbers.get((priority, tuple(requests.items())), -1)
 
-    def acquire(self, requests: Resources, count: int = 1, priority: int = 0) -> int:
+    def add_references(self, requests: Resources, count: int = 1, priority: int = 0) -> int:
         """Add `count` references to a (requests, priority) pair, and return its table index."""
         key = priority, tuple(requests.items())
         number = self._numbers.get(key)
@@ -38,7 +38,7 @@ class RequestTable:
         self._counts[number] += count
         return number
 
-    def release(self, index: int) -> Resources:
+    def remove_reference(self, index: int) -> Resources:
         """Remove one reference to the pair at a table index, and return the pair's requests."""
         requests = self.requests[index]
         self._counts[index] -= 1

@@ -52,7 +52,7 @@ class Reservations:
         shortfalls = self._overcommitted.get(cluster)
         return [shortfalls[node] for node in sorted(shortfalls)] if shortfalls else []
 
-    def update(self, cluster: str, node: str) -> None:
+    def recompute_node_overcommitment(self, cluster: str, node: str) -> None:
         """Recompute how far a node is overcommitted, after its capacity or usage changed."""
         by_node, shortfalls = self._reserved.get(cluster), self._overcommitted.get(cluster)
         reserved = by_node.get(node) if by_node else None
@@ -72,7 +72,7 @@ class Reservations:
         if node in usage.rows:
             usage.mark_changed(usage.rows[node])
 
-    def update_cluster(self, cluster: str) -> None:
+    def recompute_cluster_overcommitment(self, cluster: str) -> None:
         """Recompute the overcommitment of every node in a cluster that has or had reservations."""
         for node in {**self._reserved.get(cluster, {}), **self._overcommitted.get(cluster, {})}:
-            self.update(cluster, node)
+            self.recompute_node_overcommitment(cluster, node)

@@ -64,7 +64,7 @@ def guess_owner_name(pod_name: str) -> str:
     return pod_name
 
 
-class PastRuns(msgspec.Struct):
+class WorkloadPastRuns(msgspec.Struct):
     """The creation times and durations of the most recently finished pods of one workload.
 
     The pods are in the order in which they ended.
@@ -95,7 +95,7 @@ class RunHistory:
     """The durations of finished pods by workload, least recently active workload first."""
 
     def __init__(self) -> None:
-        self.kinds: dict[WorkloadKey, PastRuns] = {}
+        self.kinds: dict[WorkloadKey, WorkloadPastRuns] = {}
 
     def record_run(self, proxy: Proxy, placement: Placement, now_s: int) -> None:
         """Record the creation time and duration of a pod that finished without being deleted."""
@@ -103,7 +103,7 @@ class RunHistory:
         if created_s is None or started_s is None:
             return
         kind = get_workload_key(proxy)
-        runs = self.kinds.pop(kind, None) or PastRuns(kind, proxy.constraints)
+        runs = self.kinds.pop(kind, None) or WorkloadPastRuns(kind, proxy.constraints)
         self.kinds[kind] = runs
         runs.constraints, runs.priority = proxy.constraints, proxy.priority
         # The creation time comes from the source cluster's clock, which might be ahead of the NATS
@@ -115,11 +115,11 @@ class RunHistory:
         if len(self.kinds) > MAX_WORKLOADS:
             del self.kinds[next(iter(self.kinds))]
 
-    def dump(self) -> list[PastRuns]:
+    def dump(self) -> list[WorkloadPastRuns]:
         """Return the history's content for a snapshot, without copying the content."""
         return list(self.kinds.values())
 
-    def restore(self, dumped: list[PastRuns]) -> None:
+    def restore(self, dumped: list[WorkloadPastRuns]) -> None:
         """Load the history of finished pods from a snapshot."""
         self.kinds = {each.kind: each for each in dumped}
 

@@ -53,12 +53,12 @@ class SchedulingQueue:
         """The number of waiting proxies."""
         return len(self._queued)
 
-    def get_class(self, uid: str) -> EquivalenceClass | None:
+    def get_equivalence_class(self, uid: str) -> EquivalenceClass | None:
         """Return the equivalence class of a waiting proxy, or None if the proxy does not wait."""
         queued = self._queued.get(uid)
         return queued[0] if queued is not None else None
 
-    def classify(self, proxy: Proxy) -> EquivalenceClass:
+    def compute_equivalence_class(self, proxy: Proxy) -> EquivalenceClass:
         """Return the equivalence class in which a proxy waits or would wait."""
         key = self._build_key(proxy)
         return self.classes.get(key) or EquivalenceClass(key, proxy.requests, proxy.constraints)
@@ -87,8 +87,8 @@ class SchedulingQueue:
             pods, order, reasons = queued
             if not pods.remove(order, reasons):
                 del self.classes[pods.key]
-        if proxy is not None and proxy.waits:
-            pods = self.classify(proxy)
+        if proxy is not None and proxy.is_awaiting_placement:
+            pods = self.compute_equivalence_class(proxy)
             self.classes[pods.key] = pods
             for cluster, *_ in pods.key.blocked:
                 heapq.heappush(self._backoffs, (proxy.backoff[cluster].until_ms, uid))
@@ -104,11 +104,11 @@ class SchedulingQueue:
         before = self._group_by_uid.pop(uid, None)
         if before is not None:
             self.groups[before].remove(uid)
-        if proxy is not None and proxy.group is not None and proxy.counts_for_group:
+        if proxy is not None and proxy.group is not None and proxy.counts_as_group_member:
             members = self.groups.setdefault(proxy.group_key, GroupMembers())
             queued = self._queued.get(uid)
             order = proxy.queue_sort_key if queued is not None and not proxy.problem else None
-            members.set(uid, proxy.group, order, served=proxy.phase is not WAITING)
+            members.set_member(uid, proxy.group, order, served=proxy.phase is not WAITING)
             self._group_by_uid[uid] = proxy.group_key
         if before is not None and not self.groups[before].declared:
             del self.groups[before]

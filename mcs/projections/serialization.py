@@ -22,8 +22,8 @@ from mcs.projections.inventory_dump import InventoryDump
 from mcs.projections.ledger import LedgerDump
 from mcs.projections.membership import ClusterMember
 from mcs.projections.objects import ObjectsDump
-from mcs.projections.run_history import PastRuns
-from mcs.projections.state import SkipStatistics, State
+from mcs.projections.run_history import WorkloadPastRuns
+from mcs.projections.state import SkippedEventStatistics, State
 
 _PLAIN_FIELDS: Final = (
     *(
@@ -62,7 +62,7 @@ class _StateDump(msgspec.Struct, kw_only=True):
     elapsed_ms: int
     longest_gap_ms: int
     compaction: CompactionProgress
-    skipped: dict[str, SkipStatistics]
+    skipped: dict[str, SkippedEventStatistics]
     observed: LogPosition
     decided: LogPosition
     tip: str
@@ -70,14 +70,14 @@ class _StateDump(msgspec.Struct, kw_only=True):
     lasts: dict[str, LogPosition]
     rests: BackoffTable = msgspec.field(default_factory=BackoffTable)
     outdated: bool = False
-    history: list[PastRuns] = []
+    history: list[WorkloadPastRuns] = []
 
 
 _encoder = msgspec.json.Encoder()
 _decoder = msgspec.json.Decoder(_StateDump)
 
 
-def dump(state: State) -> bytes:
+def serialize_state(state: State) -> bytes:
     """Encode a state as JSON. The state must be between two cycles."""
     return _encoder.encode(
         _StateDump(
@@ -93,7 +93,7 @@ def dump(state: State) -> bytes:
     )
 
 
-def restore(data: bytes) -> State:
+def deserialize_state(data: bytes) -> State:
     """Decode a state that `dump` encoded.
 
     Raises:

@@ -17,9 +17,9 @@ from mcs.errors import BadFrame, LogLost
 from mcs.events import codec
 from mcs.events.event import LogPosition
 from mcs.events.frames import DecisionFrame, ObservationFrame, digest, running_digest
-from mcs.events.observations import OperatorCommanded, Unknown, Verb
+from mcs.events.observations import OperatorAction, OperatorCommanded, UnknownEvent
 from mcs.names import CLOCK, OPERATOR
-from mcs.projections.added_fields import always_hashed, omit_new_fields_at_default
+from mcs.projections.added_fields import mark_fields_always_hashed, omit_new_fields_at_default
 from mcs.projections.decision_folds import fold_decisions
 from mcs.projections.digest import combine_digests
 from mcs.projections.membership import FrameAdmission
@@ -49,8 +49,8 @@ _NOT_ADMITTED: Final = {
 }
 
 
-@always_hashed("count sequence subject writers")
-class SkipStatistics(msgspec.Struct):
+@mark_fields_always_hashed("count sequence subject writers")
+class SkippedEventStatistics(msgspec.Struct):
     """Statistics about the events or frames that were skipped for one reason.
 
     Attributes:
@@ -151,7 +151,7 @@ class State(ProjectionTables):
         self.cycle = 0
         self.longest_gap_ms = 0
         self.commands: dict[str, None] = {}
-        self.skipped: dict[str, SkipStatistics] = {}
+        self.skipped: dict[str, SkippedEventStatistics] = {}
         self.tip = ""
         self.foreign = ""
         self.lasts: dict[str, LogPosition] = {}
@@ -207,7 +207,7 @@ class State(ProjectionTables):
 
     def verify_next_decision(
         self, sequence: int, subject: str, data: bytes
-    ) -> tuple[DecisionFrame, tuple[Unknown, ...]] | None:
+    ) -> tuple[DecisionFrame, tuple[UnknownEvent, ...]] | None:
         """Decode the next message of DECISIONS, and check that it continues the hash chain.
 
         Call this before folding the observations that the message is based on. A message outside
@@ -244,7 +244,9 @@ class State(ProjectionTables):
         self._skip("foreign decision", sequence, subject)
         return None
 
-    def decide(self, sequence: int, subject: str, data: bytes, frame: DecisionFrame) -> None:
+    def fold_decision_frame(
+        self, sequence: int, subject: str, data: bytes, frame: DecisionFrame
+    ) -> None:
         """Fold a frame of DECISIONS, after `verify_next_decision` has accepted it.
 
         `data` is the stored message.
@@ -308,7 +310,7 @@ class State(ProjectionTables):
     def _skip(self, kind: str, sequence: int, subject: str) -> None:
         if kind not in self.skipped and len(self.skipped) >= MAX_SKIPPED:
             kind = _OTHERS
-        entry = self.skipped.setdefault(kind, SkipStatistics())
+        entry = self.skipped.setdefault(kind, SkippedEventStatistics())
         entry.count, entry.sequence, entry.subject = entry.count + 1, sequence, subject
         writer = subject.split(".")[2] if subject.startswith("mcs.obs.") else "decisions"
         if writer not in entry.writers and len(entry.writers) >= MAX_SKIPPED:
@@ -319,7 +321,7 @@ class State(ProjectionTables):
         self, frame: ObservationFrame, sequence: int, subject: str, frame_digest: str
     ) -> FrameAdmission:
         """Fold an agent's frame if it is the next one on its channel, and return the outcome."""
-        admission = self.membership.admit(frame, sequence, frame_digest, self.elapsed_ms)
+        admission = self.membership.admit_frame(frame, sequence, frame_digest, self.elapsed_ms)
         if admission is not FrameAdmission.ACCEPTED:
             if problem := _NOT_ADMITTED.get(admission):
                 self._skip(problem, sequence, subject)
@@ -343,7 +345,7 @@ class State(ProjectionTables):
                 continue
             self.commands[event.id] = None
             self.membership.apply_command(event)
-            if event.verb is Verb.RELEASE:
+            if event.verb is OperatorAction.RELEASE:
                 self.backlog.request_release(event.cluster, event.namespace, event.name)
-            elif event.verb is Verb.ERASE:
+            elif event.verb is OperatorAction.ERASE:
                 self.compaction.demanded_by = event.by or "unknown user"

@@ -13,9 +13,9 @@ from mcs.kubernetes.yaml_loading import load_yaml_documents
 from mcs.names import Keys
 from mcs.planning.ask.dry_run import (
     DryRunResult,
-    create_service_accounts,
     dry_run_pods,
     resolve_source_cluster,
+    simulate_service_accounts,
 )
 from mcs.projections.state import State
 
@@ -49,7 +49,7 @@ def simulate_submission(
     """
     templates = find_pod_templates(documents, namespace)
     source = resolve_source_cluster(state, cluster)
-    create_service_accounts(state, documents, source, namespace)
+    simulate_service_accounts(state, documents, source, namespace)
     return AskResult(answers=dry_run_pods(state, templates, source, Keys()), source=source)
 
 

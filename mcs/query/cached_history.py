@@ -19,7 +19,7 @@ from mcs.query.errors import NotInLog
 from mcs.query.events import parse_namespaced_pod_name
 from mcs.query.progress import QueryProgress
 from mcs.query.reader import StateReader
-from mcs.query.status.web_view import WebView, build_web_view
+from mcs.query.status.web_view import WebUiFederationView, build_web_view
 from mcs.query.why.explainer import PodExplainer, PodExplanation
 from mcs.text.log_lines import LogFormatter
 from mcs.text.styled_text import to_plain_text
@@ -61,7 +61,7 @@ class CachedHistory:
         """Fill the cache and, for a log in NATS, keep adding new messages until cancelled."""
         await self.cache.follow(live=self._reader.export is None)
 
-    async def fill(self) -> None:
+    async def fill_cache(self) -> None:
         """Fill the cache up to the present end of the log, and report the progress."""
         reading = asyncio.create_task(self.cache.follow(live=False))
         try:
@@ -79,9 +79,9 @@ class CachedHistory:
             await self.cache.changed.wait()
         return self.cache.state
 
-    async def web_view(self, at: str) -> WebView:
+    async def web_view(self, at: str) -> WebUiFederationView:
         """Return the status at a point in time, in the form that the web UI draws."""
-        moment = await self._reader.locate(at)
+        moment = await self._reader.locate_point_in_time(at)
         return build_web_view(await self.cache.at(moment.ends), moment.time_ns)
 
     async def timeline(self, period: tuple[str, str] | None = None) -> Timeline:
@@ -108,7 +108,7 @@ class CachedHistory:
             at: The point in time.
             backward: Whether to find the preceding decision.
         """
-        moment = await self._reader.locate(at)
+        moment = await self._reader.locate_point_in_time(at)
         sequences = {
             sequence
             for _, sequence in self.cache.find_messages(build_cluster_or_namespace_key(scope))
@@ -147,7 +147,7 @@ class CachedHistory:
         Raises:
             NotInLog: There is no such pod.
         """
-        key, moment = parse_namespaced_pod_name(pod), await self._reader.locate(at)
+        key, moment = parse_namespaced_pod_name(pod), await self._reader.locate_point_in_time(at)
         while True:
             try:
                 return await PodExplainer(self._reader.log, self.cache, moment, at).explain(
@@ -167,7 +167,10 @@ class CachedHistory:
     async def _locate_period(
         self, since: str, until: str
     ) -> tuple[ResolvedPointInTime, ResolvedPointInTime]:
-        begin, end = await self._reader.locate(since), await self._reader.locate(until)
+        begin, end = (
+            await self._reader.locate_point_in_time(since),
+            await self._reader.locate_point_in_time(until),
+        )
         if end.time_ns < begin.time_ns:
             raise BadSettings("the period ends before it begins: swap `from` and `to`")
         return begin, end

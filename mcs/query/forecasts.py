@@ -8,9 +8,9 @@ import msgspec
 from rich.console import Group, RenderableType
 
 from mcs.planning.forecast_review import (
-    ForecastReview,
-    ForecastReviewer,
-    ForecastScore,
+    ForecastAccuracyTracker,
+    ForecastHitCount,
+    ForecastWithActualWait,
     score_forecasts,
 )
 from mcs.ports import Stream
@@ -35,17 +35,17 @@ class ForecastAccuracy(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     begin_ns: int
-    within: ForecastScore
-    likely: ForecastScore
-    forecasts: list[ForecastReview]
+    within: ForecastHitCount
+    likely: ForecastHitCount
+    forecasts: list[ForecastWithActualWait]
 
 
 async def review_forecasts(reader: StateReader) -> ForecastAccuracy:
     """Forecast pod start times at regular points in the log, and compare with actual starts."""
-    end = await reader.locate()
-    begin_ns = await reader.first_time_ns(Stream.OBSERVATIONS)
-    reviewer = ForecastReviewer(every_s=(end.time_ns - begin_ns) / 1e9 / _MAX_FORECASTS)
-    state = await reader.first_state()
+    end = await reader.locate_point_in_time()
+    begin_ns = await reader.read_oldest_message_time_ns(Stream.OBSERVATIONS)
+    reviewer = ForecastAccuracyTracker(every_s=(end.time_ns - begin_ns) / 1e9 / _MAX_FORECASTS)
+    state = await reader.load_initial_state()
     state.add_listener(reviewer)
     await reader.fold(state, end.ends)
     reviews = reviewer.collect_reviews(state)
@@ -83,7 +83,7 @@ def format_forecast_accuracy(accuracy: ForecastAccuracy) -> RenderableType:
     return Group(*map(to_rich_text, lines))
 
 
-def _format_score(result: ForecastScore) -> str:
+def _format_score(result: ForecastHitCount) -> str:
     if not result.of:
         return "none to compare yet"
     return f"{result.held} of {result.of} ({result.held / result.of:.0%})"

@@ -15,7 +15,7 @@ from mcs.events.checkpoints import Checkpoint
 from mcs.log.points_in_time import ResolvedPointInTime
 from mcs.log.reader import StreamPositions, read_chronologically
 from mcs.planning.forecast import forecast_if_federation_is_small
-from mcs.ports import Archive, Fork, Storage, Stored, Stream, StreamInfo
+from mcs.ports import Archive, ChildProcessRunner, Storage, StoredMessage, Stream, StreamInfo
 from mcs.projections.state import Listener, State
 from mcs.query.ask import AskResult, simulate_submission
 from mcs.query.audit.export import ExportProgress, copy_log_to_archive
@@ -24,16 +24,16 @@ from mcs.query.cache.log_cache import LogCache
 from mcs.query.cached_history import CachedHistory
 from mcs.query.events import LogEntry, parse_namespaced_pod_name, read_events
 from mcs.query.forecasts import ForecastAccuracy, review_forecasts
-from mcs.query.playback import LogPlayer, prepare_player
+from mcs.query.playback import LogPlayer, prepare_log_player
 from mcs.query.pods.pod_history import PodHistory, read_pod_histories
-from mcs.query.pods.pod_trace import read_spans
+from mcs.query.pods.pod_trace import read_pod_trace_spans
 from mcs.query.progress import QueryProgress
 from mcs.query.reader import PointInTime, StateReader
-from mcs.query.status.changes_since import FederationChanges, read_changes
+from mcs.query.status.changes_since import FederationChanges, read_federation_changes
 from mcs.query.status.log_size import LogSize, read_log_size
 from mcs.query.status.model import MAX_WAITING, FederationStatus, build_status
 from mcs.query.usage import UsageReport, read_usage
-from mcs.query.what_if import RecordedPeriod, record_period
+from mcs.query.what_if import RecordedLogPeriod, record_log_period
 from mcs.query.why.explainer import PodExplanation
 from mcs.text.trace_spans import PodSpan
 
@@ -56,7 +56,9 @@ class History:
     - `Unavailable` if NATS does not respond.
     """
 
-    def __init__(self, reader: StateReader, fork: Fork, storage: Storage | None = None) -> None:
+    def __init__(
+        self, reader: StateReader, fork: ChildProcessRunner, storage: Storage | None = None
+    ) -> None:
         self._reader = reader
         self._fork = fork
         self._storage = storage
@@ -65,7 +67,7 @@ class History:
 
     async def locate(self, at: PointInTime = "") -> ResolvedPointInTime:
         """Resolve a point in time to a fixed position, so that several queries can share it."""
-        return await self._reader.locate(at)
+        return await self._reader.locate_point_in_time(at)
 
     async def at(self, at: PointInTime = "") -> State:
         """Return the scheduler's state at a point in time, as a copy the caller may modify."""
@@ -102,7 +104,7 @@ class History:
 
     async def changes(self, since: PointInTime = "", until: PointInTime = "") -> FederationChanges:
         """Return what has changed in a period (`mcs status --since`)."""
-        return await read_changes(self._reader, *await self._locate_period(since, until))
+        return await read_federation_changes(self._reader, *await self._locate_period(since, until))
 
     async def usage(
         self,
@@ -134,7 +136,7 @@ class History:
         start = await self.locate(since) if since else None
         if start is not None and start.time_ns > end.time_ns:
             raise BadSettings("--since is later than --at: swap the two values")
-        return await prepare_player(self._reader, start, end, speed)
+        return await prepare_log_player(self._reader, start, end, speed)
 
     # The following methods report on individual pods.
 
@@ -159,7 +161,7 @@ class History:
         # `indexed=sys.maxsize` removes the size limit.
         cache = LogCache(reader.log, reader.snapshots, self._fork, indexed=sys.maxsize)
         cached = CachedHistory(reader, cache)
-        await cached.fill()
+        await cached.fill_cache()
         return await cached.explain(
             pod, cluster=cluster, at=at, compare=earlier, with_forecast=True, with_evidence=True
         )
@@ -176,7 +178,7 @@ class History:
         self, *, pod: str = "", since: str = "", follow: bool = False
     ) -> AsyncGenerator[list[PodSpan], None]:
         """Iterate over batches of trace spans, one for each stage of a pod (`mcs trace`)."""
-        return read_spans(self._reader, pod=pod, since=since, follow=follow)
+        return read_pod_trace_spans(self._reader, pod=pod, since=since, follow=follow)
 
     # The following methods run simulations.
 
@@ -186,12 +188,12 @@ class History:
         """Find out whether the pods of parsed manifests would start now (`mcs ask`)."""
         return simulate_submission(await self.at(), documents, namespace=namespace, cluster=cluster)
 
-    async def record(self, since: PointInTime = "", until: PointInTime = "") -> RecordedPeriod:
+    async def record(self, since: PointInTime = "", until: PointInTime = "") -> RecordedLogPeriod:
         """Read the pods and nodes of a period as input for simulations (`mcs what-if`).
 
         Call `what_if` on the result to run the simulations.
         """
-        return await record_period(self._reader, *await self._locate_period(since, until))
+        return await record_log_period(self._reader, *await self._locate_period(since, until))
 
     async def review_forecasts(self) -> ForecastAccuracy:
         """Compare forecasts of pod start times with the log (`mcs status --forecasts`)."""
@@ -222,7 +224,7 @@ class History:
         order = Stream.DECISIONS, Stream.OBSERVATIONS
         return {stream: await self._reader.log.info(stream) for stream in order}
 
-    def messages(self, streams: dict[Stream, StreamInfo]) -> AsyncGenerator[Stored, None]:
+    def messages(self, streams: dict[Stream, StreamInfo]) -> AsyncGenerator[StoredMessage, None]:
         """Iterate over the undecoded messages of the log, oldest first.
 
         The iteration ends at the last sequences in `streams`, a result of `History.streams`.
@@ -254,7 +256,7 @@ class History:
         reader = self._reader
         if previous is None:
             return CachedHistory(reader, LogCache(reader.log, reader.snapshots, self._fork))
-        previous.cache.reopen(reader.log, reader.snapshots)
+        previous.cache.switch_log_connection(reader.log, reader.snapshots)
         return CachedHistory(reader, previous.cache)
 
     async def _locate_period(

@@ -21,9 +21,9 @@ from mcs.events import DecisionFrame, codec
 from mcs.events.frames import digest
 from mcs.log.merged_streams import MergedStreams
 from mcs.log.points_in_time import ResolvedPointInTime
-from mcs.log.ranges import read_range
+from mcs.log.ranges import read_message_range
 from mcs.log.reader import FoldProgressCallback, StreamPositions, read_chronologically
-from mcs.ports import Clock, EventLog, Stored, Stream
+from mcs.ports import Clock, EventLog, StoredMessage, Stream
 from mcs.projections.state import State
 from mcs.query.progress import QueryProgress
 from mcs.query.reader import StateReader
@@ -37,7 +37,7 @@ _MAX_BUFFERED: Final = 10_000
 # asyncio tasks at this interval.
 _YIELD_S: Final = 0.05
 
-DecisionIterator = AsyncGenerator[Stored, None]
+DecisionIterator = AsyncGenerator[StoredMessage, None]
 """An iterator that reads decisions ahead of the playback."""
 
 
@@ -63,7 +63,7 @@ class PlaybackStep(msgspec.Struct, frozen=True, kw_only=True):
             shortened, and 0 otherwise.
     """
 
-    stored: Stored
+    stored: StoredMessage
     lines: tuple[LogLine, ...]
     shortened_s: float = 0.0
 
@@ -122,7 +122,7 @@ class LogPlayer:
         state, start = self.state, self._start
         while state.decided.sequence < start.decisions:
             await self._streams.fold_next_decisions(timeout_s=_POLL_S, upto=start.decisions)
-            on_progress(state.decided.sequence + state.observed.sequence, start.total)
+            on_progress(state.decided.sequence + state.observed.sequence, start.total_messages)
 
     async def play(self) -> AsyncGenerator[PlaybackStep, None]:
         """Yield each message of the period as a `PlaybackStep`, at its playback time.
@@ -135,7 +135,7 @@ class LogPlayer:
         buffered: list[PlaybackStep] = []
         self._due_s = self._yielded_s = self._clock.monotonic()
         self._tip, decided = self.state.tip, self.state.decided.sequence
-        decisions = read_range(
+        decisions = read_message_range(
             self._log, Stream.DECISIONS, after=decided, upto=self._ends.decisions
         )
         try:
@@ -195,7 +195,7 @@ class LogPlayer:
             await self._clock.sleep(max(0.0, due_s - now_s))
             self._yielded_s = self._clock.monotonic()
 
-    async def _fold(self, stored: Stored, decisions: DecisionIterator) -> None:
+    async def _fold(self, stored: StoredMessage, decisions: DecisionIterator) -> None:
         """Fold the log up to the message `stored`.
 
         Observations that the next cycle was decided without are folded after that cycle.
@@ -207,7 +207,7 @@ class LogPlayer:
         if upto > self.state.observed.sequence:
             await self._streams.fold_observations_up_to(upto)
 
-    def _mark_played(self, stored: Stored) -> int:
+    def _mark_played(self, stored: StoredMessage) -> int:
         """Record that a message was played, and return the last played observation's sequence."""
         if Stream.of(stored.subject) is Stream.OBSERVATIONS:
             self._played = stored.sequence
@@ -228,7 +228,7 @@ class LogPlayer:
         return self._next[1]
 
 
-async def prepare_player(
+async def prepare_log_player(
     reader: StateReader, start: ResolvedPointInTime | None, end: ResolvedPointInTime, speed: float
 ) -> LogPlayer:
     """Create a player, and fold the log up to `start`, where playback begins.
@@ -245,7 +245,7 @@ async def prepare_player(
     return player
 
 
-def _try_decode(stored: Stored) -> DecisionFrame | None:
+def _try_decode(stored: StoredMessage) -> DecisionFrame | None:
     try:
         return codec.decode_decision(stored.subject, stored.data)[0]
     except BadFrame:

@@ -25,7 +25,7 @@ PointInTime = str | ResolvedPointInTime
 """A text that `--at` accepts, an empty string for the present, or a result of `locate`."""
 
 
-class ExportInfo(msgspec.Struct, frozen=True, kw_only=True):
+class LogExportInfo(msgspec.Struct, frozen=True, kw_only=True):
     """The folder of an exported log, and whether the export has finished.
 
     Attributes:
@@ -48,7 +48,7 @@ class StateReader(msgspec.Struct, frozen=True, kw_only=True):
     log: EventLog
     snapshots: Snapshots | None
     clock: Clock
-    export: ExportInfo | None = None
+    export: LogExportInfo | None = None
     on_progress: ProgressCallback = ignore_progress_or_notice
     on_notice: NoticeCallback = ignore_progress_or_notice
 
@@ -60,11 +60,11 @@ class StateReader(msgspec.Struct, frozen=True, kw_only=True):
             else self.clock.now()
         )
 
-    async def first_time_ns(self, stream: Stream) -> int:
+    async def read_oldest_message_time_ns(self, stream: Stream) -> int:
         """Return the Unix time of the oldest message of a stream, or 0 if it is empty."""
         return await read_timestamp_ns(self.log, stream, (await self.log.info(stream)).first)
 
-    async def locate(self, at: PointInTime = "") -> ResolvedPointInTime:
+    async def locate_point_in_time(self, at: PointInTime = "") -> ResolvedPointInTime:
         """Find the position of a point in time.
 
         Raises:
@@ -85,14 +85,17 @@ class StateReader(msgspec.Struct, frozen=True, kw_only=True):
         The period begins with the log if `since` is empty. It also does so, with a notice, if the
         log is younger than `since`.
         """
-        end = await self.locate(until)
+        end = await self.locate_point_in_time(until)
         try:
             if since:
-                return await self.locate(since), end
+                return await self.locate_point_in_time(since), end
         except BeforeLog:
             pass
         # If the log has no observations, use the time of the log's end as the period's beginning.
-        begins_ns = await self.first_time_ns(Stream.OBSERVATIONS) or (await self.locate()).time_ns
+        begins_ns = (
+            await self.read_oldest_message_time_ns(Stream.OBSERVATIONS)
+            or (await self.locate_point_in_time()).time_ns
+        )
         if since:
             is_trimmed = (await self.log.info(Stream.OBSERVATIONS)).first > 1 and not self.export
             hint = "; to keep older events, use `mcs export` and --log FOLDER" if is_trimmed else ""
@@ -102,7 +105,7 @@ class StateReader(msgspec.Struct, frozen=True, kw_only=True):
             )
         return ResolvedPointInTime(ends=StreamPositions(0, 0), time_ns=begins_ns, decided_ns=0), end
 
-    async def first_state(self) -> State:
+    async def load_initial_state(self) -> State:
         """Return the state with which the log begins. It is empty unless the log was trimmed."""
         return await load_starting_state(
             self.log, self.snapshots, StreamPositions(0, 0), whole=True
@@ -111,13 +114,13 @@ class StateReader(msgspec.Struct, frozen=True, kw_only=True):
     async def snapshot_before(self, position: StreamPositions) -> State:
         """Load the newest snapshot before a position, or else the log's initial state."""
         return await load_starting_state(
-            self.log, self.snapshots, position, whole=not position.total
+            self.log, self.snapshots, position, whole=not position.total_messages
         )
 
     async def state_at(self, position: StreamPositions) -> State:
         """Build the state at a position. The caller can fold later messages into the state."""
         state = await self.snapshot_before(position)
-        if position.total:
+        if position.total_messages:
             await self.fold(state, position)
         return state
 

@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from mcs.decisions.policies.registry import scoring
+from mcs.decisions.policies.registry import parse_scoring_policy
 from mcs.errors import BadSettings
 from mcs.log.points_in_time import ResolvedPointInTime
 from mcs.planning.what_if.outcome import (
@@ -18,7 +18,11 @@ from mcs.planning.what_if.outcome import (
     compute_statistics,
 )
 from mcs.planning.what_if.recorder import WhatIfRecorder
-from mcs.planning.what_if.recording import WhatIfRecording, create_recording, speed_up_recording
+from mcs.planning.what_if.recording import (
+    WhatIfRecording,
+    convert_workload_to_recording,
+    speed_up_recording,
+)
 from mcs.planning.what_if.recording_simulation import WhatIfChange, simulate_recording
 from mcs.planning.what_if.report import WhatIfReport, WhatIfReportColumn
 from mcs.planning.workload import SimulatedWorkload
@@ -35,7 +39,7 @@ _ADDED_NODES: Final = re.compile(r"(.+)=([0-9]{1,5})")
 _NS_PER_MS: Final = 1_000_000
 
 
-class Alternatives(msgspec.Struct, frozen=True, kw_only=True):
+class WhatIfScenarios(msgspec.Struct, frozen=True, kw_only=True):
     """The changed conditions that `mcs what-if` simulates, such as another policy.
 
     Attributes:
@@ -54,7 +58,7 @@ class Alternatives(msgspec.Struct, frozen=True, kw_only=True):
         without: Sequence[str] = (),
         add: Sequence[str] = (),
         load: float = 1.0,
-    ) -> Alternatives:
+    ) -> WhatIfScenarios:
         """Create the alternatives from the options of `mcs what-if`, one for each policy.
 
         Raises:
@@ -73,7 +77,7 @@ class Alternatives(msgspec.Struct, frozen=True, kw_only=True):
         # `scoring` raises an error for an unknown policy name. Call it now, so that the error is
         # reported before any simulation starts.
         for policy in policies:
-            scoring(policy)
+            parse_scoring_policy(policy)
         changes = {
             ", ".join((*filter(None, (policy,)), *labels)): WhatIfChange(
                 policy=policy, without=tuple(without), added=added
@@ -84,7 +88,7 @@ class Alternatives(msgspec.Struct, frozen=True, kw_only=True):
         return cls(changes=changes, load=load)
 
 
-class RecordedPeriod(msgspec.Struct, frozen=True, kw_only=True):
+class RecordedLogPeriod(msgspec.Struct, frozen=True, kw_only=True):
     """The pods and nodes of a period of the log, as input for what-if simulations.
 
     Simulations can take minutes, and need no connection to the log.
@@ -95,7 +99,9 @@ class RecordedPeriod(msgspec.Struct, frozen=True, kw_only=True):
     end_ns: int
 
     def what_if(
-        self, alternatives: Alternatives, on_progress: ProgressCallback = ignore_progress_or_notice
+        self,
+        alternatives: WhatIfScenarios,
+        on_progress: ProgressCallback = ignore_progress_or_notice,
     ) -> WhatIfReport:
         """Simulate the period unchanged and under each alternative, and compare with the log.
 
@@ -125,20 +131,20 @@ class RecordedPeriod(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-async def record_period(
+async def record_log_period(
     reader: StateReader, begin: ResolvedPointInTime, end: ResolvedPointInTime
-) -> RecordedPeriod:
+) -> RecordedLogPeriod:
     """Collect the pods and nodes of a period from the log, as input for simulations."""
     state, recorder = await reader.state_at(begin.ends), WhatIfRecorder(begin.time_ns // _NS_PER_MS)
     state.add_listener(recorder)
     await reader.fold(state, end.ends)
     recording = recorder.build_recording(end.time_ns // _NS_PER_MS)
-    return RecordedPeriod(recording=recording, begin_ns=begin.time_ns, end_ns=end.time_ns)
+    return RecordedLogPeriod(recording=recording, begin_ns=begin.time_ns, end_ns=end.time_ns)
 
 
 def simulate_workload(
     workload: SimulatedWorkload,
-    alternatives: Alternatives,
+    alternatives: WhatIfScenarios,
     on_progress: ProgressCallback = ignore_progress_or_notice,
 ) -> WhatIfReport:
     """Simulate a workload unchanged and under each alternative, and compare the results.
@@ -148,11 +154,11 @@ def simulate_workload(
     Raises:
         NotInLog: An alternative names a cluster that has no nodes in the workload.
     """
-    recording = create_recording(workload)
+    recording = convert_workload_to_recording(workload)
     _check_clusters(recording, alternatives)
     baseline = _simulate(recording, WhatIfChange(), _UNCHANGED_WORKLOAD, on_progress)
     columns = [_build_column(_UNCHANGED_WORKLOAD, baseline, recording)]
-    changed = create_recording(workload.speed_up(alternatives.load))
+    changed = convert_workload_to_recording(workload.speed_up_arrivals(alternatives.load))
     columns += _simulate_alternatives(changed, alternatives, baseline, on_progress)
     pods = len(workload.pods)
     notes = [f"{workload.name}: {pods:,} pods.", *workload.notes]
@@ -161,7 +167,7 @@ def simulate_workload(
 
 def _simulate_alternatives(
     recording: WhatIfRecording,
-    alternatives: Alternatives,
+    alternatives: WhatIfScenarios,
     baseline: SchedulingOutcome,
     on_progress: ProgressCallback,
     begin_ms: int = 0,
@@ -173,7 +179,7 @@ def _simulate_alternatives(
     return columns
 
 
-def _check_clusters(recording: WhatIfRecording, alternatives: Alternatives) -> None:
+def _check_clusters(recording: WhatIfRecording, alternatives: WhatIfScenarios) -> None:
     supplied = {supply.cluster for supply in recording.outcome.nodes}
     for change in alternatives.changes.values():
         for name in (*change.without, *change.added):

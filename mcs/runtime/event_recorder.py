@@ -27,7 +27,7 @@ from mcs.names import PodKey
 from mcs.ports import Clock, Cluster, Manifest
 from mcs.runtime.counters import COUNTERS
 from mcs.runtime.pod_writes import get_pod_key
-from mcs.runtime.timestamps import format_meta_time
+from mcs.runtime.timestamps import format_metav1_time
 
 MAX_QUEUED: Final = 2_000
 # The maximum write rate. kube-scheduler uses the same limit for all of its requests.
@@ -46,7 +46,7 @@ _MAX_POD_NAME_LENGTH: Final = 220
 _logger = logging.getLogger(__name__)
 
 
-class RecordedEvent(msgspec.Struct, frozen=True, kw_only=True):
+class QueuedKubernetesEvent(msgspec.Struct, frozen=True, kw_only=True):
     """A queued Kubernetes Event about one pod.
 
     Attributes:
@@ -73,11 +73,11 @@ class EventRecorder:
         self._cluster = cluster
         self._clock = clock
         self.busy: Callable[[], bool] = lambda: False
-        self.obsolete: Callable[[RecordedEvent], bool] = lambda _: False
+        self.obsolete: Callable[[QueuedKubernetesEvent], bool] = lambda _: False
         # Event names by content digest, oldest first.
         self._names: dict[str, str] = {}
-        self._warnings = asyncio.Queue[RecordedEvent](MAX_QUEUED)
-        self._normal = asyncio.Queue[RecordedEvent](MAX_QUEUED)
+        self._warnings = asyncio.Queue[QueuedKubernetesEvent](MAX_QUEUED)
+        self._normal = asyncio.Queue[QueuedKubernetesEvent](MAX_QUEUED)
 
     def record(self, pod: PodKey, uid: str, notice: ProxyNotice, *, at_s: float) -> None:
         """Queue an Event about something that happened at the Unix time `at_s`."""
@@ -86,7 +86,7 @@ class EventRecorder:
             COUNTERS["events_dropped", "queue full"] += 1
             _log(logging.DEBUG, "dropped", queue.get_nowait(), ": queue full")
         due_s = self._clock.monotonic() + (DELAY_S if queue is self._normal else 0.0)
-        event = RecordedEvent(pod=pod, uid=uid, notice=notice, at_s=at_s, due_s=due_s)
+        event = QueuedKubernetesEvent(pod=pod, uid=uid, notice=notice, at_s=at_s, due_s=due_s)
         queue.put_nowait(event)
 
     def warn(self, pod: Pod, reason: str, message: str) -> None:
@@ -100,7 +100,7 @@ class EventRecorder:
             tasks.create_task(self._drain(self._warnings))
             tasks.create_task(self._drain(self._normal))
 
-    async def _drain(self, queue: asyncio.Queue[RecordedEvent]) -> None:
+    async def _drain(self, queue: asyncio.Queue[QueuedKubernetesEvent]) -> None:
         while True:
             event = await queue.get()
             await self._clock.sleep(max(0.0, event.due_s - self._clock.monotonic()))
@@ -109,8 +109,8 @@ class EventRecorder:
             await self._write(event)
             await self._clock.sleep((BUSY_FACTOR if self.busy() else 1) / PER_SECOND)
 
-    async def _write(self, event: RecordedEvent) -> None:
-        digest = compute_content_digest(event)
+    async def _write(self, event: QueuedKubernetesEvent) -> None:
+        digest = compute_event_digest(event)
         name = self._names.setdefault(digest, build_event_name(event, digest))
         if len(self._names) > MAX_NAMES:
             del self._names[next(iter(self._names))]
@@ -126,34 +126,36 @@ class EventRecorder:
         else:
             _log(logging.DEBUG, "created", event)
 
-    async def _update_count(self, event: RecordedEvent, name: str, manifest: Manifest) -> None:
+    async def _update_count(
+        self, event: QueuedKubernetesEvent, name: str, manifest: Manifest
+    ) -> None:
         """Update the count and timestamp of a Kubernetes Event that has occurred again."""
         if event.notice.count > 1:
             change = {key: manifest[key] for key in ("count", "lastTimestamp")}
             await self._cluster.patch(EVENTS, name, change, namespace=event.pod.namespace)
 
 
-def _log(level: int, action: str, event: RecordedEvent, suffix: str = "") -> None:
+def _log(level: int, action: str, event: QueuedKubernetesEvent, suffix: str = "") -> None:
     text, fields = "%s Event %s for %s%s", {"pod": str(event.pod)}
     _logger.log(level, text, action, event.notice.reason, event.pod, suffix, extra=fields)
 
 
-def compute_content_digest(event: RecordedEvent) -> str:
+def compute_event_digest(event: QueuedKubernetesEvent) -> str:
     """Return a digest of a Kubernetes Event that is the same each time the Event repeats."""
     notice = event.notice
     content = f"{event.uid}\n{notice.reason}\n{notice.about}\n{notice.message}"
     return hashlib.blake2b(content.encode(), digest_size=8).hexdigest()
 
 
-def build_event_name(event: RecordedEvent, digest: str) -> str:
+def build_event_name(event: QueuedKubernetesEvent, digest: str) -> str:
     """Return a name for a Kubernetes Event, chosen so that a pod's Events sort by time."""
     pod_name = event.pod.name[:_MAX_POD_NAME_LENGTH].rstrip("-.")
     return f"{pod_name}.{int(event.at_s * 1000):012x}{digest}"
 
 
-def build_event_manifest(event: RecordedEvent, name: str) -> Manifest:
+def build_event_manifest(event: QueuedKubernetesEvent, name: str) -> Manifest:
     """Build the manifest of a `v1` Event."""
-    notice, at = event.notice, format_meta_time(event.at_s)
+    notice, at = event.notice, format_metav1_time(event.at_s)
     return {
         "apiVersion": "v1",
         "kind": "Event",

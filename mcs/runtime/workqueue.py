@@ -85,7 +85,7 @@ class WorkQueue(Generic[K]):
         return len(self._dirty)
 
     @property
-    def longest_waiting(self) -> tuple[str, float] | None:
+    def longest_waiting_key(self) -> tuple[str, float] | None:
         """The description and seconds waited of the longest-waiting key, or None if none waits."""
         if not self._dirty:
             return None

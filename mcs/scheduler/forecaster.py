@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 
 from mcs.errors import McsError
-from mcs.ports import Clock, Fork, Requests
+from mcs.ports import ChildProcessRunner, Clock, RequestReplyClient
 from mcs.projections.state import State
 from mcs.runtime.control.forecasts import Forecasts, decode_forecasts, send_forecasts
 
@@ -24,14 +24,18 @@ ForecastFunction = Callable[[State, Collection[str]], Forecasts]
 _logger = logging.getLogger(__name__)
 
 
-class Forecaster:
+class StartTimeForecaster:
     """A background job that computes and sends forecasts once a minute while pods are waiting.
 
     The computation runs in a forked process, so that it does not delay scheduling cycles.
     """
 
     def __init__(
-        self, requests: Requests, fork: Fork | None, clock: Clock, compute: ForecastFunction | None
+        self,
+        requests: RequestReplyClient,
+        fork: ChildProcessRunner | None,
+        clock: Clock,
+        compute: ForecastFunction | None,
     ) -> None:
         self._requests = requests
         self._fork = fork

@@ -13,7 +13,7 @@ from collections import Counter
 
 import msgspec
 
-from mcs.decisions.cycle import schedule
+from mcs.decisions.cycle import compute_cycle_decisions
 from mcs.errors import Unavailable
 from mcs.events.decisions import PodPlaced
 from mcs.log.merged_streams import MergedStreams
@@ -60,7 +60,7 @@ class PolicyRehearsal(Listener):
         real = state.policy
         state.policy = msgspec.structs.replace(real, score=self._score)
         try:
-            events = schedule(state)
+            events = compute_cycle_decisions(state)
         finally:
             state.policy = real
             # The trial run of the alternative policy has added its reservations to the capacity
@@ -68,7 +68,7 @@ class PolicyRehearsal(Listener):
             state.inventory.cache = state.inventory.prospects.cache = None
         return {event.uid: event.target for event in events if isinstance(event, PodPlaced)}
 
-    def report(self) -> str:
+    def summarize_differences(self) -> str:
         """Summarize in one sentence how the alternative policy's placements differ so far."""
         same = sum(
             count for (actual, rehearsed), count in self.choices.items() if actual == rehearsed
@@ -85,7 +85,7 @@ class PolicyRehearsal(Listener):
         return f"{self._score} would have placed {agreement}{differences}"
 
 
-async def rehearse(
+async def rehearse_policy(
     log: EventLog, snapshots: Snapshots | None, clock: Clock, policy_name: str
 ) -> None:
     """Compare an alternative policy with the live decisions until cancelled.
@@ -110,11 +110,11 @@ async def rehearse(
                     await streams.fold_next_decisions(timeout_s=_POLL_S)
                     if clock.monotonic() - reported_s >= REPORT_S:
                         reported_s = clock.monotonic()
-                        _logger.info(rehearsal.report())
+                        _logger.info(rehearsal.summarize_differences())
             except Unavailable as error:
                 _logger.warning("the log cannot be reached: %s; trying again", error)
                 await clock.sleep(_POLL_S)
             finally:
                 await streams.close()
     finally:
-        _logger.info(rehearsal.report())
+        _logger.info(rehearsal.summarize_differences())

@@ -20,12 +20,12 @@ from mcs.log.snapshot_format import SnapshotHeader, decode_snapshot, decode_snap
 from mcs.log.snapshots import (
     check_snapshot_matches_log,
     format_snapshot_name,
-    parse_base_sequence,
+    parse_base_snapshot_sequence,
     parse_snapshot_sequence,
 )
-from mcs.ports import Clock, EventLog, Fork, Snapshots, Storage, Stream
+from mcs.ports import ChildProcessRunner, Clock, EventLog, Snapshots, Storage, Stream
 from mcs.projections.compaction import CompactionProgress
-from mcs.runtime.timestamps import format_micro_time
+from mcs.runtime.timestamps import format_metav1_micro_time
 from mcs.settings import SchedulerSettings
 
 _logger = logging.getLogger(__name__)
@@ -52,7 +52,7 @@ class LogTrimmer:
         *,
         storage: Storage | None,
         snapshots: Snapshots | None,
-        fork: Fork | None,
+        fork: ChildProcessRunner | None,
     ) -> None:
         self.used: dict[Stream, int] = {}
         self._log = log
@@ -101,7 +101,7 @@ class LogTrimmer:
             await asyncio.wait({self._trimming})
 
     async def _trim(
-        self, storage: Storage, snapshots: Snapshots, fork: Fork, compacted: int
+        self, storage: Storage, snapshots: Snapshots, fork: ChildProcessRunner, compacted: int
     ) -> None:
         """Trim the log up to a suitable base snapshot, and delete older snapshots.
 
@@ -110,7 +110,7 @@ class LogTrimmer:
         try:
             self.used = {stream: await storage.used(stream) for stream in Stream}
             names = await snapshots.names()
-            bases = [parse_base_sequence(name) for name in names]
+            bases = [parse_base_snapshot_sequence(name) for name in names]
             decided = sorted(base for base in bases if base is not None and base < compacted)
             base = await self._choose_base(decided)
             if base is None or base == self._base:
@@ -123,7 +123,7 @@ class LogTrimmer:
                 "trimmed the log: it begins at decision %d, observation %d, time %s",
                 base + 1,
                 head.observed.sequence + 1,
-                format_micro_time(head.taken_s),
+                format_metav1_micro_time(head.taken_s),
             )
             for name in names:
                 # Delete the snapshots that are older than the base snapshot. A reader cannot
@@ -159,7 +159,9 @@ class LogTrimmer:
                 return base
         return None
 
-    async def _validate_base(self, snapshots: Snapshots, fork: Fork, name: str) -> SnapshotHeader:
+    async def _validate_base(
+        self, snapshots: Snapshots, fork: ChildProcessRunner, name: str
+    ) -> SnapshotHeader:
         """Check that a base snapshot is intact and belongs to this log, and return its header.
 
         An invalid base is deleted, because it cannot replace any events. A base that a newer

@@ -24,7 +24,7 @@ from collections.abc import Callable, Mapping
 
 import mcs
 from mcs.decisions.cycle import decide, warm_up_caches
-from mcs.decisions.cycle_frames import FramedCycle, frame_cycle
+from mcs.decisions.cycle_frames import FramedCycle, build_cycle_frames
 from mcs.errors import (
     REMEDY,
     AppendRejected,
@@ -44,16 +44,24 @@ from mcs.events.decisions import (
 )
 from mcs.events.frames import SCHEMA, ObservationFrame
 from mcs.events.observations import Ticked
-from mcs.log.checked_log import CheckedLog
-from mcs.log.cross_checks import check_last_tick_has_its_decision
+from mcs.log.checked_log import IntegrityCheckedLog
+from mcs.log.cross_checks import check_clock_tick_decision_is_stored
 from mcs.log.merged_streams import MergedStreams
 from mcs.log.snapshots import Snapshotter, load_newest_snapshot
 from mcs.names import CLOCK
-from mcs.ports import Clock, EventLog, Fork, Requests, Snapshots, Storage, Stream
+from mcs.ports import (
+    ChildProcessRunner,
+    Clock,
+    EventLog,
+    RequestReplyClient,
+    Snapshots,
+    Storage,
+    Stream,
+)
 from mcs.projections.state import RULES, State
 from mcs.runtime.control.resyncs import send_resync_request
 from mcs.runtime.log_fields import get_decision_log_fields
-from mcs.scheduler.forecaster import Forecaster, ForecastFunction
+from mcs.scheduler.forecaster import ForecastFunction, StartTimeForecaster
 from mcs.scheduler.retention import LogTrimmer
 from mcs.settings import SchedulerSettings
 
@@ -90,13 +98,13 @@ class Scheduler:
     def __init__(
         self,
         log: EventLog,
-        requests: Requests,
+        requests: RequestReplyClient,
         clock: Clock,
         settings: SchedulerSettings,
         *,
         draw_id: Callable[[], str],
         snapshots: Snapshots | None = None,
-        fork: Fork | None = None,
+        fork: ChildProcessRunner | None = None,
         storage: Storage | None = None,
         on_active: Callable[[], None] = lambda: None,
         schema: int = SCHEMA,
@@ -104,11 +112,11 @@ class Scheduler:
     ) -> None:
         self.state = State()
         self.active = False
-        self._log = CheckedLog(
+        self._log = IntegrityCheckedLog(
             log,
             clock,
             reset="restart the scheduler",
-            cross_check=lambda: check_last_tick_has_its_decision(log),
+            cross_check=lambda: check_clock_tick_decision_is_stored(log),
         )
         self._requests = requests
         self._clock = clock
@@ -121,7 +129,7 @@ class Scheduler:
         self._retention = LogTrimmer(
             log, clock, settings, storage=storage, snapshots=snapshots, fork=fork
         )
-        self._forecaster = Forecaster(requests, fork, clock, forecasts)
+        self._forecaster = StartTimeForecaster(requests, fork, clock, forecasts)
         self._streams = MergedStreams(self._log, self.state, strict=True)
         self._appended_s = 0.0
         self._ticked_s = 0.0
@@ -163,7 +171,7 @@ class Scheduler:
             # scheduler's takeover event was stored under the same sequence, which hides the loss.
             # The last clock tick in the log still refers to the lost decision, so check that tick
             # against the stored decisions.
-            await check_last_tick_has_its_decision(self._log)
+            await check_clock_tick_decision_is_stored(self._log)
             self._on_active()
             self.active = True
             _logger.info("active: term %d", self.state.term)
@@ -191,7 +199,7 @@ class Scheduler:
         )
         if self._clock.monotonic() - self._checked_s >= settings.compare_s:
             self._checked_s = self._clock.monotonic()
-            await self._log.try_check()
+            await self._log.try_check_integrity()
         idle = not folded and not self._has_more_work
         if idle or self._clock.monotonic() - self._ticked_s >= self._interval_s():
             await self._tick()
@@ -207,18 +215,18 @@ class Scheduler:
     def _interval_s(self) -> float:
         """Return the longest time that may currently pass between two appends of decisions."""
         settings = self._settings
-        if self._streams.idle_s < _IDLE_AFTER_S:
+        if self._streams.seconds_since_last_activity < _IDLE_AFTER_S:
             return settings.mark_s
         return max(settings.mark_s, min(settings.rest_s, self.state.policy.max_gap_s))
 
     async def _restore(self) -> None:
         """Restore the newest snapshot, and fold the rest of the log."""
-        streams = await self._log.check()
+        streams = await self._log.check_integrity()
         start = await load_newest_snapshot(self._snapshots, self._log, self._clock, streams)
         _logger.info(start.origin)
         self.state = start.state
         self._streams = MergedStreams(self._log, self.state, strict=True)
-        self._snapshotter.restart_interval(self.state, streams)
+        self._snapshotter.reset_snapshot_timer(self.state, streams)
         await self._streams.open()
         began_s, before = self._clock.monotonic(), self.state.position
         while self.state.decided.sequence < streams[Stream.DECISIONS].last:
@@ -245,7 +253,10 @@ class Scheduler:
             # a standby must not mistake that for a failure. The standby folds observations later
             # than the active scheduler, so it measures a shorter idle time. To compensate, the
             # standby uses half of the threshold.
-            is_idle = self.state.decided.sequence > 0 and self._streams.idle_s > _IDLE_AFTER_S / 2
+            is_idle = (
+                self.state.decided.sequence > 0
+                and self._streams.seconds_since_last_activity > _IDLE_AFTER_S / 2
+            )
             if is_idle and not decision_due and waited_s <= settings.rest_s:
                 decision_due = await self._streams.has_new_activity()
                 continue
@@ -261,7 +272,7 @@ class Scheduler:
                 continue
             # Before taking over, check whether NATS has lost messages. The takeover event would be
             # stored under the sequence of a lost decision, which would hide the loss.
-            if not await self._log.try_check():
+            if not await self._log.try_check_integrity():
                 await self._clock.sleep(settings.retry_s)
                 continue
             claim = SchedulerClaimed(
@@ -289,7 +300,7 @@ class Scheduler:
     async def _append(self, events: tuple[Decision, ...]) -> None:
         # A `SchedulerClaimed` event, by which this scheduler takes over, starts the next term.
         term = self.state.term + isinstance(events[0], SchedulerClaimed)
-        cycle = frame_cycle(self.state, term, events, schema=self._schema)
+        cycle = build_cycle_frames(self.state, term, events, schema=self._schema)
         await self._append_until_resolved(cycle)
         if self.active:
             compacts = any(isinstance(event, CompactionStarted) for event in events)
@@ -297,7 +308,7 @@ class Scheduler:
         for index, (frame, (subject, data)) in enumerate(
             zip(cycle.frames, cycle.messages, strict=True)
         ):
-            self.state.decide(cycle.after + index + 1, subject, data, frame)
+            self.state.fold_decision_frame(cycle.after + index + 1, subject, data, frame)
         for event in events if _logger.isEnabledFor(logging.DEBUG) else ():
             _logger.debug("decided: %s", _describe(event), extra=get_decision_log_fields(event))
         self._appended_s = self._clock.monotonic()

@@ -18,13 +18,13 @@ from mcs.kubernetes.kinds import EVENTS, NODES, PODS, Condition, Metadata, Node,
 from mcs.kubernetes.observations import is_unschedulable
 from mcs.ports import Clock, Cluster
 from mcs.quantities import parse, parse_all
-from mcs.testing.node_fit import RESOURCES, problems, requests
+from mcs.testing.node_fit import RESOURCES, list_node_fit_failures, sum_container_requests
 
 SCAN_S: Final = 1.0
 COMPONENT: Final = "cluster-autoscaler"
 
 
-class Machines(msgspec.Struct):
+class SimulatedNodePool(msgspec.Struct):
     """A simulated cloud node pool.
 
     Attributes:
@@ -65,7 +65,7 @@ class Autoscaler:
         self,
         cluster: Cluster,
         clock: Clock,
-        machines: Machines,
+        machines: SimulatedNodePool,
         add: Callable[[str], Awaitable[None]],
         *,
         ordered: Callable[[str, Pod], None] = lambda _name, _pod: None,
@@ -159,10 +159,10 @@ class Autoscaler:
 
 def _try_allocate(node: Node, free: dict[str, int], pod: Pod) -> bool:
     """Subtract the pod's requests from `free` if it fits on the node, and return whether it did."""
-    if problems(pod, node, free):
+    if list_node_fit_failures(pod, node, free):
         return False
     free["pods"] -= 1
-    for name, amount in requests(pod).items():
+    for name, amount in sum_container_requests(pod).items():
         free[name] -= amount
     return True
 
@@ -174,6 +174,10 @@ def _compute_free(node: Node, pods: Sequence[Pod]) -> dict[str, int]:
         ended = pod.status.phase in {"Succeeded", "Failed"}
         if pod.spec.node_name == node.metadata.name and not ended:
             free["pods"] -= 1
-            for name, amount in requests(pod).items():
+            for name, amount in sum_container_requests(pod).items():
                 free[name] -= amount
     return free
+
+
+# Earlier releases used this name, which must stay importable.
+Machines = SimulatedNodePool

@@ -16,7 +16,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from enum import Enum, auto
 from typing import Protocol
 
-from mcs.adapters.nats.append_limits import MAX_PAYLOAD, check_append
+from mcs.adapters.nats.append_limits import MAX_PAYLOAD, validate_messages_to_append
 from mcs.errors import (
     AppendRejected,
     LogFull,
@@ -28,14 +28,14 @@ from mcs.errors import (
     Uncertain,
 )
 from mcs.events.subjects import matches
-from mcs.ports import Clock, Stored, Stream, StreamInfo
+from mcs.ports import Clock, StoredMessage, Stream, StreamInfo
 from mcs.testing.stream import MemoryReader, MemoryStream
 
 Messages = Sequence[tuple[str, bytes]]
 Reply = Callable[[str, bytes], Awaitable[bytes]]
 
 
-class Fate(Enum):
+class AppendOutcome(Enum):
     """The simulated outcome of an append, for fault injection."""
 
     DELIVERED = auto()
@@ -47,10 +47,10 @@ class Fate(Enum):
     """The messages are stored but the response is lost, and the caller gets `Uncertain`."""
 
 
-class Observer(Protocol):
+class BrokerListener(Protocol):
     """A listener that `MemoryBroker` calls synchronously on each change. It must not raise."""
 
-    def stored(self, stream: Stream, message: Stored) -> None:
+    def stored(self, stream: Stream, message: StoredMessage) -> None:
         """Handle a message that was just stored."""
 
     def trimmed(self, stream: Stream, first: int) -> None:
@@ -78,7 +78,7 @@ class MemoryBroker:
         }
         self.connections: list[MemoryLog] = []
         self.tasks: set[asyncio.Task[None]] = set()
-        self.observers: list[Observer] = []
+        self.observers: list[BrokerListener] = []
 
     def connect(self) -> MemoryLog:
         """Open a new connection to this broker."""
@@ -94,7 +94,7 @@ class MemoryBroker:
             LogFull: The streams would exceed `max_messages`.
             Unavailable: The stream does not exist.
         """
-        name = check_append(messages, self.max_payload)
+        name = validate_messages_to_append(messages, self.max_payload)
         stream = self.streams.get(name)
         if stream is None:
             raise Unavailable(f"no JetStream stream exists for the subject {messages[0][0]}")
@@ -173,7 +173,7 @@ class MemoryLog:
 
     def __init__(self, broker: MemoryBroker) -> None:
         self.broker = broker
-        self.fate: Callable[[Messages], Fate] = lambda _: Fate.DELIVERED
+        self.fate: Callable[[Messages], AppendOutcome] = lambda _: AppendOutcome.DELIVERED
         """A hook that chooses the outcome of each append."""
         self.connected = True
         self.closed = False
@@ -210,17 +210,17 @@ class MemoryLog:
 
     async def append(self, messages: Messages, *, expected_last: int | None = None) -> int:
         """Append messages atomically, or simulate the failure that the `fate` callback returns."""
-        check_append(messages, self.broker.max_payload)
+        validate_messages_to_append(messages, self.broker.max_payload)
         self._check_connected()
         fate = self.fate(messages)
-        if fate is Fate.UNSENT:
+        if fate is AppendOutcome.UNSENT:
             raise Unavailable("not connected to the in-memory NATS broker")
         await asyncio.sleep(0)
-        if fate is Fate.LOST or not self.connected:
+        if fate is AppendOutcome.LOST or not self.connected:
             raise Uncertain("the append got no answer, so it may or may not be stored")
         last = self.broker.store(messages, expected_last)
         await asyncio.sleep(0)
-        if fate is Fate.ANSWER_LOST or not self.connected:
+        if fate is AppendOutcome.ANSWER_LOST or not self.connected:
             raise Uncertain("the append got no answer, so it may or may not be stored")
         return last
 
@@ -244,12 +244,12 @@ class MemoryLog:
             raise hole
         return StreamInfo(first=stored.first, last=stored.last, identity=stored.identity)
 
-    async def get(self, stream: Stream, sequence: int, subject: str = "") -> Stored | None:
+    async def get(self, stream: Stream, sequence: int, subject: str = "") -> StoredMessage | None:
         """Return the message at `sequence`, or None if it is missing or is not on `subject`."""
         message = (await self._stream(stream)).get(sequence)
         return message if message is not None and matches(subject, message.subject) else None
 
-    async def last(self, stream: Stream, subject: str) -> Stored | None:
+    async def last(self, stream: Stream, subject: str) -> StoredMessage | None:
         """Return the last message on `subject`, or None."""
         return (await self._stream(stream)).last_on(subject)
 
@@ -333,3 +333,8 @@ async def _send_response(
     else:
         if connection.connected and not response.done():
             response.set_result(answer)
+
+
+# Earlier releases used these names, which must stay importable.
+Fate = AppendOutcome
+Observer = BrokerListener

@@ -18,7 +18,7 @@ class Call(NamedTuple):
     proceed: Callable[[], Coroutine[Any, Any, Any]]
 
 
-class Intercepted(ABC):
+class CallInterceptor(ABC):
     """A base class for wrappers that pass each async method call on an object to `intercept`.
 
     All other attributes come from the wrapped port, unless a subclass defines them. Type checkers
@@ -42,3 +42,7 @@ class Intercepted(ABC):
             return await self.intercept(Call(name, arguments, options, proceed))
 
         return intercepted
+
+
+# Earlier releases used this name, which must stay importable.
+Intercepted = CallInterceptor

@@ -17,7 +17,7 @@ from mcs.kubernetes.kinds import NODES, PODS, Kind, Node, Object, Pod
 from mcs.ports import Clock, Cluster, Patch
 from mcs.quantities import parse
 from mcs.runtime.informers.informer import Informer
-from mcs.testing.node_fit import RESOURCES, problems, requests
+from mcs.testing.node_fit import RESOURCES, list_node_fit_failures, sum_container_requests
 
 T = TypeVar("T", bound=Object)
 
@@ -95,7 +95,7 @@ class KubeScheduler:
         best: tuple[int, str] | None = None
         for node in self._nodes.objects.get("", {}).values():
             free = self._compute_free(node)
-            failures = problems(pod, node, free)
+            failures = list_node_fit_failures(pod, node, free)
             reasons.update(failures)
             choice = (-free["cpu"], node.metadata.name)
             if not failures and (best is None or choice < best):
@@ -138,7 +138,7 @@ class KubeScheduler:
                 return name
             for other in lower:
                 _allocate(free, other, -1)
-            if lower and not problems(pod, node, free):
+            if lower and not list_node_fit_failures(pod, node, free):
                 # The pod fits if all lower-priority pods are removed from the node. As in
                 # kube-scheduler, allocate the pod's resources, and then add the removed pods back,
                 # highest priority first. The pods that no longer fit are preempted.
@@ -212,5 +212,5 @@ def _priority(pod: Pod) -> int:
 def _allocate(free: dict[str, int], pod: Pod, sign: int = 1) -> None:
     """Subtract a pod's requests from `free`, or add them back if `sign` is -1."""
     free["pods"] -= sign
-    for name, amount in requests(pod).items():
+    for name, amount in sum_container_requests(pod).items():
         free[name] -= sign * amount

@@ -5,7 +5,7 @@ exits with `mcs.demo/exit-code` (default 0). Without a run time, it runs until i
 deleted. A deleted pod is removed after its grace period, which is capped at `MAX_STOP_S`.
 
 Phases, conditions and container statuses match those of a real kubelet, and so do the startup
-failures in `Trouble`.
+failures in `PodStartFailure`.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from mcs.errors import ClusterError, Conflict, NotFound
 from mcs.kubernetes.kinds import EVENTS, PODS, Pod
 from mcs.ports import Clock, Cluster, Patch
 from mcs.runtime.informers.reflector import Reflector
-from mcs.testing.api_server.object_rules import timestamp, unix
+from mcs.testing.api_server.object_rules import parse_timestamp_to_unix_s, timestamp
 from mcs.testing.pod_status import pod_status
 
 RUN_FOR: Final = "mcs.demo/run-for"
@@ -34,7 +34,7 @@ UNKNOWN: Final = {"exitCode": 137, "reason": "ContainerStatusUnknown", "startedA
 """The terminated state of a container that never ran."""
 
 
-class Trouble(Enum):
+class PodStartFailure(Enum):
     """A simulated failure that prevents pods from starting."""
 
     # A Secret that the pod uses is missing. The error appears in the container statuses.
@@ -52,7 +52,7 @@ class Kubelet:
         trouble: The failure to inject. No pod starts while it is set.
     """
 
-    trouble: Trouble | None = None
+    trouble: PodStartFailure | None = None
 
     def __init__(self, cluster: Cluster, clock: Clock, nodes: Collection[str]) -> None:
         self._cluster = cluster
@@ -137,25 +137,25 @@ class Kubelet:
             # The pod was already running when this task started. Measure the pod's run time from
             # the start time in its status.
             started = pod.status.start_time or timestamp(self._clock.now())
-            started_s = unix(started)
+            started_s = parse_timestamp_to_unix_s(started)
         if RUN_FOR not in annotations:
             return
         left_s = started_s + float(annotations[RUN_FOR]) - self._clock.now()
         await self._clock.sleep(max(0.0, left_s))
         await self._finish(pod, int(annotations.get(EXIT_CODE, "0")), started)
 
-    async def _fail(self, pod: Pod, trouble: Trouble) -> None:
+    async def _fail(self, pod: Pod, trouble: PodStartFailure) -> None:
         """Report why a pod cannot start."""
         now = timestamp(self._clock.now())
         waiting = {"reason": "ContainerCreating"}
-        if trouble is Trouble.REFUSED:
+        if trouble is PodStartFailure.REFUSED:
             await self._patch(pod, {"phase": "Failed", "reason": "OutOfcpu", "startTime": now})
             # A rejected pod never runs. Wait until the pod is deleted, which cancels this task.
             await asyncio.Event().wait()
-        if trouble is Trouble.CONFIG:
+        if trouble is PodStartFailure.CONFIG:
             waiting = {"reason": "CreateContainerConfigError", "message": 'secret "x" not found'}
         await self._report(pod, "Pending", {"waiting": waiting}, now)
-        if trouble is Trouble.MOUNT:
+        if trouble is PodStartFailure.MOUNT:
             event, namespace = _failed_mount_event(pod, now), pod.metadata.namespace
             await self._retry(lambda: self._cluster.create(EVENTS, event, namespace=namespace))
 
@@ -235,3 +235,7 @@ def _failed_mount_event(pod: Pod, now: str) -> dict[str, Any]:
         "lastTimestamp": now,
         "count": 1,
     }
+
+
+# Earlier releases used this name, which must stay importable.
+Trouble = PodStartFailure

@@ -22,7 +22,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from pathlib import Path
 from typing import Final
 
-from mcs.adapters.extras import format_install_advice
+from mcs.adapters.extras import format_extra_install_hint
 from mcs.errors import BadSettings, Unavailable
 
 SERVER_LOG: Final = "nats-server.log"
@@ -205,7 +205,7 @@ def find_binary() -> str:
     path = str(bundled) if os.access(bundled, os.X_OK) else shutil.which("nats-server")
     if path is None:
         raise BadSettings(
-            f"nats-server was not found. {format_install_advice('demo')} "
+            f"nats-server was not found. {format_extra_install_hint('demo')} "
             "Alternatively, put a nats-server on the PATH."
         )
     return path

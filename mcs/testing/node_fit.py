@@ -13,7 +13,7 @@ from mcs.quantities import parse
 RESOURCES: Final = ("cpu", "memory")
 
 
-def problems(pod: Pod, node: Node, free: dict[str, int]) -> list[str]:
+def list_node_fit_failures(pod: Pod, node: Node, free: dict[str, int]) -> list[str]:
     """Return kube-scheduler's reasons why a pod does not fit on a node, or an empty list.
 
     Only the first filter that fails is reported.
@@ -31,13 +31,13 @@ def problems(pod: Pod, node: Node, free: dict[str, int]) -> list[str]:
     if any(labels.get(key) != value for key, value in (pod.spec.node_selector or {}).items()):
         return ["node(s) didn't match Pod's node affinity/selector"]
     shortages = [] if free["pods"] >= 1 else ["Too many pods"]
-    requested = requests(pod)
+    requested = sum_container_requests(pod)
     return shortages + [
         f"Insufficient {name}" for name in RESOURCES if requested[name] > max(free[name], 0)
     ]
 
 
-def requests(pod: Pod) -> dict[str, int]:
+def sum_container_requests(pod: Pod) -> dict[str, int]:
     """Return the sum of the CPU and memory requests of a pod's regular containers.
 
     This is a simplification. `mcs.kubernetes.pods.resource_requests` implements the full rule.
@@ -63,3 +63,8 @@ def _tolerates(toleration: TolerationSpec, taint: TaintSpec) -> bool:
     if toleration.operator == "Exists":
         return True
     return bool(toleration.key) and (toleration.value or "") == (taint.value or "")
+
+
+# Earlier releases used these names, which must stay importable.
+problems = list_node_fit_failures
+requests = sum_container_requests

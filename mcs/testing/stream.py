@@ -13,7 +13,7 @@ from typing import Final
 
 from mcs.errors import LOST, LogError, LogLost, NoStream, Unavailable
 from mcs.events.subjects import matches
-from mcs.ports import Stored, Stream
+from mcs.ports import StoredMessage, Stream
 
 WINDOW: Final = 3000
 """The size of a reader's buffer, in messages."""
@@ -30,7 +30,7 @@ class MemoryStream:
         self.name = name
         self.identity = identity
         self.first = 1
-        self.messages: list[Stored] = []
+        self.messages: list[StoredMessage] = []
         self.missing: set[int] = set()
 
     @property
@@ -42,16 +42,16 @@ class MemoryStream:
         """Store a message with a timestamp that never decreases, and return its sequence."""
         if self.messages:
             time_ns = max(time_ns, self.messages[-1].time_ns)
-        self.messages.append(Stored(self.last + 1, subject, time_ns, bytes(data)))
+        self.messages.append(StoredMessage(self.last + 1, subject, time_ns, bytes(data)))
         return self.last
 
-    def get(self, sequence: int) -> Stored | None:
+    def get(self, sequence: int) -> StoredMessage | None:
         """Return the message at `sequence`, or None."""
         if not self.first <= sequence <= self.last or sequence in self.missing:
             return None
         return self.messages[sequence - self.first]
 
-    def last_on(self, subject: str) -> Stored | None:
+    def last_on(self, subject: str) -> StoredMessage | None:
         """Return the last message on `subject`, which may contain wildcards, or None."""
         present = (
             message for message in reversed(self.messages) if message.sequence not in self.missing
@@ -98,9 +98,9 @@ class MemoryReader:
         self.name = name
         self._subject = subject
         self._identity: str | None = None
-        self._newest: Stored | None = None
+        self._newest: StoredMessage | None = None
         self._position = after
-        self._buffer: deque[Stored] = deque()
+        self._buffer: deque[StoredMessage] = deque()
         self._arrived = asyncio.Event()
         self._failure: LogError | None = None
         self.connected = True
@@ -110,7 +110,9 @@ class MemoryReader:
         """The stream sequence up to which this reader has returned all messages on its subject."""
         return self._buffer[0].sequence - 1 if self._buffer else self._position
 
-    async def next(self, *, limit: int = 1000, timeout_s: float | None = None) -> list[Stored]:
+    async def next(
+        self, *, limit: int = 1000, timeout_s: float | None = None
+    ) -> list[StoredMessage]:
         """Wait for messages and return up to `limit`, or an empty list after `timeout_s`."""
         try:
             async with asyncio.timeout(timeout_s):

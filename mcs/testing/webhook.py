@@ -13,7 +13,7 @@ from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, Keys
 from mcs.testing.api_server.cluster import Mutator
 
 
-def admission(keys: Keys, *, home: str = "", user: str = "") -> Mutator:
+def build_proxy_mutator(keys: Keys, *, home: str = "", user: str = "") -> Mutator:
     """Create a mutator for `MemoryCluster.mutators` that turns elected pods into proxies.
 
     The mutator ignores namespaces for which mcs is not enabled.
@@ -35,3 +35,7 @@ def admission(keys: Keys, *, home: str = "", user: str = "") -> Mutator:
         return result.operations
 
     return admit
+
+
+# Earlier releases used this name, which must stay importable.
+admission = build_proxy_mutator

@@ -33,7 +33,7 @@ class Step:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Outcome:
+class WorkflowStepResult:
     """The result of a workflow step.
 
     Attributes:
@@ -58,7 +58,7 @@ async def run_steps(
     run: str,
     namespace: str = "default",
     parallel: int = 0,
-) -> list[Outcome]:
+) -> list[WorkflowStepResult]:
     """Run a workflow, and return the outcomes in the order of `steps`.
 
     At most `parallel` steps run at a time, where 0 means no limit.
@@ -84,21 +84,21 @@ async def run_steps(
         labels=f"{RUN}={run}",
         fields=f"metadata.namespace={namespace}",
     )
-    outcomes: dict[str, asyncio.Task[Outcome]] = {}
+    outcomes: dict[str, asyncio.Task[WorkflowStepResult]] = {}
     slots = asyncio.Semaphore(parallel or max(1, len(steps)))
     start = clock.monotonic()
 
-    async def run_step(step: Step) -> Outcome:
+    async def run_step(step: Step) -> WorkflowStepResult:
         before = [await outcomes[name] for name in step.after]
         if any(outcome.phase != "Succeeded" for outcome in before):
-            return Outcome(step=step.name, phase="Omitted")
+            return WorkflowStepResult(step=step.name, phase="Omitted")
         async with slots:
             begun = clock.monotonic() - start
             end = final_phases[f"{run}-{step.name}"] = asyncio.get_running_loop().create_future()
             await cluster.create(PODS, _manifest(step, run), namespace=namespace)
             phase = await end
         ended = clock.monotonic() - start
-        return Outcome(step=step.name, phase=phase, begun_s=begun, ended_s=ended)
+        return WorkflowStepResult(step=step.name, phase=phase, begun_s=begun, ended_s=ended)
 
     async with asyncio.TaskGroup() as group:
         watching = group.create_task(informer.run())
@@ -121,3 +121,7 @@ def _manifest(step: Step, run: str) -> dict[str, object]:
         },
         "spec": {"restartPolicy": "Never", "containers": [container]},
     }
+
+
+# Earlier releases used this name, which must stay importable.
+Outcome = WorkflowStepResult

@@ -13,12 +13,12 @@ from mcs.decisions.capacity.selection import ClusterSelector
 from mcs.decisions.gang_scheduling import place_group
 from mcs.decisions.preemption import PreemptionPlanner
 from mcs.decisions.verdict_basis import (
+    FactsBehindVerdict,
     Reservation,
-    VerdictBasis,
-    build_upcoming_reservation,
-    find_node_with_most_free,
-    find_verdict_basis,
-    get_free_by_node,
+    build_reservation_for_pod_ahead,
+    find_facts_behind_verdict,
+    find_node_with_most_free_capacity,
+    get_free_capacity_by_node,
 )
 from mcs.events.decisions import Excluded, Exclusion, Fits, GroupTooLarge, Insufficient, Verdict
 from mcs.projections.proxy import Proxy
@@ -48,7 +48,7 @@ class ClusterVerdict(msgspec.Struct, frozen=True, kw_only=True):
     words: StyledText
     chosen: bool = False
     tie: tuple[str, ...] = ()
-    basis: VerdictBasis = VerdictBasis((), ())
+    basis: FactsBehindVerdict = FactsBehindVerdict((), ())
 
 
 def explain_verdicts_in_queue_order(state: State, uid: str) -> tuple[ClusterVerdict, ...]:
@@ -58,7 +58,7 @@ def explain_verdicts_in_queue_order(state: State, uid: str) -> tuple[ClusterVerd
 
     The result is empty if the proxy is not waiting.
     """
-    line = state.backlog.queue.get_class(uid)
+    line = state.backlog.queue.get_equivalence_class(uid)
     if line is None:
         return ()
     selection = ClusterSelector(state, apart=True)
@@ -81,7 +81,7 @@ def explain_verdicts(
 
     The verdicts take into account the reservations that `selector` has made.
     """
-    line = state.backlog.queue.get_class(proxy.uid)
+    line = state.backlog.queue.get_equivalence_class(proxy.uid)
     if line is None or proxy.source not in state.membership.members:
         return ()
     verdicts, ranking = selector.get_verdicts(line), selector.score_clusters(line)
@@ -92,7 +92,7 @@ def explain_verdicts(
         ClusterVerdict(
             cluster=name,
             verdict=verdicts[name],
-            score=selector.fit(proxy, name).total if name in ranking else 0,
+            score=selector.compute_cluster_fit(proxy, name).total if name in ranking else 0,
             words=build_text(
                 *_describe_verdict(state, selector, proxy, name, verdicts[name]),
                 f", preferred with weight {weight}" if (weight := weights.get_weight(name)) else "",
@@ -110,11 +110,11 @@ def _build_basis(
     proxy: Proxy,
     row: ClusterVerdict,
     reservations: dict[str, list[Reservation]],
-) -> VerdictBasis:
-    basis = find_verdict_basis(state, selection, proxy, row.cluster, row.verdict)
+) -> FactsBehindVerdict:
+    basis = find_facts_behind_verdict(state, selection, proxy, row.cluster, row.verdict)
     if isinstance(row.verdict, Excluded):
         return basis
-    return VerdictBasis(basis.facts, (*basis.bookings, *reservations.get(row.cluster, ())))
+    return FactsBehindVerdict(basis.facts, (*basis.bookings, *reservations.get(row.cluster, ())))
 
 
 def _reserve(
@@ -124,8 +124,8 @@ def _reserve(
     reservations: dict[str, list[Reservation]],
 ) -> None:
     """Reserve capacity for a pod that is earlier in the queue, as a scheduling cycle would."""
-    line = state.backlog.queue.get_class(proxy.uid)
-    if line is None or not selection.filter.is_reachable(proxy.source):
+    line = state.backlog.queue.get_equivalence_class(proxy.uid)
+    if line is None or not selection.filter.is_source_alive(proxy.source):
         return
     if proxy.group is not None:
         _reserve_group(state, selection, proxy, reservations)
@@ -133,7 +133,7 @@ def _reserve(
     choice = selection.choose(line)
     if choice is not None:
         reservations.setdefault(choice.target, []).append(
-            build_upcoming_reservation(proxy, choice.node)
+            build_reservation_for_pod_ahead(proxy, choice.node)
         )
         selection.reserve(choice, proxy.requests)
 
@@ -153,7 +153,7 @@ def _reserve_group(
     for uid, choice in place_group(state, selection, preemption, proxy.group_key).places.items():
         member = state.backlog.proxies[uid]
         reservations.setdefault(choice.target, []).append(
-            build_upcoming_reservation(member, choice.node)
+            build_reservation_for_pod_ahead(member, choice.node)
         )
 
 
@@ -162,7 +162,7 @@ def _describe_verdict(
 ) -> StyledText:
     match verdict:
         case Fits():
-            count = selection.fit(proxy, name).total
+            count = selection.compute_cluster_fit(proxy, name).total
             return build_text(
                 good("fits"), f": capacity for {count} such pod{'s' if count != 1 else ''}"
             )
@@ -170,7 +170,7 @@ def _describe_verdict(
             return _describe_shortage(state, selection, proxy, name, resource)
         case Excluded(reason=Exclusion.BACKOFF):
             targets = state.rests.get_active(state.elapsed_ms)
-            pools = state.rests.get_active_pools(state.elapsed_ms).items()
+            pools = state.rests.get_node_pool_backoffs(state.elapsed_ms).items()
             backoffs = (
                 proxy.backoff.get(name),
                 targets.get((name, proxy.source, proxy.namespace)),
@@ -191,11 +191,11 @@ def _describe_shortage(
     state: State, selection: ClusterSelector, proxy: Proxy, name: str, resource: str
 ) -> StyledText:
     """Describe how much of a resource a pod requests, and the most that any node has free."""
-    free = get_free_by_node(state, selection, proxy, name, resource)
+    free = get_free_capacity_by_node(state, selection, proxy, name, resource)
     summary = build_text(wait(f"not enough {resource}"))
     if not free:
         return summary
-    best = find_node_with_most_free(state, selection, proxy, name, resource)
+    best = find_node_with_most_free_capacity(state, selection, proxy, name, resource)
     label = "the only eligible node" if len(free) == 1 else f"the best of {len(free)} nodes"
     if resource == PODS:
         return build_text(

@@ -32,7 +32,7 @@ from mcs.events.observations import (
     Ticked,
 )
 from mcs.names import CLOCK, DEFAULT_DOMAIN, OPERATOR, parse_cluster_name
-from mcs.ports import Stored, Stream
+from mcs.ports import StoredMessage, Stream
 from mcs.text.amounts import format_clock_time, format_iso_time
 from mcs.text.decision_text import describe_decision
 from mcs.text.observation_text import describe_observation
@@ -99,7 +99,7 @@ class LogFormatter:
     def __init__(self) -> None:
         self.names = PodNameIndex()
 
-    def format_message(self, stored: Stored) -> list[LogLine]:
+    def format_message(self, stored: StoredMessage) -> list[LogLine]:
         """Return one line for each event in a message of either stream."""
         try:
             if Stream.of(stored.subject) is Stream.DECISIONS:
@@ -119,7 +119,9 @@ class LogFormatter:
             self._build_line(stored, _parse_clusters(stored.subject), words) for words in problems
         ]
 
-    def _format_observations(self, stored: Stored, frame: ObservationFrame) -> Iterator[LogLine]:
+    def _format_observations(
+        self, stored: StoredMessage, frame: ObservationFrame
+    ) -> Iterator[LogLine]:
         for event in frame.events:
             self.names.record_event(event, frame.cluster)
             words = describe_observation(event, frame.cluster, frame.channel, self.names)
@@ -134,7 +136,7 @@ class LogFormatter:
             if isinstance(event, PodGone):
                 self.names.forget_pod(frame.cluster, event.uid)
 
-    def _format_decisions(self, stored: Stored, frame: DecisionFrame) -> Iterator[LogLine]:
+    def _format_decisions(self, stored: StoredMessage, frame: DecisionFrame) -> Iterator[LogLine]:
         for event in frame.events:
             self.names.record_event(event)
             words = describe_decision(event)
@@ -148,7 +150,7 @@ class LogFormatter:
 
     def _build_line(
         self,
-        stored: Stored,
+        stored: StoredMessage,
         clusters: tuple[str, ...],
         words: StyledText,
         event: Observation | Decision | None = None,

@@ -26,6 +26,7 @@ from mcs.events.observations import (
     ObjectGone,
     ObjectObserved,
     Observation,
+    OperatorAction,
     OperatorCommanded,
     Phase,
     PodGone,
@@ -37,7 +38,6 @@ from mcs.events.observations import (
     ResyncCompleted,
     ResyncStarted,
     Ticked,
-    Verb,
     VirtualNodeObserved,
 )
 from mcs.names import format_virtual_node_name
@@ -107,13 +107,13 @@ def style_phase(phase: Phase) -> TextSpan:
 def describe_operator_command(event: OperatorCommanded) -> StyledText:
     """Describe an operator's command, showing who ran it and the equivalent command line."""
     match event.verb:
-        case Verb.CORDON | Verb.UNCORDON:
+        case OperatorAction.CORDON | OperatorAction.UNCORDON:
             typed = f"mcs cluster {event.verb} {event.cluster}"
-        case Verb.REMOVE:
+        case OperatorAction.REMOVE:
             typed = f"mcs cluster remove {event.cluster} --confirm-dead"
-        case Verb.RELEASE:
+        case OperatorAction.RELEASE:
             typed = f"mcs release {event.cluster}/{event.namespace}/{event.name}"
-        case Verb.ERASE:
+        case OperatorAction.ERASE:
             typed = "mcs erase --confirm"
     return build_text(event.by or "unknown user", " ran ", command(typed))
 

@@ -8,13 +8,13 @@ from mcs.errors import BadName
 from mcs.events.decisions import Decision, PlacementDecision, PodPlaced, ProxyDecision
 from mcs.events.observations import (
     Observation,
+    OperatorAction,
     OperatorCommanded,
     PodObserved,
     PodsObserved,
     ProxyDeleting,
     ProxyGone,
     ProxyObserved,
-    Verb,
 )
 from mcs.names import split_placement_id
 from mcs.projections.state import State
@@ -46,7 +46,7 @@ class PodNameIndex:
         for uid, proxy in state.backlog.proxies.items():
             self.proxies[uid] = ProxyName(proxy.source, proxy.namespace, proxy.name)
         self._in_place |= {
-            id for id, placement in state.ledger.placements.items() if placement.in_place
+            id for id, placement in state.ledger.placements.items() if placement.runs_locally
         }
 
     def record_event(self, event: Observation | Decision, source: str = "") -> None:
@@ -77,7 +77,7 @@ class PodNameIndex:
                 return event.uid, self.proxies.get(event.uid)
             case PlacementDecision() | ProxyDecision():
                 return event.uid, ProxyName(event.source, event.namespace, event.name)
-            case OperatorCommanded(verb=Verb.RELEASE):
+            case OperatorCommanded(verb=OperatorAction.RELEASE):
                 released = ProxyName(event.cluster, event.namespace, event.name)
                 uids = [uid for uid, proxy in self.proxies.items() if proxy == released]
                 return (uids[-1] if uids else ""), released

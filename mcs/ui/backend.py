@@ -17,10 +17,10 @@ from mcs.errors import BadSettings, LogLost, McsError, Unavailable
 from mcs.projections.state import State
 from mcs.query.cache.log_cache import LogCache
 from mcs.query.cached_history import CachedHistory
-from mcs.query.status.web_view import WebView, build_web_view
+from mcs.query.status.web_view import WebUiFederationView, build_web_view
 from mcs.ui.server import serve_web_ui
 from mcs.ui.simulations import SimulationHandlers
-from mcs.ui.updates import LogReadStatus, UpdateBroadcaster
+from mcs.ui.updates import LogReadStatus, WebUiUpdateBroadcaster
 
 # While a browser is connected, the backend repeatedly rebuilds the web UI's view of the current
 # state. That work uses at most this fraction of one CPU core.
@@ -58,13 +58,16 @@ async def run_web_ui(
         "pod": backend.explain_pod,
         "usage": backend.usage,
         "next": backend.next_decision,
-        "forecast": simulations.forecast,
-        "policies": simulations.policies,
+        "forecast": simulations.forecast_start_times,
+        "policies": simulations.list_policies,
     }
-    streamed_queries = {"ask": simulations.ask, "what-if": simulations.what_if}
+    streamed_queries = {
+        "ask": simulations.stream_ask_result,
+        "what-if": simulations.stream_what_if_report,
+    }
     address = host.strip("[]"), int(port)
     async with serve_web_ui(
-        *address, lookups, backend.updates.follow, streamed_queries
+        *address, lookups, backend.updates.stream_browser_updates, streamed_queries
     ) as bound_port:
         url_host = "127.0.0.1" if host == "0.0.0.0" else host
         on_started(f"http://{url_host}:{bound_port}")
@@ -86,13 +89,13 @@ class _Backend:
     """The request handlers of the web UI. All browsers share one view of the current state."""
 
     def __init__(self, source: LogSource) -> None:
-        self.updates = UpdateBroadcaster()
+        self.updates = WebUiUpdateBroadcaster()
         self._source = source
         self._reader = describe_nats_user(source)
         self._log: Log | None = None
         self._history: CachedHistory | None = None
         self._opened = asyncio.Event()
-        self._view: WebView | None = None
+        self._view: WebUiFederationView | None = None
         self._problem = ""
         self._is_lost = False
         self._position = 0

@@ -26,7 +26,7 @@ from mcs.events.forecasts import Forecast
 from mcs.names import Keys
 from mcs.planning.ask.report import convert_dry_run_to_json
 from mcs.planning.forecast import MAX_PLACEMENTS_FOR_QUICK_FORECAST, forecast_if_federation_is_small
-from mcs.ports import Fork
+from mcs.ports import ChildProcessRunner
 from mcs.projections.state import State
 from mcs.query.ask import parse_yaml_documents, simulate_submission
 from mcs.runtime.control.forecasts import decode_forecasts
@@ -62,7 +62,7 @@ class SimulationHandlers:
     """
 
     def __init__(
-        self, source: LogSource, get_state: Callable[[], Awaitable[State]], fork: Fork
+        self, source: LogSource, get_state: Callable[[], Awaitable[State]], fork: ChildProcessRunner
     ) -> None:
         self._source = source
         self._get_state = get_state
@@ -71,11 +71,11 @@ class SimulationHandlers:
         self._what_if_lock = asyncio.Lock()
         self._forecasts = _RecentForecasts(fork)
 
-    async def policies(self, _query: Mapping[str, str]) -> bytes:
+    async def list_policies(self, _query: Mapping[str, str]) -> bytes:
         """Return the names of the placement policies that take no argument."""
         return msgspec.json.encode(list(PLAIN))
 
-    async def forecast(self, query: Mapping[str, str]) -> bytes:
+    async def forecast_start_times(self, query: Mapping[str, str]) -> bytes:
         """Return expected start times for the pods at the head of the queue and the pod `uid`.
 
         In the JSON response, `pods` maps each UID to a sentence. The sentence is empty if there is
@@ -84,7 +84,7 @@ class SimulationHandlers:
         uid, state = query.get("uid", ""), await self._get_state()
         queue, computed_ms = state.backlog.queue, state.now_ns // _NS_PER_MS
         uids = [each for _, _, each in queue.waiting[:MAX_FORECAST_PODS]]
-        if queue.get_class(uid) is not None and uid not in uids:
+        if queue.get_equivalence_class(uid) is not None and uid not in uids:
             uids.append(uid)
         forecasts: Mapping[str, Forecast] = {}
         unknown = NO_FORECAST
@@ -98,7 +98,9 @@ class SimulationHandlers:
         pods = {each: format_forecast(forecasts.get(each, Forecast())) for each in uids}
         return msgspec.json.encode({"pods": pods, "unknown": unknown, "time_ms": computed_ms})
 
-    async def ask(self, query: Mapping[str, str], body: bytes) -> AsyncGenerator[bytes, None]:
+    async def stream_ask_result(
+        self, query: Mapping[str, str], body: bytes
+    ) -> AsyncGenerator[bytes, None]:
         """Yield progress reports, and then the output of `mcs ask --json` for a manifest.
 
         Args:
@@ -126,7 +128,9 @@ class SimulationHandlers:
                 yield report
         yield work.result()
 
-    async def what_if(self, query: Mapping[str, str], _body: bytes) -> AsyncGenerator[bytes, None]:
+    async def stream_what_if_report(
+        self, query: Mapping[str, str], _body: bytes
+    ) -> AsyncGenerator[bytes, None]:
         """Yield progress reports, and then the output of `mcs what-if --json`.
 
         Closing the generator cancels the simulation.
@@ -155,7 +159,7 @@ class SimulationHandlers:
 class _RecentForecasts:
     """A cache of the forecasts for waiting pods, which are computed together."""
 
-    def __init__(self, fork: Fork) -> None:
+    def __init__(self, fork: ChildProcessRunner) -> None:
         self._fork = fork
         self._forecasts: dict[str, Forecast] = {}
         # The next two fields record when the forecasts were last computed. `_computed_s` is the

@@ -11,7 +11,7 @@ from collections.abc import AsyncGenerator, Iterator
 
 import msgspec
 
-from mcs.query.status.web_view import WebView
+from mcs.query.status.web_view import WebUiFederationView
 
 
 class LogReadStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -32,7 +32,7 @@ class LogReadStatus(msgspec.Struct, frozen=True, kw_only=True):
     reader: str = ""
 
 
-class UpdateBroadcaster:
+class WebUiUpdateBroadcaster:
     """A broadcaster that sends the changed parts of the latest view to all browsers.
 
     Each field of the view is a part, except that each cluster is a separate part.
@@ -55,7 +55,7 @@ class UpdateBroadcaster:
         self._encoded_updates: dict[int, bytes] = {}
         self._changed = asyncio.Event()
 
-    def publish(self, status: LogReadStatus, view: WebView) -> None:
+    def publish(self, status: LogReadStatus, view: WebUiFederationView) -> None:
         """Publish a new view to all connected browsers."""
         self._version += 1
         # Strip the braces from the status JSON, so that its fields can be inserted into the JSON
@@ -70,7 +70,7 @@ class UpdateBroadcaster:
         self._changed.set()
         self._changed = asyncio.Event()
 
-    async def follow(self) -> AsyncGenerator[bytes, None]:
+    async def stream_browser_updates(self) -> AsyncGenerator[bytes, None]:
         """Yield the updates for one browser: first the complete view, then only the changes."""
         seen = 0
         self._subscribers += 1
@@ -112,7 +112,7 @@ class UpdateBroadcaster:
             yield "clusters", b"[%b]" % b",".join(clusters)
 
 
-def _split_view(view: WebView) -> Iterator[tuple[tuple[str, str], object]]:
+def _split_view(view: WebUiFederationView) -> Iterator[tuple[tuple[str, str], object]]:
     # The list of names lets the browser order the clusters and drop those that were removed.
     yield ("names", ""), [each.name for each in view.clusters]
     for field in view.__struct_fields__:

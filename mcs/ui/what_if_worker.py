@@ -20,7 +20,7 @@ from mcs.app.history import connect_history
 from mcs.app.log_source import LogSource
 from mcs.errors import BadSettings, McsError
 from mcs.query.progress import ProgressCallback, QueryProgress
-from mcs.query.what_if import Alternatives, RecordedPeriod
+from mcs.query.what_if import RecordedLogPeriod, WhatIfScenarios
 
 _MIN_LOAD: Final = 0.001
 _MAX_LOAD: Final = 1000
@@ -56,7 +56,7 @@ def main() -> None:
     request = msgspec.json.decode(sys.stdin.buffer.read(), type=WhatIfRequest)
     progress = _ProgressWriter()
     try:
-        alternatives = Alternatives.from_options(
+        alternatives = WhatIfScenarios.from_options(
             policies=[request.policy] if request.policy else [],
             without=[request.without] if request.without else [],
             add=[request.add] if request.add else [],
@@ -68,7 +68,7 @@ def main() -> None:
         _write_line(error=str(error))
 
 
-async def _record(request: WhatIfRequest, on_progress: ProgressCallback) -> RecordedPeriod:
+async def _record(request: WhatIfRequest, on_progress: ProgressCallback) -> RecordedLogPeriod:
     async with connect_history(
         request.source,
         name="mcs what-if",

@@ -34,13 +34,13 @@ from mcs.events.observations import (
     DelegateRejected,
     End,
     Observation,
+    OperatorAction,
     OperatorCommanded,
     ProxyDeleting,
     ProxyGone,
     ProxyObserved,
     ResyncCompleted,
     ResyncStarted,
-    Verb,
 )
 from simulator.checkers.violations import Violations
 
@@ -86,9 +86,9 @@ class CauseChecker:
     def record_commands(self, frame: ObservationFrame) -> None:
         """Record the cluster removals and pod releases that an operator requested in a frame."""
         for event in frame.events:
-            if isinstance(event, OperatorCommanded) and event.verb is Verb.REMOVE:
+            if isinstance(event, OperatorCommanded) and event.verb is OperatorAction.REMOVE:
                 self._removed_by_operator.add(event.cluster)
-            elif isinstance(event, OperatorCommanded) and event.verb is Verb.RELEASE:
+            elif isinstance(event, OperatorCommanded) and event.verb is OperatorAction.RELEASE:
                 self._released_by_operator.add((event.cluster, event.namespace, event.name))
 
     def observe(self, frame: ObservationFrame, sequence: int, time_ns: int) -> None:

@@ -9,7 +9,7 @@ from mcs.errors import BadSnapshot, LogLost
 from mcs.log.snapshot_format import decode_snapshot
 from mcs.names import Keys
 from mcs.ports import Stream
-from mcs.projections.serialization import restore
+from mcs.projections.serialization import deserialize_state
 from mcs.projections.state import State
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.api_server.registry import Request
@@ -236,7 +236,7 @@ class Checkers:
         """Check that a snapshot plus the rest of the log equals a replay of the whole log (I3)."""
         snapshots: dict[str, Callable[[], State]] = {}
         if self.journal.dumped:
-            snapshots["a dump"] = partial(restore, self.journal.dumped)
+            snapshots["a dump"] = partial(deserialize_state, self.journal.dumped)
         for number, (process, data) in enumerate(self._snapshots):
             snapshots[f"snapshot {number} of {process}"] = partial(_unpack_state, data)
         for label, load in snapshots.items():

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 
 from mcs.kubernetes.kinds import SECRETS
 from mcs.names import Keys
-from mcs.ports import Change
+from mcs.ports import WatchEventType
 from mcs.testing.api_server import Json
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.api_server.registry import Request
@@ -59,15 +59,15 @@ class SecretCopyChecker:
         if resource == SECRETS.path():
             self._last_manifests[cluster, manifest["metadata"]["name"]] = manifest
 
-    def _on_pod_change(self, change: Change, pod: TrackedPod, _before: Json | None) -> None:
+    def _on_pod_change(self, change: WatchEventType, pod: TrackedPod, _before: Json | None) -> None:
         """Check that a new remote delegate has a correct copy of each Secret that it uses (I2)."""
-        if change is not Change.ADDED or not pod.proxy_uid or pod.source == pod.cluster:
+        if change is not WatchEventType.ADDED or not pod.proxy_uid or pod.source == pod.cluster:
             return
         in_target, in_source = self._list_secrets(pod.cluster), self._list_secrets(pod.source)
         for name in _list_secret_names(pod):
             copy = in_target.get(name, {"metadata": {}})
             annotations = copy["metadata"].get("annotations") or {}
-            original = in_source.get(annotations.get(self._keys.copy_of, ""))
+            original = in_source.get(annotations.get(self._keys.copy_of_annotation, ""))
             if original is None or copy["data"] != original["data"]:
                 self._violations.add("I2", f"delegate {pod} was created without Secret {name}")
 
@@ -75,7 +75,7 @@ class SecretCopyChecker:
         return {each["metadata"]["name"]: each for each in self._clusters[cluster].objects(SECRETS)}
 
     def _is_copy(self, secret: Json) -> bool:
-        return self._keys.copy_of in (secret["metadata"].get("annotations") or {})
+        return self._keys.copy_of_annotation in (secret["metadata"].get("annotations") or {})
 
     def _find_users(self, cluster: str, name: str) -> Iterator[TrackedPod]:
         """Yield the delegates in a cluster that use the Secret `name` and could still run."""

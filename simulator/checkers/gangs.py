@@ -51,13 +51,14 @@ class GangView:
     def get_status(self, proxy: TrackedPod) -> GangStatus | None:
         """Return the status of a proxy's gang, or None if the proxy is not in a gang."""
         annotations, keys = _get_annotations(proxy), self._keys
-        if keys.group not in annotations:
+        if keys.group_annotation not in annotations:
             return None
         members = [
             member
             for member in self._history.proxies.values()
             if (member.cluster, member.namespace) == (proxy.cluster, proxy.namespace)
-            and _get_annotations(member).get(keys.group) == annotations[keys.group]
+            and _get_annotations(member).get(keys.group_annotation)
+            == annotations[keys.group_annotation]
             and not (member.gone or member.deleting)
         ]
         targets = {member.uid: self._find_target(member) for member in members}
@@ -68,11 +69,11 @@ class GangView:
             if member.uid not in placed and not list_other_gates(member.manifest["spec"])
         ]
         size, spread = (
-            int(annotations[keys.group_size]),
-            annotations.get(keys.group_placement) == SPREAD,
+            int(annotations[keys.group_size_annotation]),
+            annotations.get(keys.group_placement_annotation) == SPREAD,
         )
         running = Counter(target for target in targets.values() if target)
-        must_follow = running and not spread and keys.clustername not in annotations
+        must_follow = running and not spread and keys.clustername_annotation not in annotations
         return GangStatus(
             size=size,
             spread=spread,

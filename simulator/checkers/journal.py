@@ -15,8 +15,8 @@ import msgspec
 from mcs.errors import BadFrame, LogLost
 from mcs.events import codec
 from mcs.events.frames import DecisionFrame, ObservationFrame
-from mcs.ports import Stored, Stream
-from mcs.projections.serialization import dump
+from mcs.ports import StoredMessage, Stream
+from mcs.projections.serialization import serialize_state
 from mcs.projections.state import State
 from mcs.testing.event_log import MemoryBroker
 from simulator.checkers.replay import ReplayChecker
@@ -44,11 +44,11 @@ class Journal:
     def __init__(self, broker: MemoryBroker, violations: Violations) -> None:
         self.checker = ReplayChecker(violations)
         self.replayed = State(self.checker)
-        self.listeners: list[Callable[[Stored, Frame | None], None]] = []
+        self.listeners: list[Callable[[StoredMessage, Frame | None], None]] = []
         self.damaged = False
         self.stopped = False
         self._broker, self._violations = broker, violations
-        self._kept: dict[Stream, list[Stored]] = {stream: [] for stream in Stream}
+        self._kept: dict[Stream, list[StoredMessage]] = {stream: [] for stream in Stream}
         self._first = dict.fromkeys(Stream, 1)
         self.dumped = b""
 
@@ -62,7 +62,7 @@ class Journal:
 
     # -- called by the broker ------------------------------------------------------------------
 
-    def stored(self, stream: Stream, message: Stored) -> None:
+    def stored(self, stream: Stream, message: StoredMessage) -> None:
         """Keep a copy of a newly stored message, and pass it to the listeners."""
         self._kept[stream].append(message)
         frame = _decode_frame(stream, message)
@@ -101,7 +101,7 @@ class Journal:
                     "I6", f"{append}, but another message is stored, on {kept.subject}"
                 )
 
-    def get(self, stream: Stream, sequence: int) -> Stored | None:
+    def get(self, stream: Stream, sequence: int) -> StoredMessage | None:
         """Return a message as it was originally stored, or None if there is none."""
         at = sequence - self._first[stream]
         return self._kept[stream][at] if 0 <= at < len(self._kept[stream]) else None
@@ -170,8 +170,8 @@ class Journal:
             return False
         # Dump at each cycle that is a power of two, so the last dump is from the log's second half.
         if state is self.replayed and not frame.index and not frame.cycle & (frame.cycle - 1):
-            self.dumped = dump(state)
-        state.decide(stored.sequence, stored.subject, stored.data, frame)
+            self.dumped = serialize_state(state)
+        state.fold_decision_frame(stored.sequence, stored.subject, stored.data, frame)
         return True
 
     def check_messages_unchanged(self) -> None:
@@ -191,7 +191,7 @@ class Journal:
             self._violations.add(invariant, text)
 
 
-def _decode_frame(stream: Stream, message: Stored) -> Frame | None:
+def _decode_frame(stream: Stream, message: StoredMessage) -> Frame | None:
     try:
         if stream is Stream.DECISIONS:
             frame = codec.decode_decision(message.subject, message.data)[0]

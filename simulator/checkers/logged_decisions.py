@@ -18,7 +18,7 @@ from mcs.events.decisions import (
 )
 from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.events.observations import DelegateGone, DelegateObserved, DelegateRejected, End
-from mcs.ports import Stored
+from mcs.ports import StoredMessage
 from simulator.checkers.object_history import TrackedPod
 from simulator.checkers.violations import Violations
 
@@ -55,7 +55,9 @@ class LoggedDecisions:
         self.answered_s: dict[str, float] = {}
         self._violations = violations
 
-    def on_message(self, _message: Stored, frame: DecisionFrame | ObservationFrame | None) -> None:
+    def on_message(
+        self, _message: StoredMessage, frame: DecisionFrame | ObservationFrame | None
+    ) -> None:
         """Add the decisions or delegate reports of a newly stored message to the index."""
         if isinstance(frame, DecisionFrame):
             for event in frame.events:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 
 from mcs.kubernetes.kinds import NODES, PODS
 from mcs.names import GATE, PROVIDER, SCHEDULER_NAME, VIRTUAL_NODE_TAINT, Keys
-from mcs.ports import Change
+from mcs.ports import WatchEventType
 from mcs.testing.api_server import Json
 from mcs.testing.api_server.cluster import MemoryCluster
 
@@ -100,7 +100,7 @@ class TrackedPod:
         return f"{self.cluster}/{self.namespace}/{self.name} ({self.uid}{suffix})"
 
 
-PodListener = Callable[[Change, TrackedPod, Json | None], None]
+PodListener = Callable[[WatchEventType, TrackedPod, Json | None], None]
 
 
 class ObjectHistory:
@@ -138,7 +138,7 @@ class ObjectHistory:
         for name, cluster in self._clusters.items():
             for kind in (NODES, PODS):
                 for manifest in cluster.objects(kind):
-                    self._on_write(name, Change.ADDED, kind.path(), manifest, None)
+                    self._on_write(name, WatchEventType.ADDED, kind.path(), manifest, None)
             cluster.observers.append(self._create_observer(name))
 
     def list_pods_on_node(self, cluster: str, node: str) -> list[TrackedPod]:
@@ -149,20 +149,29 @@ class ObjectHistory:
             if pod.cluster == cluster and pod.node == node and not pod.gone
         ]
 
-    def _create_observer(self, cluster: str) -> Callable[[Change, str, Json, Json | None], None]:
-        def observe(change: Change, resource: str, manifest: Json, before: Json | None) -> None:
+    def _create_observer(
+        self, cluster: str
+    ) -> Callable[[WatchEventType, str, Json, Json | None], None]:
+        def observe(
+            change: WatchEventType, resource: str, manifest: Json, before: Json | None
+        ) -> None:
             self._on_write(cluster, change, resource, manifest, before)
 
         return observe
 
     def _on_write(
-        self, cluster: str, change: Change, resource: str, manifest: Json, before: Json | None
+        self,
+        cluster: str,
+        change: WatchEventType,
+        resource: str,
+        manifest: Json,
+        before: Json | None,
     ) -> None:
         if resource == PODS.path():
             self._on_pod_change(cluster, change, manifest, before)
         elif resource == NODES.path():
             name = manifest["metadata"]["name"]
-            if change is Change.DELETED:
+            if change is WatchEventType.DELETED:
                 self.gone_nodes[cluster, name] = self.nodes[cluster].pop(name)
             else:
                 self.nodes[cluster][name] = manifest
@@ -170,15 +179,15 @@ class ObjectHistory:
             listener(cluster, resource, manifest)
 
     def _on_pod_change(
-        self, cluster: str, change: Change, manifest: Json, before: Json | None
+        self, cluster: str, change: WatchEventType, manifest: Json, before: Json | None
     ) -> None:
         """Update the history and the role of a changed pod, and notify the listeners."""
         metadata = manifest["metadata"]
         pod = self.pods.get(metadata["uid"])
         if pod is None:
             pod = self._add_pod(cluster, manifest)
-        pod.manifest, pod.gone = manifest, change is Change.DELETED
-        placement = (metadata.get("annotations") or {}).get(self._keys.placement)
+        pod.manifest, pod.gone = manifest, change is WatchEventType.DELETED
+        placement = (metadata.get("annotations") or {}).get(self._keys.placement_annotation)
         uid, _, attempt = (placement or "").rpartition(".")
         if uid == pod.uid and not pod.local:
             # The proxy was placed in its source cluster, so it becomes its own delegate.
@@ -212,11 +221,11 @@ class ObjectHistory:
         key = (metadata["namespace"], metadata["name"])
         pod = TrackedPod(cluster, metadata["uid"], *key, self._now_s(), manifest)
         self.pods[pod.uid] = self.names[cluster, *key] = pod
-        if labels.get(keys.proxy_uid) and labels.get(keys.source):
-            pod.proxy_uid, pod.source = labels[keys.proxy_uid], labels[keys.source]
-            pod.attempt = labels.get(keys.attempt, "")
+        if labels.get(keys.proxy_uid_label) and labels.get(keys.source_label):
+            pod.proxy_uid, pod.source = labels[keys.proxy_uid_label], labels[keys.source_label]
+            pod.attempt = labels.get(keys.attempt_label, "")
             self.delegates.setdefault(pod.proxy_uid, []).append(pod)
-        elif keys.elect in annotations and (
+        elif keys.elect_annotation in annotations and (
             manifest["spec"].get("schedulerName") == SCHEDULER_NAME or _is_gated(manifest["spec"])
         ):
             pod.elected = True

@@ -15,7 +15,7 @@ import msgspec
 
 from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.events.observations import ClusterJoined
-from mcs.ports import Stored
+from mcs.ports import StoredMessage
 from mcs.testing.api_server import Json
 from simulator.checkers.violations import Violations
 
@@ -56,7 +56,9 @@ class PermissionChecker:
         self._roles: dict[str, set[str]] = {}
         self._cache: dict[tuple[bool, str, str], bool] = {}
 
-    def on_message(self, _message: Stored, frame: DecisionFrame | ObservationFrame | None) -> None:
+    def on_message(
+        self, _message: StoredMessage, frame: DecisionFrame | ObservationFrame | None
+    ) -> None:
         """Record the roles of a cluster if a newly stored message contains a join."""
         if isinstance(frame, ObservationFrame):
             for event in frame.events:
@@ -130,7 +132,7 @@ class SecretScanner(logging.Handler):
         """Search a log record for secrets."""
         self.scan(f"a log record of {record.name}", record.getMessage())
 
-    def on_message(self, message: Stored, _frame: object) -> None:
+    def on_message(self, message: StoredMessage, _frame: object) -> None:
         """Search the subject and data of a newly stored message for secrets."""
         for secret in self._secrets:
             if secret.encode() in message.data or secret in message.subject:

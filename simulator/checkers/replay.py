@@ -33,7 +33,7 @@ from simulator.checkers.gang_placements import GangPlacementChecker
 from simulator.checkers.reference_state import ReferenceState
 from simulator.checkers.violations import Violations
 
-_COMMAND_SUBJECT_PREFIX: Final = subjects.operator("")
+_COMMAND_SUBJECT_PREFIX: Final = subjects.build_operator_subject("")
 
 
 class ReplayChecker(Listener):

@@ -14,7 +14,7 @@ from mcs.events.decisions import PodPlaced
 from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.events.observations import ClusterJoined
 from mcs.kubernetes.kinds import Pod
-from mcs.ports import Change, Stored
+from mcs.ports import StoredMessage, WatchEventType
 from mcs.testing.api_server import Json
 from simulator.checkers.logged_decisions import LoggedDecisions
 from simulator.checkers.object_history import ObjectHistory, TrackedPod
@@ -62,14 +62,14 @@ class ScaleUpChecker:
         # This is the time at which an agent of each cluster last joined.
         self._joined_s: dict[str, float] = {}
 
-    def on_pod_change(self, _change: Change, pod: TrackedPod, _before: Json | None) -> None:
+    def on_pod_change(self, _change: WatchEventType, pod: TrackedPod, _before: Json | None) -> None:
         """Record when a pod stops waiting for a node, and when a node gets its first pod."""
         if pod.node or pod.deleting or pod.gone:
             self._bound_s.setdefault(pod.uid, self._violations.now_s())
         if pod.node:
             self._used_s.setdefault((pod.cluster, pod.node), self._violations.now_s())
 
-    def on_message(self, _: Stored, frame: DecisionFrame | ObservationFrame | None) -> None:
+    def on_message(self, _: StoredMessage, frame: DecisionFrame | ObservationFrame | None) -> None:
         """Record the times of the placements and cluster joins in a newly stored message."""
         for event in frame.events if frame is not None else ():
             if isinstance(event, PodPlaced):

@@ -11,7 +11,7 @@ from mcs.projections.backlog import ProxyTable
 from mcs.projections.digest import TableDigest
 from mcs.projections.inventory import Inventory
 from mcs.projections.ledger import Ledger
-from mcs.projections.serialization import dump, restore
+from mcs.projections.serialization import deserialize_state, serialize_state
 from mcs.projections.state import State
 
 MAX_DIFFERENCES: Final = 5
@@ -37,7 +37,7 @@ def copy_state(state: State) -> State:
     omits
     a field, a later comparison detects that.
     """
-    return restore(dump(state))
+    return deserialize_state(serialize_state(state))
 
 
 def find_differences(first: State, second: State) -> list[str]:
@@ -56,7 +56,7 @@ def find_differences(first: State, second: State) -> list[str]:
 def find_stale_digests(state: State) -> list[str]:
     """Describe each table whose cached digest was not updated after an entry changed."""
     problems = []
-    if restore(dump(state)).inventory.digest() != state.inventory.digest():
+    if deserialize_state(serialize_state(state)).inventory.digest() != state.inventory.digest():
         problems.append("the cached digests of the inventory do not match its content")
     for name, (table, cached) in _list_tables(state).items():
         fresh: TableDigest[Any] = TableDigest()

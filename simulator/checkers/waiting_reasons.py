@@ -94,7 +94,9 @@ class WaitingReasonChecker:
         members = self._list_targets()
         _, has_reasons, reasons = message.partition(_REASONS_PREFIX)
         shown = dict(_split_reason(part) for part in reasons.split("; ")) if has_reasons else {}
-        pin = (proxy.manifest["metadata"].get("annotations") or {}).get(self._keys.clustername, "")
+        pin = (proxy.manifest["metadata"].get("annotations") or {}).get(
+            self._keys.clustername_annotation, ""
+        )
         if members and not has_reasons:
             yield f"waits, but its message lists no clusters: {message!r}"
             return

@@ -18,7 +18,7 @@ from __future__ import annotations
 
 from mcs.kubernetes.kinds import EVENTS, LEASES, NODES, PODS
 from mcs.names import VIRTUAL_NODE_PREFIX, Keys
-from mcs.ports import Change
+from mcs.ports import WatchEventType
 from mcs.testing.api_server import Json
 from mcs.testing.api_server.registry import Request
 from simulator.checkers.logged_decisions import LoggedDecisions
@@ -41,16 +41,16 @@ class WriteChecker:
 
     # -- changes of pods, by any client ------------------------------------------------------------
 
-    def on_pod_change(self, change: Change, pod: TrackedPod, before: Json | None) -> None:
+    def on_pod_change(self, change: WatchEventType, pod: TrackedPod, before: Json | None) -> None:
         """Check the creation of a delegate, or a change to a proxy's finalizer, phase or node."""
         if pod.proxy_uid:
             had_gate = before is not None and before["spec"].get("schedulingGates")
             # A local pod counts as a new delegate when its scheduling gate is removed.
-            if change is Change.ADDED or (pod.local and had_gate):
+            if change is WatchEventType.ADDED or (pod.local and had_gate):
                 self._check_creation(pod)
         elif pod.elected and before is not None:
             self._check_finalizer(change, pod, before)
-            if change is Change.MODIFIED:
+            if change is WatchEventType.MODIFIED:
                 self._check_phase(pod, before)
                 self._check_binding(pod, before)
 
@@ -68,12 +68,12 @@ class WriteChecker:
                 state = f"{other.phase} on {other.node or 'no node yet'}"
                 self._report("I1", f"delegate {pod} was created while {other} could run ({state})")
 
-    def _check_finalizer(self, change: Change, pod: TrackedPod, before: Json) -> None:
-        key = self._keys.finalizer
+    def _check_finalizer(self, change: WatchEventType, pod: TrackedPod, before: Json) -> None:
+        key = self._keys.proxy_finalizer
         had_finalizer = key in (before["metadata"].get("finalizers") or ())
         has_finalizer = key in (pod.manifest["metadata"].get("finalizers") or ())
         # An object is deleted by the write that removes its last finalizer.
-        if not had_finalizer or (has_finalizer and change is not Change.DELETED):
+        if not had_finalizer or (has_finalizer and change is not WatchEventType.DELETED):
             return
         logged = self._logged
         placements = logged.list_placements(pod.uid)

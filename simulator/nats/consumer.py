@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
 from mcs.events.subjects import matches
-from mcs.ports import Stored, Stream
+from mcs.ports import StoredMessage, Stream
 from mcs.testing.stream import MemoryStream
 
 # The server module imports this module, so a runtime import would be circular.
@@ -71,7 +71,7 @@ class MemoryConsumer:
         self._schedule_check(pull.heartbeat_s)
         self._serve()
 
-    def stored(self, message: Stored) -> None:
+    def stored(self, message: StoredMessage) -> None:
         """Count a message that was added to the stream, and serve the open pull requests."""
         self._pending += matches(self._subject, message.subject)
         self._serve()
@@ -112,7 +112,7 @@ class MemoryConsumer:
         unsent = stream.messages[max(0, self._next - stream.first) :]
         return sum(matches(self._subject, message.subject) for message in unsent)
 
-    def _take_next(self) -> Stored | None:
+    def _take_next(self) -> StoredMessage | None:
         """Advance to the next matching message and return it, skipping trimmed and missing ones."""
         stream = self._messages
         self._next = max(self._next, stream.first)

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Final
 from mcs.adapters.nats.append_limits import get_stream_for_subject
 from mcs.adapters.nats.jetstream_api import IDENTITY_KEY, MESSAGE_NOT_FOUND, STREAM_NOT_FOUND
 from mcs.errors import AppendRejected, BadSubject
-from mcs.ports import Stored, Stream
+from mcs.ports import StoredMessage, Stream
 from mcs.testing.event_log import MemoryBroker
 from mcs.testing.stream import MemoryStream
 from simulator.nats.consumer import MemoryConsumer
@@ -66,7 +66,7 @@ class MemoryJetStream:
 
     # -- called by the broker ----------------------------------------------------------------------
 
-    def stored(self, stream: Stream, message: Stored) -> None:
+    def stored(self, stream: Stream, message: StoredMessage) -> None:
         """Notify the consumers of a stream that a message was stored."""
         for consumer in list(self.consumers.values()):
             if consumer.stream is stream:
@@ -212,6 +212,6 @@ def _get_message(stream: MemoryStream, request: Mapping[str, Any]) -> JsonRespon
     return {"message": message}
 
 
-def _format_time(message: Stored) -> str:
+def _format_time(message: StoredMessage) -> str:
     seconds, fraction = divmod(message.time_ns, 1_000_000_000)
     return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%dT%H:%M:%S}.{fraction:09d}Z"

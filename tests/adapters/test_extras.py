@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from mcs.adapters import extras
-from mcs.adapters.extras import REQUIREMENTS, format_install_advice
+from mcs.adapters.extras import REQUIREMENTS, format_extra_install_hint
 
 ROOT = Path(__file__).parents[2]
 SEARCHED = ("*.md", "Makefile", "Dockerfile")
@@ -88,7 +88,7 @@ def test_the_advised_install_command_targets_the_python_environment_that_runs_mc
     monkeypatch.setattr(sys, "executable", "/my env/python")
     monkeypatch.setattr(extras, "find_spec", lambda _: has_pip)
 
-    command = format_install_advice("demo").split("`")[1]
+    command = format_extra_install_hint("demo").split("`")[1]
 
     assert shlex.split(command) == [*installer, REQUIREMENTS["demo"]]
 
@@ -96,4 +96,4 @@ def test_the_advised_install_command_targets_the_python_environment_that_runs_mc
 def test_the_krew_plugin_suggests_installing_mcs_from_source_to_get_a_missing_extra(monkeypatch):
     monkeypatch.setattr(sys, "frozen", True, raising=False)
 
-    assert "`pip install '.[parquet]'`" in format_install_advice("parquet")
+    assert "`pip install '.[parquet]'`" in format_extra_install_hint("parquet")

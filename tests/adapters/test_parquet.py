@@ -11,13 +11,13 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from mcs.adapters import parquet
-from mcs.adapters.parquet import open_tables
+from mcs.adapters.parquet import open_parquet_tables
 from mcs.errors import BadSettings, LogLost
 from mcs.events import Decision, Observation, codec
 from mcs.events.decisions import Excluded, Exclusion, Insufficient, PodDeferred
 from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.events.observations import PodGone
-from mcs.ports import Stored, Stream, StreamInfo
+from mcs.ports import StoredMessage, Stream, StreamInfo
 from tests.events.hostile import DECISIONS, OBSERVATIONS, as_bytes
 
 GONE = [PodGone(uid=f"u{number}") for number in range(10)]
@@ -28,17 +28,17 @@ LOG = dict.fromkeys(Stream, StreamInfo(first=1, last=100, identity="log"))
 
 def observed(sequence, *events):
     frame = ObservationFrame(cluster="c1", channel="capacity", events=events)
-    return Stored(sequence, "mcs.obs.c1.capacity", sequence * 10**9 + 1, codec.encode(frame))
+    return StoredMessage(sequence, "mcs.obs.c1.capacity", sequence * 10**9 + 1, codec.encode(frame))
 
 
 def decided(sequence, *events):
     head = {"term": 1, "cycle": 7, "based_on": 9, "previous": ""}
     frame = DecisionFrame(**head, observations_digest="", state_digest="", events=events)
-    return Stored(sequence, "mcs.dec._._", sequence * 10**9, codec.encode(frame))
+    return StoredMessage(sequence, "mcs.dec._._", sequence * 10**9, codec.encode(frame))
 
 
 def write(folder, messages=(), log=LOG):
-    with open_tables(folder, log) as tables:
+    with open_parquet_tables(folder, log) as tables:
         for each in messages:
             tables.add(each)
     return tables
@@ -175,5 +175,5 @@ def test_parquet_tables_are_not_overwritten_from_a_log_that_lacks_some_of_their_
 
 
 def test_two_exports_cannot_write_to_the_same_folder_at_once(tmp_path):
-    with open_tables(tmp_path, LOG), pytest.raises(BadSettings, match="wait until it ends"):
+    with open_parquet_tables(tmp_path, LOG), pytest.raises(BadSettings, match="wait until it ends"):
         write(tmp_path)

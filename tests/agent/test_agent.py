@@ -380,7 +380,9 @@ async def test_decisions_after_the_lease_is_lost_are_not_carried_out():
         agent = world.agent(controllers=CONTROLLERS)
         await world.leading(agent)
         world.cluster.mutators = [webhook]
-        manifest = USER_POD | {"metadata": USER_POD["metadata"] | {"annotations": {KEYS.elect: ""}}}
+        manifest = USER_POD | {
+            "metadata": USER_POD["metadata"] | {"annotations": {KEYS.elect_annotation: ""}}
+        }
         pod = await world.cluster.create(PODS, manifest, namespace="default")
         world.cluster.before = _hold_renewals
         await world.hand.advance(SETTINGS.lease.renew_s)
@@ -510,7 +512,7 @@ async def test_a_wrong_kubeconfig_is_reported_before_any_task_starts():
 async def test_no_delegate_is_deleted_or_lost_when_an_agent_crashes():
     async with World() as world:
         for name in "ab":
-            labels = {KEYS.proxy_uid: name, KEYS.attempt: "1", KEYS.source: "c3"}
+            labels = {KEYS.proxy_uid_label: name, KEYS.attempt_label: "1", KEYS.source_label: "c3"}
             spec = {"containers": [{"name": "main", "image": "busybox"}], "nodeName": "n1"}
             manifest = {"metadata": {"name": name, "labels": labels}, "spec": spec}
             await world.cluster.create(PODS, manifest, namespace="default")
@@ -536,7 +538,9 @@ async def test_a_resync_request_triggers_a_resync():
         await world.hand.advance(SETTINGS.resync_every_s)
         before = dict(member.observer.resyncs)
         asker = world.broker.connect()
-        answer = await asker.ask(subjects.control("c1", "_scheduler", "resync"), b"capacity")
+        answer = await asker.ask(
+            subjects.build_request_subject("c1", "_scheduler", "resync"), b"capacity"
+        )
         assert answer == b"accepted"
 
         await eventually(lambda: member.observer.resyncs["capacity"] > before["capacity"])

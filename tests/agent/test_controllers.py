@@ -116,7 +116,9 @@ class Federation:
         )
 
     async def submit(self, **annotations):
-        metadata = USER_POD["metadata"] | {"annotations": {KEYS.elect: "", **annotations}}
+        metadata = USER_POD["metadata"] | {
+            "annotations": {KEYS.elect_annotation: "", **annotations}
+        }
         container = {
             "name": "main",
             "image": "busybox",

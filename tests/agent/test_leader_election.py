@@ -249,7 +249,7 @@ async def test_log_positions_that_a_newer_mcs_version_wrote_to_the_lease_are_kep
         second = world.candidate("second")
         await second.acquire()
         second.known[Stream.DECISIONS] = StreamFingerprint("log-1", 42)
-        await second.save_log_positions()
+        await second.save_log_positions_in_lease()
 
         kept = (await world.lease()).metadata.annotations[KEYS.key("logs")]
         assert '"METRICS"' in kept
@@ -271,7 +271,7 @@ async def test_a_leader_that_reacquires_the_lease_keeps_its_unsaved_log_position
         await first.acquire()
         first.known[Stream.DECISIONS] = StreamFingerprint("log-1", 41)
         first.known[Stream.OBSERVATIONS] = StreamFingerprint("log-2", 7)
-        await first.save_log_positions()
+        await first.save_log_positions_in_lease()
         first.known[Stream.DECISIONS] = StreamFingerprint("log-1", 42)
         await world.clock.advance(60)
         await first.acquire()
@@ -284,12 +284,12 @@ async def test_log_positions_in_a_recreated_lease_replace_the_positions_in_the_a
         first = world.candidate("first")
         await first.acquire()
         first.known[Stream.DECISIONS] = StreamFingerprint("log-1", 42)
-        await first.save_log_positions()
+        await first.save_log_positions_in_lease()
         await world.cluster.delete(LEASES, SETTINGS.name, namespace="default")
         second = world.candidate("second")
         await second.acquire()
         second.known[Stream.DECISIONS] = StreamFingerprint("log-1", 3)
-        await second.save_log_positions()
+        await second.save_log_positions_in_lease()
         leading = world.start(first.acquire())
         await world.clock.advance(60)
         await leading

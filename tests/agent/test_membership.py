@@ -5,13 +5,13 @@ import asyncio
 import pytest
 
 from mcs.agent.membership import (
-    end_epoch_on_removal,
+    end_epoch_on_cluster_removal,
     fetch_cluster_uid,
     join_federation,
     leave_federation,
     watch_for_newer_agent,
 )
-from mcs.agent.observer.publisher import Publisher
+from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.errors import BadSettings, LeadershipLost
 from mcs.events import codec, subjects
 from mcs.events.decisions import ClusterRemoved, SchedulerHeartbeat
@@ -21,7 +21,7 @@ from mcs.log.cluster_status import ClusterStatus
 from mcs.ports import Stream
 from mcs.runtime.control.resyncs import serve_resync_requests
 from mcs.testing.api_server.cluster import MemoryCluster
-from mcs.testing.event_log import Fate
+from mcs.testing.event_log import AppendOutcome
 from tests.support.clocks import LeapingClock, turns
 from tests.support.members import Log
 
@@ -51,7 +51,7 @@ class Bench(Log):
 
     def watch_removal(self, epoch):
         cluster_status = ClusterStatus(self.connection)
-        end_epoch_on_removal(cluster_status, "c1", epoch)
+        end_epoch_on_cluster_removal(cluster_status, "c1", epoch)
         return asyncio.create_task(cluster_status.run())
 
 
@@ -76,7 +76,12 @@ async def test_the_epoch_number_is_the_sequence_of_the_join_event():
 async def test_if_a_join_is_stored_twice_the_epoch_number_is_the_sequence_of_the_first_message():
     bench = Bench()
     bench.observe("c2", "capacity")
-    fates = [Fate.ANSWER_LOST, Fate.LOST, Fate.ANSWER_LOST, Fate.DELIVERED]
+    fates = [
+        AppendOutcome.ANSWER_LOST,
+        AppendOutcome.LOST,
+        AppendOutcome.ANSWER_LOST,
+        AppendOutcome.DELIVERED,
+    ]
     bench.connection.fate = lambda _: fates.pop(0)
     epoch = await bench.join()
 
@@ -87,7 +92,7 @@ async def test_if_a_join_is_stored_twice_the_epoch_number_is_the_sequence_of_the
 
 async def test_an_agent_resends_its_join_event_until_the_event_is_stored():
     bench = Bench()
-    fates = [Fate.LOST, Fate.UNSENT, Fate.DELIVERED]
+    fates = [AppendOutcome.LOST, AppendOutcome.UNSENT, AppendOutcome.DELIVERED]
     bench.connection.fate = lambda _: fates.pop(0)
     bench.store_join(id="other", uid="home")
     epoch = await bench.join()
@@ -213,7 +218,7 @@ async def test_an_agent_publishes_its_leave_event_after_all_its_other_events():
     bench = Bench()
     epoch = await bench.join()
     append = bench.connection.append
-    publisher = Publisher(append, bench.leaping, "c1", epoch.number, joined=epoch.digest)
+    publisher = ObservationPublisher(append, bench.leaping, "c1", epoch.number, joined=epoch.digest)
     publishing = asyncio.create_task(publisher.run())
     publisher.offer("cluster", ClusterHeartbeat())
     await leave_federation(publisher, "stopped")
@@ -234,7 +239,7 @@ async def test_an_agent_passes_resync_requests_to_its_observer_and_replies_with_
     answering = asyncio.create_task(serve_resync_requests(bench.connection, "c1", ask))
     await turns()
     asker = bench.broker.connect()
-    subject = subjects.control("c1", "_scheduler", "resync")
+    subject = subjects.build_request_subject("c1", "_scheduler", "resync")
 
     assert await asker.ask(subject) == b"accepted"
     assert await asker.ask(subject, b"capacity") == b"later"

@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.adapters.process.clock import SystemClock
 from mcs.agent.leader_election import LeaderElector
 from mcs.app import agent
@@ -136,7 +136,7 @@ async def test_readyz_reports_a_nats_outage_and_healthz_fails_if_reconnecting_st
     monkeypatch.setattr("mcs.adapters.nats.event_log._PING_S", 0.1)
     async with embedded_server(tmp_path) as server, PartitionableLink(server.port) as link:
         log = await connect(server.url)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         await log.close()
         async with Running(monkeypatch, f"nats://127.0.0.1:{link.port}") as running:
             await running.wait_for_response("/readyz", 200, "ok\n")
@@ -174,7 +174,7 @@ async def test_the_debug_endpoint_lists_pending_placements_even_while_nats_is_un
     )
     async with embedded_server(tmp_path) as server, PartitionableLink(server.port) as link:
         log = await connect(server.url)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         await log.append([(subjects.decision("c1", "c9"), codec.encode(frame))])
         await log.close()
         running = Running(monkeypatch, f"nats://127.0.0.1:{link.port}")

@@ -3,7 +3,7 @@
 import pytest
 
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.app import availability
 from mcs.app.availability import SchedulerAvailability
 from mcs.events import subjects
@@ -21,7 +21,7 @@ async def test_mcs_is_unavailable_without_nats_or_an_active_scheduler(tmp_path, 
 
     async with embedded_server(tmp_path) as server, PartitionableLink(server.port) as link:
         log = await connect(f"nats://127.0.0.1:{link.port}")
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         connections.append(log)
         assert await mcs.get_unavailable_reason() == "no mcs scheduler is active"
 

@@ -7,7 +7,7 @@ import pytest
 import urllib3
 
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from tools.polling import eventually
 from tools.process.free_ports import reserve_port
@@ -44,7 +44,7 @@ async def test_a_scheduler_waits_for_nats_and_its_streams_before_it_starts_sched
         await server.start()
         await wait_for_output(process, "there is no stream")
         log = await connect(server.url)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         await log.close()
         await wait_for_output(process, "active: term 1")
     finally:
@@ -80,7 +80,7 @@ async def test_the_web_ui_waits_for_nats_and_shows_whose_credentials_it_uses(tmp
         assert http_get(metrics.port, "/readyz") == (503, "not connected to NATS yet\n")
         await server.start()
         log = await connect(where[1], credentials=members.credentials)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         await log.close()
         await wait_for_output(process, "in a browser")
 

@@ -27,7 +27,7 @@ async def test_a_dry_run_scheduler_serves_health_probes_while_it_waits_for_nats(
     monkeypatch.setattr(mcs.app.scheduler, "wait_for_log", wait_for_log)
     port = reserve_port()
     process = ProcessSettings(metrics_port=port.port)
-    running = asyncio.create_task(mcs.app.scheduler.run_rehearsal(None, "binpack", process))
+    running = asyncio.create_task(mcs.app.scheduler.run_scheduler_dry_run(None, "binpack", process))
     try:
         await waits.wait()
         assert await asyncio.to_thread(status, "/healthz") == 200

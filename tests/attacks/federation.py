@@ -17,7 +17,7 @@ from mcs.adapters.nats.credentials import NatsCredentials, build_connect_options
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.nats.event_log import JetStream, connect
 from mcs.adapters.nats.server_reload import reload_server
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.testing.nats_server import NatsServer, embedded_server
 
@@ -127,5 +127,5 @@ async def running_server(folder: Path) -> AsyncIterator[Federation]:
         federation.server = await stack.enter_async_context(
             embedded_server(credentials.server, config=credentials.server / "nats.conf")
         )
-        await apply_streams(await federation.connect(ADMIN))
+        await create_or_validate_streams(await federation.connect(ADMIN))
         yield federation

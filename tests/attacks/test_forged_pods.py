@@ -43,7 +43,10 @@ def elected(**metadata):
 
 def test_forged_mcs_annotations_on_a_pod_do_not_change_the_manifest_of_its_delegate():
     honest = delegate(elected())
-    saved = {KEYS.set_aside: json.dumps(FORGED), KEYS.key("sourcepod-manifest"): json.dumps(FORGED)}
+    saved = {
+        KEYS.removed_fields_annotation: json.dumps(FORGED),
+        KEYS.key("sourcepod-manifest"): json.dumps(FORGED),
+    }
     forged = elected(annotations=saved)
     assert delegate(forged) == honest
 
@@ -61,8 +64,17 @@ def test_a_pod_that_claims_a_daemon_set_as_its_owner_is_not_a_proxy():
 
 def test_a_proxys_labels_cannot_forge_the_origin_of_its_delegate():
     proxy = elected()
-    proxy["metadata"]["labels"] = {KEYS.proxy_uid: "victim", KEYS.source: "c9", "app": "x"}
+    proxy["metadata"]["labels"] = {
+        KEYS.proxy_uid_label: "victim",
+        KEYS.source_label: "c9",
+        "app": "x",
+    }
 
     _, labels = delegate(proxy)
 
-    assert labels == {KEYS.proxy_uid: "u-1", KEYS.attempt: "1", KEYS.source: "c1", "app": "x"}
+    assert labels == {
+        KEYS.proxy_uid_label: "u-1",
+        KEYS.attempt_label: "1",
+        KEYS.source_label: "c1",
+        "app": "x",
+    }

@@ -25,7 +25,7 @@ from bench.shapes import (
     make_node_name,
 )
 from mcs.events import subjects
-from mcs.events.constraints import Constraints, Preference, Requirement, Term
+from mcs.events.constraints import Constraints, NodeSelectorTerm, Preference, Requirement
 from mcs.events.decisions import Policy
 from mcs.events.observations import PodGone
 
@@ -192,7 +192,7 @@ def per_preference(nodes, pods=20):
     def preferring(number):
         values = (make_node_name(number % nodes),)
         host = Requirement(key="kubernetes.io/hostname", operator="In", values=values)
-        preferred = (Preference(weight=50, term=Term(labels=(host,))),)
+        preferred = (Preference(weight=50, term=NodeSelectorTerm(labels=(host,))),)
         return build_proxy_observed(
             number, PodShape({"cpu": 1000}, Constraints(preferred=preferred))
         )

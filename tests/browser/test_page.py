@@ -8,7 +8,7 @@ import aiohttp
 import pytest
 
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.events.observations import DelegateRejected
 from mcs.testing.nats_server import embedded_server
 from tests.browser.pages import MCS, exported, running_demo, served, shown
@@ -129,7 +129,7 @@ async def test_the_web_ui_follows_a_running_demo_and_works_after_it_ends(tmp_pat
 async def test_the_web_ui_reports_a_nats_outage_and_shows_the_last_known_state(tmp_path):
     async with embedded_server(tmp_path) as server, PartitionableLink(server.port) as link:
         log = await connect(server.url)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         await log.close()
         with served("--nats", f"nats://127.0.0.1:{link.port}") as address:
             async with shown(address) as page:

@@ -10,10 +10,10 @@ import msgspec
 import pytest
 
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.adapters.process.clock import SystemClock
 from mcs.agent.membership import join_federation
-from mcs.agent.observer.publisher import Publisher
+from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.errors import Unavailable
 from mcs.events import codec, subjects
@@ -78,7 +78,9 @@ class Cluster:
         clock, append = SystemClock(), self.log.append
         epoch = await join_federation(self.log, clock, self.name, event)
         self.epoch = epoch.number
-        self.words = Publisher(append, clock, self.name, epoch.number, joined=epoch.digest)
+        self.words = ObservationPublisher(
+            append, clock, self.name, epoch.number, joined=epoch.digest
+        )
         return self.words.run()
 
     async def account(self, channel, *events):
@@ -152,7 +154,7 @@ async def test_bad_observations_are_skipped_and_delay_no_other_cluster_i8(tmp_pa
     async with embedded_server(tmp_path) as server, contextlib.AsyncExitStack() as open_:
         log = await connect(server.url)
         open_.push_async_callback(log.close)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         scheduler = Scheduler(log, log, SystemClock(), QUICK, draw_id=lambda: "s")
         good, bad = Cluster(log, "good"), Cluster(log, "bad")
         words = [await good.join(), await bad.join()]
@@ -251,7 +253,7 @@ async def decided_log(tmp_path):
     async with embedded_server(tmp_path) as server, contextlib.AsyncExitStack() as open_:
         log = await connect(server.url)
         open_.push_async_callback(log.close)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         scheduler = Scheduler(log, log, SystemClock(), QUICK, draw_id=lambda: "s")
         good = Cluster(log, "good")
         async with working(scheduler.run(), await good.join()):

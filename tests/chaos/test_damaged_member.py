@@ -12,7 +12,7 @@ import shutil
 import pytest
 
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.errors import AppendRejected, BadSettings, LogError, LogLost
 from mcs.ports import Stream
 from tests.chaos.conftest import ALWAYS
@@ -33,7 +33,7 @@ SOON_S = 90.0
 async def test_a_truncated_nats_replica_is_detected_and_restored_from_the_others(tmp_path):
     async with NatsCluster(tmp_path, configuration=ALWAYS) as cluster:
         log = await connect(cluster.url)
-        await retry_during_election(lambda: apply_streams(log, replicas=3))
+        await retry_during_election(lambda: create_or_validate_streams(log, replicas=3))
         for number in range(COUNT):
             await retry_during_election(lambda after=number: append(log, after))
         last = range(COUNT - 4, COUNT + 1)

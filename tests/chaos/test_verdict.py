@@ -5,12 +5,12 @@ from types import SimpleNamespace
 import pytest
 
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.events import codec
 from mcs.events.frames import ObservationFrame
 from mcs.events.observations import PodGone, Ticked
 from mcs.names import CLOCK
-from mcs.ports import Stored, Stream
+from mcs.ports import StoredMessage, Stream
 from mcs.testing.nats_server import embedded_server
 from tests.chaos.ack_recorder import AckRecorder, digest_of
 from tests.chaos.verdict import check_acknowledged, check_waiting, check_writers, stored
@@ -32,7 +32,7 @@ def heard(**acknowledged):
 
 
 def message(sequence, subject, data):
-    return {(OBS, sequence): Stored(sequence, subject, 0, data)}
+    return {(OBS, sequence): StoredMessage(sequence, subject, 0, data)}
 
 
 def frame(cluster, *, number=0, uid="p", epoch=7, on=""):
@@ -103,7 +103,7 @@ async def test_the_ack_recorder_records_the_sequence_of_each_message_that_nats_a
 ):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         listener = AckRecorder(server.url)
         await listener.begin()
         await log.append([("mcs.obs.c1.capacity", b"one")])

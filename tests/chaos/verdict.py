@@ -8,7 +8,7 @@ import base64
 import contextlib
 import json
 
-from mcs.decisions.cycle import schedule
+from mcs.decisions.cycle import compute_cycle_decisions
 from mcs.events.decisions import PodDeferred, PodPlaced
 from mcs.kubernetes.pods.proxy import is_proxy_spec
 from mcs.kubernetes.status.scheduled_condition import WAITING_FOR_CLUSTER
@@ -101,7 +101,7 @@ async def check_hidden(federation, messages, hidden):
 
 def check_waiting(state, uids):
     """Check that each waiting reason is current, so that another cycle changes nothing (I2)."""
-    for event in schedule(state):
+    for event in compute_cycle_decisions(state):
         changes = isinstance(event, PodDeferred | PodPlaced) and event.uid in uids
         assert not changes, (
             f"I2: {event.uid} waited for a reason that is not true any more: {event}"

@@ -17,7 +17,7 @@ from mcs.events.decisions import Policy
 from mcs.events.observations import Phase
 from mcs.names import Keys
 from mcs.query.audit.export import copy_log_to_archive
-from mcs.runtime.timestamps import format_meta_time
+from mcs.runtime.timestamps import format_metav1_time
 from tests.log_builder import World, delegate, node, proxy
 from tests.stored_log import StoredLog
 
@@ -48,7 +48,7 @@ def busy(tmp_path_factory):
     """A log in which earlier pods ran for ten minutes each, one pod runs and one is waiting."""
     world = two_clusters()
     for number in range(21):
-        now = format_meta_time(world.now_ns / 1e9)
+        now = format_metav1_time(world.now_ns / 1e9)
         asked = proxy(f"{number}", name=f"train-{number}", cpu=5000, created=now)
         world.proxies("c1", asked)
         (placed,) = world.cycle()
@@ -106,7 +106,7 @@ def test_ask_reports_where_pods_would_start(ask):
 
 def test_the_documented_example_matches_the_real_output(ask):
     (example,) = re.findall(r"mcs ask -f train.yaml\n(.*?)```", PAGE.read_text(), re.DOTALL)
-    elected = f"template:\n    metadata: {{annotations: {{{Keys().elect}: ''}}}}"
+    elected = f"template:\n    metadata: {{annotations: {{{Keys().elect_annotation}: ''}}}}"
     job = JOB.format(pods=4, cpu=2).replace("größer", "train").replace("template:", elected)
     _, text, _ = ask(job)
     assert text.split() == example.split()

@@ -11,7 +11,7 @@ import pytest
 from mcs import cli
 from mcs.adapters.archive.reader import open_exported_log
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.ports import Stream
 from mcs.testing.nats_server import embedded_server
 from tests.log_builder import World, node, proxy
@@ -75,7 +75,7 @@ def serving(store, loop):
 
 async def append(url, *messages):
     log = await connect(url)
-    await apply_streams(log)
+    await create_or_validate_streams(log)
     for each in messages:
         await log.append([each])
     await log.close()

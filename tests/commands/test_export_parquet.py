@@ -12,7 +12,7 @@ import pytest
 
 from mcs import cli
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.testing.nats_server import embedded_server
 from tests.adapters.archive.exports import export_to_folder
 from tests.log_builder import World, namespace, node, proxy
@@ -63,7 +63,7 @@ async def test_parquet_tables_are_identical_whether_built_from_nats_or_from_an_e
 ):
     async with embedded_server(tmp_path / "nats") as server:
         log = await connect(server.url)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         for _, subject, _, data in world.observations:
             await log.append([(subject, data)])
         await log.append([(subject, data) for _, subject, data, _ in world.decisions])

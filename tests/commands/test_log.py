@@ -10,7 +10,7 @@ import pytest
 
 from mcs import cli
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.commands.log import print_events
 from mcs.history import open_history
 from mcs.testing.nats_server import embedded_server
@@ -68,7 +68,7 @@ async def test_new_decisions_are_printed_as_they_come(tmp_path, capsys):
     world.join("c1", node("n1"), proxies=[proxy("u1")])
     async with embedded_server(tmp_path) as server, open_history(nats=server.url) as history:
         connection = await connect(server.url)
-        await apply_streams(connection)
+        await create_or_validate_streams(connection)
         for _, subject, _, data in world.observations:
             await connection.append([(subject, data)])
         task = asyncio.create_task(print_events(history.events(follow=True), cloudevents=True))

@@ -28,7 +28,7 @@ def terminal(monkeypatch):
     console = Console(
         file=io.StringIO(), width=100, height=40, force_terminal=True, color_system=None
     )
-    monkeypatch.setattr(output, "SafeConsole", lambda **_: console)
+    monkeypatch.setattr(output, "SanitizingConsole", lambda **_: console)
     return console.file
 
 

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from mcs import cli
-from mcs.events.observations import NodeGone, Verb
+from mcs.events.observations import NodeGone, OperatorAction
 from tests.log_builder import World, node
 from tests.planning.histories import RunningPodsWorld
 from tests.stored_log import exported
@@ -20,7 +20,7 @@ def log(tmp_path_factory):
     world.wait(3600)
     world.join("c2", node("new", cpu=8000, more={"example.com/gpu": 8}))
     world.capacity("c1", NodeGone(name="n1"))
-    world.command(id="command", verb=Verb.CORDON, cluster="c1")
+    world.command(id="command", verb=OperatorAction.CORDON, cluster="c1")
     world.submit("c2", ("next", 9999, 5000), ("waits", 9999, 5000))
     return exported(world, tmp_path_factory.mktemp("log") / "log")
 

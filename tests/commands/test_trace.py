@@ -7,7 +7,7 @@ import pytest
 
 from mcs import cli
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.adapters.otlp import SpanSender
 from mcs.app.history import create_history
 from mcs.app.traces import send_span_batch, send_traces
@@ -105,7 +105,7 @@ async def test_trace_follow_retries_spans_until_the_collector_is_reachable(
     monkeypatch.setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "0.1")
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         task = asyncio.create_task(send_traces(create_history(log), follow=True))
         for _, subject, _, data in world.observations:
             await log.append([(subject, data)])

@@ -6,15 +6,15 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Self
 
-from mcs.adapters.archive.reader import FolderLog, open_exported_log
+from mcs.adapters.archive.reader import ExportedEventLog, open_exported_log
 from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.nats.event_log import JetStream, connect
-from mcs.adapters.nats.jetstream_api import ApiResponse, call_api
+from mcs.adapters.nats.jetstream_api import ApiResponse, call_jetstream_api
 from mcs.adapters.nats.object_store import CHUNK_PREFIX, STREAM, JetStreamSnapshots
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.adapters.process.clock import SystemClock
 from mcs.errors import Unavailable
-from mcs.ports import Stored, Stream, StreamInfo
+from mcs.ports import StoredMessage, Stream, StreamInfo
 from mcs.query.audit.export import copy_log_to_archive
 from mcs.testing.event_log import MemoryBroker, MemoryLog
 from mcs.testing.snapshots import MemorySnapshots
@@ -118,7 +118,7 @@ class Exported:
 
     def __init__(self, log: MemoryLog, folder: Path) -> None:
         self._log, self._folder = log, folder
-        self._exports: list[FolderLog] = []
+        self._exports: list[ExportedEventLog] = []
         self.append = log.append
 
     async def read(self, stream: Stream, *, after: int = 0, subject: str = "") -> object:
@@ -127,10 +127,10 @@ class Exported:
     async def info(self, stream: Stream) -> StreamInfo:
         return await (await self._export()).info(stream)
 
-    async def get(self, stream: Stream, sequence: int, subject: str = "") -> Stored | None:
+    async def get(self, stream: Stream, sequence: int, subject: str = "") -> StoredMessage | None:
         return await (await self._export()).get(stream, sequence, subject)
 
-    async def last(self, stream: Stream, subject: str) -> Stored | None:
+    async def last(self, stream: Stream, subject: str) -> StoredMessage | None:
         return await (await self._export()).last(stream, subject)
 
     async def close(self) -> None:
@@ -138,7 +138,7 @@ class Exported:
             await each.close()
         await self._log.close()
 
-    async def _export(self) -> FolderLog:
+    async def _export(self) -> ExportedEventLog:
         folder = self._folder / f"export-{len(self._exports)}"
         ends = [(await self._log.info(stream)).last for stream in Stream]
         with open_archive(folder, SystemClock(), segment_messages=max(3, max(ends) // 16)) as made:
@@ -167,7 +167,7 @@ class NatsWorld:
     async def _make(self) -> None:
         """Create the streams, retrying while the server still deletes the files of earlier ones."""
         await retry(
-            lambda: apply_streams(self._admin),
+            lambda: create_or_validate_streams(self._admin),
             ignoring=lambda error: (
                 isinstance(error, Unavailable) and "creating store" in str(error)
             ),
@@ -217,10 +217,10 @@ class NatsWorld:
             answer = await self._api(f"STREAM.MSG.DELETE.{stream}", {"seq": sequence})
             assert answer.error is None
 
-    async def _first(self, stream: Stream, count: int) -> list[Stored]:
+    async def _first(self, stream: Stream, count: int) -> list[StoredMessage]:
         """Return the first `count` messages of a stream."""
         reader = await self._admin.read(stream)
-        found: list[Stored] = []
+        found: list[StoredMessage] = []
         while len(found) < count:
             some = await reader.next(limit=count - len(found), timeout_s=SOON_S)
             assert some, f"only {len(found)} of {count} messages came"
@@ -229,7 +229,7 @@ class NatsWorld:
         return found
 
     async def _made_again(self, stream: Stream, **changes: object) -> None:
-        found = await call_api(self._admin.connection, f"STREAM.INFO.{stream}", _Config)
+        found = await call_jetstream_api(self._admin.connection, f"STREAM.INFO.{stream}", _Config)
         await self.remove(stream)
         # The first attempts may fail, as in ``_make``.
         await eventually(
@@ -250,7 +250,7 @@ class NatsWorld:
             log.connection.client._transport.close()
 
     async def _api(self, what: str, request: object = None) -> ApiResponse:
-        return await call_api(self._admin.connection, what, ApiResponse, request)
+        return await call_jetstream_api(self._admin.connection, what, ApiResponse, request)
 
 
 class _Config(ApiResponse, frozen=True):

@@ -119,7 +119,7 @@ async def test_listing_copied_secrets_returns_the_metadata_of_each_secret(api):
         made = [await create(api, "Secret", name, data={"a": ONE}) for name in ("a", "b")]
 
         listed = await api.cluster.list(
-            COPY_KINDS_BY_NAME["Secret"], namespace=api.namespace, labels=f"{KEYS.source}=c1"
+            COPY_KINDS_BY_NAME["Secret"], namespace=api.namespace, labels=f"{KEYS.source_label}=c1"
         )
 
         found = {item.metadata.name: item.metadata for item in listed.items}

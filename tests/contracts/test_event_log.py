@@ -10,7 +10,7 @@ import pytest
 
 from mcs.adapters.nats.append_limits import HEADER_RESERVE, MAX_PAYLOAD
 from mcs.errors import AppendRejected, BadSubject, LogLost, TooLarge, Unavailable, Uncertain
-from mcs.ports import Stored, Stream, StreamInfo
+from mcs.ports import StoredMessage, Stream, StreamInfo
 from tools.polling import retry
 
 OBS, DEC = Stream.OBSERVATIONS, Stream.DECISIONS
@@ -60,8 +60,8 @@ async def test_appended_messages_are_read_in_order(stored_world):
         found = await read_all(await log.read(OBS), 2)
         times = [message.time_ns for message in found]
         assert found == [
-            Stored(1, "mcs.obs.c1.cluster", times[0], b"one"),
-            Stored(2, "mcs.obs.c2.delegate.c1", times[1], b""),
+            StoredMessage(1, "mcs.obs.c1.cluster", times[0], b"one"),
+            StoredMessage(2, "mcs.obs.c2.delegate.c1", times[1], b""),
         ]
         assert times == sorted(times)
         assert before - 10**9 < times[0] < time.time_ns() + 10**9

@@ -2,12 +2,12 @@
 
 import pytest
 
-from mcs.adapters.process.sealing import HpkeSealing
+from mcs.adapters.process.sealing import HpkeEncryption
 from mcs.errors import BadSeal
 from mcs.testing.sealing import PlainSealing
 
 
-@pytest.fixture(params=[lambda _: HpkeSealing(), PlainSealing], ids=["hpke", "memory"])
+@pytest.fixture(params=[lambda _: HpkeEncryption(), PlainSealing], ids=["hpke", "memory"])
 def sealing(request):
     return request.param
 

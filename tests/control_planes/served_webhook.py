@@ -29,7 +29,7 @@ from tools.cluster.controlplane import ControlPlane
 from tools.polling import eventually
 
 KEYS = Keys()
-ELECTED = {KEYS.elect: ""}
+ELECTED = {KEYS.elect_annotation: ""}
 
 
 class Serving:
@@ -80,7 +80,7 @@ class Serving:
         # The webhook's URL must be known before it is registered.
         if not self.port:
             material = await source.load_or_renew()
-            await self.server.use(material.certificate, material.key)
+            await self.server.serve_with_certificate(material.certificate, material.key)
             self.port = self.server.url_port
         self.registration = WebhookRegistration(
             self.cluster,

@@ -12,7 +12,7 @@ import json
 import pytest
 
 from mcs.adapters.kubernetes.cluster import connect
-from mcs.agent.executor.local_pods import move_or_keep_local_pod
+from mcs.agent.executor.local_pods import apply_or_cancel_local_pod_move
 from mcs.deployment.manifests import build_agent_objects
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
@@ -33,7 +33,7 @@ pytestmark = pytest.mark.kubernetes
 OPEN, CLOSED = "open", "default"
 USER = f"system:serviceaccount:{OPEN}:dev"
 LABELS = {CLUSTER_NAME_LABEL: "c1", "country": "de", "topology.kubernetes.io/region": "eu"}
-FORGED = {KEYS.creator: "lead-of-team-a", KEYS.creator_groups: "team-a"}
+FORGED = {KEYS.creator_annotation: "lead-of-team-a", KEYS.creator_groups_annotation: "team-a"}
 OWN_GATE = [{"name": "example.com/hold"}]
 NO_GATES = {"spec": {"schedulingGates": []}}
 FORCE = {"metadata": {"annotations": {f"{KEYS.domain}/force-local": "true"}}, **NO_GATES}
@@ -106,7 +106,7 @@ class Source:
                 placement = format_placement_id(found.metadata.uid, 1)
                 found = await patch_pod(agent, found, build_run_local_patch(found, placement, KEYS))
             if phase == "left":
-                await move_or_keep_local_pod(agent, KEYS, found, "mcs-c2")
+                await apply_or_cancel_local_pod_move(agent, KEYS, found, "mcs-c2")
         finally:
             await agent.close()
         return place
@@ -152,7 +152,10 @@ def annotate(annotations):
 
 def trusted_annotations(found):
     annotations = found["metadata"].get("annotations", {})
-    return {key: annotations.get(key) for key in (*KEYS.get_creator_keys(), KEYS.placement)}
+    return {
+        key: annotations.get(key)
+        for key in (*KEYS.get_creator_annotation_keys(), KEYS.placement_annotation)
+    }
 
 
 def require(key, operator, *values):
@@ -165,14 +168,14 @@ def require(key, operator, *values):
 
 
 PHASES = ["gated", "pinned", "remote", "local", "left"]
-CHANGES = [FORGED, dict.fromkeys(FORGED), {KEYS.placement: None, **FORGED}]
+CHANGES = [FORGED, dict.fromkeys(FORGED), {KEYS.placement_annotation: None, **FORGED}]
 
 
 @pytest.mark.parametrize("phase", PHASES)
 async def test_the_webhook_reverts_changes_to_the_creator_and_placement_annotations(source, phase):
     place = await source.create_in_phase(phase)
     before = trusted_annotations(await source.user.get(place))
-    assert before[KEYS.creator] == USER
+    assert before[KEYS.creator_annotation] == USER
 
     for change in CHANGES:
         assert trusted_annotations(await source.user.merge(place, annotate(change))) == before
@@ -205,7 +208,7 @@ async def test_an_ordinary_pod_cannot_be_marked_as_a_local_pod(source, namespace
     uid = (await source.user.get(place))["metadata"]["uid"]
 
     with pytest.raises(ApiError, match="only mcs writes"):
-        await source.user.merge(place + suffix, annotate({KEYS.placement: f"{uid}.1"}))
+        await source.user.merge(place + suffix, annotate({KEYS.placement_annotation: f"{uid}.1"}))
 
 
 @pytest.mark.parametrize("resource", ["pods/{}/binding", "bindings"])
@@ -213,8 +216,8 @@ async def test_an_ordinary_pod_cannot_be_marked_as_a_local_pod(source, namespace
     "metadata",
     [
         {"annotations": FORGED},
-        {"annotations": {KEYS.placement: ""}},
-        {"labels": {KEYS.proxy_uid: "u"}},
+        {"annotations": {KEYS.placement_annotation: ""}},
+        {"labels": {KEYS.proxy_uid_label: "u"}},
     ],
     ids=["creator", "placement", "delegate"],
 )
@@ -347,7 +350,7 @@ async def test_a_user_cannot_remove_the_mcs_scheduling_gate_by_imitating_the_age
 
     for patch in (
         FORCE,
-        {**annotate({KEYS.placement: "u.1"}), **NO_GATES},
+        {**annotate({KEYS.placement_annotation: "u.1"}), **NO_GATES},
         {"spec": {**spec, **NO_GATES["spec"]}},
     ):
         with pytest.raises(ApiError, match=r"could run twice|only mcs writes"):
@@ -360,7 +363,7 @@ async def test_the_finalizer_of_a_waiting_pod_stays_until_the_pod_is_deleted(sou
 
     kept = await source.user.merge(place, no_finalizers)
 
-    assert kept["metadata"].get("finalizers") == [KEYS.finalizer]
+    assert kept["metadata"].get("finalizers") == [KEYS.proxy_finalizer]
     with source.webhook_down():
         with pytest.raises(ApiError, match="delete the pod first"):
             await source.user.merge(place, no_finalizers)

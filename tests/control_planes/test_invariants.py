@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from mcs.events.decisions import Cause, PlacementWithdrawn, PodPlaced
+from mcs.events.decisions import PlacementWithdrawn, PodPlaced, TerminationCause
 from mcs.projections.state import State
 from tests.control_planes.invariants import LogAudit, check_pods, unfinished
 from tests.control_planes.pod_recorder import PodRecord, PodRecorder
@@ -40,7 +40,7 @@ def audit(world, disturb=lambda state: None):
         while state.observed.sequence < frame.based_on:
             state.observe(*world.observations[state.observed.sequence])
         disturb(state)
-        state.decide(sequence, subject, data, frame)
+        state.fold_decision_frame(sequence, subject, data, frame)
     return checker
 
 
@@ -94,7 +94,7 @@ def test_a_decision_that_differs_from_the_recomputed_one_is_detected():
             field: getattr(placement("u1.1"), field)
             for field in ("placement", "uid", "source", "target", "namespace", "name", "delegate")
         },
-        reason=Cause.CANNOT_START,
+        reason=TerminationCause.CANNOT_START,
     )
     made._append([withdrawn])
 

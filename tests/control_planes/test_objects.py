@@ -107,7 +107,7 @@ async def test_a_delegate_gets_a_service_account_token_from_the_target_cluster(p
 async def bound_proxy(plane, cluster, name, **spec):
     """Return a proxy as the webhook creates it, bound to a virtual node."""
     body = pod(name, **spec)
-    body["metadata"]["annotations"] = {KEYS.elect: ""}
+    body["metadata"]["annotations"] = {KEYS.elect_annotation: ""}
     await plane.api.create(PATH, as_proxy(body))
     return await cluster.get(PODS, name, namespace="default")
 
@@ -135,10 +135,14 @@ async def test_one_patch_brings_the_status_of_a_proxy_up_to_date_in_every_phase(
     spec = {"restartPolicy": "Never", "initContainers": [{"name": "i", "image": "none"}]}
     async with connected(plane) as cluster:
         proxy = await bound_proxy(plane, cluster, name, **spec)
-        waits = scheduled_condition.build_waiting_patch(proxy, reason="R", message="m", at=AT)
+        waits = scheduled_condition.build_waiting_condition_patch(
+            proxy, reason="R", message="m", at=AT
+        )
         proxy = await write(cluster, name, waits)
         assert (
-            scheduled_condition.build_waiting_patch(proxy, reason="R", message="m", at="later")
+            scheduled_condition.build_waiting_condition_patch(
+                proxy, reason="R", message="m", at="later"
+            )
             is None
         )
 

@@ -7,7 +7,7 @@ import contextlib
 
 import pytest
 
-from mcs.events.constraints import Requirement, Taint, Term
+from mcs.events.constraints import NodeSelectorTerm, Requirement, Taint
 from tests.control_planes.extra_nodes import extra_nodes
 from tests.control_planes.pods import path, plain, pod
 from tests.control_planes.replayed_log import nodes, proxy, replayed_log, used
@@ -142,13 +142,13 @@ async def test_virtual_nodes_and_proxies_do_not_count_as_capacity(federation, na
         # Until its delegate is observed on a node, the pod is charged to the node that mcs
         # reserved.
         await log.read_to(
-            "its delegate", lambda state: on_a_node(state.ledger.get_latest(seen.uid))
+            "its delegate", lambda state: on_a_node(state.ledger.get_latest_placement(seen.uid))
         )
 
         assert not [name for name in nodes(log.state, "c1") if name.startswith("mcs-")]
         uses = [charge for charge in log.state.inventory.allocations if charge.endswith(seen.uid)]
         assert uses == []
-        placement = log.state.ledger.get_latest(seen.uid)
+        placement = log.state.ledger.get_latest_placement(seen.uid)
         charge = log.state.inventory.allocations[placement.id]
         assert (charge.cluster, charge.requests) == ("c2", {"cpu": 700})
         delegate = await federation.planes["c2"].api.get(path(namespace, placement.delegate))
@@ -212,15 +212,17 @@ async def test_a_proxy_is_observed_with_the_users_requests_and_constraints(feder
             {"cpu": 100},
         )
         assert seen.priority == 2_000_000_000
-        assert not seen.waits, "a gated pod is not queued yet"
+        assert not seen.is_awaiting_placement, "a gated pod is not queued yet"
         assert seen.constraints.selector == {"zone": "a"}
         wanted = Requirement(key="disk", operator="In", values=("ssd", "nvme"))
-        assert seen.constraints.affinity == (Term(labels=(wanted,)),)
+        assert seen.constraints.affinity == (NodeSelectorTerm(labels=(wanted,)),)
         keys = {toleration.key for toleration in seen.constraints.tolerations}
         assert "only" in keys
 
         await source.api.merge(path(namespace, "p"), {"spec": {"schedulingGates": []}})
-        await log.read_to("it waits", lambda state: proxy(state, "c1", namespace, "p").waits)
+        await log.read_to(
+            "it waits", lambda state: proxy(state, "c1", namespace, "p").is_awaiting_placement
+        )
     events = await federation.events("--pod", f"{namespace}/p")
     observed = next(line["event"] for line in events if line["event"]["type"] == "proxy.observed")
     assert {"kind": "ConfigMap", "name": "settings"} in observed["dependencies"]

@@ -117,7 +117,7 @@ async def test_the_same_manifest_can_be_applied_again(plane, webhook, name, spec
     last = await plane.api.get(f"{pods('elected')}/{name}")
     assert is_proxy(first)
     assert {**first["spec"], "nodeName": "mcs-c2"} == bound["spec"] == last["spec"]
-    assert last["metadata"]["annotations"][KEYS.elect] == ""
+    assert last["metadata"]["annotations"][KEYS.elect_annotation] == ""
     users = await users_spec(plane, name)
     plain = await dry(plane, pod("plain-twin", **spec))
     for field, value in spec.items():
@@ -201,7 +201,7 @@ async def test_a_proxy_can_be_replaced_with_an_edited_version_of_its_manifest(pl
     made = await plane.api.get(path)
     assert is_proxy(made)
     assert "nodeName" not in made["spec"]
-    assert made["metadata"]["finalizers"] == [KEYS.finalizer]
+    assert made["metadata"]["finalizers"] == [KEYS.proxy_finalizer]
     after = await users_spec(plane, "replaced")
     assert after["containers"][0].pop("image") == "another"
     assert before["containers"][0].pop("image") == "none"
@@ -225,7 +225,7 @@ async def test_kubectl_debug_either_copies_a_proxy_as_an_elected_pod_or_fails_wi
     for name in ("simple-copy", "neighbour", "complex-copy"):
         made = await plane.api.get(f"{pods('elected')}/{name}")
         assert is_proxy(made)
-        assert KEYS.elect in made["metadata"]["annotations"]
+        assert KEYS.elect_annotation in made["metadata"]["annotations"]
         assert "nodeName" not in made["spec"]
     assert (await users_spec(plane, "complex-copy"))["schedulerName"] == "volcano"
 
@@ -242,7 +242,7 @@ async def test_a_copy_of_a_proxy_manifest_that_sets_a_node_name_creates_an_ordin
 
     assert made["spec"]["schedulerName"] == "volcano"
     assert stated(made["spec"]["volumes"][0]) == ACTING["volumes"][0]
-    assert KEYS.set_aside not in made["metadata"]["annotations"]
+    assert KEYS.removed_fields_annotation not in made["metadata"]["annotations"]
 
 
 async def test_status_and_finalizers_change_while_the_webhook_is_down(plane, webhook):

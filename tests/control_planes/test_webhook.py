@@ -32,14 +32,14 @@ async def test_an_elected_pod_becomes_a_proxy(plane, webhook):
     made = await plane.api.create(pods("elected"), pod("a", annotations=ELECTED))
 
     assert is_proxy(made)
-    assert made["metadata"]["finalizers"] == [KEYS.finalizer]
+    assert made["metadata"]["finalizers"] == [KEYS.proxy_finalizer]
     unreachable = [
         item for item in made["spec"]["tolerations"] if item["key"].endswith("/unreachable")
     ]
     assert unreachable == [
         {"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute"}
     ]
-    assert KEYS.set_aside not in made["metadata"]["annotations"]
+    assert KEYS.removed_fields_annotation not in made["metadata"]["annotations"]
 
 
 async def test_the_webhook_is_not_called_for_a_namespace_without_the_label(plane, webhook):
@@ -103,8 +103,8 @@ def typed(*, annotations=None, labels=None):
             for kind in ("Deployment", "StatefulSet", "Job", "CronJob")
         ),
         (workload("DaemonSet", pods=ELECTED), "belong to nodes"),
-        (workload("Job", pods={KEYS.clustername: "c2"}), "does nothing without"),
-        (typed(annotations={KEYS.clustername: "c2"}), "does nothing without"),
+        (workload("Job", pods={KEYS.clustername_annotation: "c2"}), "does nothing without"),
+        (typed(annotations={KEYS.clustername_annotation: "c2"}), "does nothing without"),
         (typed(labels=ELECTED), "make it an annotation"),
         (typed(annotations={"elect": ""}), "did you mean"),
         (typed(annotations={"multicluster.admirality.io/elect": ""}), "did you mean"),
@@ -142,7 +142,9 @@ async def test_the_warning_webhook_is_not_called_for_correct_or_unrelated_object
 async def test_an_elect_annotation_with_a_false_value_does_not_elect_the_pod(plane, webhook, value):
     webhook.asked.clear()
 
-    assert not is_proxy(await dry(plane, pod("declined", annotations={KEYS.elect: value})))
+    assert not is_proxy(
+        await dry(plane, pod("declined", annotations={KEYS.elect_annotation: value}))
+    )
     assert webhook.asked == []
 
 
@@ -224,7 +226,7 @@ async def test_a_second_call_of_the_mcs_webhook_keeps_the_changes_made_by_anothe
     async with WebhookServer(
         {PODS_PATH: inject}, is_registered, host="127.0.0.1", port=0
     ) as server:
-        await server.use(data["tls.crt"], data["tls.key"])
+        await server.serve_with_certificate(data["tls.crt"], data["tls.key"])
         await plane.apply(injector(server.url_port, data["ca.crt"]))
         try:
             asked = pod("twice", annotations={**ELECTED, "inject": ""}, nodeSelector={"a": "b"})
@@ -239,10 +241,10 @@ async def test_a_second_call_of_the_mcs_webhook_keeps_the_changes_made_by_anothe
 
     assert webhook.asked == ["twice", "twice"]
     assert is_proxy(made)
-    assert made["metadata"]["finalizers"] == [KEYS.finalizer]
+    assert made["metadata"]["finalizers"] == [KEYS.proxy_finalizer]
     assert [item["name"] for item in made["spec"]["containers"]] == ["main", "injected"]
     assert made["spec"]["nodeSelector"] == {"a": "b"}
-    assert KEYS.set_aside not in made["metadata"]["annotations"]
+    assert KEYS.removed_fields_annotation not in made["metadata"]["annotations"]
 
 
 async def test_only_elected_pods_are_rejected_while_the_webhook_is_down(plane, webhook):

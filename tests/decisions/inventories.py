@@ -2,7 +2,7 @@
 
 import random
 
-from mcs.events.constraints import Constraints, Requirement, Taint, Term, Toleration
+from mcs.events.constraints import Constraints, NodeSelectorTerm, Requirement, Taint, Toleration
 from mcs.projections.inventory import Inventory
 from tests.log_builder import node, pods
 
@@ -19,10 +19,12 @@ def requirement(key, *values, operator="In"):
 CONSTRAINTS = (
     Constraints(),
     Constraints(selector={"zone": "b"}, tolerations=(Toleration(operator="Exists"),)),
-    Constraints(affinity=(Term(labels=(requirement("zone", "a", "c"),)),)),
+    Constraints(affinity=(NodeSelectorTerm(labels=(requirement("zone", "a", "c"),)),)),
     Constraints(selector={"kubernetes.io/hostname": "n3"}),
-    Constraints(affinity=(Term(labels=(requirement("kubernetes.io/hostname", "n4", "n5"),)),)),
-    Constraints(affinity=(Term(fields=(requirement("metadata.name", "n6"),)),)),
+    Constraints(
+        affinity=(NodeSelectorTerm(labels=(requirement("kubernetes.io/hostname", "n4", "n5"),)),)
+    ),
+    Constraints(affinity=(NodeSelectorTerm(fields=(requirement("metadata.name", "n6"),)),)),
 )
 
 

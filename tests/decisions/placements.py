@@ -3,12 +3,12 @@
 import msgspec
 
 from mcs.events.decisions import (
-    Cause,
     DelegateUpdated,
     PlacementWithdrawn,
     PodDeferred,
     PodPlaced,
     ProxyReleased,
+    TerminationCause,
 )
 from mcs.events.observations import DelegateGone, DelegateObserved, DelegateRejected, End, Phase
 
@@ -39,7 +39,11 @@ def updated(digest):
 
 
 def withdrawn(
-    attempt=1, target="c2", unstarted_only=False, grace_s=None, reason=Cause.PROXY_DELETED
+    attempt=1,
+    target="c2",
+    unstarted_only=False,
+    grace_s=None,
+    reason=TerminationCause.PROXY_DELETED,
 ):
     return PlacementWithdrawn(
         placement=f"{UID}.{attempt}",
@@ -54,7 +58,7 @@ def withdrawn(
     )
 
 
-def released(attempt=1, reason=Cause.PROXY_DELETED):
+def released(attempt=1, reason=TerminationCause.PROXY_DELETED):
     placement = f"{UID}.{attempt}" if attempt else ""
     return ProxyReleased(uid=UID, source="c1", placement=placement, reason=reason, **_NAMES)
 

@@ -11,7 +11,7 @@ import numpy as np
 from mcs.decisions.node_fit import count_replicas, find_node_exclusion
 from mcs.decisions.policies.candidates import Candidates
 from mcs.decisions.policies.cheapest import DEAREST
-from mcs.decisions.policies.registry import recorded
+from mcs.decisions.policies.registry import parse_policy_or_default
 from mcs.events.constraints import Constraints, Toleration
 from mcs.events.decisions import Fits, Insufficient
 from mcs.projections.nodes import NodeState
@@ -116,11 +116,11 @@ class ReferencePlacement:
         fitting = [m for m in self.targets if self.verdict(proxy, m) == Fits()]
         if not fitting:
             return
-        scores = recorded(self.state.policy.score).score(
+        scores = parse_policy_or_default(self.state.policy.score).score(
             self.candidates(proxy, fitting), proxy.requests
         )
         if proxy.constraints.preferred:
-            scores = recorded(self.state.policy.score).scale(scores)
+            scores = parse_policy_or_default(self.state.policy.score).scale(scores)
             scores = scores + [10 * self.preference(proxy, each.name) for each in fitting]
         best = fitting[int(np.argmax(scores))].name
         replica_counts = self.replica_counts(proxy, best)

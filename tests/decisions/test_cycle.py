@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from mcs.decisions.cycle import schedule
+from mcs.decisions.cycle import compute_cycle_decisions
 from mcs.events.decisions import (
     ClusterLost,
     ClusterRecovered,
@@ -22,9 +22,9 @@ from mcs.events.observations import (
     DelegateGone,
     DelegateRejected,
     End,
+    OperatorAction,
     Phase,
     ProxyGone,
-    Verb,
     VirtualNodeObserved,
 )
 from tests.log_builder import World, delegate, deleted, excluded, node, pod, proxy
@@ -140,7 +140,7 @@ def test_a_cordoned_lost_stopped_or_unsynced_cluster_gets_no_pods():
     world.join("c1", node())
     world.join("c2", node())
     world.join("c3", node(), roles=("source",))
-    world.command(id="1", verb=Verb.CORDON, cluster="c1")
+    world.command(id="1", verb=OperatorAction.CORDON, cluster="c1")
     world.observe("c2", "cluster", ClusterLeft())
     world.proxies("c3", proxy())
 
@@ -151,14 +151,14 @@ def test_a_cordoned_lost_stopped_or_unsynced_cluster_gets_no_pods():
         "c2": excluded("agent-stopped"),
     }
 
-    world.command(id="2", verb=Verb.UNCORDON, cluster="c1")
+    world.command(id="2", verb=OperatorAction.UNCORDON, cluster="c1")
     assert placed(world.cycle())["pod-u1"][0] == "c1"
 
 
 def test_operator_commands_with_the_same_id_are_applied_only_once():
     world = World()
     world.join("c1", node())
-    for verb in (Verb.CORDON, Verb.UNCORDON, Verb.CORDON):
+    for verb in (OperatorAction.CORDON, OperatorAction.UNCORDON, OperatorAction.CORDON):
         world.command(id="same", verb=verb, cluster="c1")
 
     assert world.state.membership.members["c1"].cordoned
@@ -231,7 +231,7 @@ def test_a_delegate_keeps_running_if_it_starts_before_its_withdrawal_takes_effec
     world.delegates("c2", "c1", delegate("u1.1", node="n1", phase=Phase.RUNNING))
 
     assert world.cycle() == ()
-    assert world.state.ledger.placements["u1.1"].wanted
+    assert world.state.ledger.placements["u1.1"].should_delegate_run
 
     world.delegates("c2", "c1", gone("u1.1", End.UNKNOWN))
     assert world.cycle() == ()  # it ran: never placed again
@@ -337,7 +337,7 @@ def test_a_finished_delegate_frees_its_capacity_and_keeps_its_placement():
 
     assert world.state.inventory.get_used("c2", "n1")["cpu"] == 480
     assert world.cycle() == ()
-    assert world.state.ledger.get_live("u1") is not None
+    assert world.state.ledger.get_live_placement("u1") is not None
 
 
 def test_a_cluster_is_lost_without_heartbeats_and_recovers_with_them():
@@ -367,7 +367,7 @@ def test_removing_a_cluster_ends_all_placements_that_have_it_as_their_source_or_
     running(world, "u1")
     world.proxies("c2", proxy("u2", pinned_to="c1"))
     world.cycle()
-    world.command(id="1", verb=Verb.REMOVE, cluster="c2")
+    world.command(id="1", verb=OperatorAction.REMOVE, cluster="c2")
 
     events = world.cycle() + world.cycle()
 
@@ -383,7 +383,7 @@ def test_proxies_placed_in_a_removed_cluster_are_released_even_if_that_cluster_r
     world.join("c2", node())
     for number in range(5):
         running(world, f"u{number}")
-    world.command(id="1", verb=Verb.REMOVE, cluster="c2")
+    world.command(id="1", verb=OperatorAction.REMOVE, cluster="c2")
     events = list(world.cycle())
 
     world.join("c2", node(), id="again")
@@ -403,7 +403,7 @@ def test_a_cycle_that_removes_a_cluster_places_nothing_there():
     world = two_clusters()
     world.proxies("c1", proxy("u1"), proxy("u2", pinned_to="c2"))
     world.proxies("c2", proxy("u3"))
-    world.command(id="1", verb=Verb.REMOVE, cluster="c2")
+    world.command(id="1", verb=OperatorAction.REMOVE, cluster="c2")
 
     events = world.cycle()
 
@@ -425,7 +425,7 @@ def test_pods_from_a_removed_source_are_not_placed_again_when_that_source_rejoin
     world.proxies("c2", proxy("placed", pinned_to="c1"), proxy("home", pinned_to="c2"))
     world.cycle()
     world.delegates("c1", "c2", delegate("placed.1", node="n1", phase=Phase.RUNNING))
-    world.command(id="1", verb=Verb.REMOVE, cluster="c2")
+    world.command(id="1", verb=OperatorAction.REMOVE, cluster="c2")
     world.cycle()
     world.cycle()
     world.delegates("c1", "c2", gone("placed.1"))
@@ -450,7 +450,7 @@ def test_a_proxy_is_forgotten_if_its_removed_source_rejoins_without_reporting_th
     world = two_clusters()
     world.proxies("c2", proxy("u2", pinned_to="c1"))
     world.cycle()
-    world.command(id="1", verb=Verb.REMOVE, cluster="c2")
+    world.command(id="1", verb=OperatorAction.REMOVE, cluster="c2")
     world.cycle()
     world.cycle()
     world.delegates("c1", "c2", gone("u2.1"))
@@ -465,7 +465,9 @@ def test_a_proxy_is_forgotten_if_its_removed_source_rejoins_without_reporting_th
 def test_mcs_release_takes_effect_only_once_the_proxy_is_being_deleted():
     world = two_clusters()
     running(world)
-    world.command(id="1", verb=Verb.RELEASE, cluster="c1", namespace="default", name="pod-u1")
+    world.command(
+        id="1", verb=OperatorAction.RELEASE, cluster="c1", namespace="default", name="pod-u1"
+    )
     assert world.cycle() == ()
 
     world.proxies("c1", deleted())
@@ -504,12 +506,12 @@ def test_scheduling_is_deterministic_and_a_second_cycle_without_new_events_decid
     world.proxies(
         "c2", *[proxy(f"u{i}", cpu=c, priority=p, pinned_to=w) for i, (c, p, w) in enumerate(pods)]
     )
-    assert schedule(world.state) == schedule(world.state)
+    assert compute_cycle_decisions(world.state) == compute_cycle_decisions(world.state)
     before = world.state.decided
 
     world.cycle()
 
-    assert schedule(world.state) == ()
+    assert compute_cycle_decisions(world.state) == ()
     for cluster, nodes in world.state.inventory.nodes.items():
         for name, state in nodes.items():
             used = world.state.inventory.get_used(cluster, name)

@@ -1,7 +1,7 @@
 """A cycle's frames: order, digests, sizes."""
 
 from mcs.decisions.cycle_budget import get_decision_subject
-from mcs.decisions.cycle_frames import frame_cycle
+from mcs.decisions.cycle_frames import build_cycle_frames
 from mcs.events.decisions import ClusterLost, PodDeferred, PodPlaced
 from mcs.events.event import LogPosition
 from mcs.events.frames import FRAME_BYTES, digest
@@ -30,7 +30,7 @@ def test_frames_of_a_cycle_are_sorted_by_subject_and_each_has_the_digest_of_the_
     world = World()
     before = world.state.decided
 
-    cycle = frame_cycle(
+    cycle = build_cycle_frames(
         world.state, 1, (deferred("c2"), placed("c2", "c1"), placed("c1", "c2"), deferred("c1"))
     )
 
@@ -49,7 +49,7 @@ def test_a_frame_refers_to_the_previous_frame_on_its_nats_subject():
     (sequence, subject, data, _) = world.decisions[-1]
     world.proxies("c1", proxy("u3"))
 
-    (frame,) = frame_cycle(world.state, 1, (placed("c1", "c1"),)).frames
+    (frame,) = build_cycle_frames(world.state, 1, (placed("c1", "c1"),)).frames
 
     assert frame.previous_on_subject == LogPosition(sequence=sequence, digest=digest(subject, data))
 
@@ -58,7 +58,7 @@ def test_the_decisions_of_a_large_cycle_are_split_into_several_frames():
     world = World()
     events = tuple(placed("c1", "c1", FRAME_BYTES // 3) for _ in range(5))
 
-    cycle = frame_cycle(world.state, 1, events)
+    cycle = build_cycle_frames(world.state, 1, events)
 
     assert [len(frame.events) for frame in cycle.frames] == [2, 2, 1]
     assert all(len(data) <= FRAME_BYTES + 2048 for _, data in cycle.messages)

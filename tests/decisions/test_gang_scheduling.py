@@ -6,15 +6,15 @@ from mcs.decisions import placement
 from mcs.decisions.gang_scheduling import place_group
 from mcs.events.constraints import Group
 from mcs.events.decisions import (
-    BeyondBudget,
+    GroupExceedsCycleBudget,
+    GroupIncomplete,
     GroupTooLarge,
-    Incomplete,
     Insufficient,
     PodDeferred,
     PodPlaced,
     Policy,
 )
-from mcs.events.observations import DelegateGone, DelegateRejected, End, Phase, Verb
+from mcs.events.observations import DelegateGone, DelegateRejected, End, OperatorAction, Phase
 from tests.log_builder import World, delegate, excluded, node, pod, proxy
 
 
@@ -51,7 +51,7 @@ def test_members_wait_until_the_group_is_complete():
     events = world.cycle()
 
     assert targets(events) == []
-    assert deferrals(events) == {uid: Incomplete(size=3) for uid in ("m0", "m1")}
+    assert deferrals(events) == {uid: GroupIncomplete(size=3) for uid in ("m0", "m1")}
     assert world.cycle() == ()
     world.proxies("c1", member(2))
     assert len(targets(world.cycle())) == 3
@@ -130,7 +130,7 @@ def test_a_group_too_large_for_one_cycle_delays_no_other_pod(group):
     events = world.cycle()
 
     assert targets(events)[0] == ("u9", "c1")
-    assert set(deferrals(events).values()) <= {BeyondBudget()}
+    assert set(deferrals(events).values()) <= {GroupExceedsCycleBudget()}
 
 
 def test_a_pod_group_that_would_exceed_the_size_limit_of_a_cycle_is_placed_in_a_later_cycle():
@@ -175,8 +175,8 @@ def test_mcs_release_does_not_remove_a_pod_from_its_group_unless_the_pod_is_bein
     world = two_clusters()
     world.proxies("c1", member(0), member(1))
     name = {"namespace": "default", "name": "pod-m0"}
-    world.command(id="r", verb=Verb.RELEASE, cluster="c1", **name)
-    assert deferrals(world.cycle()) == {uid: Incomplete(size=3) for uid in ("m0", "m1")}
+    world.command(id="r", verb=OperatorAction.RELEASE, cluster="c1", **name)
+    assert deferrals(world.cycle()) == {uid: GroupIncomplete(size=3) for uid in ("m0", "m1")}
     world.proxies("c1", member(2))
 
     assert len(targets(world.cycle())) == 3
@@ -186,9 +186,9 @@ def test_mcs_release_of_a_waiting_group_member_does_not_crash_the_scheduling_cyc
     world = two_clusters()
     world.proxies("c1", member(0))
     name = {"namespace": "default", "name": "pod-m0"}
-    world.command(id="r", verb=Verb.RELEASE, cluster="c1", **name)
+    world.command(id="r", verb=OperatorAction.RELEASE, cluster="c1", **name)
 
-    assert deferrals(world.cycle()) == {"m0": Incomplete(size=3)}
+    assert deferrals(world.cycle()) == {"m0": GroupIncomplete(size=3)}
 
 
 def running(world, *uids):
@@ -234,7 +234,7 @@ def test_finished_members_count_toward_the_group_size_after_their_source_rejoins
     running(world, "m0", "m1")
     ended = [delegate(f"m{n}.1", node="n1", phase=Phase.SUCCEEDED) for n in range(2)]
     world.delegates("c2", "c1", *ended)
-    world.command(id="r", verb=Verb.REMOVE, cluster="c1")
+    world.command(id="r", verb=OperatorAction.REMOVE, cluster="c1")
     world.cycle()
     members = [member(n, size=2, ended=n < 2) for n in range(3)]
     world.join("c1", node(cpu=400), id="again", proxies=members)

@@ -3,7 +3,7 @@
 import pytest
 
 from mcs.decisions.node_fit import count_replicas, find_node_exclusion
-from mcs.events.constraints import Constraints, Requirement, Taint, Term, Toleration
+from mcs.events.constraints import Constraints, NodeSelectorTerm, Requirement, Taint, Toleration
 from mcs.projections.nodes import NodeState
 from tests.log_builder import excluded
 
@@ -90,16 +90,18 @@ def test_a_node_is_excluded_if_it_is_not_ready_is_cordoned_or_does_not_match_the
 )
 def test_each_affinity_operator_matches_the_right_nodes(operator, values, key, holds):
     requirement = Requirement(key=key, operator=operator, values=values)
-    constraints = Constraints(affinity=(Term(labels=(requirement,)),))
+    constraints = Constraints(affinity=(NodeSelectorTerm(labels=(requirement,)),))
 
     assert find_node_exclusion(constraints, node()) == (None if holds else AFFINITY)
 
 
 def test_a_node_must_match_one_affinity_term_and_an_empty_term_matches_nothing():
-    name = Term(fields=(Requirement(key="metadata.name", operator="In", values=("n1",)),))
+    name = NodeSelectorTerm(
+        fields=(Requirement(key="metadata.name", operator="In", values=("n1",)),)
+    )
 
-    assert find_node_exclusion(Constraints(affinity=(Term(), name)), node()) is None
-    assert find_node_exclusion(Constraints(affinity=(Term(),)), node()) == AFFINITY
+    assert find_node_exclusion(Constraints(affinity=(NodeSelectorTerm(), name)), node()) is None
+    assert find_node_exclusion(Constraints(affinity=(NodeSelectorTerm(),)), node()) == AFFINITY
     assert find_node_exclusion(Constraints(affinity=()), node()) == AFFINITY
 
 

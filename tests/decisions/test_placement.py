@@ -10,10 +10,10 @@ from mcs.decisions.placement import place_pods
 from mcs.events.constraints import (
     Constraints,
     Dependency,
+    NodeSelectorTerm,
     Preference,
     Requirement,
     Taint,
-    Term,
     Toleration,
 )
 from mcs.events.decisions import PodDeferred, PodPlaced, Policy
@@ -43,11 +43,15 @@ def agree(state):
     assert place_pods(state, budget)
     plain = ReferencePlacement(state)
 
-    placed = {e.uid: (e.target, e.node) for e in budget.taken if isinstance(e, PodPlaced)}
-    deferred = {e.uid: e.reasons for e in budget.taken if isinstance(e, PodDeferred)}
+    placed = {
+        e.uid: (e.target, e.node) for e in budget.accepted_decisions if isinstance(e, PodPlaced)
+    }
+    deferred = {e.uid: e.reasons for e in budget.accepted_decisions if isinstance(e, PodDeferred)}
     assert placed == plain.placed
     assert plain.victims == {
-        e.uid: e.victims for e in budget.taken if isinstance(e, PodPlaced) and e.victims
+        e.uid: e.victims
+        for e in budget.accepted_decisions
+        if isinstance(e, PodPlaced) and e.victims
     }
     proxies = state.backlog.proxies
     expected = {uid: why for uid, why in plain.reasons.items() if why != proxies[uid].deferred}
@@ -123,8 +127,10 @@ class Market:
             requests["memory"] = chance.choice((1 << 20, 1 << 33))
         constraints = Constraints()
         if chance.random() < 0.4:
-            zones = Term(labels=(Requirement(key="zone", operator="In", values=("a", "c")),))
-            by_name = Term(
+            zones = NodeSelectorTerm(
+                labels=(Requirement(key="zone", operator="In", values=("a", "c")),)
+            )
+            by_name = NodeSelectorTerm(
                 fields=(Requirement(key="metadata.name", operator="In", values=("n3",)),)
             )
             constraints = Constraints(
@@ -201,8 +207,12 @@ def test_computing_placements_does_not_change_the_state_until_the_decisions_are_
     for budget in twice:
         place_pods(world.state, budget)
 
-    assert twice[0].taken == twice[1].taken
-    assert [type(event) for event in twice[0].taken] == [PodPlaced, PodPlaced, PodDeferred]
+    assert twice[0].accepted_decisions == twice[1].accepted_decisions
+    assert [type(event) for event in twice[0].accepted_decisions] == [
+        PodPlaced,
+        PodPlaced,
+        PodDeferred,
+    ]
 
 
 def test_the_prefer_home_policy_places_pods_in_their_source_cluster_until_it_is_full():
@@ -315,7 +325,7 @@ def test_many_equivalence_classes_in_one_namespace_do_not_delay_pods_of_another_
 def prefers(uid, weight, **labels):
     """Return a pod that prefers nodes with these labels."""
     terms = [
-        Term(labels=(Requirement(key=key, operator="In", values=(value,)),))
+        NodeSelectorTerm(labels=(Requirement(key=key, operator="In", values=(value,)),))
         for key, value in labels.items()
     ]
     preferred = tuple(Preference(weight=weight, term=term) for term in terms)

@@ -10,10 +10,16 @@ from mcs.decisions.policies.candidates import SCALE, Candidates
 from mcs.decisions.policies.cheapest import DEAREST
 from mcs.decisions.policies.most_replicas import MostReplicas
 from mcs.decisions.policies.prefer import MAX_CLUSTERS, Prefer
-from mcs.decisions.policies.registry import ARGUED, PLAIN, known, recorded, scoring
+from mcs.decisions.policies.registry import (
+    ARGUED,
+    PLAIN,
+    is_known_scoring_policy,
+    parse_policy_or_default,
+    parse_scoring_policy,
+)
 from mcs.decisions.policies.spread import Spread
-from mcs.decisions.policies.utilization import thousandths
-from mcs.decisions.policies.weighted import Blend
+from mcs.decisions.policies.utilization import divide_in_thousandths
+from mcs.decisions.policies.weighted import WeightedSumPolicy
 from mcs.errors import BadSettings
 from mcs.events.decisions import Policy
 from mcs.quantities import MAX_AMOUNT
@@ -84,9 +90,12 @@ def row(old, number):
 
 @given(texts(), candidates(), requests())
 def test_a_clusters_score_does_not_depend_on_other_clusters(text, seen, asked):
-    whole = scoring(text).score(seen, asked)
+    whole = parse_scoring_policy(text).score(seen, asked)
 
-    alone = [scoring(text).score(row(seen, number), asked) for number in range(len(seen.names))]
+    alone = [
+        parse_scoring_policy(text).score(row(seen, number), asked)
+        for number in range(len(seen.names))
+    ]
     assert whole.tolist() == [int(score) for (score,) in alone]
 
 
@@ -94,7 +103,7 @@ def test_a_clusters_score_does_not_depend_on_other_clusters(text, seen, asked):
 def test_every_policy_returns_integer_scores_and_does_not_modify_its_inputs(text, seen, asked):
     before = [each.copy() for each in (seen.replicas, *seen.totals.values(), *seen.free.values())]
 
-    scores = scoring(text).score(seen, asked)
+    scores = parse_scoring_policy(text).score(seen, asked)
 
     assert scores.dtype == np.int64
     assert scores.shape == (len(seen.names),)
@@ -104,7 +113,7 @@ def test_every_policy_returns_integer_scores_and_does_not_modify_its_inputs(text
 
 @given(texts(), candidates(), candidates(), requests())
 def test_scaled_scores_keep_their_order_and_stay_between_0_and_1000(text, some, others, asked):
-    policy = scoring(text)
+    policy = parse_scoring_policy(text)
     scores = np.sort(np.concatenate([policy.score(each, asked) for each in (some, others)]))
 
     scaled = policy.scale(scores)
@@ -124,7 +133,7 @@ def test_these_tests_cover_every_registered_policy():
 
 def order(text, seen, asked):
     """Return the cluster names, with the highest score first."""
-    scores = scoring(text).score(seen, asked)
+    scores = parse_scoring_policy(text).score(seen, asked)
     return sorted(seen.names, key=lambda name: (-int(scores[seen.names.index(name)]), name))
 
 
@@ -202,7 +211,17 @@ def test_utilization_is_computed_without_overflow_for_very_large_resource_amount
     parts = column(0, 1, 2, 3, 0, 2**53 - 1, 2**53, MAX_AMOUNT - 1, MAX_AMOUNT)
     wholes = column(3, 3, 3, 3, 0, 2**53, 2**53, MAX_AMOUNT, MAX_AMOUNT)
 
-    assert thousandths(parts, wholes).tolist() == [0, 333, 666, 1000, 1000, 999, 1000, 1000, 1000]
+    assert divide_in_thousandths(parts, wholes).tolist() == [
+        0,
+        333,
+        666,
+        1000,
+        1000,
+        999,
+        1000,
+        1000,
+        1000,
+    ]
 
 
 def test_each_doubling_of_replicas_raises_the_scaled_score_by_the_same_amount():
@@ -226,13 +245,13 @@ def test_the_prefer_policy_scores_every_listed_cluster_higher_than_an_unlisted_c
 
 
 def test_policy_names_and_weighted_sums_of_policies_are_parsed():
-    assert scoring("spread") == Spread()
-    assert scoring(" 3 * spread ") == Spread()  # alone, a weight changes nothing
-    assert scoring("prefer:c1, c2") == Prefer(("c1", "c2"))
-    assert scoring("2*most-replicas + prefer:c1,c2") == Blend(
+    assert parse_scoring_policy("spread") == Spread()
+    assert parse_scoring_policy(" 3 * spread ") == Spread()  # alone, a weight changes nothing
+    assert parse_scoring_policy("prefer:c1, c2") == Prefer(("c1", "c2"))
+    assert parse_scoring_policy("2*most-replicas + prefer:c1,c2") == WeightedSumPolicy(
         ((2, MostReplicas()), (1, Prefer(("c1", "c2"))))
     )
-    assert scoring(Policy().score) == MostReplicas()
+    assert parse_scoring_policy(Policy().score) == MostReplicas()
 
 
 @pytest.mark.parametrize(
@@ -268,12 +287,12 @@ def test_policy_names_and_weighted_sums_of_policies_are_parsed():
 )
 def test_the_error_for_an_invalid_policy_says_which_part_of_the_policy_is_invalid(text, message):
     with pytest.raises(BadSettings) as caught:
-        scoring(text)
+        parse_scoring_policy(text)
 
     assert message in str(caught.value)
-    assert not known(text)
+    assert not is_known_scoring_policy(text)
 
 
 def test_an_unknown_policy_in_the_log_falls_back_to_most_replicas():
-    assert recorded("greenest") == MostReplicas()
-    assert recorded("binpack") == Binpack()
+    assert parse_policy_or_default("greenest") == MostReplicas()
+    assert parse_policy_or_default("binpack") == Binpack()

@@ -8,11 +8,11 @@ from mcs.decisions.proxy_reconciler import (
     BindProxy,
     CollectWorkflowResults,
     DeleteProxy,
-    ExplainWaiting,
     FinishProxy,
     ProxyView,
     ReleaseProxy,
     ShowDelegateStatus,
+    ShowWaitReason,
     WorkflowResultsState,
     reconcile_proxy,
 )
@@ -21,7 +21,7 @@ from mcs.events.observations import DelegateObserved, End, Phase
 from mcs.kubernetes.kinds import Gate, Metadata, Pod, PodSpec, PodStatus
 from mcs.names import Keys
 from mcs.projections.ledger import Ledger
-from mcs.projections.placement import PlacementIntent, PlacementStage
+from mcs.projections.placement import PlacementDesiredState, PlacementStage
 from tests.decisions.placements import (
     UID,
     deferred,
@@ -45,7 +45,7 @@ def proxy(node=None, phase="Pending", deleting=None, gates=(), held=True, others
             name="a",
             namespace="default",
             uid=UID,
-            finalizers=(*((KEYS.finalizer,) if held else ()), *others) or None,
+            finalizers=(*((KEYS.proxy_finalizer,) if held else ()), *others) or None,
             deletion_timestamp=None if deleting is None else "2026-01-01T00:00:00Z",
             deletion_grace_period_seconds=deleting,
         ),
@@ -60,7 +60,7 @@ def latest(*events):
     ledger = Ledger()
     for number, event in enumerate(events, start=1):
         ledger.apply(event, sequence=number)
-    return ledger.get_latest(UID)
+    return ledger.get_latest_placement(UID)
 
 
 def steps(pod, *events, **view):
@@ -137,7 +137,7 @@ def test_a_proxy_bound_to_another_node_is_failed():
 def test_a_rejection_is_shown_with_the_api_servers_message():
     (step,) = steps(proxy(), placed(), rejected(message="exceeded quota: small"))
 
-    assert (type(step), step.reason) == (ExplainWaiting, "DelegateRejected")
+    assert (type(step), step.reason) == (ShowWaitReason, "DelegateRejected")
     assert "c2" in step.message
     assert "exceeded quota: small" in step.message
 
@@ -328,7 +328,7 @@ def test_a_proxy_is_bound_only_if_its_delegate_has_started_or_its_target_is_lost
         assert not pod.spec.node_name
         assert not pod.spec.scheduling_gates
         assert not pod.metadata.deletion_timestamp
-        assert record.intent < PlacementIntent.WITHDRAWN
+        assert record.intent < PlacementDesiredState.WITHDRAWN
         assert record.started or "c2" in view["lost"]
 
 

@@ -4,13 +4,13 @@ import pytest
 
 from mcs.decisions.reason_text import format_deferral, format_reason, format_verdict
 from mcs.events.decisions import (
-    BeyondBudget,
-    Cause,
     Exclusion,
     Fits,
+    GroupExceedsCycleBudget,
+    GroupIncomplete,
     GroupTooLarge,
-    Incomplete,
     Insufficient,
+    TerminationCause,
 )
 from tests.decisions.placements import deferred
 from tests.log_builder import excluded
@@ -47,10 +47,10 @@ def test_each_verdict_has_the_expected_text(verdict, words):
 
 
 def test_every_reason_has_its_own_text():
-    words = [format_reason(each) for enum in (Exclusion, Cause) for each in enum]
+    words = [format_reason(each) for enum in (Exclusion, TerminationCause) for each in enum]
 
     assert all(text.replace(" ", "").isalpha() for text in words)
-    assert format_reason(Cause.PROXY_DELETED) == "proxy deleted"
+    assert format_reason(TerminationCause.PROXY_DELETED) == "proxy deleted"
 
 
 def test_the_message_for_a_pod_pinned_to_an_unknown_cluster_lists_the_known_clusters():
@@ -75,8 +75,8 @@ def test_a_deferral_gives_the_reason_of_each_cluster_in_order_of_names():
 @pytest.mark.parametrize(
     ("group", "words"),
     [
-        (Incomplete(size=8), "its group waits for members: 8 are placed together, or none"),
-        (BeyondBudget(), "its group is too large to be placed at once"),
+        (GroupIncomplete(size=8), "its group waits for members: 8 are placed together, or none"),
+        (GroupExceedsCycleBudget(), "its group is too large to be placed at once"),
     ],
 )
 def test_a_pod_deferred_because_of_its_group_shows_only_the_groups_reason(group, words):

@@ -5,7 +5,7 @@ import pytest
 from mcs.events.constraints import Dependency, Group
 from mcs.events.decisions import PodPlaced
 from mcs.kubernetes.kinds import PRIORITY_CLASSES, Metadata, PriorityClass
-from mcs.kubernetes.objects.referenced_objects import observe_object
+from mcs.kubernetes.objects.referenced_objects import observe_referenced_object
 from tests.log_builder import World, excluded, node, pod, proxy
 
 SYSTEM, HIGHEST_ORDINARY = 2_000_001_000, 1_000_000_000
@@ -19,7 +19,7 @@ CLOSED = excluded(
 def observe_class(value, sources, **fields):
     labels = {f"from.multicluster-scheduler/{name}": state for name, state in sources.items()}
     item = PriorityClass(metadata=Metadata(name="x", labels=labels), value=value, **fields)
-    return observe_object(PRIORITY_CLASSES, item)
+    return observe_referenced_object(PRIORITY_CLASSES, item)
 
 
 def create_full_clusters(priority_class):

@@ -4,12 +4,12 @@ import pytest
 
 from mcs.events.constraints import Group
 from mcs.events.decisions import (
-    Cause,
     PlacementRestated,
     PlacementWithdrawn,
     PodPlaced,
     Policy,
     PolicyActivated,
+    TerminationCause,
 )
 from mcs.events.observations import DelegateDelayed, End, Phase
 from mcs.names import format_virtual_node_name
@@ -51,7 +51,7 @@ def test_a_bound_delegate_that_cannot_start_is_withdrawn(world):
     (withdrawal,) = stuck(world, "u1.1")
 
     assert isinstance(withdrawal, PlacementWithdrawn)
-    assert (withdrawal.reason, withdrawal.unstarted_only) == (Cause.CANNOT_START, True)
+    assert (withdrawal.reason, withdrawal.unstarted_only) == (TerminationCause.CANNOT_START, True)
 
 
 def test_a_pod_that_starts_slowly_but_reports_no_problem_is_not_moved(world):

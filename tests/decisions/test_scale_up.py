@@ -2,20 +2,20 @@
 
 import pytest
 
-from mcs.decisions.cycle import schedule
+from mcs.decisions.cycle import compute_cycle_decisions
 from mcs.events.constraints import Constraints, Group, Taint, Toleration
 from mcs.events.decisions import (
-    Cause,
     PlacementWithdrawn,
     PodDeferred,
     PodPlaced,
     Policy,
     PolicyActivated,
+    TerminationCause,
 )
 from mcs.events.observations import DelegateGone, End, NodePoolGone, NodePoolObserved, Phase
 from mcs.projections.backoff import NodePoolBackoffKey
 from mcs.projections.decision_folds import fold_decision
-from mcs.projections.serialization import dump, restore
+from mcs.projections.serialization import deserialize_state, serialize_state
 from mcs.projections.state import RULES
 from mcs.projections.tables import SCHEMA_WITH_AUTOSCALING
 from tests.log_builder import World, delegate, node, pod, proxy
@@ -175,7 +175,7 @@ def test_a_delegate_is_not_moved_while_its_new_node_boots():
 
     (withdrawal,) = world.cycle()
     assert isinstance(withdrawal, PlacementWithdrawn)
-    assert (withdrawal.reason, withdrawal.unstarted_only) == (Cause.CANNOT_START, True)
+    assert (withdrawal.reason, withdrawal.unstarted_only) == (TerminationCause.CANNOT_START, True)
 
 
 def refused(world):
@@ -218,7 +218,7 @@ def test_the_back_off_of_a_node_pool_ends_when_a_pod_is_bound_to_a_new_node_in_t
     world = federation(c2=[pool()], c3=[pool(limit=1)])
     placed(world, gpus("early", 8))
     refused(world)
-    assert world.state.rests.get_active_pools(world.state.elapsed_ms)
+    assert world.state.rests.get_node_pool_backoffs(world.state.elapsed_ms)
     world.delegates("c2", "c1", delegate("early.1", node="new"))
 
     assert not world.state.rests.known
@@ -273,15 +273,17 @@ def test_a_scheduler_restored_from_a_snapshot_decides_to_scale_up_at_the_same_ti
     world.proxies("c1", gpus("u1", created="2023-11-14T22:13:21Z"))
     for _ in range(25):
         world.tick(0.2)
-        assert schedule(world.state) == schedule(restore(dump(world.state)))
+        assert compute_cycle_decisions(world.state) == compute_cycle_decisions(
+            deserialize_state(serialize_state(world.state))
+        )
         world.cycle()
 
-    assert world.state.ledger.get_live("u1") is not None
+    assert world.state.ledger.get_live_placement("u1") is not None
 
 
 def test_a_snapshot_preserves_the_node_pools():
     world = federation(c2=[pool()])
-    again = restore(dump(world.state))
+    again = deserialize_state(serialize_state(world.state))
 
     assert again.digest() == world.state.digest()
     assert again.inventory.prospects.nodes == world.state.inventory.prospects.nodes

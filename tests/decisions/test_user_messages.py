@@ -1,7 +1,7 @@
 """Messages for users name the cluster and the reason."""
 
 from mcs.decisions.user_messages import MAX_MESSAGE, build_proxy_notice
-from mcs.events.decisions import Cause, Insufficient, ProxyEvicted
+from mcs.events.decisions import Insufficient, ProxyEvicted, TerminationCause
 from mcs.projections.placement import Placement
 from tests.decisions.placements import ID, UID, deferred, observed, placed, rejected, withdrawn
 from tests.log_builder import excluded
@@ -39,11 +39,11 @@ def test_the_kubernetes_event_for_a_withdrawal_or_eviction_states_the_cause():
         namespace="default",
         name="a",
         placement=ID,
-        reason=Cause.DELEGATE_DELETED,
+        reason=TerminationCause.DELEGATE_DELETED,
     )
 
     placement = Placement(id=ID, uid=UID, attempt=1, seen=observed(problem='secret "x" not found'))
-    leaving = build_proxy_notice(withdrawn(reason=Cause.CANNOT_START), placement)
+    leaving = build_proxy_notice(withdrawn(reason=TerminationCause.CANNOT_START), placement)
     assert leaving.message == 'leaves cluster c2: secret "x" not found'
     assert "delegate deleted" in build_proxy_notice(evicted).message
 

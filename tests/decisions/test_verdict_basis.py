@@ -8,8 +8,8 @@ from mcs.events.decisions import ClusterLost
 from mcs.events.observations import (
     ClusterLeft,
     DelegateRejected,
+    OperatorAction,
     ResyncStarted,
-    Verb,
     VirtualNodeObserved,
 )
 from mcs.text.cluster_verdicts import explain_verdicts_in_queue_order
@@ -32,7 +32,7 @@ def verdict(world, cluster, uid="u1"):
 
 
 def cordoned(world):
-    world.command(id="1", verb=Verb.CORDON, cluster="c2")
+    world.command(id="1", verb=OperatorAction.CORDON, cluster="c2")
 
 
 def lost(world):

@@ -135,7 +135,11 @@ OF_CLUSTERS = (
         ("I7",),
         (
             Edit(CopyGarbageCollector.run, "if not self._table.is_used(key)", "if True"),
-            Edit(CopyGarbageCollector.delete_unused, "if self._table.is_used(key):", "if False:"),
+            Edit(
+                CopyGarbageCollector.delete_unused_copies,
+                "if self._table.is_used(key):",
+                "if False:",
+            ),
         ),
     ),
     Defect(

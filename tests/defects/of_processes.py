@@ -4,8 +4,8 @@ from mcs.adapters.nats.consumer import PullConsumer
 from mcs.adapters.nats.reader import JetStreamReader
 from mcs.agent.agent import Agent
 from mcs.agent.observer.delegates import DelegateReporter
-from mcs.agent.observer.publisher import Publisher
-from mcs.log.checked_log import CheckedLog
+from mcs.agent.observer.publisher import ObservationPublisher
+from mcs.log.checked_log import IntegrityCheckedLog
 from mcs.log.consumer import StreamConsumer
 from mcs.log.placement_ledger import PlacementLedger
 from mcs.runtime.informers.reflector import Reflector
@@ -53,7 +53,13 @@ OF_PROCESSES = (
     Defect(
         "after the connection broke, schedulers and agents append without comparing the logs",
         ("I6",),
-        (Edit(CheckedLog.append, "while self._checked != self._log.disconnects:", "while False:"),),
+        (
+            Edit(
+                IntegrityCheckedLog.append,
+                "while self._checked != self._log.disconnects:",
+                "while False:",
+            ),
+        ),
     ),
     Defect(
         "the scheduler appends without expecting the last sequence",
@@ -119,7 +125,7 @@ OF_PROCESSES = (
         ("I2", "I5", "I6"),
         (
             Edit(
-                Publisher._append_with_retry,
+                ObservationPublisher._append_with_retry,
                 "except (Uncertain, Unavailable) as error:",
                 "except Uncertain:\n                return 0\n"
                 "            except Unavailable as error:",
@@ -153,7 +159,7 @@ OF_PROCESSES = (
         ("I9",),
         (
             Edit(
-                Publisher._store,
+                ObservationPublisher._store,
                 "subjects.observation(self._cluster, batch.channel)",
                 "subjects.observation(\n"
                 "        subjects.delegate_source(batch.channel) or self._cluster, batch.channel\n"

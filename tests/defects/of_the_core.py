@@ -114,7 +114,7 @@ OF_THE_CORE = (
         ("I6",),
         (
             Edit(
-                Membership.admit,
+                Membership.admit_frame,
                 "and not from_gap:\n            return FrameAdmission.OLD",
                 "and not from_gap:\n            return FrameAdmission.ACCEPTED",
             ),
@@ -125,7 +125,7 @@ OF_THE_CORE = (
         ("I6",),
         (
             Edit(
-                Membership.admit,
+                Membership.admit_frame,
                 "counts = follows and not channel.broken and channel.number >= 0",
                 "counts = channel.number >= 0",
             ),
@@ -136,7 +136,7 @@ OF_THE_CORE = (
         ("I2", "I6"),
         (
             Edit(
-                Membership.admit,
+                Membership.admit_frame,
                 "channel.broken = False",
                 "pass",
             ),
@@ -161,7 +161,7 @@ OF_THE_CORE = (
     Defect(
         "a resync may start with any frame number",
         ("I2", "I6"),
-        (Edit(Membership.admit, "counts = follows or channel.broken", "counts = True"),),
+        (Edit(Membership.admit_frame, "counts = follows or channel.broken", "counts = True"),),
     ),
     Defect(
         "a released delegate that never ran keeps its capacity",
@@ -198,7 +198,7 @@ OF_THE_CORE = (
         ("I3",),
         (
             Edit(
-                ProxyTable.refresh,
+                ProxyTable.refresh_phase_and_indexes,
                 "self._digest.mark_changed(uid)",
                 "uid in self.queue._queued or self._digest.mark_changed(uid)",
             ),
@@ -214,7 +214,7 @@ OF_THE_CORE = (
         ("determinism",),
         (
             Edit(
-                cycle_frames.frame_cycle,
+                cycle_frames.build_cycle_frames,
                 "for subject in sorted(by_subject)",
                 "for subject in {*by_subject}",
             ),

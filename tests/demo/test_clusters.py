@@ -42,10 +42,12 @@ async def test_each_demo_cluster_has_three_nodes_and_the_expected_free_cpu(name,
 async def test_an_elected_pod_gets_a_scheduling_gate_and_a_finalizer():
     cluster = await furnished()
 
-    pod = await cluster.api.create(PODS, user_pod(**{KEYS.elect: ""}), namespace="default")
+    pod = await cluster.api.create(
+        PODS, user_pod(**{KEYS.elect_annotation: ""}), namespace="default"
+    )
 
     assert is_gated(pod)
-    assert KEYS.finalizer in pod.metadata.finalizers
+    assert KEYS.proxy_finalizer in pod.metadata.finalizers
 
 
 async def test_the_webhook_ignores_unelected_pods_and_namespaces_that_are_not_enabled():
@@ -53,7 +55,7 @@ async def test_the_webhook_ignores_unelected_pods_and_namespaces_that_are_not_en
 
     plain = await cluster.api.create(PODS, user_pod(), namespace="default")
     elsewhere = await cluster.api.create(
-        PODS, user_pod(**{KEYS.elect: ""}), namespace="kube-system"
+        PODS, user_pod(**{KEYS.elect_annotation: ""}), namespace="kube-system"
     )
 
     assert plain.spec.scheduler_name == elsewhere.spec.scheduler_name == "default-scheduler"
@@ -64,5 +66,7 @@ async def test_creating_a_pod_that_the_webhook_rejects_raises_a_forbidden_error(
 
     with pytest.raises(Forbidden):
         await cluster.api.create(
-            PODS, user_pod(**{KEYS.elect: "", KEYS.group: "g"}), namespace="default"
+            PODS,
+            user_pod(**{KEYS.elect_annotation: "", KEYS.group_annotation: "g"}),
+            namespace="default",
         )

@@ -56,7 +56,7 @@ def test_cluster_capacities_match_the_admiralty_example(played):
 def test_no_demo_scenario_finishes_faster_than_its_theoretical_minimum_duration(played):
     assert [each.fastest_s for each in played[0]] == [4 * STEP_S, 2 * STEP_S, 10.0]
     # Kubelets round to whole seconds, so a step may seem up to one second shorter.
-    assert all(each.took_s > each.fastest_s - 1 for each in played[0])
+    assert all(each.duration_s > each.fastest_s - 1 for each in played[0])
 
 
 def test_the_demo_runs_elected_pods_in_both_clusters(played):

@@ -12,7 +12,7 @@ from mcs.demo.scenarios import DemoClusterCapacity, build_scenarios
 from mcs.demo.screen import LiveScreen, PlainScreen, format_capacity_heading
 from mcs.kubernetes.kinds import PODS
 from mcs.names import Keys
-from mcs.ports import Stored
+from mcs.ports import StoredMessage
 from mcs.text.log_lines import LogFormatter
 
 pytestmark = pytest.mark.virtual_time
@@ -37,7 +37,7 @@ class Scene:
             location=("cluster2", "cluster2-n1"),
             elected=True,
         )
-        self.line = LogFormatter().format_message(Stored(7, "mcs.obs.c1.proxy", 0, b"{"))[0]
+        self.line = LogFormatter().format_message(StoredMessage(7, "mcs.obs.c1.proxy", 0, b"{"))[0]
         self.watcher.tail.append(self.line)
 
 

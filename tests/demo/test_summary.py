@@ -13,7 +13,7 @@ from mcs.demo.summary import (
     render_step_chart,
     render_suggested_commands,
 )
-from mcs.testing.workflows import Outcome, Step
+from mcs.testing.workflows import Step, WorkflowStepResult
 
 
 def played(phase="Succeeded"):
@@ -37,8 +37,8 @@ def played(phase="Succeeded"):
         fastest_s=20.0,
         capacities={"cluster1": DemoClusterCapacity(free_milli=200, slots=1)},
         outcomes=(
-            Outcome(step="a", phase="Succeeded", ended_s=10.0),
-            Outcome(step="b", phase=phase, ended_s=20.5),
+            WorkflowStepResult(step="a", phase="Succeeded", ended_s=10.0),
+            WorkflowStepResult(step="b", phase=phase, ended_s=20.5),
         ),
         step_runs=works,
     )

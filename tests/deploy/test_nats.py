@@ -13,7 +13,7 @@ import yaml
 
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.deployment.nats_objects import build_nats_objects
 from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME
@@ -63,7 +63,7 @@ async def test_the_generated_nats_config_allows_the_mcs_streams_and_syncs_every_
     conf = nats.server / "nats.conf"
     async with embedded_server(nats.server, config=conf, extra=["-m", str(port)]) as server:
         admin = await log_in(nats, ADMIN, server.url)
-        assert (await apply_streams(admin)).has_required_config
+        assert (await create_or_validate_streams(admin)).has_required_config
         await admin.close()
         assert (await asyncio.to_thread(jetstream_config, port))["sync_always"] is True
     assert (nats.path / "data" / "jetstream").is_dir()
@@ -181,7 +181,7 @@ async def test_log_and_conditional_appends_survive_the_loss_of_one_of_three_serv
         member = await log_in(nats, C1, url)
         stack.push_async_callback(log.close)
         stack.push_async_callback(member.close)
-        applied = await retry_during_election(lambda: apply_streams(admin, replicas=3))
+        applied = await retry_during_election(lambda: create_or_validate_streams(admin, replicas=3))
         assert all(not stream.differences for stream in applied.streams)
         reader = await log.read(DEC)
         part = await member.read(DEC, subject="mcs.dec.c1.*")

@@ -2,8 +2,8 @@
 
 import yaml
 
-from mcs.deployment.kinds import derive_kind
-from mcs.deployment.manifests import build_agent_objects, render_task_result_manifests
+from mcs.deployment.kinds import get_kind_of_manifest
+from mcs.deployment.manifests import build_agent_objects, render_argo_task_result_manifests
 from mcs.deployment.workloads import DeploymentSettings
 
 SETTINGS = DeploymentSettings(image="r/mcs:1", namespace="mcs-system", nats="", nats_secret="")
@@ -12,10 +12,10 @@ SETTINGS = DeploymentSettings(image="r/mcs:1", namespace="mcs-system", nats="", 
 def test_the_correct_kubernetes_api_path_is_derived_for_each_object_in_the_manifests():
     objects = [
         *build_agent_objects(SETTINGS, cluster="c1"),
-        *yaml.safe_load_all(render_task_result_manifests(["ml"])),
+        *yaml.safe_load_all(render_argo_task_result_manifests(["ml"])),
     ]
 
-    assert {derive_kind(each).path("NS") for each in objects} == {
+    assert {get_kind_of_manifest(each).path("NS") for each in objects} == {
         "/api/v1/namespaces",
         "/api/v1/namespaces/NS/serviceaccounts",
         "/api/v1/namespaces/NS/services",

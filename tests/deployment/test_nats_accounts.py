@@ -9,7 +9,7 @@ from mcs.deployment.nats_accounts import (
     NatsMember,
     NatsRole,
     build_nats_accounts,
-    build_server_settings,
+    build_nats_server_settings,
 )
 from mcs.errors import BadName
 
@@ -72,6 +72,6 @@ def test_a_member_name_that_is_not_a_dns_label_is_refused(name):
 
 
 def test_the_nats_server_settings_are_valid_json_without_passwords():
-    settings = msgspec.json.encode(build_server_settings(MEMBERS, "/etc/nats"))
+    settings = msgspec.json.encode(build_nats_server_settings(MEMBERS, "/etc/nats"))
     assert b"password" not in settings
     assert b'"verify_and_map":true' in settings

@@ -36,7 +36,9 @@ def test_the_generated_kueue_cluster_queue_gets_the_given_percentage_of_the_fede
     assert quotas == {"cpu": "2820m", "memory": "8100Mi"}, "two clusters of 2820m and 8100Mi"
     assert group["coveredResources"] == list(quotas)
     assert found["ResourceFlavor"]["metadata"]["name"] == flavor["name"]
-    assert found["ClusterQueue"]["metadata"]["annotations"] == {Keys().quota: "50%"}
+    assert found["ClusterQueue"]["metadata"]["annotations"] == {
+        Keys().queue_quota_annotation: "50%"
+    }
     assert found["LocalQueue"]["metadata"] == {"name": "q", "namespace": "ml"}
     assert found["LocalQueue"]["spec"] == {"clusterQueue": "q"}
 

@@ -2,11 +2,11 @@
 
 import yaml
 
-from mcs.deployment.manifests import render_task_result_manifests
+from mcs.deployment.manifests import render_argo_task_result_manifests
 
 
 def objects(*namespaces, **options):
-    return list(yaml.safe_load_all(render_task_result_manifests(namespaces, **options)))
+    return list(yaml.safe_load_all(render_argo_task_result_manifests(namespaces, **options)))
 
 
 def test_the_generated_roles_allow_only_creating_and_patching_argo_task_results():

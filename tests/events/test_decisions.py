@@ -4,15 +4,15 @@ import msgspec
 import pytest
 
 from mcs.events.decisions import (
-    Cause,
     DelegateUpdated,
-    Incomplete,
+    GroupIncomplete,
     PlacementRestated,
     PlacementWithdrawn,
     PodDeferred,
     PodPlaced,
     ProxyEvicted,
     ProxyReleased,
+    TerminationCause,
 )
 from mcs.events.observations import End
 
@@ -24,7 +24,7 @@ WRITTEN = {
     ),
     '{"type":"placement.withdrawn",PLACEMENT,"reason":"operator","grace_s":5,'
     '"unstarted_only":true,"node":"v"}': PlacementWithdrawn(
-        **PLACEMENT, reason=Cause.OPERATOR, grace_s=5, unstarted_only=True, node="v"
+        **PLACEMENT, reason=TerminationCause.OPERATOR, grace_s=5, unstarted_only=True, node="v"
     ),
     '{"type":"delegate.updated",PLACEMENT,"digest":"x"}': DelegateUpdated(**PLACEMENT, digest="x"),
     '{"type":"placement.restated",PLACEMENT,"decided":7,"stage":5,"intent":2,"digest":"x",'
@@ -45,13 +45,13 @@ WRITTEN = {
         end=End.SUCCEEDED,
     ),
     '{"type":"pod.deferred",POD,"group":{"verdict":"incomplete","size":8}}': PodDeferred(
-        **POD, group=Incomplete(size=8)
+        **POD, group=GroupIncomplete(size=8)
     ),
     '{"type":"proxy.evicted",POD,"placement":"u1.2","reason":"operator"}': ProxyEvicted(
-        **POD, placement="u1.2", reason=Cause.OPERATOR
+        **POD, placement="u1.2", reason=TerminationCause.OPERATOR
     ),
     '{"type":"proxy.released",POD,"placement":"u1.2","target":"c2","reason":"operator"}': (
-        ProxyReleased(**POD, placement="u1.2", target="c2", reason=Cause.OPERATOR)
+        ProxyReleased(**POD, placement="u1.2", target="c2", reason=TerminationCause.OPERATOR)
     ),
 }
 

@@ -3,7 +3,7 @@
 import pytest
 
 from mcs.events import SCHEMA, downgrades
-from mcs.events.constraints import Constraints, Preference, Requirement, Term
+from mcs.events.constraints import Constraints, NodeSelectorTerm, Preference, Requirement
 from mcs.events.downgrades import downgrade
 from mcs.events.observations import (
     DelegateDelayed,
@@ -60,7 +60,7 @@ def test_downgrading_to_schema_1_drops_delegate_delayed_events():
 
 
 def test_downgrading_to_schema_3_removes_preferred_node_affinity():
-    term = Term(labels=(Requirement(key="zone", operator="Exists"),))
+    term = NodeSelectorTerm(labels=(Requirement(key="zone", operator="Exists"),))
     choosy = Constraints(selector={"a": "b"}, preferred=(Preference(weight=1, term=term),))
     plain = proxy(constraints=Constraints(selector={"a": "b"}))
     assert downgrade(proxy(constraints=choosy), 3) == (plain,)

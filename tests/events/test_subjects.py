@@ -13,13 +13,19 @@ def test_formatted_subjects_parse_back_to_their_parts():
     assert subjects.delegate_source(channel) == "c2"
     assert subjects.delegate_source("capacity") is None
     assert subjects.parse_observation(subjects.TICKS) == ("_clock", "")
-    assert subjects.parse_observation(subjects.operator("cordon")) == ("_operator", "cordon")
+    assert subjects.parse_observation(subjects.build_operator_subject("cordon")) == (
+        "_operator",
+        "cordon",
+    )
     assert subjects.parse_decision(subjects.decision("c2", "c1")) == ("c2", "c1")
     assert subjects.parse_decision(subjects.GLOBAL_DECISIONS) == ("", "")
-    assert subjects.control("c1", "_scheduler", "resync") == "mcs.ctl.c1._scheduler.resync"
-    assert subjects.incoming("mcs.ctl.mcs.in.x") == "mcs.in.mcs.in.x"
-    assert subjects.control_of("mcs.in.mcs.in.x") == "mcs.ctl.mcs.in.x"
-    assert subjects.control_of("mcs.ctl.mcs.in.x") == "mcs.ctl.mcs.in.x"
+    assert (
+        subjects.build_request_subject("c1", "_scheduler", "resync")
+        == "mcs.ctl.c1._scheduler.resync"
+    )
+    assert subjects.to_incoming_request_subject("mcs.ctl.mcs.in.x") == "mcs.in.mcs.in.x"
+    assert subjects.to_outgoing_request_subject("mcs.in.mcs.in.x") == "mcs.ctl.mcs.in.x"
+    assert subjects.to_outgoing_request_subject("mcs.ctl.mcs.in.x") == "mcs.ctl.mcs.in.x"
 
 
 @pytest.mark.parametrize("subject", ["", "mcs.obs", "mcs.obs.c1", "mcs.dec.a.b", "mcs.obs.c1..x"])

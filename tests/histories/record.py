@@ -22,15 +22,15 @@ from pathlib import Path
 
 import msgspec
 
-from mcs.decisions.cycle_frames import frame_cycle
+from mcs.decisions.cycle_frames import build_cycle_frames
 from mcs.events import codec, subjects
 from mcs.events.constraints import (
     Constraints,
     Dependency,
     Group,
+    NodeSelectorTerm,
     Requirement,
     Taint,
-    Term,
     Toleration,
 )
 from mcs.events.decisions import Policy, PolicyActivated, SchedulerClaimed
@@ -50,14 +50,14 @@ from mcs.events.observations import (
     NodePoolObserved,
     ObjectGone,
     ObjectObserved,
+    OperatorAction,
     Phase,
     PodGone,
     ProxyGone,
-    Verb,
     VirtualNodeObserved,
 )
 from mcs.log.snapshot_format import encode_snapshot
-from mcs.ports import Stored, Stream
+from mcs.ports import StoredMessage, Stream
 from mcs.projections.state import RULES, State
 from tests.log_builder import World, delegate, deleted, node, pod, pods, proxy
 
@@ -74,14 +74,14 @@ class Recording(World):
 
     def store(self, subject, data):
         sequence = super().store(subject, data)
-        self.log.append((Stream.OBSERVATIONS, Stored(sequence, subject, self.now_ns, data)))
+        self.log.append((Stream.OBSERVATIONS, StoredMessage(sequence, subject, self.now_ns, data)))
         return sequence
 
     def _append(self, events):
         before = len(self.decisions)
         super()._append(events)
         for sequence, subject, data, _ in self.decisions[before:]:
-            self.log.append((Stream.DECISIONS, Stored(sequence, subject, self.now_ns, data)))
+            self.log.append((Stream.DECISIONS, StoredMessage(sequence, subject, self.now_ns, data)))
 
     def term(self, number, policy):
         """Start the term of another scheduler, with this policy."""
@@ -89,12 +89,12 @@ class Recording(World):
             SchedulerClaimed(term=number, id=f"claim-{number}", version="test"),
             PolicyActivated(rules=RULES, schema=SCHEMA, version="test", policy=policy),
         )
-        cycle = frame_cycle(self.state, number, events)
+        cycle = build_cycle_frames(self.state, number, events)
         for frame, (subject, data) in zip(cycle.frames, cycle.messages, strict=True):
             sequence = self.state.decided.sequence + 1
             self.decisions.append((sequence, subject, data, frame))
-            self.log.append((Stream.DECISIONS, Stored(sequence, subject, self.now_ns, data)))
-            self.state.decide(sequence, subject, data, frame)
+            self.log.append((Stream.DECISIONS, StoredMessage(sequence, subject, self.now_ns, data)))
+            self.state.fold_decision_frame(sequence, subject, data, frame)
 
     def gone(self, uid):
         self.proxies("c1", ProxyGone(uid=uid, namespace="default", name=f"pod-{uid}"))
@@ -142,7 +142,9 @@ def _join_and_place(world):
     world.proxies("c1", VirtualNodeObserved(target="c3", cordoned=True))
     wanted = Constraints(
         selector={"zone": "b"},
-        affinity=(Term(labels=(Requirement(key="zone", operator="In", values=("a", "b")),)),),
+        affinity=(
+            NodeSelectorTerm(labels=(Requirement(key="zone", operator="In", values=("a", "b")),)),
+        ),
         tolerations=(Toleration(key="gpu", operator="Exists"),),
     )
     world.proxies(
@@ -212,7 +214,7 @@ def _run_and_end(world):
     world.tick(1, times=3)
     world.mark()
     _change(world)
-    u1, u2 = (world.state.ledger.get_latest(uid) for uid in ("u1", "u2"))
+    u1, u2 = (world.state.ledger.get_latest_placement(uid) for uid in ("u1", "u2"))
     done = delegate("u1.1", node=u1.node, phase=Phase.SUCCEEDED, requests={})
     pulled = KubernetesEvent(reason="Pulled", message="image there")
     reported = DelegateReported(placement="u1.1", events=(pulled,))
@@ -236,7 +238,7 @@ def _run_and_end(world):
 def _fail_and_mend(world):
     world.proxies("c1", proxy("u8", pinned_to="c2"), proxy("u9", cpu=50), proxy("u10", cpu=50))
     world.cycle()
-    u8 = world.state.ledger.get_latest("u8")
+    u8 = world.state.ledger.get_latest_placement("u8")
     said = {"placement": u8.id, "namespace": "default", "name": "d"}
     rejected = DelegateRejected(reason="QuotaExceeded", message="too much", **said)
     world.delegates("c2", "c1", rejected)
@@ -272,13 +274,13 @@ def _fail_and_mend(world):
 
 
 def _lose_and_remove(world):
-    world.command(id="1", verb=Verb.CORDON, cluster="c1", by="alice")
+    world.command(id="1", verb=OperatorAction.CORDON, cluster="c1", by="alice")
     # This command repeats an id, so it is ignored.
-    world.command(id="1", verb=Verb.UNCORDON, cluster="c1", by="alice")
-    world.command(id="2", verb=Verb.UNCORDON, cluster="c1", by="alice")
+    world.command(id="1", verb=OperatorAction.UNCORDON, cluster="c1", by="alice")
+    world.command(id="2", verb=OperatorAction.UNCORDON, cluster="c1", by="alice")
     world.proxies("c1", proxy("u11", cpu=10), proxy("u12", cpu=10, pinned_to="c2"))
     world.cycle()
-    u11 = world.state.ledger.get_latest("u11")
+    u11 = world.state.ledger.get_latest_placement("u11")
     world.delegates(u11.target, "c1", delegate("u11.1", problem="0/2 nodes"))
     for _ in range(4):
         world.tick(4)
@@ -296,18 +298,20 @@ def _lose_and_remove(world):
         world.cycle()
     world.heartbeat("c3")
     world.cycle()
-    world.command(id="3", verb=Verb.RELEASE, cluster="c1", namespace="default", name="pod-u12")
+    world.command(
+        id="3", verb=OperatorAction.RELEASE, cluster="c1", namespace="default", name="pod-u12"
+    )
     world.proxies("c1", deleted("u12"))
     world.cycle()
     world.cycle()
-    world.command(id="4", verb=Verb.REMOVE, cluster="c2", by="bob")
+    world.command(id="4", verb=OperatorAction.REMOVE, cluster="c2", by="bob")
     for _ in range(4):
         world.cycle()
     world.join("c2", node("n1", cpu=1000), id="again")
     world.cycle()
     world.proxies("c1", proxy("u13", pinned_to="c2"))
     world.cycle()
-    world.command(id="5", verb=Verb.REMOVE, cluster="c2", by="bob")
+    world.command(id="5", verb=OperatorAction.REMOVE, cluster="c2", by="bob")
     world.cycle()
     # c2 rejoins before any of its proxies was released.
     world.join("c2", node("n1", cpu=1000), id="at once")
@@ -361,7 +365,7 @@ def fold(history, before_cycle=None, state=None):
         if frame.index == 0 and before_cycle is not None:
             before_cycle(state, stored, frame)
         state.verify_next_decision(stored.sequence, stored.subject, stored.data)
-        state.decide(stored.sequence, stored.subject, stored.data, frame)
+        state.fold_decision_frame(stored.sequence, stored.subject, stored.data, frame)
     return state
 
 
@@ -402,7 +406,7 @@ def read(path):
     for line in path.read_text().splitlines():
         message = json.loads(line)
         data = message["data"].encode() if "data" in message else None
-        stored = Stored(
+        stored = StoredMessage(
             message["sequence"],
             message["subject"],
             message["time_ns"],

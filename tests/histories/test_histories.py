@@ -6,8 +6,8 @@ from typing import get_args
 
 import pytest
 
-from mcs.decisions.cycle import schedule
-from mcs.decisions.cycle_frames import frame_cycle
+from mcs.decisions.cycle import compute_cycle_decisions
+from mcs.decisions.cycle_frames import build_cycle_frames
 from mcs.errors import BadFrame
 from mcs.events import SCHEMA, Decision, Observation, codec
 from mcs.events.decisions import SchedulerClaimed, SchedulerHeartbeat
@@ -113,8 +113,8 @@ def test_recomputing_cycles_recorded_with_the_current_scheduling_rules_gives_ide
         claims = isinstance(given[0], SchedulerClaimed)
         if claims or state.rules != RULES:
             return
-        events = schedule(state) or (SchedulerHeartbeat(),)
-        made = frame_cycle(state, first.term, events, schema=state.schema).messages
+        events = compute_cycle_decisions(state) or (SchedulerHeartbeat(),)
+        made = build_cycle_frames(state, first.term, events, schema=state.schema).messages
         assert made == tuple(message for _, message in cycle), f"cycle {first.cycle}"
         derived.append(first.cycle)
 

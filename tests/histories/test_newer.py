@@ -11,7 +11,7 @@ from mcs.events.decisions import SchedulerClaimed
 from mcs.events.frames import digest, running_digest
 from mcs.log.merged_streams import MergedStreams
 from mcs.log.placement_ledger import PlacementLedger
-from mcs.ports import Stored, Stream
+from mcs.ports import StoredMessage, Stream
 from mcs.projections.state import State
 from mcs.scheduler.scheduler import Scheduler
 from mcs.settings import SchedulerSettings
@@ -69,7 +69,7 @@ class Newer:
             seen = self._observed[stored.sequence - 1]
             message = (stored.sequence, stored.subject, stored.time_ns, data)
             self._observed[stored.sequence] = running_digest(seen, *message)
-        again = Stored(stored.sequence, stored.subject, stored.time_ns, data)
+        again = StoredMessage(stored.sequence, stored.subject, stored.time_ns, data)
         self.log.append((stream, again))
 
     def _rewritten(self, stream, frame):

@@ -58,7 +58,7 @@ def test_pods_from_an_earlier_mcs_version_produce_the_same_observations_as_in_th
 def test_copies_and_delegate_sets_of_an_earlier_version_are_recognized(path):
     found = objects(path)
     named = copies.decode_copies_annotation(
-        found["delegate"]["metadata"]["annotations"][KEYS.copies]
+        found["delegate"]["metadata"]["annotations"][KEYS.copies_annotation]
     )
     metadata = msgspec.convert(found["copy"]["metadata"], ManagedMetadata)
 

@@ -8,7 +8,7 @@ import pytest
 
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.app.log_source import DEFAULT_OPERATOR, LogSource
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.events import subjects
@@ -67,7 +67,7 @@ async def served(path, *, days=0, world=None, **jetstream):
         found = Served(folder, server.url)
         if world is not None:
             async with found.connected() as log:
-                await apply_streams(log)
+                await create_or_validate_streams(log)
             await fill(found, world)
         yield found
 

@@ -5,9 +5,9 @@ import json
 import pytest
 
 from mcs.adapters.process.clock import SystemClock
-from mcs.deployment.kinds import derive_kind
+from mcs.deployment.kinds import get_kind_of_manifest
 from mcs.errors import BadSettings, NotReady
-from mcs.install.nats import find_nats_cluster, install_nats_server
+from mcs.install.nats import find_cluster_hosting_nats, install_nats_server
 from mcs.install.ownership import (
     check_namespaces_safe_to_delete,
     check_no_foreign_owners,
@@ -52,7 +52,7 @@ async def test_an_existing_object_that_another_controller_owns_stops_the_install
     mine = manifest("ConfigMap", "settings", "default")
     theirs = manifest("Service", "mcs-agent", "default", ownerReferences=[OWNER])
     for each in (mine, theirs):
-        await site.api.create(derive_kind(each), each, namespace="default")
+        await site.api.create(get_kind_of_manifest(each), each, namespace="default")
 
     await check_no_foreign_owners(site, [mine, manifest("ConfigMap", "new", "default")])
     with pytest.raises(NotReady, match="Service default/mcs-agent of Platform prod"):
@@ -65,7 +65,7 @@ async def test_nats_from_the_official_helm_chart_is_not_managed_by_mcs(site):
     made = manifest("Service", "nats", "mcs-nats", labels=helm)
     await site.api.create(SERVICES, made, namespace="mcs-nats")
 
-    assert await find_nats_cluster([site]) is None
+    assert await find_cluster_hosting_nats([site]) is None
     with pytest.raises(BadSettings, match="has NATS in mcs-nats already, from Helm"):
         await install_nats_server(site, None, ["c1"], None)
 
@@ -86,7 +86,7 @@ async def test_uninstall_does_not_delete_unrelated_workloads_in_the_mcs_namespac
     await create_namespaces(site, ["mcs-system"])
     for name in ("mcs-agent", "grafana"):
         made = manifest("Deployment", name, "mcs-system")
-        await site.api.create(derive_kind(made), made, namespace="mcs-system")
+        await site.api.create(get_kind_of_manifest(made), made, namespace="mcs-system")
 
     with pytest.raises(BadSettings, match="has Deployment mcs-system/grafana, which"):
         await check_namespaces_safe_to_delete(site, ["mcs-system"])

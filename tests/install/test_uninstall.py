@@ -7,7 +7,7 @@ from mcs.kubernetes.kinds import PODS
 from mcs.names import Keys
 from mcs.testing.api_server.cluster import MemoryCluster
 
-FINALIZER = Keys().finalizer
+FINALIZER = Keys().proxy_finalizer
 
 
 async def test_uninstall_removes_the_mcs_finalizer_from_all_pods():

@@ -10,7 +10,7 @@ from mcs.ports import Patch
 from mcs.testing.api_server.patches import patched
 
 KEYS = Keys()
-ELECTED = {KEYS.elect: ""}
+ELECTED = {KEYS.elect_annotation: ""}
 
 
 def admitted(pod, **request):

@@ -90,13 +90,13 @@ def test_the_pool_of_a_node_is_read_from_its_labels(labels, expected):
 
 
 def test_virtual_nodes_are_not_observed_as_capacity():
-    virtual = {"virtual-kubelet.io/provider": "mcs", KEYS.target: "c2"}
+    virtual = {"virtual-kubelet.io/provider": "mcs", KEYS.target_label: "c2"}
 
     assert observe_node(node(labels=virtual), KEYS) is None
     assert observe_virtual_node(node(labels=virtual, unschedulable=True), KEYS) == (
         VirtualNodeObserved(target="c2", cordoned=True)
     )
-    assert observe_virtual_node(node(labels={KEYS.target: "c2"}), KEYS) is None
+    assert observe_virtual_node(node(labels={KEYS.target_label: "c2"}), KEYS) is None
 
 
 CONTAINERS = [{"name": "c", "resources": {"requests": {"cpu": "200m"}}}]
@@ -131,7 +131,7 @@ def test_a_terminating_pod_still_counts_as_using_resources_on_its_node():
     assert observe_pod(seen) is not None
 
 
-DELEGATE = {KEYS.proxy_uid: "u-0", KEYS.attempt: "1", KEYS.source: "c1"}
+DELEGATE = {KEYS.proxy_uid_label: "u-0", KEYS.attempt_label: "1", KEYS.source_label: "c1"}
 
 
 @pytest.mark.parametrize(
@@ -175,7 +175,7 @@ def test_a_proxy_observation_contains_the_requests_and_constraints_of_the_origin
         "schedulingGates": [{"name": "g"}],
     }
 
-    observed = observe_proxy(proxy(annotations={KEYS.clustername: "c2"}, **spec), KEYS)
+    observed = observe_proxy(proxy(annotations={KEYS.clustername_annotation: "c2"}, **spec), KEYS)
 
     assert observed == ProxyObserved(
         uid="u-1",
@@ -183,7 +183,7 @@ def test_a_proxy_observation_contains_the_requests_and_constraints_of_the_origin
         name="a",
         created="2026-01-01T00:00:00Z",
         digest=reconstruct_user_pod(
-            proxy(annotations={KEYS.clustername: "c2"}, **spec), KEYS
+            proxy(annotations={KEYS.clustername_annotation: "c2"}, **spec), KEYS
         ).digest,
         requests={"cpu": 310},
         constraints=Constraints(selector={"gpu": "yes"}),
@@ -203,7 +203,10 @@ def test_a_proxy_is_observed_with_its_authenticated_creator():
 
 def test_whitespace_around_a_pinned_cluster_name_is_ignored():
     for typed in ("c2", " c2 ", "c2\n"):
-        assert observe_proxy(proxy(annotations={KEYS.clustername: typed}), KEYS).pinned_to == "c2"
+        assert (
+            observe_proxy(proxy(annotations={KEYS.clustername_annotation: typed}), KEYS).pinned_to
+            == "c2"
+        )
 
 
 def test_a_proxy_observation_contains_no_env_values_container_arguments_or_annotations_i10():
@@ -219,7 +222,7 @@ def test_a_proxy_observation_contains_no_env_values_container_arguments_or_annot
 @pytest.mark.parametrize(
     ("annotations", "spec", "problem"),
     [
-        ({KEYS.set_aside: "{"}, {}, "unreadable annotation"),
+        ({KEYS.removed_fields_annotation: "{"}, {}, "unreadable annotation"),
         ({}, {"nodeSelector": {f"label-{number}": "x" * 60 for number in range(999)}}, "32768"),
         ({}, {"overhead": {"cpu": "much"}}, "'much' is not a valid quantity of cpu"),
     ],
@@ -247,17 +250,23 @@ def test_the_observed_annotations_of_a_delegate_are_limited_in_size():
 
 
 def test_a_proxys_group_is_observed_if_it_is_valid():
-    stated = {KEYS.group: "g", KEYS.group_size: "3", KEYS.group_placement: "spread"}
+    stated = {
+        KEYS.group_annotation: "g",
+        KEYS.group_size_annotation: "3",
+        KEYS.group_placement_annotation: "spread",
+    }
 
     assert observe_proxy(proxy(annotations=stated), KEYS).group == Group(
         name="g", size=3, spread=True
     )
-    assert observe_proxy(proxy(annotations={KEYS.group_size: "none"}), KEYS).group is None
+    assert (
+        observe_proxy(proxy(annotations={KEYS.group_size_annotation: "none"}), KEYS).group is None
+    )
 
 
 def test_status_and_annotations_that_mcs_writes_do_not_change_a_proxy_observation():
     after = proxy(
-        annotations={KEYS.delegate_ips: "10.0.0.1"},
+        annotations={KEYS.delegate_ips_annotation: "10.0.0.1"},
         status={"phase": "Running", "conditions": [READY]},
     )
 
@@ -265,7 +274,7 @@ def test_status_and_annotations_that_mcs_writes_do_not_change_a_proxy_observatio
 
 
 def test_the_observation_of_an_unbound_local_pod_has_its_pinned_cluster_and_volume_claims():
-    notes = {**ELECTED, KEYS.placement: "u-1.1", KEYS.clustername: "c1"}
+    notes = {**ELECTED, KEYS.placement_annotation: "u-1.1", KEYS.clustername_annotation: "c1"}
     claim = {"name": "v", "persistentVolumeClaim": {"claimName": "data"}}
     metadata = {"name": "a", "namespace": "default", "uid": "u-1", "annotations": notes}
     spec = {"containers": CONTAINERS, "volumes": [claim]}
@@ -291,7 +300,7 @@ def test_the_observation_of_a_proxy_deletion_contains_the_grace_period():
 def test_a_delegate_observation_contains_the_placement_id_and_the_pod_status():
     seen = pod(
         labels=DELEGATE,
-        annotations={"b": "2", "a": "1", KEYS.proxy_name: "a"},
+        annotations={"b": "2", "a": "1", KEYS.proxy_name_annotation: "a"},
         nodeName="n1",
         status={"phase": "Running", "podIP": "10.0.0.1", "qosClass": "Burstable"},
     )

@@ -15,7 +15,7 @@ from mcs.names import Keys
 from tests.kubernetes.daemon_pods import REQUIRED, daemon_pod
 
 KEYS = Keys()
-LABELS = {KEYS.proxy_uid: "u-1", KEYS.attempt: "2", KEYS.source: "c1"}
+LABELS = {KEYS.proxy_uid_label: "u-1", KEYS.attempt_label: "2", KEYS.source_label: "c1"}
 
 
 def pod(labels=None, annotations=None, **spec):
@@ -33,14 +33,14 @@ def test_a_delegates_labels_give_its_source_and_placement():
     [
         None,
         {},
-        {**LABELS, KEYS.attempt: "x"},
-        {**LABELS, KEYS.attempt: ""},
-        {**LABELS, KEYS.source: ""},
+        {**LABELS, KEYS.attempt_label: "x"},
+        {**LABELS, KEYS.attempt_label: ""},
+        {**LABELS, KEYS.source_label: ""},
         # The source name becomes part of a NATS subject.
-        {**LABELS, KEYS.source: "a..b"},
-        {**LABELS, KEYS.source: "_operator"},
-        {**LABELS, KEYS.proxy_uid: ""},
-        {KEYS.proxy_uid: "u-1"},
+        {**LABELS, KEYS.source_label: "a..b"},
+        {**LABELS, KEYS.source_label: "_operator"},
+        {**LABELS, KEYS.proxy_uid_label: ""},
+        {KEYS.proxy_uid_label: "u-1"},
     ],
 )
 def test_a_pod_without_three_valid_ownership_labels_is_not_a_delegate(labels):

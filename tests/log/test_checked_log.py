@@ -10,7 +10,7 @@ from mcs.events import codec
 from mcs.events.decisions import SchedulerHeartbeat
 from mcs.events.event import LogPosition
 from mcs.events.frames import digest
-from mcs.log.checked_log import RECHECK_DELAY_S, CheckedLog, StreamFingerprint
+from mcs.log.checked_log import RECHECK_DELAY_S, IntegrityCheckedLog, StreamFingerprint
 from mcs.ports import Stream
 from tests.support.clocks import HandClock, turns
 from tests.support.members import Log
@@ -21,11 +21,11 @@ class Bench(Log):
         super().__init__()
         self.hand = HandClock()
         self.connection = self.broker.connect()
-        self.logs = CheckedLog(self.connection, self.hand, reset="delete the Lease")
+        self.logs = IntegrityCheckedLog(self.connection, self.hand, reset="delete the Lease")
 
     async def check(self):
         """Run a check, and advance the clock far enough for the recheck after a loss."""
-        checking = asyncio.create_task(self.logs.check())
+        checking = asyncio.create_task(self.logs.check_integrity())
         await self.hand.advance(RECHECK_DELAY_S)
         await checking
 
@@ -40,7 +40,7 @@ class Bench(Log):
 async def test_the_first_check_records_the_identity_and_end_of_each_stream():
     bench = Bench()
     bench.decide(SchedulerHeartbeat())
-    await bench.logs.check()
+    await bench.logs.check_integrity()
 
     (stored,) = bench.broker.streams[Stream.DECISIONS].messages
     assert bench.logs.known == {
@@ -59,7 +59,7 @@ async def test_a_log_that_grew_since_the_last_check_is_accepted():
     bench = Bench()
     for _ in range(2):
         bench.decide(SchedulerHeartbeat())
-        await bench.logs.check()
+        await bench.logs.check_integrity()
 
     assert bench.logs.known[Stream.DECISIONS].position == 2
 
@@ -67,7 +67,7 @@ async def test_a_log_that_grew_since_the_last_check_is_accepted():
 @pytest.mark.parametrize("stream", list(Stream))
 async def test_a_replaced_stream_is_rejected_with_advice_for_the_operator(stream):
     bench = Bench()
-    await bench.logs.check()
+    await bench.logs.check_integrity()
     bench.broker.replace(stream, "another")
 
     with pytest.raises(LogLost, match=r"replaced by a different stream.*delete the Lease"):
@@ -80,7 +80,7 @@ async def test_a_log_that_shrank_since_the_last_check_is_rejected():
     bench = Bench()
     for _ in range(3):
         bench.decide(SchedulerHeartbeat())
-    await bench.logs.check()
+    await bench.logs.check_integrity()
     bench.broker.lose_tail(Stream.DECISIONS, 2)
 
     with pytest.raises(LogLost, match="ends at message 2, but message 3 was seen earlier"):
@@ -91,7 +91,7 @@ async def test_a_log_whose_newest_messages_were_replaced_by_other_messages_is_re
     bench = Bench()
     for _ in range(3):
         bench.decide(SchedulerHeartbeat())
-    await bench.logs.check()
+    await bench.logs.check_integrity()
     bench.broker.rewrite_tail(Stream.DECISIONS, 1, [("mcs.dec._._", b"other")] * 5)
 
     with pytest.raises(LogLost, match="DECISIONS 3 differs from the message that"):
@@ -100,7 +100,7 @@ async def test_a_log_whose_newest_messages_were_replaced_by_other_messages_is_re
 
 async def test_the_log_check_detects_the_loss_of_a_message_that_was_read_after_the_last_check():
     bench = Bench()
-    await bench.logs.check()
+    await bench.logs.check_integrity()
     for _ in range(3):
         bench.decide(SchedulerHeartbeat())
     await bench.read(Stream.DECISIONS)
@@ -116,7 +116,7 @@ async def test_the_log_check_detects_lost_messages_even_after_a_newer_message_wa
     bench = Bench()
     for _ in range(3):
         bench.decide(SchedulerHeartbeat())
-    await bench.logs.check()
+    await bench.logs.check_integrity()
     bench.broker.rewrite_tail(Stream.DECISIONS, 2, [("mcs.dec._._", b"other")] * 2)
     await bench.hand.advance(1)
     bench.decide(SchedulerHeartbeat())
@@ -129,7 +129,7 @@ async def test_the_log_check_detects_lost_messages_even_after_a_newer_message_wa
 async def test_messages_read_during_a_check_are_not_reported_as_lost():
     bench = Bench()
     bench.decide(SchedulerHeartbeat())
-    await bench.logs.check()
+    await bench.logs.check_integrity()
     gate, comparing = asyncio.Event(), bench.connection.get
 
     async def slowly(stream, sequence, subject=""):
@@ -138,7 +138,7 @@ async def test_messages_read_during_a_check_are_not_reported_as_lost():
         return found
 
     bench.connection.get = slowly
-    checking = asyncio.create_task(bench.logs.check())
+    checking = asyncio.create_task(bench.logs.check_integrity())
     await turns()
     bench.decide(SchedulerHeartbeat())
     last = await bench.read(Stream.DECISIONS)
@@ -151,7 +151,7 @@ async def test_messages_read_during_a_check_are_not_reported_as_lost():
 async def test_messages_read_at_intervals_during_a_check_are_not_reported_as_lost():
     bench = Bench()
     bench.decide(SchedulerHeartbeat())
-    await bench.logs.check()
+    await bench.logs.check_integrity()
     info = bench.connection.info
 
     async def grow(stream):
@@ -164,13 +164,13 @@ async def test_messages_read_at_intervals_during_a_check_are_not_reported_as_los
 
     bench.connection.info = grow
     # A suspected loss would block here, because its recheck waits for the manual clock.
-    await asyncio.wait_for(bench.logs.check(), 5)
+    await asyncio.wait_for(bench.logs.check_integrity(), 5)
 
 
 async def test_the_log_check_detects_a_message_replaced_by_a_copy_with_another_timestamp():
     """All ticks have equal bytes, but decisions depend on their times."""
     bench = Bench()
-    await bench.logs.check()
+    await bench.logs.check_integrity()
     tick = ("mcs.obs._clock", b"tick")
     bench.broker.store([tick])
     await bench.read(Stream.OBSERVATIONS)
@@ -185,18 +185,18 @@ async def test_trimmed_messages_are_not_reported_as_lost():
     bench = Bench()
     for _ in range(3):
         bench.decide(SchedulerHeartbeat())
-    await bench.logs.check()
+    await bench.logs.check_integrity()
     bench.decide(SchedulerHeartbeat())
     bench.broker.trim(Stream.DECISIONS, 4)
 
-    await bench.logs.check()
+    await bench.logs.check_integrity()
 
 
 async def test_a_log_with_missing_messages_is_rejected():
     bench = Bench()
     for _ in range(3):
         bench.decide(SchedulerHeartbeat())
-    await bench.logs.check()
+    await bench.logs.check_integrity()
     bench.broker.damage(Stream.DECISIONS, 2)
 
     with pytest.raises(LogLost, match="1 of these messages are missing"):
@@ -221,8 +221,8 @@ async def test_a_log_is_rejected_if_a_decision_is_based_on_an_observation_that_i
 async def test_periodic_checks_survive_an_outage_and_detect_a_loss():
     bench = Bench()
     bench.decide(SchedulerHeartbeat())
-    await bench.logs.check()
-    watching = asyncio.create_task(bench.logs.watch(5))
+    await bench.logs.check_integrity()
+    watching = asyncio.create_task(bench.logs.check_integrity_periodically(5))
     bench.connection.cut()
     await bench.hand.advance(11)
     assert not watching.done()
@@ -250,7 +250,7 @@ async def test_appending_fails_if_the_log_has_lost_messages_that_were_seen_earli
     for _ in range(3):
         bench.decide(SchedulerHeartbeat())
         await bench.logs.append([("mcs.obs.c1.cluster", b"before")])
-    await bench.logs.check()
+    await bench.logs.check_integrity()
     bench.connection.cut()
     bench.broker.lose_tail(stream, 2)
     bench.connection.mend()
@@ -266,7 +266,7 @@ async def test_appending_fails_if_the_log_has_lost_messages_that_were_seen_earli
 
 async def test_an_append_fails_while_the_log_cannot_be_checked():
     bench = Bench()
-    await bench.logs.check()
+    await bench.logs.check_integrity()
     bench.connection.cut()
 
     with pytest.raises(Unavailable):
@@ -292,14 +292,14 @@ class FlakyConnection:
 
 async def test_a_long_check_completes_despite_intermittent_failures():
     bench = Bench()
-    bench.logs = CheckedLog(FlakyConnection(bench.connection), bench.hand, reset="")
-    await bench.logs.check()
+    bench.logs = IntegrityCheckedLog(FlakyConnection(bench.connection), bench.hand, reset="")
+    await bench.logs.check_integrity()
     for _ in range(30):
         await bench.hand.advance(1)
         bench.decide(SchedulerHeartbeat())
         await bench.read(Stream.DECISIONS)
 
-    assert True in [await bench.logs.try_check() for _ in range(10)]
+    assert True in [await bench.logs.try_check_integrity() for _ in range(10)]
 
 
 class RestrictedConnection:
@@ -318,18 +318,18 @@ class RestrictedConnection:
 
 async def test_a_reader_limited_to_some_subjects_detects_lost_messages_on_those_subjects():
     bench = Bench()
-    bench.logs = CheckedLog(
+    bench.logs = IntegrityCheckedLog(
         RestrictedConnection(bench.connection), bench.hand, reset="", partial=True
     )
-    await bench.logs.check()
+    await bench.logs.check_integrity()
     bench.decide(SchedulerHeartbeat())
     bench.broker.store([("mcs.dec.c2.c3", b"of others")])
     reader = await bench.logs.read(Stream.DECISIONS, subject="mcs.dec._._")
     await reader.next()
     await bench.logs.append([("mcs.obs.c1.cluster", b"one")])
-    await bench.logs.check()
+    await bench.logs.check_integrity()
     bench.broker.rewrite_tail(Stream.DECISIONS, 1, [("mcs.dec.c2.c3", b"others again")])
-    await bench.logs.check()
+    await bench.logs.check_integrity()
 
     bench.broker.rewrite_tail(Stream.DECISIONS, 0, [("mcs.dec.c2.c3", b"others only")] * 2)
     with pytest.raises(LogLost, match="DECISIONS 1 differs from the message that"):
@@ -341,11 +341,11 @@ async def test_a_loss_is_reported_only_if_a_second_check_confirms_it(caplog):
     bench = Bench()
     for _ in range(3):
         bench.decide(SchedulerHeartbeat())
-    await bench.logs.check()
+    await bench.logs.check_integrity()
     decisions = bench.broker.streams[Stream.DECISIONS]
     last = decisions.messages[-1]
     bench.broker.lose_tail(Stream.DECISIONS, 2)
-    checking = asyncio.create_task(bench.logs.check())
+    checking = asyncio.create_task(bench.logs.check_integrity())
     await turns()
     decisions.add(last.subject, last.data, last.time_ns)
 

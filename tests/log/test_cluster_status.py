@@ -23,7 +23,7 @@ async def read(log, set_schema=lambda _: None):
     cluster_status = ClusterStatus(log.broker.connect())
     async with running(cluster_status):
         await eventually(cluster_status.caught_up.is_set)
-        cluster_status.subscribe_schema(set_schema)
+        cluster_status.subscribe_to_schema_version(set_schema)
         yield cluster_status
 
 

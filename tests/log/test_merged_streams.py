@@ -10,7 +10,7 @@ from mcs.errors import LogLost
 from mcs.events import codec
 from mcs.log.merged_streams import MergedStreams
 from mcs.ports import Stream
-from mcs.projections.state import SkipStatistics, State
+from mcs.projections.state import SkippedEventStatistics, State
 from mcs.testing.event_log import MemoryBroker
 from tests.log_builder import World, node, proxy
 
@@ -93,7 +93,7 @@ async def test_decisions_that_only_a_newer_version_can_read_are_counted_as_skipp
     last = len(made.decisions)
     assert streams.unknown == ["cycle.doubted"]
     assert streams.state.skipped == {
-        "unreadable decision cycle.doubted": SkipStatistics(
+        "unreadable decision cycle.doubted": SkippedEventStatistics(
             1, last, made.decisions[-1][1], {"decisions": 1}
         )
     }

@@ -10,7 +10,7 @@ from mcs.log.points_in_time import (
     resolve_point_in_time,
 )
 from mcs.log.reader import StreamPositions, fold
-from mcs.ports import Stored, Stream
+from mcs.ports import StoredMessage, Stream
 from mcs.projections.state import State
 from mcs.text.amounts import format_iso_time
 from tests.log_builder import World, node, proxy
@@ -121,7 +121,7 @@ async def test_a_point_in_time_between_two_frames_of_a_cycle_excludes_the_whole_
     log = WorldLog(world)
     stream = log.broker.streams[Stream.DECISIONS]
     first, third = stream.get(2).time_ns, stream.get(3)
-    stream.messages[2] = Stored(3, third.subject, first + 50_000, third.data)
+    stream.messages[2] = StoredMessage(3, third.subject, first + 50_000, third.data)
     ends = await StreamPositions.from_log(log.connection)
 
     moment = await resolve_point_in_time(

@@ -317,7 +317,7 @@ class Kept:
         self.snapshotter = Snapshotter(
             self.store, InlineFork(), self.clock, SchedulerSettings(**settings)
         )
-        self.snapshotter.restart_interval(State(), {})
+        self.snapshotter.reset_snapshot_timer(State(), {})
         self.states = [decode_snapshot(packed)[1] for packed in Saved(steps=120).packed]
 
     async def show(self, state):

@@ -10,7 +10,7 @@ from click.testing import CliRunner
 
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.object_store import JetStreamSnapshots
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.adapters.process.clock import SystemClock
 from mcs.adapters.process.fork import ProcessFork
 from mcs.cli import mcs_group
@@ -38,7 +38,7 @@ async def trimmed(folder):
     server = NatsServer(folder)
     await server.start()
     log = await connect(server.url)
-    await apply_streams(log)
+    await create_or_validate_streams(log)
     scheduler = Scheduler(
         log,
         log,

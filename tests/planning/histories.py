@@ -8,7 +8,7 @@ from msgspec import Raw, json, structs
 
 from mcs.events.decisions import PodPlaced
 from mcs.events.observations import DelegateGone, End, Phase, ProxyGone
-from mcs.runtime.timestamps import format_meta_time
+from mcs.runtime.timestamps import format_metav1_time
 from tests.log_builder import World, delegate, deleted, node, proxy
 
 
@@ -28,7 +28,7 @@ class RunningPodsWorld(World):
     def submit(self, cluster, *pods):
         """Create pods, each given as (uid, duration in seconds, millicores), and schedule them."""
         self.lasts.update({uid: lasts_s for uid, lasts_s, _ in pods})
-        now = format_meta_time(self.now_ns / 1e9)
+        now = format_metav1_time(self.now_ns / 1e9)
         self.proxies(cluster, *(proxy(uid, cpu=cpu, created=now) for uid, _, cpu in pods))
         self.settle()
 
@@ -36,7 +36,7 @@ class RunningPodsWorld(World):
         """Run a scheduling cycle, and report the placed pods as running."""
         for event in self.cycle():
             if isinstance(event, PodPlaced) and event.uid in self.lasts:
-                self.starts[event.uid] = format_meta_time(self.now_ns / 1e9)
+                self.starts[event.uid] = format_metav1_time(self.now_ns / 1e9)
                 self.delegates(
                     event.target, event.source, self._build_delegate_event(event, Phase.RUNNING)
                 )

@@ -9,7 +9,7 @@ from mcs.planning.engine import create_empty_federation, decide_until_stable
 from mcs.planning.estimate.workload_simulation import create_simulation_policy, submit_pods
 from mcs.planning.forecast import MIN_PAST_RUNS, forecast
 from mcs.planning.workload import ClusterDefinition, WorkloadPod, create_pod_shape
-from mcs.projections.run_history import PastRuns, get_workload_key
+from mcs.projections.run_history import WorkloadPastRuns, get_workload_key
 from tests.forecasts import collect_cases, measure_accuracy
 
 NOW_S = 1_000_000
@@ -32,7 +32,7 @@ def create_full_state(lengths_s, created_s=RARE_ARRIVALS):
     state.now_ns = NOW_S * 10**9
     submit_pods(state, [pod("train-1"), pod("train-2"), pod("wide", 2000)], NOW_S)
     proxy = state.backlog.proxies["train-1"]
-    state.history.kinds[get_workload_key(proxy)] = PastRuns(
+    state.history.kinds[get_workload_key(proxy)] = WorkloadPastRuns(
         kind=get_workload_key(proxy),
         constraints=proxy.constraints,
         created_s=list(created_s),

@@ -8,9 +8,9 @@ from mcs import cli
 from mcs.events.forecasts import Forecast
 from mcs.log.reader import StreamPositions, fold
 from mcs.planning.forecast_review import (
-    ForecastReview,
-    ForecastReviewer,
-    ForecastScore,
+    ForecastAccuracyTracker,
+    ForecastHitCount,
+    ForecastWithActualWait,
     score_forecasts,
 )
 from mcs.projections.state import State
@@ -31,27 +31,27 @@ def world():
 
 
 async def test_each_forecast_is_paired_with_the_actual_wait(world):
-    reviewer = ForecastReviewer(every_s=0)
+    reviewer = ForecastAccuracyTracker(every_s=0)
     log, state = StoredLog.of(world), State(reviewer)
     await fold(log, state, await StreamPositions.from_log(log))
     reviews = reviewer.collect_reviews(state)
     assert len(reviews) > 6
     assert all(each.placed and 19 < each.waited_s < 61 for each in reviews)
     known = [each for each in reviews if each.forecast.likely_s is not None]
-    assert score_forecasts(reviews, "within_s") == ForecastScore(held=len(known), of=len(known))
+    assert score_forecasts(reviews, "within_s") == ForecastHitCount(held=len(known), of=len(known))
 
 
 def test_a_forecast_counts_as_wrong_once_the_pod_has_waited_longer_than_predicted():
     def review(waited_s, *, placed):
         made = Forecast(likely_s=60)
         pod = {"source": "c1", "namespace": "default", "name": "p", "made_ns": 0}
-        return ForecastReview(**pod, forecast=made, waited_s=waited_s, placed=placed)
+        return ForecastWithActualWait(**pod, forecast=made, waited_s=waited_s, placed=placed)
 
     cases = [(50, True), (70, True), (50, False), (70, False)]
     found = [review(waited_s, placed=placed) for waited_s, placed in cases]
     assert [each.was_placed_within(60) for each in found] == [True, False, None, False]
-    assert score_forecasts(found, "likely_s") == ForecastScore(held=1, of=3)
-    assert score_forecasts(found, "within_s") == ForecastScore(held=0, of=0)
+    assert score_forecasts(found, "likely_s") == ForecastHitCount(held=1, of=3)
+    assert score_forecasts(found, "within_s") == ForecastHitCount(held=0, of=0)
 
 
 def test_status_prints_the_accuracy_of_forecasts(world, tmp_path, capsys):

@@ -1,7 +1,7 @@
 """Tests of workloads and pod shapes."""
 
 from mcs.events.constraints import Constraints
-from mcs.planning.workload import create_pod_shape, create_random
+from mcs.planning.workload import create_pod_shape, create_seeded_generator
 from tests.planning.workloads import GPU, cluster, node, pod, workload
 
 
@@ -42,14 +42,14 @@ def test_a_workload_lists_requested_resources_with_cpu_and_memory_first():
 
 def test_speeding_up_a_workload_scales_arrivals_but_not_durations():
     slow = workload(pod("a", at=0), pod("b", at=100))
-    fast = slow.speed_up(2)
+    fast = slow.speed_up_arrivals(2)
 
     assert [each.arrival_s for each in fast.pods] == [0, 50]
     assert [each.duration_s for each in fast.pods] == [10, 10]
     assert fast.arrival_span_s == 50
     assert fast.compute_demand("cpu") > slow.compute_demand("cpu")
     assert "2 times as fast" in fast.notes[-1]
-    assert slow.speed_up(1) is slow
+    assert slow.speed_up_arrivals(1) is slow
 
 
 def test_demand_is_the_average_requested_fraction_of_capacity():
@@ -73,5 +73,5 @@ def test_restricting_a_workload_to_a_cluster_keeps_only_its_pods():
 
 
 def test_random_generators_with_the_same_name_and_seed_produce_the_same_numbers():
-    assert create_random("a", 1).random() == create_random("a", 1).random()
-    assert create_random("a", 1).random() != create_random("b", 1).random()
+    assert create_seeded_generator("a", 1).random() == create_seeded_generator("a", 1).random()
+    assert create_seeded_generator("a", 1).random() != create_seeded_generator("b", 1).random()

@@ -66,7 +66,7 @@ def check_stored_logs():
     from click.testing import CliRunner  # mcs is imported after the patch
 
     from mcs.cli import mcs_group
-    from mcs.projections.serialization import dump, restore
+    from mcs.projections.serialization import deserialize_state, serialize_state
     from tests.histories import record
 
     findings = {"verdicts": {}, "same_digests": {}, "is_hashed": {}, "is_restored": {}}
@@ -81,10 +81,12 @@ def check_stored_logs():
             if name in findings["is_hashed"]:
                 continue
             # A restored state has not hashed its entries yet, so it notices the change.
-            changed = restore(dump(state))
+            changed = deserialize_state(serialize_state(state))
             msgspec.structs.force_setattr(find_hashed_structs(changed)[cls], FIELD, 0)
             findings["is_hashed"][name] = changed.digest() != state.digest()
-            findings["is_restored"][name] = restore(dump(changed)).digest() == changed.digest()
+            findings["is_restored"][name] = (
+                deserialize_state(serialize_state(changed)).digest() == changed.digest()
+            )
 
     for path in record.histories():
         history = [(stream, stored) for stream, stored, _ in record.read(path)]
@@ -92,7 +94,7 @@ def check_stored_logs():
         last_state = record.fold(history, change_added_fields)
         findings["same_digests"][path.name] = (
             record.states(history) == recorded
-            and restore(dump(last_state)).digest() == recorded["end"]
+            and deserialize_state(serialize_state(last_state)).digest() == recorded["end"]
         )
     return findings
 

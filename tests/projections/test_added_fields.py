@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from mcs.events import Decision, Observation
-from mcs.projections.added_fields import always_hashed, omit_new_fields_at_default
+from mcs.projections.added_fields import mark_fields_always_hashed, omit_new_fields_at_default
 from tests.projections.added_fields import EXPORTS
 
 HASHED_PROJECTIONS = {
@@ -81,7 +81,7 @@ class Inner(msgspec.Struct, frozen=True):
     limit: int = 3600
 
 
-@always_hashed("count")
+@mark_fields_always_hashed("count")
 class Outer(msgspec.Struct):
     name: str
     count: int = 0

@@ -26,12 +26,12 @@ def place(backlog):
         **NAMED,
     )
     backlog._ledger.apply(placed, sequence=1)
-    backlog.place("u1")
+    backlog.mark_placed("u1")
 
 
 def lose_delegate(backlog):
     backlog._ledger.apply(DelegateGone(placement="u1.1", end=End.UNKNOWN, **NAMED))
-    backlog.refresh("u1", changed=False)
+    backlog.refresh_phase_and_indexes("u1", changed=False)
 
 
 def after(*changes):
@@ -126,7 +126,7 @@ def test_a_proxy_is_not_placed_again_when_its_removed_cluster_rejoins():
     known = backlog.proxies["u1"]
 
     assert (known.phase, known.presence) == (ProxyPhase.WAITING, ProxyPresence.RETURNED)
-    assert not known.waits
+    assert not known.is_awaiting_placement
 
 
 def test_requesting_the_release_of_a_released_proxy_changes_nothing():
@@ -136,7 +136,7 @@ def test_requesting_the_release_of_a_released_proxy_changes_nothing():
 def test_the_back_off_of_a_cluster_doubles_up_to_a_maximum():
     backlog, waits = after(), []
     for _ in range(4):
-        backlog.back_off("u1", "c2", "QuotaExceeded", 10, 50)
+        backlog.back_off_from_cluster("u1", "c2", "QuotaExceeded", 10, 50)
         waits.append(backlog.proxies["u1"].backoff["c2"].wait_ms)
 
     assert waits == [10, 20, 40, 50]

@@ -4,13 +4,13 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from mcs.events.constraints import Constraints
-from mcs.events.decisions import BeyondBudget, Insufficient
+from mcs.events.decisions import GroupExceedsCycleBudget, Insufficient
 from mcs.projections.equivalence import EquivalenceClass, EquivalenceKey, WaitingReasons
 from tests.log_builder import excluded
 
 FIRST = WaitingReasons({"c1": Insufficient(resource="cpu"), "c2": excluded("cluster-lost")})
 OTHER = WaitingReasons({"c1": Insufficient(resource="memory")})
-GROUP = WaitingReasons({}, BeyondBudget())
+GROUP = WaitingReasons({}, GroupExceedsCycleBudget())
 REASONS = st.sampled_from([None, FIRST, OTHER, GROUP])
 
 

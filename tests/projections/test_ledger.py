@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from mcs.events.decisions import Cause, PlacementWithdrawn, PodPlaced, ProxyReleased
+from mcs.events.decisions import PlacementWithdrawn, PodPlaced, ProxyReleased, TerminationCause
 from mcs.events.observations import (
     DelegateDelayed,
     DelegateGone,
@@ -26,7 +26,7 @@ def withdrawn(**fields):
         placement="u.1",
         target="c2",
         delegate="c1-default-p",
-        reason=Cause.PROXY_DELETED,
+        reason=TerminationCause.PROXY_DELETED,
         **WHO,
         **fields,
     )
@@ -72,18 +72,18 @@ def test_a_withdrawal_that_applies_only_to_unstarted_delegates_keeps_a_started_d
     early = folded(PLACED, withdrawn(unstarted_only=True), seen()).placements["u.1"]
     late = folded(PLACED, withdrawn(unstarted_only=True), seen(started=True)).placements["u.1"]
 
-    assert not early.wanted
-    assert late.wanted
+    assert not early.should_delegate_run
+    assert late.should_delegate_run
 
 
 def test_an_unconditional_withdrawal_overrides_a_conditional_one():
     ledger = folded(PLACED, withdrawn(unstarted_only=True), seen(started=True), withdrawn())
 
-    assert not ledger.placements["u.1"].wanted
+    assert not ledger.placements["u.1"].should_delegate_run
 
 
 def test_releasing_an_unplaced_proxy_creates_no_placement():
-    assert folded().apply(ProxyReleased(reason=Cause.PROXY_DELETED, **WHO)) is None
+    assert folded().apply(ProxyReleased(reason=TerminationCause.PROXY_DELETED, **WHO)) is None
 
 
 def test_a_rejected_placement_frees_the_delegates_name():
@@ -99,11 +99,11 @@ def test_a_rejected_placement_frees_the_delegates_name():
 
 def test_a_proxy_is_evicted_only_once_when_a_user_deletes_its_delegate():
     ledger = folded(PLACED, seen(started=True, deleting=True))
-    assert ledger.placements["u.1"].evictable
+    assert ledger.placements["u.1"].needs_proxy_eviction
 
     ledger.mark_evicted("u.1")
 
-    assert not ledger.placements["u.1"].evictable
+    assert not ledger.placements["u.1"].needs_proxy_eviction
 
 
 def test_a_proxy_is_not_evicted_if_mcs_deleted_its_delegate_or_the_delegate_had_ended():
@@ -112,8 +112,8 @@ def test_a_proxy_is_not_evicted_if_mcs_deleted_its_delegate_or_the_delegate_had_
         PLACED, seen(started=True, phase=Phase.FAILED), seen(started=True, deleting=True)
     )
 
-    assert not ours.placements["u.1"].evictable
-    assert not ended.placements["u.1"].evictable
+    assert not ours.placements["u.1"].needs_proxy_eviction
+    assert not ended.placements["u.1"].needs_proxy_eviction
 
 
 SIGHTINGS = st.sampled_from(

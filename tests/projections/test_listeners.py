@@ -2,12 +2,12 @@
 
 import pytest
 
-from mcs.events.observations import Verb
-from mcs.planning.forecast_review import ForecastReviewer
+from mcs.events.observations import OperatorAction
+from mcs.planning.forecast_review import ForecastAccuracyTracker
 from mcs.planning.what_if.recorder import WhatIfRecorder
 from mcs.projections.membership import FrameAdmission
 from mcs.projections.runs import RunTracker
-from mcs.projections.serialization import dump
+from mcs.projections.serialization import serialize_state
 from mcs.projections.state import Listener, State
 from mcs.projections.usage import UsageMeter
 from mcs.scheduler.rehearsal import PolicyRehearsal
@@ -24,7 +24,7 @@ KINDS = (
         lambda: WhatIfRecorder(0),
         lambda recorder, state: recorder.build_recording(state.now_ns // 1_000_000),
     ),
-    (lambda: ForecastReviewer(600), lambda reviewer, state: reviewer.collect_reviews(state)),
+    (lambda: ForecastAccuracyTracker(600), lambda reviewer, state: reviewer.collect_reviews(state)),
 )
 
 
@@ -44,7 +44,7 @@ def test_a_fold_listener_gives_the_same_result_with_and_without_other_listeners(
 
     assert all(alone)
     assert combined == alone
-    assert dump(state) == dump(fold_tail(State(), world))
+    assert serialize_state(state) == serialize_state(fold_tail(State(), world))
 
 
 class CallLog(Listener):
@@ -73,7 +73,7 @@ def test_a_listener_is_called_before_and_after_each_frame():
     state.add_listener(listener)
     world.proxies("c1", proxy("u1"))
     world.cycle()
-    world.command(id="1", verb=Verb.CORDON, cluster="c1")
+    world.command(id="1", verb=OperatorAction.CORDON, cluster="c1")
 
     fold_tail(state, world)
 

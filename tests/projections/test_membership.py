@@ -3,11 +3,11 @@
 from mcs.events import subjects
 from mcs.events.observations import (
     ClusterHeartbeat,
+    OperatorAction,
     ResyncCompleted,
     ResyncStarted,
-    Verb,
 )
-from mcs.projections.state import SkipStatistics
+from mcs.projections.state import SkippedEventStatistics
 from tests.log_builder import World, node, proxy
 
 
@@ -76,7 +76,7 @@ def test_a_join_that_reuses_a_cluster_name_is_skipped_until_the_first_cluster_is
     assert list(world.state.inventory.nodes["c1"]) == ["n1"]
     assert any("another cluster" in reason for reason in world.state.skipped)
 
-    world.command(id="1", verb=Verb.REMOVE, cluster="c1")
+    world.command(id="1", verb=OperatorAction.REMOVE, cluster="c1")
     world.cycle()
     world.join("c1", node("other"), id="y", uid="another-cluster")
 
@@ -94,7 +94,7 @@ def test_a_frame_published_on_the_subject_of_another_cluster_is_skipped_i9():
     subject = subjects.observation("c1", subjects.PROXY)
     sequence = len(world.observations)
     assert world.state.skipped == {
-        "unreadable frame": SkipStatistics(1, sequence, subject, {"c1": 1})
+        "unreadable frame": SkippedEventStatistics(1, sequence, subject, {"c1": 1})
     }
 
 
@@ -106,7 +106,7 @@ def test_folding_skips_and_counts_frames_that_cannot_be_decoded_i8():
 
     sequence = len(world.observations)
     assert world.state.skipped == {
-        "unreadable frame": SkipStatistics(2, sequence, "mcs.obs.c1.capacity", {"c1": 2})
+        "unreadable frame": SkippedEventStatistics(2, sequence, "mcs.obs.c1.capacity", {"c1": 2})
     }
 
     heartbeat = ClusterHeartbeat(nodes=3)

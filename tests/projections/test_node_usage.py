@@ -5,7 +5,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from mcs.projections.hashing import hash_texts
-from mcs.projections.node_usage import NodeRegistry, NodeUsageTable, wrap_int64
+from mcs.projections.node_usage import NodeNumberRegistry, NodeUsageTable, wrap_int64
 from mcs.quantities import MAX_AMOUNT, PODS
 
 AMOUNTS = st.sampled_from([0, 1, 100, MAX_AMOUNT - 1, MAX_AMOUNT])
@@ -14,7 +14,7 @@ CHARGES = st.lists(st.tuples(st.sampled_from("abc"), REQUESTS), max_size=12)
 
 
 def loads():
-    return NodeUsageTable("c1", NodeRegistry())
+    return NodeUsageTable("c1", NodeNumberRegistry())
 
 
 def test_node_usage_wraps_around_when_it_exceeds_64_bits():
@@ -48,7 +48,7 @@ def test_adding_pods_in_a_batch_gives_the_same_usage_as_adding_them_one_by_one(c
     for name, requests in charges:
         single.add(single.ensure_row(name), requests)
     rows = np.array([many.ensure_row(name) for name, _ in charges], np.intp)
-    many.add_many(rows, np.arange(len(charges)), [requests for _, requests in charges])
+    many.add_requests_of_pods(rows, np.arange(len(charges)), [requests for _, requests in charges])
 
     assert [many.get_used(name) for name in "abc"] == [single.get_used(name) for name in "abc"]
     for name, requests in charges:
@@ -58,10 +58,10 @@ def test_adding_pods_in_a_batch_gives_the_same_usage_as_adding_them_one_by_one(c
 
 def test_the_node_usage_table_reuses_a_row_after_the_node_and_its_pods_are_gone():
     subject = loads()
-    subject.observe("a", exists=True)
+    subject.set_node_exists("a", exists=True)
     row = subject.ensure_row("a")
     subject.add(row, {"cpu": 5})
-    subject.observe("a", exists=False)
+    subject.set_node_exists("a", exists=False)
     assert subject.ensure_row("b") != row  # a charge is left
 
     subject.subtract(row, {"cpu": 5})
@@ -72,7 +72,7 @@ def test_the_node_usage_table_reuses_a_row_after_the_node_and_its_pods_are_gone(
 
 def test_a_node_stays_in_the_node_usage_table_after_its_last_pod_is_removed():
     subject = loads()
-    subject.observe("a", exists=True)
+    subject.set_node_exists("a", exists=True)
     row = subject.ensure_row("a")
     subject.add(row, {})
     subject.subtract(row, {})
@@ -116,12 +116,12 @@ def test_the_node_usage_table_keeps_its_values_when_it_grows():
 
 
 def test_the_node_registry_updates_the_name_hash_when_a_new_node_reuses_an_index():
-    places = NodeRegistry()
-    first, second = places.allocate("c1/a", 0), places.allocate("c1/b", 1)
-    places.get_hashes()
+    places = NodeNumberRegistry()
+    first, second = places.assign_number("c1/a", 0), places.assign_number("c1/b", 1)
+    places.get_node_name_hashes()
     places.release(first)
-    again = places.allocate("c2/c", 7)
+    again = places.assign_number("c2/c", 7)
     assert again == first
     assert places.rows == [7, 1]
 
-    assert (places.get_hashes()[[again, second]] == hash_texts(["c2/c", "c1/b"])).all()
+    assert (places.get_node_name_hashes()[[again, second]] == hash_texts(["c2/c", "c1/b"])).all()

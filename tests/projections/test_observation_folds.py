@@ -5,9 +5,16 @@ from typing import get_args
 import msgspec
 import pytest
 
-from mcs.decisions.cycle import schedule
+from mcs.decisions.cycle import compute_cycle_decisions
 from mcs.events import subjects
-from mcs.events.observations import DelegateGone, End, Observation, ProxyDeleting, ProxyGone, Verb
+from mcs.events.observations import (
+    DelegateGone,
+    End,
+    Observation,
+    OperatorAction,
+    ProxyDeleting,
+    ProxyGone,
+)
 from mcs.projections.observation_folds import OBSERVATION_FOLDS
 from mcs.projections.tables import SCHEMA_WITH_LOCAL_PODS
 from tests.log_builder import World, delegate, node, pod, pods, proxy
@@ -23,7 +30,7 @@ def test_no_eviction_is_decided_if_both_the_delegate_and_its_proxy_are_already_g
     world.delegates("c1", "c1", DelegateGone(placement="u1.1", **named, end=End.DELETED))
     world.proxies("c1", ProxyGone(uid="u1", **named))
 
-    assert schedule(world.state) == ()
+    assert compute_cycle_decisions(world.state) == ()
     assert world.state.ledger.attention == {}
 
 
@@ -36,7 +43,7 @@ def test_a_release_frees_the_reservation_of_a_delegate_that_was_never_observed()
     assert world.state.inventory.get_used("c2", "n1") != {}
     named = {"namespace": "default", "name": "pod-u1"}
     world.proxies("c1", ProxyDeleting(uid="u1", **named))
-    world.command(id="1", verb=Verb.RELEASE, cluster="c1", **named)
+    world.command(id="1", verb=OperatorAction.RELEASE, cluster="c1", **named)
     world.cycle()
 
     assert world.state.inventory.get_used("c2", "n1") == {}
@@ -50,7 +57,7 @@ def test_a_bound_delegate_uses_capacity_until_it_is_gone_even_if_its_proxy_was_r
     world.delegates("c2", "c1", delegate("u1.1", node="n1"))
     named = {"namespace": "default", "name": "pod-u1"}
     world.proxies("c1", ProxyDeleting(uid="u1", **named))
-    world.command(id="1", verb=Verb.RELEASE, cluster="c1", **named)
+    world.command(id="1", verb=OperatorAction.RELEASE, cluster="c1", **named)
     world.cycle()
     assert world.state.inventory.get_used("c2", "n1") != {}
 
@@ -68,11 +75,11 @@ def test_a_resync_by_an_older_agent_version_keeps_the_proxies_that_it_cannot_rep
     world.cycle()
 
     world.resync("c1", subjects.PROXY, schema=SCHEMA_WITH_LOCAL_PODS - 1)
-    assert [event.uid for event in schedule(world.state)] == ["u2"]
-    assert world.state.backlog.proxies["u3"].waits
+    assert [event.uid for event in compute_cycle_decisions(world.state)] == ["u2"]
+    assert world.state.backlog.proxies["u3"].is_awaiting_placement
 
     world.resync("c1", subjects.PROXY)
-    assert [event.uid for event in schedule(world.state)] == ["u1", "u2"]
+    assert [event.uid for event in compute_cycle_decisions(world.state)] == ["u1", "u2"]
     assert "u3" not in world.state.backlog.proxies
 
 
@@ -89,7 +96,7 @@ def test_a_local_pod_is_not_placed_again_after_an_older_agent_version_reports_it
 
     world.resync("c1", subjects.PROXY, proxy("u1", digest=""))
 
-    assert schedule(world.state) == ()
+    assert compute_cycle_decisions(world.state) == ()
 
 
 def test_one_event_with_many_pods_gives_the_same_state_as_one_event_per_pod():

@@ -5,7 +5,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from mcs.projections import pods as module
-from mcs.projections.node_usage import NodeRegistry, NodeUsageTable
+from mcs.projections.node_usage import NodeNumberRegistry, NodeUsageTable
 from mcs.projections.pods import UnmanagedPods
 from tests.log_builder import pods as columns
 
@@ -28,7 +28,7 @@ class Kept:
     """Pods of a cluster, observed in columns or one by one, and a plain model of them."""
 
     def __init__(self, *, together):
-        places = NodeRegistry()
+        places = NodeNumberRegistry()
         self.pods, self.loads = UnmanagedPods(places), NodeUsageTable("c1", places)
         self.together, self.resync = together, 1
         self.plain = {}
@@ -125,7 +125,7 @@ def test_a_full_resync_removes_only_the_pods_that_it_does_not_list(step):
 
 
 def test_pods_with_the_same_uid_in_two_clusters_are_distinct():
-    places = NodeRegistry()
+    places = NodeNumberRegistry()
     pods, one, two = (
         UnmanagedPods(places),
         NodeUsageTable("c1", places),
@@ -149,7 +149,7 @@ def test_different_pods_have_different_digests():
         ("c1", "u", "a", 2, 1),
         ("c1", "u", "a", 1, 2),
     ):
-        places = NodeRegistry()
+        places = NodeNumberRegistry()
         pods = UnmanagedPods(places)
         pods.observe(NodeUsageTable(cluster, places), uid, node, {"cpu": cpu}, resync)
         digests.append(pods.digest())

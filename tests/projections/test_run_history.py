@@ -11,8 +11,8 @@ from mcs.projections.run_history import (
     guess_owner_name,
     parse_timestamp,
 )
-from mcs.projections.serialization import dump, restore
-from mcs.runtime.timestamps import format_meta_time
+from mcs.projections.serialization import deserialize_state, serialize_state
+from mcs.runtime.timestamps import format_metav1_time
 from tests.log_builder import World, delegate, deleted, node, proxy
 
 
@@ -22,9 +22,9 @@ def kind(owner="pod", cpu=200):
 
 def ran(world, uid, for_s, *, before=Phase.RUNNING, end=Phase.SUCCEEDED, start=""):
     """Create a pod, let it run for the given time, and end it."""
-    world.proxies("c1", proxy(uid, created=format_meta_time(world.now_ns // 10**9)))
+    world.proxies("c1", proxy(uid, created=format_metav1_time(world.now_ns // 10**9)))
     (placed,) = world.cycle()
-    start = start or format_meta_time(world.now_ns // 10**9)
+    start = start or format_metav1_time(world.now_ns // 10**9)
     status = msgspec.Raw(msgspec.json.encode({"startTime": start}))
     world.delegates("c1", "c1", delegate(placed.placement, phase=before, status=status))
     world.tick(for_s)
@@ -78,12 +78,12 @@ def test_the_run_history_limits_the_number_of_workloads_and_of_runs_per_workload
 
 def test_the_run_history_is_restored_from_a_snapshot_and_is_empty_if_the_snapshot_lacks_it(world):
     ran(world, "1", 60)
-    again = restore(dump(world.state))
+    again = deserialize_state(serialize_state(world.state))
     assert again.history.kinds == world.state.history.kinds
     assert again.digest() == world.state.digest()
-    older = msgspec.json.decode(dump(world.state))
+    older = msgspec.json.decode(serialize_state(world.state))
     del older["history"]
-    assert restore(msgspec.json.encode(older)).history.kinds == {}
+    assert deserialize_state(msgspec.json.encode(older)).history.kinds == {}
 
 
 @pytest.mark.parametrize(

@@ -3,7 +3,7 @@
 from mcs.events.observations import DelegateGone, End, Phase
 from mcs.log.reader import StreamPositions, fold
 from mcs.projections.runs import RunTracker
-from mcs.projections.serialization import dump, restore
+from mcs.projections.serialization import deserialize_state, serialize_state
 from mcs.projections.state import State
 from tests.log_builder import World, delegate, deleted, node, proxy
 from tests.stored_log import StoredLog
@@ -52,7 +52,7 @@ async def test_a_pod_that_was_placed_before_the_run_tracker_started_has_no_run_d
     world = world_of("7")
     (one,) = world.cycle()
     world.delegates("c1", "c1", delegate(one.placement, phase=Phase.RUNNING))
-    state, runs = restore(dump(world.state)), RunTracker()
+    state, runs = deserialize_state(serialize_state(world.state)), RunTracker()
     state.add_listener(runs)
     world.delegates("c1", "c1", delegate(one.placement, phase=Phase.SUCCEEDED))
     log = StoredLog.of(world)

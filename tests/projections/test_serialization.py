@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from mcs.decisions.cycle import schedule
+from mcs.decisions.cycle import compute_cycle_decisions
 from mcs.errors import BadSnapshot
 from mcs.events.decisions import PlacementWithdrawn
 from mcs.projections import serialization
@@ -11,7 +11,7 @@ from mcs.projections.backlog import ProxyTable
 from mcs.projections.inventory import Inventory
 from mcs.projections.ledger import Ledger
 from mcs.projections.placement import PlacementStage
-from mcs.projections.serialization import dump, restore
+from mcs.projections.serialization import deserialize_state, serialize_state
 from mcs.projections.state import State
 from simulator.checkers.state_diff import get_comparable_contents
 from tests.log_builder import World, node, pod
@@ -53,7 +53,7 @@ def test_serializing_and_restoring_the_state_gives_an_equal_state_at_every_cycle
     looked_at = []
 
     def before_cycle(state, _):
-        again = restore(dump(state))
+        again = deserialize_state(serialize_state(state))
         assert picture(settled(again)) == picture(settled(state))
         looked_at.append(again)
 
@@ -65,14 +65,14 @@ def test_serializing_and_restoring_the_state_gives_an_equal_state_at_every_cycle
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_snapshot_plus_the_later_messages_gives_the_same_state_as_a_full_replay(seed):
     dumps = []
-    world = RandomWorld(seed, lambda state, events: dumps.append((dump(state), events)))
+    world = RandomWorld(seed, lambda state, events: dumps.append((serialize_state(state), events)))
     world.run(60)
     whole = picture(settled(fold_tail(State(), world)))
 
     for data, events in dumps[1:]:
-        state = restore(data)
-        if schedule(state):  # else a mark, or a claim
-            assert schedule(state) == events, "I4"
+        state = deserialize_state(data)
+        if compute_cycle_decisions(state):  # else a mark, or a claim
+            assert compute_cycle_decisions(state) == events, "I4"
         assert picture(settled(fold_tail(state, world))) == whole, "I3"
 
 
@@ -111,7 +111,7 @@ def test_arbitrarily_large_resource_totals_are_restored():
     most = (1 << 63) - 1
     world.join("c1", node(), *[pod(f"p{i}", "n1", most) for i in range(3)])
 
-    again = restore(dump(world.state))
+    again = deserialize_state(serialize_state(world.state))
 
     assert again.inventory.get_used("c1", "n1") == world.state.inventory.get_used("c1", "n1")
     assert again.digest() == world.state.digest()
@@ -120,4 +120,4 @@ def test_arbitrarily_large_resource_totals_are_restored():
 @pytest.mark.parametrize("data", [b"", b"[]", b"{}", b'{"membership":[{"name":1}]}', b"\xff"])
 def test_restoring_a_state_from_invalid_snapshot_data_raises_an_error(data):
     with pytest.raises(BadSnapshot, match="does not contain a valid state"):
-        restore(data)
+        deserialize_state(data)

@@ -6,14 +6,14 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from mcs.decisions.cycle import schedule
-from mcs.decisions.cycle_frames import frame_cycle
+from mcs.decisions.cycle import compute_cycle_decisions
+from mcs.decisions.cycle_frames import build_cycle_frames
 from mcs.errors import LogLost
 from mcs.events import codec, subjects
 from mcs.events.decisions import SchedulerHeartbeat
 from mcs.events.frames import ObservationFrame, digest
-from mcs.events.observations import OperatorCommanded, Verb
-from mcs.ports import Stored
+from mcs.events.observations import OperatorAction, OperatorCommanded
+from mcs.ports import StoredMessage
 from mcs.projections.state import MAX_SKIPPED, State
 from mcs.query.status.model import build_status
 from mcs.query.status.status_table import format_status
@@ -97,7 +97,7 @@ def test_arbitrary_observations_fold_without_error_and_replay_to_the_same_state_
     assert json.loads(codec._encoder.encode(view))
     formatter = LogFormatter()
     for sequence, subject, time_ns, data in world.observations:
-        for line in formatter.format_message(Stored(sequence, subject, time_ns, data)):
+        for line in formatter.format_message(StoredMessage(sequence, subject, time_ns, data)):
             assert encode_log_line(line)
 
 
@@ -153,10 +153,10 @@ def test_counting_unknown_event_types_uses_a_bounded_amount_of_memory_i8():
 
 def test_an_operator_command_on_the_nats_subject_of_another_command_is_skipped_i9():
     world = inhabited()
-    event = OperatorCommanded(id="1", verb=Verb.REMOVE, cluster="c1")
+    event = OperatorCommanded(id="1", verb=OperatorAction.REMOVE, cluster="c1")
     for channel in "cordon", "remove":
         frame = ObservationFrame(cluster="_operator", channel=channel, events=(event,))
-        world.store(subjects.operator("cordon"), codec.encode(frame))
+        world.store(subjects.build_operator_subject("cordon"), codec.encode(frame))
 
     assert not world.state.membership.members["c1"].removing
     assert sorted(world.state.skipped) == ["command on another verb's subject", "unreadable frame"]
@@ -183,19 +183,19 @@ def test_duplicates_of_old_frames_do_not_change_the_state():
 
 def test_a_forged_decision_is_counted_as_skipped_and_does_not_change_the_ledger():
     world = inhabited()
-    cycle = frame_cycle(State(), 9, (SchedulerHeartbeat(),))
+    cycle = build_cycle_frames(State(), 9, (SchedulerHeartbeat(),))
     before, sequence = world.state.ledger.digest(), world.state.decided.sequence + 1
 
     assert world.state.verify_next_decision(sequence, *cycle.messages[0]) is None
     assert world.state.skipped["foreign decision"].sequence == sequence
     assert world.state.ledger.digest() == before
-    assert frame_cycle(world.state, 1, (SchedulerHeartbeat(),)).after == sequence
+    assert build_cycle_frames(world.state, 1, (SchedulerHeartbeat(),)).after == sequence
 
 
 def test_encoding_the_same_cycle_twice_gives_the_same_bytes():
     world = inhabited()
-    events = schedule(world.state) or (SchedulerHeartbeat(),)
+    events = compute_cycle_decisions(world.state) or (SchedulerHeartbeat(),)
 
-    first, second = (frame_cycle(world.state, 1, events).messages for _ in range(2))
+    first, second = (build_cycle_frames(world.state, 1, events).messages for _ in range(2))
     assert first == second
     assert digest(*first[0])

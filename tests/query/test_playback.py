@@ -4,7 +4,7 @@ import pytest
 
 from mcs.events.observations import Phase
 from mcs.log.reader import StreamPositions
-from mcs.ports import Stored, Stream
+from mcs.ports import StoredMessage, Stream
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
 from mcs.query.playback import LogPlayer, PlaybackSpeed
@@ -92,7 +92,7 @@ async def test_playback_delays_folding_an_observation_that_the_next_cycle_was_no
     based_on = len(world.observations)
     world.cycle()
     log = WorldLog(world)
-    late = Stored(based_on + 1, "mcs.obs._clock", world.now_ns + 100_000, b"{}")
+    late = StoredMessage(based_on + 1, "mcs.obs._clock", world.now_ns + 100_000, b"{}")
     log.broker.streams[Stream.OBSERVATIONS].messages.append(late)  # before the cycle, in time
     log.broker.streams[Stream.OBSERVATIONS].add("mcs.obs._clock", b"{}", world.now_ns + 10**9)
     ends = await StreamPositions.from_log(log.connection)
@@ -168,7 +168,7 @@ async def test_playback_tolerates_clock_skew_between_the_two_streams():
     log = WorldLog(world)
     stream = log.broker.streams[Stream.DECISIONS]
     stream.messages[:] = [
-        Stored(each.sequence, each.subject, each.time_ns - 50_000_000, each.data)
+        StoredMessage(each.sequence, each.subject, each.time_ns - 50_000_000, each.data)
         for each in stream.messages
     ]
 

@@ -12,10 +12,10 @@ from mcs.runtime import event_recorder
 from mcs.runtime.counters import COUNTERS
 from mcs.runtime.event_recorder import (
     EventRecorder,
-    RecordedEvent,
+    QueuedKubernetesEvent,
     build_event_manifest,
     build_event_name,
-    compute_content_digest,
+    compute_event_digest,
 )
 from mcs.testing.api_server.cluster import MemoryCluster
 from tests.support.members import running, settled
@@ -47,7 +47,7 @@ class World:
 
 
 def test_an_event_refers_to_its_pod_and_has_mcs_as_its_source():
-    event = RecordedEvent(pod=POD, uid="u", notice=PLACED, at_s=1_700_000_000.5)
+    event = QueuedKubernetesEvent(pod=POD, uid="u", notice=PLACED, at_s=1_700_000_000.5)
     made = build_event_manifest(event, "a.1")
 
     assert made["involvedObject"] == {
@@ -65,15 +65,15 @@ def test_an_event_refers_to_its_pod_and_has_mcs_as_its_source():
 def test_an_event_of_a_pod_with_a_long_name_has_a_valid_name():
     pod = PodKey("default", "a" * 253)
 
-    event = RecordedEvent(pod=pod, uid="u", notice=PLACED, at_s=1_700_000_000.5)
-    assert len(build_event_name(event, compute_content_digest(event))) <= 253
+    event = QueuedKubernetesEvent(pod=pod, uid="u", notice=PLACED, at_s=1_700_000_000.5)
+    assert len(build_event_name(event, compute_event_digest(event))) <= 253
 
 
 def test_event_names_sort_by_time():
     names = [
-        build_event_name(event, compute_content_digest(event))
+        build_event_name(event, compute_event_digest(event))
         for at_s in (1_700_000_000.0, 1_700_000_000.001, 1_700_000_000.002, 1_800_000_000.0)
-        for event in [RecordedEvent(pod=POD, uid="u", notice=PLACED, at_s=at_s)]
+        for event in [QueuedKubernetesEvent(pod=POD, uid="u", notice=PLACED, at_s=at_s)]
     ]
 
     assert names == sorted(set(names))

@@ -93,7 +93,7 @@ async def test_queue_depth_is_counted_as_in_client_go():
         worker.queue.add("a")
         worker.queue.add("b")
         assert queue.depth == 3
-        key, waited_s = queue.longest_waiting
+        key, waited_s = queue.longest_waiting_key
         assert key == "b"
         assert waited_s >= 0.0
 
@@ -101,7 +101,7 @@ async def test_queue_depth_is_counted_as_in_client_go():
         await eventually(lambda: worker.seen == ["a", "b", "c", "a"])
         await settled()
         assert queue.depth == 0
-        assert queue.longest_waiting is None
+        assert queue.longest_waiting_key is None
     assert "test" not in QUEUES
 
 
@@ -112,7 +112,7 @@ async def test_the_waiting_time_of_a_key_is_measured_from_when_it_was_first_queu
         queue.add(key)
         clock.elapsed_s += 5
 
-    assert queue.longest_waiting == ("a", 15.0)
+    assert queue.longest_waiting_key == ("a", 15.0)
 
 
 async def test_a_key_is_requeued_after_the_delay_that_its_handler_returns():

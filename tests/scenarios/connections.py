@@ -13,8 +13,8 @@ from mcs.events import codec, subjects
 from mcs.events.frames import digest
 from mcs.kubernetes.kinds import PODS
 from mcs.ports import Stream
-from mcs.testing.event_log import Fate
-from mcs.testing.interception import Intercepted
+from mcs.testing.event_log import AppendOutcome
+from mcs.testing.interception import CallInterceptor
 from tests.scenarios.descriptions import write_text
 
 API_S = 0.004
@@ -83,7 +83,7 @@ class LogConnection:
         written = messages
         messages = [(subject, self._changed(subject, data)) for subject, data in messages]
         fault = self._fault(messages)
-        self.connection.fate = lambda _: fault[1] if fault else Fate.DELIVERED
+        self.connection.fate = lambda _: fault[1] if fault else AppendOutcome.DELIVERED
         try:
             last = await self.connection.append(messages, expected_last=expected_last)
             if messages != list(written):
@@ -152,7 +152,7 @@ class LogConnection:
         return data
 
 
-class ClusterConnection(Intercepted):
+class ClusterConnection(CallInterceptor):
     """A `ports.Cluster` that records its writes."""
 
     def __init__(self, cluster, instance):

@@ -39,7 +39,7 @@ from mcs.events.observations import (
     VirtualNodeObserved,
 )
 from mcs.kubernetes.kinds import EVENTS, LEASES, NODES, PODS
-from mcs.kubernetes.status.delegate_status import decode_status
+from mcs.kubernetes.status.delegate_status import decode_delegate_status
 from mcs.names import split_placement_id
 from mcs.text.amounts import format_amounts
 from mcs.text.styled_text import to_plain_text
@@ -170,7 +170,7 @@ def _proxy(event):
 def _delegate(event):
     if isinstance(event, DelegateReported):
         return _list(*(f"{each.reason} ({each.message})" for each in event.events))
-    status = msgspec.to_builtins(decode_status(event.status))
+    status = msgspec.to_builtins(decode_delegate_status(event.status))
     node = event.node and f"on {event.node}"
     return _list(
         f"{_named(event)} {event.phase.value}" + (f" {node}" if node else ""),

@@ -19,7 +19,7 @@ from mcs.testing.kubelet import Kubelet
 from mcs.testing.nodes import add_node
 from mcs.testing.sealing import PlainSealing
 from mcs.testing.virtual_time import VirtualClock
-from mcs.testing.webhook import admission
+from mcs.testing.webhook import build_proxy_mutator
 from tests.scenarios import descriptions
 from tests.scenarios.connections import ClusterConnection, Instance, LogConnection
 
@@ -33,7 +33,7 @@ class ClusterInMemory:
 
     def __init__(self, name, clock):
         self.api = MemoryCluster(name, clock)
-        self.api.mutators.append(admission(Keys(), home=name))
+        self.api.mutators.append(build_proxy_mutator(Keys(), home=name))
         self.nodes = []
         # These nodes have a kubelet.
         self.driven = []

@@ -12,13 +12,13 @@ from mcs.agent.wait_reasons import describe_wait_reasons
 from mcs.errors import ClusterError, Forbidden, Unreachable
 from mcs.events import codec, subjects
 from mcs.events.frames import ObservationFrame
-from mcs.events.observations import OperatorCommanded, Verb
+from mcs.events.observations import OperatorAction, OperatorCommanded
 from mcs.kubernetes.kinds import EVENTS, NAMESPACES, NODES, PODS
 from mcs.names import GATE, OPEN_NAMESPACE, OPERATOR, Keys
 from mcs.ports import Patch
 from mcs.query.audit.verify import verify_streams
-from mcs.testing.autoscaler import Machines
-from mcs.testing.event_log import Fate
+from mcs.testing.autoscaler import SimulatedNodePool
+from mcs.testing.event_log import AppendOutcome
 from mcs.testing.kubelet import EXIT_CODE, RUN_FOR
 from mcs.testing.virtual_time import run_virtually
 from tests.scenarios import descriptions, dialogue
@@ -26,7 +26,7 @@ from tests.scenarios.federation import Federation
 
 KEYS = Keys()
 SENTENCES = []
-FATES = {"is lost": Fate.LOST, "gets no answer": Fate.ANSWER_LOST}
+FATES = {"is lost": AppendOutcome.LOST, "gets no answer": AppendOutcome.ANSWER_LOST}
 
 
 def sentence(pattern):
@@ -85,7 +85,7 @@ class Interpreter:
         machines = None
         if most is not None:
             room = {"cpu": size, "memory": "4Gi", "pods": "110"}
-            machines = Machines("burst", room, int(most), boot_s=float(boot))
+            machines = SimulatedNodePool("burst", room, int(most), boot_s=float(boot))
         cluster = await self.federation.add_cluster(name, machines)
         for _ in range(int(count)):
             await cluster.add_node(cpu, driven=not by_hand)
@@ -266,12 +266,16 @@ class Interpreter:
 
     @sentence(r"mcs cluster (?P<verb>cordon|uncordon|remove) <name>( --confirm-dead)?")
     async def _order(self, verb, name):
-        self._command(OperatorCommanded(id=self._id(), verb=Verb(verb), cluster=name))
+        self._command(OperatorCommanded(id=self._id(), verb=OperatorAction(verb), cluster=name))
 
     @sentence(r"mcs release <cluster>/<namespace>/<name>")
     async def _release(self, cluster, namespace, name):
         order = OperatorCommanded(
-            id=self._id(), verb=Verb.RELEASE, cluster=cluster, namespace=namespace, name=name
+            id=self._id(),
+            verb=OperatorAction.RELEASE,
+            cluster=cluster,
+            namespace=namespace,
+            name=name,
         )
         self._command(order)
 
@@ -281,7 +285,9 @@ class Interpreter:
 
     def _command(self, order):
         frame = ObservationFrame(cluster=OPERATOR, channel=order.verb, events=(order,))
-        self.federation.broker.store([(subjects.operator(order.verb), codec.encode(frame))])
+        self.federation.broker.store(
+            [(subjects.build_operator_subject(order.verb), codec.encode(frame))]
+        )
 
     # -- faults --------------------------------------------------------------------------------
 
@@ -324,9 +330,9 @@ class Interpreter:
 
 def _manifest(name, options):
     """Return a user's pod; removes the options that it uses."""
-    annotations = {KEYS.elect: ""} if options.pop("elected", "yes") == "yes" else {}
+    annotations = {KEYS.elect_annotation: ""} if options.pop("elected", "yes") == "yes" else {}
     if "only" in options:
-        annotations[KEYS.clustername] = options.pop("only")
+        annotations[KEYS.clustername_annotation] = options.pop("only")
     if "for" in options:
         annotations[RUN_FOR] = options.pop("for").removesuffix("s")
     if "exit" in options:

@@ -162,7 +162,7 @@ class Terms:
                 )
             claims = sum(isinstance(event, SchedulerClaimed) for event in frame.events)
             assert frame.term == state.term + claims, "decided by a deposed scheduler"
-            state.decide(m.sequence, m.subject, m.data, frame)
+            state.fold_decision_frame(m.sequence, m.subject, m.data, frame)
             assert state.decided.digest == digest(m.subject, m.data)
         assert len(self.placements) == len(set(self.placements))
         return state

@@ -6,7 +6,7 @@ import pytest
 
 from mcs.events.forecasts import Forecast
 from mcs.runtime.control.forecasts import receive_forecasts
-from mcs.scheduler.forecaster import FORECAST_INTERVAL_S, Forecaster
+from mcs.scheduler.forecaster import FORECAST_INTERVAL_S, StartTimeForecaster
 from mcs.testing.event_log import MemoryBroker
 from mcs.testing.fork import InlineFork
 from mcs.testing.virtual_time import VirtualClock, run_virtually
@@ -36,7 +36,7 @@ def test_each_source_receives_forecasts_for_its_own_pods_once_a_minute():
     async def run():
         clock = VirtualClock()
         requests = MemoryBroker(clock).connect()
-        forecaster = Forecaster(requests, InlineFork(), clock, make)
+        forecaster = StartTimeForecaster(requests, InlineFork(), clock, make)
 
         def listen(name):
             return receive_forecasts(requests, name, lambda each: taken.append((name, each)))
@@ -72,7 +72,7 @@ async def test_no_forecast_is_computed_without_waiting_pods_or_past_runs(
         asked.append(sorted(uids))
         return {}
 
-    forecaster = Forecaster(MemoryBroker(clock).connect(), InlineFork(), clock, make)
+    forecaster = StartTimeForecaster(MemoryBroker(clock).connect(), InlineFork(), clock, make)
     await clock.sleep(2 * FORECAST_INTERVAL_S)
     forecaster.start_if_due(world.state)
     await clock.sleep(1)

@@ -7,7 +7,7 @@ import pytest
 
 from mcs.ports import Stream
 from mcs.projections.state import State
-from mcs.scheduler.rehearsal import REPORT_S, PolicyRehearsal, rehearse
+from mcs.scheduler.rehearsal import REPORT_S, PolicyRehearsal, rehearse_policy
 from tests.log_builder import node
 from tests.planning.histories import RunningPodsWorld
 from tests.random_histories import RandomWorld, fold_tail
@@ -30,10 +30,13 @@ def test_a_policy_rehearsal_reports_where_an_alternative_policy_would_have_place
     other, same = PolicyRehearsal("binpack"), PolicyRehearsal("most-replicas")
     fold_tail(State(other, same), two_sizes())
     assert other.choices == {("large", "small"): 3}
-    assert other.report() == (
+    assert other.summarize_differences() == (
         "binpack would have placed 0 of 3 pods in the same cluster; differences: 3 large → small"
     )
-    assert same.report() == "most-replicas would have placed 3 of 3 pods in the same cluster"
+    assert (
+        same.summarize_differences()
+        == "most-replicas would have placed 3 of 3 pods in the same cluster"
+    )
 
 
 @pytest.mark.parametrize("seed", range(5))
@@ -54,7 +57,7 @@ async def test_a_policy_rehearsal_reports_hourly_and_on_exit_without_appending_t
     caplog.set_level(logging.INFO)
     log = WorldLog(two_sizes()).connection
     before = [(await log.info(stream)).last for stream in Stream]
-    running = asyncio.create_task(rehearse(log, None, HourlyClock(), "binpack"))
+    running = asyncio.create_task(rehearse_policy(log, None, HourlyClock(), "binpack"))
     await eventually(lambda: "3 large → small" in caplog.text)
     caplog.clear()
     running.cancel()

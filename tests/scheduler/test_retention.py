@@ -12,7 +12,7 @@ from mcs.events.decisions import (
     PlacementRestated,
     Policy,
 )
-from mcs.events.observations import Phase, Verb
+from mcs.events.observations import OperatorAction, Phase
 from mcs.log.placement_ledger import PlacementLedger
 from mcs.ports import Stream
 from mcs.projections.state import RULES
@@ -145,7 +145,7 @@ async def test_an_operators_erase_command_trims_all_earlier_events_from_the_log(
         await eventually(lambda: terms.placements == ["old.1"])
         await eventually(lambda: terms.bucket)
         stale = set(terms.bucket)
-        commanded = terms.agents.command(id="1", verb=Verb.ERASE, by="ann")
+        commanded = terms.agents.command(id="1", verb=OperatorAction.ERASE, by="ann")
         await eventually(lambda: first(terms, Stream.OBSERVATIONS) > 1)
         assert first(terms, Stream.OBSERVATIONS) > commanded
         assert terms.decided(CompactionStarted)[0].erased_by == "ann"

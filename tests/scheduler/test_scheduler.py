@@ -16,7 +16,7 @@ from mcs.events.observations import Ticked
 from mcs.ports import Stream
 from mcs.scheduler.scheduler import Scheduler
 from mcs.settings import SchedulerSettings
-from mcs.testing.event_log import Fate, MemoryBroker
+from mcs.testing.event_log import AppendOutcome, MemoryBroker
 from tests.log_builder import World, node, proxy
 from tools.polling import eventually
 
@@ -163,7 +163,9 @@ async def test_a_scheduler_that_loses_leadership_drops_its_caches():
     assert led.inventory.cache is None
 
 
-@pytest.mark.parametrize("fate", [Fate.LOST, Fate.ANSWER_LOST, Fate.UNSENT])
+@pytest.mark.parametrize(
+    "fate", [AppendOutcome.LOST, AppendOutcome.ANSWER_LOST, AppendOutcome.UNSENT]
+)
 async def test_the_scheduler_places_a_pod_only_once_if_its_append_gets_no_response(fate):
     broker = MemoryBroker(SystemClock())
     agents = Agents(broker)
@@ -172,7 +174,7 @@ async def test_the_scheduler_places_a_pod_only_once_if_its_append_gets_no_respon
         await eventually(lambda: subject.active)
         agents.join("c1", node())
         fates = [fate, fate]
-        connection.fate = lambda _: fates.pop() if fates else Fate.DELIVERED
+        connection.fate = lambda _: fates.pop() if fates else AppendOutcome.DELIVERED
         agents.proxies("c1", proxy("u1"))
         await eventually(lambda: of(broker, PodPlaced))
         agents.proxies("c1", proxy("u2"))

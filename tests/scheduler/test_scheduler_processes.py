@@ -9,7 +9,7 @@ import pytest
 
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.object_store import JetStreamSnapshots
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.events import codec
 from mcs.events.decisions import PodPlaced, SchedulerClaimed
 from mcs.log.reader import StreamPositions, fold
@@ -120,7 +120,7 @@ async def test_a_killed_scheduler_is_replaced_and_a_paused_scheduler_steps_down(
     try:
         await server.start()
         log = await connect(server.url)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         agents = Live(log)
         await agents.joins("c1", node(cpu=1_000_000))
         first = schedulers.spawn("s1")

@@ -8,7 +8,7 @@ from mcs.errors import LogLost
 from mcs.events import codec
 from mcs.events.decisions import SchedulerHeartbeat
 from mcs.ports import Stream
-from mcs.testing.event_log import Fate
+from mcs.testing.event_log import AppendOutcome
 from tests.log_builder import node, proxy
 from tests.scheduler.terms import Terms
 from tools.polling import eventually
@@ -138,12 +138,14 @@ async def test_a_paused_standby_does_not_take_over_from_an_active_scheduler():
         terms.verify()
 
 
-@pytest.mark.parametrize("fate", [Fate.LOST, Fate.ANSWER_LOST, Fate.UNSENT])
+@pytest.mark.parametrize(
+    "fate", [AppendOutcome.LOST, AppendOutcome.ANSWER_LOST, AppendOutcome.UNSENT]
+)
 async def test_a_takeover_whose_append_got_no_response_starts_exactly_one_term(fate):
     async with Terms() as terms:
         first = terms.start("s1")
         fates = [fate] * 3
-        first.connection.fate = lambda _: fates.pop() if fates else Fate.DELIVERED
+        first.connection.fate = lambda _: fates.pop() if fates else AppendOutcome.DELIVERED
         await eventually(lambda: first.active)
         await asyncio.sleep(3)
 
@@ -155,11 +157,11 @@ async def test_a_pod_is_placed_once_if_an_append_response_is_lost_and_a_standby_
     """The append is stored, its answer is lost in an outage, and another scheduler takes over."""
     async with Terms() as terms:
         first, _ = await three(terms)
-        fates = [Fate.ANSWER_LOST]
+        fates = [AppendOutcome.ANSWER_LOST]
 
         def fate(messages):
             if b"pod.placed" not in messages[0][1] or not fates:
-                return Fate.DELIVERED
+                return AppendOutcome.DELIVERED
             asyncio.get_running_loop().call_soon(first.connection.cut)
             return fates.pop()
 
@@ -183,14 +185,14 @@ async def test_a_replaced_scheduler_does_not_resend_an_append_that_was_lost_in_a
         def fate(messages):
             if b"pod.placed" in messages[0][1]:
                 first.connection.cut()
-                return Fate.LOST
-            return Fate.DELIVERED
+                return AppendOutcome.LOST
+            return AppendOutcome.DELIVERED
 
         first.connection.fate = fate
         terms.agents.proxies("c1", proxy("u2"))
         await eventually(lambda: terms.terms == [1, 2])
         await eventually(lambda: len(terms.placements) == 2)
-        first.connection.fate = lambda _: Fate.DELIVERED
+        first.connection.fate = lambda _: AppendOutcome.DELIVERED
         first.connection.mend()
         await eventually(lambda: not first.active)
 
@@ -205,11 +207,11 @@ async def test_a_pod_is_placed_once_if_nats_stores_the_decision_after_the_append
 
         def fate(messages):
             if b"pod.placed" not in messages[0][1] or late:
-                return Fate.DELIVERED
+                return AppendOutcome.DELIVERED
             late.append((messages, len(terms.messages)))
             loop = asyncio.get_running_loop()
             loop.call_later(0.3, lambda: terms.broker.store(messages, late[0][1]))
-            return Fate.LOST
+            return AppendOutcome.LOST
 
         first.connection.fate = fate
         terms.agents.proxies("c1", proxy("u2"))
@@ -231,15 +233,15 @@ async def test_no_new_cycle_starts_while_the_outcome_of_an_append_is_unknown():
 
         def fate(messages):
             if messages[0][0].startswith("mcs.obs."):
-                return Fate.DELIVERED
+                return AppendOutcome.DELIVERED
             sent.append(tuple(messages))
-            return Fate.LOST
+            return AppendOutcome.LOST
 
         first.connection.fate = fate
         for uid in ("u1", "u2", "u3"):
             terms.agents.proxies("c1", proxy(uid))
             await asyncio.sleep(5)
-        first.connection.fate = lambda _: Fate.DELIVERED
+        first.connection.fate = lambda _: AppendOutcome.DELIVERED
         await eventually(lambda: len(terms.placements) == 3)
 
         assert len(set(sent)) == 1, "byte for byte"

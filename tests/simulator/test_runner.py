@@ -114,11 +114,11 @@ def test_i2_pod_that_never_finishes_is_a_violation():
 
 def test_a_scheduler_that_saves_wrong_snapshots_violates_an_invariant(monkeypatch):
     def dump_with_extra_command(state):
-        copy = serialization.restore(serialization.dump(state))
+        copy = serialization.deserialize_state(serialization.serialize_state(state))
         copy.commands["never sent"] = None
-        return serialization.dump(copy)
+        return serialization.serialize_state(copy)
 
-    monkeypatch.setattr(snapshot_format, "dump", dump_with_extra_command)
+    monkeypatch.setattr(snapshot_format, "serialize_state", dump_with_extra_command)
 
     failure = run(FAULT_FREE_PLAN).failure
 

@@ -2,7 +2,6 @@
 
 from mcs.events.constraints import Group, Taint
 from mcs.events.decisions import (
-    Cause,
     ClusterLost,
     ClusterRecovered,
     ClusterRemoved,
@@ -10,8 +9,8 @@ from mcs.events.decisions import (
     CompactionStarted,
     DelegateUpdated,
     Fits,
+    GroupIncomplete,
     GroupTooLarge,
-    Incomplete,
     Insufficient,
     PlacementRestated,
     PlacementWithdrawn,
@@ -23,6 +22,7 @@ from mcs.events.decisions import (
     ProxyReleased,
     SchedulerClaimed,
     SchedulerHeartbeat,
+    TerminationCause,
 )
 from mcs.events.event import LogPosition
 from mcs.events.observations import (
@@ -43,6 +43,7 @@ from mcs.events.observations import (
     NodePoolObserved,
     ObjectGone,
     ObjectObserved,
+    OperatorAction,
     OperatorCommanded,
     Phase,
     PodGone,
@@ -54,7 +55,6 @@ from mcs.events.observations import (
     ResyncCompleted,
     ResyncStarted,
     Ticked,
-    Verb,
     VirtualNodeObserved,
 )
 from tests.log_builder import excluded
@@ -163,10 +163,15 @@ OBSERVED = {
     ),
     "tick: no other message for a second": Ticked(),
     "ada ran mcs cluster remove c1 --confirm-dead": OperatorCommanded(
-        id="1", verb=Verb.REMOVE, cluster="c1", by="ada"
+        id="1", verb=OperatorAction.REMOVE, cluster="c1", by="ada"
     ),
     "ada ran mcs release c1/default/step-3": OperatorCommanded(
-        id="2", verb=Verb.RELEASE, cluster="c1", namespace="default", name="step-3", by="ada"
+        id="2",
+        verb=OperatorAction.RELEASE,
+        cluster="c1",
+        namespace="default",
+        name="step-3",
+        by="ada",
     ),
 }
 
@@ -193,24 +198,28 @@ DECIDED = {
         )
     ),
     "default/step-3 is waiting: its group waits for members: 8 are placed together, or none": (
-        PodDeferred(**POD, source="c2", group=Incomplete(size=8))
+        PodDeferred(**POD, source="c2", group=GroupIncomplete(size=8))
     ),
     "default/step-3 is waiting: c1: not enough capacity for the whole group": (
         PodDeferred(**POD, source="c2", reasons={"c1": GroupTooLarge()})
     ),
     "withdrew default/step-3 from c1 (attempt 1): cannot start, unless it has started": (
         PlacementWithdrawn(
-            **PLACED, target="c1", delegate="d", reason=Cause.CANNOT_START, unstarted_only=True
+            **PLACED,
+            target="c1",
+            delegate="d",
+            reason=TerminationCause.CANNOT_START,
+            unstarted_only=True,
         )
     ),
     "updated default/step-3 in c1 (attempt 1) to match its proxy": DelegateUpdated(
         **PLACED, target="c1", delegate="d", digest="SECRET"
     ),
     "evicted default/step-3: delegate deleted": ProxyEvicted(
-        **PLACED, reason=Cause.DELEGATE_DELETED
+        **PLACED, reason=TerminationCause.DELEGATE_DELETED
     ),
     "released default/step-3 from c1: operator": ProxyReleased(
-        **PLACED, target="c1", reason=Cause.OPERATOR
+        **PLACED, target="c1", reason=TerminationCause.OPERATOR
     ),
     "cluster c1 is lost: no heartbeats": ClusterLost(cluster="c1"),
     "cluster c1 has recovered": ClusterRecovered(cluster="c1"),

@@ -9,7 +9,7 @@ from typing import ClassVar
 import msgspec
 
 from mcs.adapters.process.clock import SystemClock
-from mcs.agent.observer.publisher import Publisher
+from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.agent.sealed.requests import SealedRequests
 from mcs.errors import NoAnswer
 from mcs.events import codec, subjects
@@ -141,7 +141,7 @@ class Member:
         self.cluster = cluster or MemoryCluster(name, self.clock)
         self.cluster.mutators = [webhook]
         self.connection = connection or log.broker.connect()
-        self.publisher = Publisher(self.connection.append, self.clock, name, 1)
+        self.publisher = ObservationPublisher(self.connection.append, self.clock, name, 1)
         self.pods = PodInformer(self.cluster, KEYS, self.clock, home=name)
         self.namespaces = NamespaceInformer(self.cluster, self.clock)
         self.recorder = EventRecorder(self.cluster, self.clock)
@@ -207,7 +207,7 @@ class Member:
 
     async def create_proxy(self, name="a", **annotations):
         """Return an elected pod, as the webhook admits it."""
-        annotations |= {KEYS.elect: ""}
+        annotations |= {KEYS.elect_annotation: ""}
         return await self.create_pod(name=name, annotations=annotations)
 
     async def bind(self, name, node):

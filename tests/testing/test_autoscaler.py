@@ -3,7 +3,7 @@
 from mcs.adapters.process.clock import SystemClock
 from mcs.kubernetes.kinds import PODS
 from mcs.testing.api_server.cluster import MemoryCluster
-from mcs.testing.autoscaler import Autoscaler, Machines
+from mcs.testing.autoscaler import Autoscaler, SimulatedNodePool
 
 UNSCHEDULABLE = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
 
@@ -17,7 +17,7 @@ async def test_no_node_is_provisioned_for_a_pod_that_preempts_others():
         status = {"conditions": [UNSCHEDULABLE], "nominatedNodeName": nominated}
         patch = {"status": status}
         await cluster.patch(PODS, name, patch, namespace="default", subresource="status")
-    machines = Machines(
+    machines = SimulatedNodePool(
         pool="pool", allocatable={"cpu": "1", "memory": "1Gi", "pods": "9"}, limit=9
     )
     await Autoscaler(cluster, SystemClock(), machines, None)._scan()

@@ -6,7 +6,7 @@ import pytest
 
 from mcs.errors import AppendRejected, LogLost, Unavailable, Uncertain
 from mcs.ports import Stream
-from mcs.testing.event_log import Fate, MemoryBroker
+from mcs.testing.event_log import AppendOutcome, MemoryBroker
 
 OBS, DEC = Stream.OBSERVATIONS, Stream.DECISIONS
 FRAME = [("mcs.dec.a.b", b"1")]
@@ -54,9 +54,9 @@ async def test_stream_identities_are_deterministic(broker):
 @pytest.mark.parametrize(
     ("fate", "error", "stored"),
     [
-        (Fate.UNSENT, Unavailable, 0),
-        (Fate.LOST, Uncertain, 0),
-        (Fate.ANSWER_LOST, Uncertain, 1),
+        (AppendOutcome.UNSENT, Unavailable, 0),
+        (AppendOutcome.LOST, Uncertain, 0),
+        (AppendOutcome.ANSWER_LOST, Uncertain, 1),
     ],
 )
 async def test_an_injected_fault_determines_an_appends_error_and_whether_it_is_stored(
@@ -67,7 +67,7 @@ async def test_an_injected_fault_determines_an_appends_error_and_whether_it_is_s
     with pytest.raises(error):
         await log.append(FRAME, expected_last=0)
     assert broker.streams[DEC].last == stored
-    log.fate = lambda _: Fate.DELIVERED
+    log.fate = lambda _: AppendOutcome.DELIVERED
     if stored:
         with pytest.raises(AppendRejected):
             await log.append(FRAME, expected_last=0)

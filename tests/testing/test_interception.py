@@ -4,7 +4,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from mcs.testing.interception import Intercepted
+from mcs.testing.interception import CallInterceptor
 
 
 class Port:
@@ -18,7 +18,7 @@ class Port:
         yield "events"
 
 
-class Refusing(Intercepted):
+class Refusing(CallInterceptor):
     async def intercept(self, call):
         if call.arguments == ("secret",):
             raise PermissionError(call.method)

@@ -7,7 +7,15 @@ import pytest
 
 from mcs.errors import Unreachable
 from mcs.kubernetes.kinds import EVENTS, PODS
-from mcs.testing.kubelet import EXIT_CODE, MAX_STOP_S, RUN_FOR, SIGTERM, UNKNOWN, Kubelet, Trouble
+from mcs.testing.kubelet import (
+    EXIT_CODE,
+    MAX_STOP_S,
+    RUN_FOR,
+    SIGTERM,
+    UNKNOWN,
+    Kubelet,
+    PodStartFailure,
+)
 from tests.testing.small_cluster import SmallCluster
 from tools.polling import eventually
 
@@ -134,7 +142,10 @@ async def test_an_api_server_outage_delays_status_updates_but_does_not_lose_them
 
 @pytest.mark.parametrize(
     ("trouble", "reason"),
-    [(Trouble.CONFIG, "CreateContainerConfigError"), (Trouble.MOUNT, "ContainerCreating")],
+    [
+        (PodStartFailure.CONFIG, "CreateContainerConfigError"),
+        (PodStartFailure.MOUNT, "ContainerCreating"),
+    ],
 )
 async def test_a_pod_starts_once_the_injected_failure_is_cleared(trouble, reason):
     world = SmallCluster()
@@ -154,11 +165,11 @@ async def test_a_pod_starts_once_the_injected_failure_is_cleared(trouble, reason
 
 async def test_the_kubelet_fails_pods_that_it_rejects_or_that_are_deleted_before_starting():
     world = SmallCluster()
-    world.kubelet.trouble = Trouble.REFUSED
+    world.kubelet.trouble = PodStartFailure.REFUSED
     async with world.running():
         await world.create("a")
         assert (await world.reaches("a", "Failed")).status.reason == "OutOfcpu"
-        world.kubelet.trouble = Trouble.CONFIG
+        world.kubelet.trouble = PodStartFailure.CONFIG
         await world.create("b")
         await world.clock.sleep(5)
         async with world.cluster.watch(

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.errors import BadSettings, Unavailable
 from mcs.ports import Stream
 from mcs.testing import nats_server
@@ -32,7 +32,7 @@ async def test_messages_survive_a_restart(tmp_path, how):
     # No other process takes a reserved port while the server is down.
     async with embedded_server(tmp_path, port=reserve_port().port) as server:
         log = await connect(server.url)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         await log.append([("mcs.dec.a.b", b"1")])
         await log.close()
         await getattr(server, how)()
@@ -48,7 +48,7 @@ async def test_messages_survive_a_restart(tmp_path, how):
 async def test_pause_returns_only_after_all_server_threads_have_stopped(tmp_path):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         for _ in range(20):
             appending = asyncio.create_task(log.append([("mcs.dec.a.b", b"1")]))
             await asyncio.sleep(0)

@@ -1,7 +1,7 @@
 """Tests of the explanations of each cluster's verdict on a waiting pod."""
 
-from mcs.events.constraints import Constraints, Preference, Requirement, Term
-from mcs.events.observations import Verb
+from mcs.events.constraints import Constraints, NodeSelectorTerm, Preference, Requirement
+from mcs.events.observations import OperatorAction
 from mcs.text.cluster_verdicts import explain_verdicts_in_queue_order
 from mcs.text.styled_text import to_plain_text
 from tests.log_builder import World, node, pod, proxy
@@ -43,7 +43,7 @@ def test_a_verdict_reports_how_many_replicas_fit_and_which_cluster_is_chosen():
 
 
 def test_a_preferred_cluster_is_shown_with_its_preference_weight():
-    near = Term(labels=(Requirement(key="zone", operator="In", values=("a",)),))
+    near = NodeSelectorTerm(labels=(Requirement(key="zone", operator="In", values=("a",)),))
     preferred = Constraints(preferred=(Preference(weight=80, term=near),))
     world = World()
     world.join("c1", node("n1", cpu=400, labels={"zone": "a"}))
@@ -82,7 +82,7 @@ def test_verdicts_say_when_a_pod_is_pinned_elsewhere_or_a_cluster_is_cordoned():
     world.join("c1", node("n1"))
     world.join("c2", node("n1"))
     world.proxies("c1", proxy("u1", pinned_to="c2"))
-    world.command(id="1", verb=Verb.CORDON, cluster="c2")
+    world.command(id="1", verb=OperatorAction.CORDON, cluster="c2")
 
     assert verdicts(world) == {"c1": "pinned elsewhere (c2)", "c2": "cluster cordoned"}
 

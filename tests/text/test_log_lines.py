@@ -4,8 +4,8 @@ import json
 
 from mcs.events import codec
 from mcs.events.frames import DecisionFrame
-from mcs.events.observations import DelegateReported, KubernetesEvent, Verb
-from mcs.ports import Stored
+from mcs.events.observations import DelegateReported, KubernetesEvent, OperatorAction
+from mcs.ports import StoredMessage
 from mcs.text.log_lines import LogFormatter, encode_log_line, format_log_columns, format_log_line
 from mcs.text.rich_text import to_rich_text
 from mcs.text.styled_text import to_plain_text
@@ -16,8 +16,8 @@ from tests.support.events import DECIDED
 def lines_of(world):
     """Format every event in a world's log, observations first."""
     formatter = LogFormatter()
-    stored = [Stored(*message) for message in world.observations]
-    stored += [Stored(seq, subject, 0, data) for seq, subject, data, _ in world.decisions]
+    stored = [StoredMessage(*message) for message in world.observations]
+    stored += [StoredMessage(seq, subject, 0, data) for seq, subject, data, _ in world.decisions]
     return [line for message in stored for line in formatter.format_message(message)]
 
 
@@ -51,7 +51,7 @@ def test_newlines_in_untrusted_text_cannot_forge_a_log_line():
     world = busy()
     report = KubernetesEvent(reason="Failed", message=forged)
     world.delegates("c1", "c1", DelegateReported(placement="u1.1", events=(report,)))
-    world.command(id="a", verb=Verb.CORDON, cluster="c1", by=forged)
+    world.command(id="a", verb=OperatorAction.CORDON, cluster="c1", by=forged)
 
     found = [line for line in lines_of(world) if "ml/other" in to_plain_text(format_log_line(line))]
 
@@ -90,7 +90,7 @@ def test_a_log_line_in_json_format_contains_the_whole_event():
         events=(placed,),
     )
     (line,) = LogFormatter().format_message(
-        Stored(9, "mcs.dec.c1.c2", 1_000_000_001, codec.encode(frame))
+        StoredMessage(9, "mcs.dec.c1.c2", 1_000_000_001, codec.encode(frame))
     )
 
     found = json.loads(encode_log_line(line))
@@ -104,10 +104,10 @@ def test_a_log_line_in_json_format_contains_the_whole_event():
 
 def test_an_unreadable_message_is_shown_as_a_line():
     formatter = LogFormatter()
-    (garbage,) = formatter.format_message(Stored(1, "mcs.obs.c1.proxy", 0, b"{"))
+    (garbage,) = formatter.format_message(StoredMessage(1, "mcs.obs.c1.proxy", 0, b"{"))
     strange = b'{"schema":9,"cluster":"c1","channel":"proxy","events":[{"type":"new.thing"}]}'
-    (unknown,) = formatter.format_message(Stored(2, "mcs.obs.c1.proxy", 0, strange))
-    (decision,) = formatter.format_message(Stored(1, "mcs.dec.c2.c1", 0, b"{"))
+    (unknown,) = formatter.format_message(StoredMessage(2, "mcs.obs.c1.proxy", 0, strange))
+    (decision,) = formatter.format_message(StoredMessage(1, "mcs.dec.c2.c1", 0, b"{"))
 
     assert to_plain_text(garbage.words).startswith("unreadable: ")
     assert to_plain_text(unknown.words) == "unknown event new.thing"
@@ -118,7 +118,7 @@ def test_an_unreadable_message_is_shown_as_a_line():
 
 def test_a_log_line_names_no_cluster_if_its_subject_has_no_valid_cluster_name():
     for subject in ("mcs.dec._._", "mcs.obs._clock", "mcs.obs.C\x1b[31m.proxy"):
-        (line,) = LogFormatter().format_message(Stored(1, subject, 0, b"{"))
+        (line,) = LogFormatter().format_message(StoredMessage(1, subject, 0, b"{"))
         assert line.clusters == ()
 
 

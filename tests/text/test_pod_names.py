@@ -1,6 +1,6 @@
 """Tests of the index that resolves uids and placement ids to pod names."""
 
-from mcs.events.observations import OperatorCommanded, PodObserved, Verb
+from mcs.events.observations import OperatorAction, OperatorCommanded, PodObserved
 from mcs.text.pod_names import PodNameIndex, ProxyName
 from tests.log_builder import deleted, pod, proxy
 
@@ -21,7 +21,7 @@ def test_an_event_resolves_to_the_proxy_that_it_is_about():
 
     assert names.find_proxy(deleted("u1"))[0] == "u1"
     release = OperatorCommanded(
-        id="1", verb=Verb.RELEASE, cluster="c1", namespace="default", name="pod-u1"
+        id="1", verb=OperatorAction.RELEASE, cluster="c1", namespace="default", name="pod-u1"
     )
     assert names.find_proxy(release)[0] == "u1"
     assert names.find_proxy(pod("p", "n1", 1)) == ("", None)

@@ -12,7 +12,7 @@ import pytest
 
 from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.adapters.process.clock import SystemClock
 from mcs.events.subjects import TICKS
 from mcs.ports import Stream
@@ -120,7 +120,7 @@ async def test_the_web_ui_runs_dry_runs_what_if_queries_and_forecasts_on_an_expo
 async def store(server, world):
     """Write the log of a `World` to the server, and return the connection."""
     log = await connect(server.url)
-    await apply_streams(log)
+    await create_or_validate_streams(log)
     for _, subject, _, data in world.observations:
         await log.append([(subject, data)])
     for _, subject, data, _ in world.decisions:

@@ -13,7 +13,7 @@ from mcs.adapters.process.fork import ProcessFork
 from mcs.app.log_source import LogSource
 from mcs.errors import BadSettings, Unavailable
 from mcs.events.forecasts import Forecast
-from mcs.projections.serialization import dump
+from mcs.projections.serialization import serialize_state
 from mcs.testing.fork import InlineFork
 from mcs.testing.virtual_time import run_virtually
 from mcs.ui import simulations as page_questions
@@ -60,12 +60,14 @@ async def last(lines):
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 async def test_a_dry_run_does_not_change_the_state(encoding):
     state = waiting()
-    before = dump(state)
+    before = serialize_state(state)
     body = (JOB % b"2").decode().replace("\n", "\r\n").encode(encoding)
-    (answer,) = (await last(create_simulations(state).ask({"cluster": "c1"}, body)))["answer"]
+    (answer,) = (await last(create_simulations(state).stream_ask_result({"cluster": "c1"}, body)))[
+        "answer"
+    ]
     assert (answer["name"], answer["answer"]) == ("Job/train", "never")
     assert answer["text"].startswith("no cluster could ever run it\nthis assumes the annotation")
-    assert dump(state) == before
+    assert serialize_state(state) == before
 
 
 @pytest.mark.parametrize(
@@ -77,7 +79,7 @@ async def test_a_dry_run_does_not_change_the_state(encoding):
     ],
 )
 async def test_a_dry_run_with_invalid_input_returns_an_error_message(body, cluster, message):
-    found = await last(create_simulations(waiting()).ask({"cluster": cluster}, body))
+    found = await last(create_simulations(waiting()).stream_ask_result({"cluster": cluster}, body))
     assert message in found["error"]
 
 
@@ -86,13 +88,16 @@ async def test_only_waiting_pods_have_forecasts(monkeypatch):
     # A forecast covers the first pods in the queue, and always the selected pod.
     for most in (20, 0):
         monkeypatch.setattr(page_questions, "MAX_FORECAST_PODS", most)
-        found = json.loads(await create_simulations(state).forecast({"uid": "job-7"}))
+        found = json.loads(await create_simulations(state).forecast_start_times({"uid": "job-7"}))
         assert found["pods"].keys() == {"job-7"}
         assert "starts in about" in found["pods"]["job-7"]
         assert found["time_ms"] == state.now_ns // 1_000_000
     # There is no forecast for a running pod or an unknown pod.
     for uid in ("job-6", "unknown"):
-        assert json.loads(await create_simulations(state).forecast({"uid": uid}))["pods"] == {}
+        assert (
+            json.loads(await create_simulations(state).forecast_start_times({"uid": uid}))["pods"]
+            == {}
+        )
 
 
 async def test_concurrent_forecast_requests_share_one_computation(monkeypatch):
@@ -104,7 +109,9 @@ async def test_concurrent_forecast_requests_share_one_computation(monkeypatch):
 
     monkeypatch.setattr(page_questions, "forecast_if_federation_is_small", make)
     simulations = create_simulations(waiting(), fork=InlineFork())
-    answers = await asyncio.gather(*(simulations.forecast({"uid": "job-7"}) for _ in range(9)))
+    answers = await asyncio.gather(
+        *(simulations.forecast_start_times({"uid": "job-7"}) for _ in range(9))
+    )
     assert len(set(answers)) == 1
     assert made == [["job-7"]]
 
@@ -136,10 +143,12 @@ async def test_what_if_queries_run_one_at_a_time(log, monkeypatch):
     # The worker must ignore the environment variables of `mcs what-if`.
     monkeypatch.setenv("MCS_WITHOUT", "c9")
     simulations = create_simulations(None, LogSource(folder=log))
-    first = simulations.what_if({"since": "1m", "policy": "binpack", "add": "c1=2", "x": "y"}, b"")
+    first = simulations.stream_what_if_report(
+        {"since": "1m", "policy": "binpack", "add": "c1=2", "x": "y"}, b""
+    )
     assert json.loads(await anext(first)) == {"progress": ""}
     with pytest.raises(BadSettings, match="another what-if is running"):
-        await anext(simulations.what_if({}, b""))
+        await anext(simulations.stream_what_if_report({}, b""))
     outcomes = (await last(first))["answer"]["outcomes"]
     assert [each["name"] for each in outcomes] == ["recorded", "decided again", "binpack, c1 +2"]
 
@@ -156,7 +165,9 @@ async def test_what_if_queries_run_one_at_a_time(log, monkeypatch):
 )
 async def test_a_what_if_query_with_an_invalid_option_reports_the_error(log, options, message):
     with pytest.raises(BadSettings, match=message):
-        await last(create_simulations(None, LogSource(folder=log)).what_if(options, b""))
+        await last(
+            create_simulations(None, LogSource(folder=log)).stream_what_if_report(options, b"")
+        )
 
 
 async def test_a_what_if_query_reports_the_exit_code_if_its_worker_process_crashes(
@@ -165,7 +176,7 @@ async def test_a_what_if_query_reports_the_exit_code_if_its_worker_process_crash
     monkeypatch.setattr(page_questions.sys, "executable", "false")
 
     with pytest.raises(Unavailable, match="failed with exit code 1"):
-        await last(create_simulations(None, LogSource(folder=log)).what_if({}, b""))
+        await last(create_simulations(None, LogSource(folder=log)).stream_what_if_report({}, b""))
 
 
 async def test_unicode_bidi_control_characters_are_not_escaped_in_json_sent_to_the_browser(
@@ -178,7 +189,10 @@ async def test_unicode_bidi_control_characters_are_not_escaped_in_json_sent_to_t
     world.wait(60)
     folder = await asyncio.to_thread(exported, world, tmp_path / "log")
     lines = [
-        line async for line in create_simulations(None, LogSource(folder=folder)).what_if({}, b"")
+        line
+        async for line in create_simulations(None, LogSource(folder=folder)).stream_what_if_report(
+            {}, b""
+        )
     ]
     assert "/\u202egpu".encode() in lines[-1]
 
@@ -197,7 +211,7 @@ def started(monkeypatch):
 
 
 async def test_a_what_if_query_reports_the_signal_if_its_worker_process_is_killed(log, started):
-    lines = create_simulations(None, LogSource(folder=log)).what_if({}, b"")
+    lines = create_simulations(None, LogSource(folder=log)).stream_what_if_report({}, b"")
     await anext(lines)
     started[0].kill()
     with pytest.raises(Unavailable, match="killed by SIGKILL"):
@@ -208,7 +222,7 @@ async def test_a_what_if_query_is_terminated_when_the_browser_disconnects(log, s
     simulations = create_simulations(None, LogSource(folder=log))
     # The second what-if can start only if the first one has released the lock.
     for _ in range(2):
-        lines = simulations.what_if({}, b"")
+        lines = simulations.stream_what_if_report({}, b"")
         await anext(lines)
         await lines.aclose()
     assert [each.returncode for each in started] == [-15, -15]
@@ -226,6 +240,6 @@ def test_a_dry_run_that_times_out_does_not_block_the_next_one():
         simulations = create_simulations(None, fork=EndlessFork())
         for _ in range(2):
             with pytest.raises(Unavailable, match="timed out after 120 s"):
-                await last(simulations.ask({}, JOB % b"1"))
+                await last(simulations.stream_ask_result({}, JOB % b"1"))
 
     run_virtually(scenario())

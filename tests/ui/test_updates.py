@@ -5,7 +5,7 @@ import json
 import msgspec
 
 from mcs.query.status.web_view import build_web_view
-from mcs.ui.updates import LogReadStatus, UpdateBroadcaster
+from mcs.ui.updates import LogReadStatus, WebUiUpdateBroadcaster
 from tests.log_builder import World, node, proxy
 
 STATUS = LogReadStatus(live=True, read=1.0, missing="")
@@ -25,10 +25,10 @@ def to_json(view):
 
 
 async def test_a_browser_receives_only_the_changes_since_its_last_update():
-    world, updates = World(), UpdateBroadcaster()
+    world, updates = World(), WebUiUpdateBroadcaster()
     world.join("c1", node("n1"))
     world.join("c2", node("n1"))
-    fast, slow = updates.follow(), updates.follow()
+    fast, slow = updates.stream_browser_updates(), updates.stream_browser_updates()
     shown = {fast: None, slow: None}
 
     async def receive(page, view):

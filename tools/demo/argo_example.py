@@ -74,7 +74,9 @@ class StepPod:
     @property
     def elected(self) -> bool:
         """Whether mcs chooses the step's cluster."""
-        return not self.is_local or _keys.placement in self.pod["metadata"]["annotations"]
+        return (
+            not self.is_local or _keys.placement_annotation in self.pod["metadata"]["annotations"]
+        )
 
     @property
     def created_s(self) -> float:
@@ -193,7 +195,7 @@ class ArgoExample:
             steps[meta["uid"]] = step
         for cluster, items in pods.items():
             for pod in items:
-                uid = pod["metadata"].get("labels", {}).get(_keys.proxy_uid)
+                uid = pod["metadata"].get("labels", {}).get(_keys.proxy_uid_label)
                 if uid in steps:
                     steps[uid].worker, steps[uid].cluster = pod, cluster
         return sorted(steps.values(), key=lambda step: (step.created_s, step.label))

@@ -33,7 +33,7 @@ from mcs.demo.summary import (
 )
 from mcs.errors import BadSettings
 from mcs.names import Keys
-from mcs.testing.workflows import Outcome
+from mcs.testing.workflows import WorkflowStepResult
 from tools.cluster.kubelet import KubeletUnavailable, install
 from tools.demo.argo_example import CLUSTERS, NAMESPACE, ArgoExample, StepPod, WorkflowResult
 from tools.installation import parts
@@ -89,7 +89,7 @@ async def _run_scenario(
         scenario=scenario,
         fastest_s=fastest,
         capacities=capacities,
-        outcomes=(Outcome(step=ran.name, phase=ran.phase, ended_s=ran.took_s),),
+        outcomes=(WorkflowStepResult(step=ran.name, phase=ran.phase, ended_s=ran.took_s),),
         step_runs=tuple(_to_step_run(ran, step, step.name) for step in ran.steps),
     )
     labelled = tuple(_to_step_run(ran, step, step.label) for step in ran.steps)

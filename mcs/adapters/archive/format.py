@@ -38,7 +38,7 @@ from typing import Final
 import msgspec
 
 from mcs.errors import BadSettings, LogLost
-from mcs.ports import Stored, Stream
+from mcs.ports import StoredMessage, Stream
 
 MANIFEST: Final = "manifest.json"
 FORMAT: Final = "mcs-export"
@@ -124,7 +124,7 @@ class ExportManifest(msgspec.Struct, frozen=True, kw_only=True):
     ends: dict[Stream, int] = {}
 
     @property
-    def missing_messages(self) -> int:
+    def unexported_message_count(self) -> int:
         """The number of log messages that an interrupted `mcs export` has left unexported."""
         exported_ends = {stream: exported.last for stream, exported in self.streams.items()}
         return sum(max(0, end - exported_ends.get(stream, 0)) for stream, end in self.ends.items())
@@ -193,7 +193,7 @@ def format_segment_name(stream: Stream, first_sequence: int, last_sequence: int)
     return f"{stream.lower()}-{first_sequence:012}-{last_sequence:012}.jsonl.gz"
 
 
-def encode_export_line(stored: Stored) -> bytes:
+def encode_export_line(stored: StoredMessage) -> bytes:
     """Encode a log message as one JSON line of an exported log, including the newline."""
     head = (
         f'{{"sequence":{stored.sequence},"time":"{format_utc(stored.time_ns // 1_000_000_000)}",'
@@ -204,7 +204,7 @@ def encode_export_line(stored: Stored) -> bytes:
     return head + b',"base64":"' + base64.b64encode(stored.data) + b'"}\n'
 
 
-def decode_export_line(line: bytes) -> Stored:
+def decode_export_line(line: bytes) -> StoredMessage:
     """Decode one JSON line of an exported log, given without its newline, into a log message.
 
     A malformed line raises one of the exceptions in `MALFORMED_LINE_ERRORS`.
@@ -216,9 +216,9 @@ def decode_export_line(line: bytes) -> Stored:
         fields = _LINE_DECODER.decode(head + b"}")
         if data[-1:] != b"}":
             raise ValueError("a JSON line of the exported log is truncated")
-        return Stored(fields.sequence, fields.subject, fields.time_ns, data[:-1])
+        return StoredMessage(fields.sequence, fields.subject, fields.time_ns, data[:-1])
     fields = _LINE_DECODER.decode(line)
-    return Stored(
+    return StoredMessage(
         fields.sequence,
         fields.subject,
         fields.time_ns,

@@ -31,7 +31,7 @@ from mcs.adapters.archive.format import (
 from mcs.errors import BadSettings, BadSnapshot, LogLost, Unavailable
 from mcs.events.checkpoints import Checkpoint
 from mcs.events.subjects import matches
-from mcs.ports import Stored, Stream, StreamInfo
+from mcs.ports import StoredMessage, Stream, StreamInfo
 
 _logger = logging.getLogger(__name__)
 # An export stores the log in segment files, and the cache holds this many of them, at about 5 MB
@@ -40,7 +40,7 @@ _logger = logging.getLogger(__name__)
 _CACHED_SEGMENTS: Final = 16
 
 
-def open_exported_log(folder: Path) -> FolderLog:
+def open_exported_log(folder: Path) -> ExportedEventLog:
     """Open the exported log in a folder.
 
     Raises:
@@ -53,30 +53,30 @@ def open_exported_log(folder: Path) -> FolderLog:
             f"{folder} is not an exported log, because it has no {MANIFEST}: run `mcs export "
             f"{folder}` to create one"
         )
-    if manifest.missing_messages:
+    if manifest.unexported_message_count:
         _logger.warning(
             "%s lacks the last %d messages, because its export was interrupted or is still "
             "running; run `mcs export %s` to complete it",
             folder,
-            manifest.missing_messages,
+            manifest.unexported_message_count,
             folder,
         )
-    return FolderLog(folder, manifest)
+    return ExportedEventLog(folder, manifest)
 
 
-class FolderLog:
+class ExportedEventLog:
     """A read-only implementation of `mcs.ports.EventLog` for an export folder."""
 
     def __init__(self, folder: Path, manifest: ExportManifest) -> None:
         self.folder = folder
         self.manifest = manifest
-        self.snapshots = FolderSnapshots(folder, manifest.base)
+        self.snapshots = ExportedSnapshotStore(folder, manifest.base)
         self.closed = False
         # The `EventLog` protocol requires this counter, although a folder has no connection.
         self.disconnects = 0
         self.messages = lru_cache(_CACHED_SEGMENTS)(partial(read_segment, folder))
         """A cached function that returns the messages of a segment, or raises `LogLost`."""
-        self._readers: list[FolderReader] = []
+        self._readers: list[ExportedStreamReader] = []
 
     @property
     def checkpoint(self) -> Checkpoint | None:
@@ -101,9 +101,11 @@ class FolderLog:
             f"{self.folder} is an exported log and cannot be changed: use the live log (--nats)"
         )
 
-    async def read(self, stream: Stream, *, after: int = 0, subject: str = "") -> FolderReader:
+    async def read(
+        self, stream: Stream, *, after: int = 0, subject: str = ""
+    ) -> ExportedStreamReader:
         """Return a reader that starts after sequence `after`, optionally filtered by subject."""
-        reader = FolderReader(self, stream, after=after, subject=subject)
+        reader = ExportedStreamReader(self, stream, after=after, subject=subject)
         self._readers.append(reader)
         return reader
 
@@ -112,16 +114,16 @@ class FolderLog:
         exported = self.get_exported_stream(stream)
         return StreamInfo(first=exported.first, last=exported.last, identity=exported.identity)
 
-    async def get(self, stream: Stream, sequence: int, subject: str = "") -> Stored | None:
+    async def get(self, stream: Stream, sequence: int, subject: str = "") -> StoredMessage | None:
         """Return message number `sequence`, or None if it is missing or on another subject."""
         exported = self.get_exported_stream(stream)
         if not exported.first <= sequence <= exported.last:
             return None
-        segment = find_segment(exported, sequence)
+        segment = find_export_segment(exported, sequence)
         message = self.messages(segment)[sequence - segment.first]
         return message if matches(subject, message.subject) else None
 
-    async def last(self, stream: Stream, subject: str) -> Stored | None:
+    async def last(self, stream: Stream, subject: str) -> StoredMessage | None:
         """Return the last message that matches a subject, or None if no message matches."""
         for segment in reversed(self.get_exported_stream(stream).segments):
             for stored in reversed(self.messages(segment)):
@@ -154,7 +156,7 @@ class FolderLog:
         return exported
 
 
-class FolderSnapshots:
+class ExportedSnapshotStore:
     """A read-only implementation of `mcs.ports.Snapshots` for an export folder.
 
     It holds at most one snapshot: the base from which the export of a trimmed log starts.
@@ -192,10 +194,10 @@ class FolderSnapshots:
         await self.save(name, b"")
 
 
-class FolderReader:
+class ExportedStreamReader:
     """An implementation of `mcs.ports.Reader` for one stream of an exported log."""
 
-    def __init__(self, log: FolderLog, stream: Stream, *, after: int, subject: str) -> None:
+    def __init__(self, log: ExportedEventLog, stream: Stream, *, after: int, subject: str) -> None:
         self._log = log
         self._stream = stream
         self._subject = subject
@@ -207,7 +209,9 @@ class FolderReader:
         """The sequence up to which the reader has returned all messages that match its filter."""
         return self._position
 
-    async def next(self, *, limit: int = 1000, timeout_s: float | None = None) -> list[Stored]:
+    async def next(
+        self, *, limit: int = 1000, timeout_s: float | None = None
+    ) -> list[StoredMessage]:
         """Return up to `limit` of the next messages, or an empty list after the timeout.
 
         Raises:
@@ -232,10 +236,10 @@ class FolderReader:
         """Close the reader. A pending call to `next` raises `Unavailable`."""
         self._closed.set()
 
-    def _take_messages(self, exported: ExportedStream, limit: int) -> list[Stored]:
+    def _take_messages(self, exported: ExportedStream, limit: int) -> list[StoredMessage]:
         """Return up to `limit` messages from one export file, and advance the read position."""
-        segment = find_segment(exported, self._position + 1)
-        taken: list[Stored] = []
+        segment = find_export_segment(exported, self._position + 1)
+        taken: list[StoredMessage] = []
         for stored in islice(self._log.messages(segment), self._position + 1 - segment.first, None):
             if len(taken) == limit:
                 break
@@ -253,7 +257,9 @@ class FolderReader:
             return
         raise LogLost(f"{self._stream} in {self._log.folder} {text}")
 
-    async def _wait_at_end(self, exported: ExportedStream, timeout_s: float | None) -> list[Stored]:
+    async def _wait_at_end(
+        self, exported: ExportedStream, timeout_s: float | None
+    ) -> list[StoredMessage]:
         if timeout_s is None:
             raise LogLost(
                 f"cannot wait for more messages: {self._stream} in {self._log.folder} ends at "
@@ -267,7 +273,7 @@ class FolderReader:
         raise Unavailable("the reader was closed")
 
 
-def find_segment(exported_stream: ExportedStream, sequence: int) -> ExportSegment:
+def find_export_segment(exported_stream: ExportedStream, sequence: int) -> ExportSegment:
     """Return the manifest entry of the export file that holds message number `sequence`.
 
     The sequence must be within the exported range.
@@ -277,7 +283,7 @@ def find_segment(exported_stream: ExportedStream, sequence: int) -> ExportSegmen
     ]
 
 
-def read_segment(folder: Path, segment: ExportSegment) -> tuple[Stored, ...]:
+def read_segment(folder: Path, segment: ExportSegment) -> tuple[StoredMessage, ...]:
     """Read the messages in one file of an exported log, and verify them against the manifest.
 
     Raises:

@@ -15,13 +15,13 @@ from mcs.adapters.archive.format import (
     format_segment_name,
 )
 from mcs.events.frames import digest, running_digest
-from mcs.ports import Stored, Stream
+from mcs.ports import StoredMessage, Stream
 
 # This gzip level compresses three times as fast as level 6, and its output is 20 % larger.
 GZIP_LEVEL: Final = 3
 
 
-class SegmentBuffer(msgspec.Struct):
+class ExportSegmentBuffer(msgspec.Struct):
     """A buffer for the log messages that will be written to one segment file of an export.
 
     Attributes:
@@ -33,12 +33,12 @@ class SegmentBuffer(msgspec.Struct):
     """
 
     previous: tuple[ExportSegment, ...]
-    messages: list[Stored] = []
+    messages: list[StoredMessage] = []
     lines: list[bytes] = []
     size: int = 0
     unsaved: bool = False
 
-    def add(self, stored: Stored) -> None:
+    def add(self, stored: StoredMessage) -> None:
         """Append a log message to the buffer."""
         self.messages.append(stored)
         self.lines.append(encode_export_line(stored))

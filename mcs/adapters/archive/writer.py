@@ -34,12 +34,19 @@ from mcs.adapters.archive.format import (
     format_utc,
     read_manifest,
 )
-from mcs.adapters.archive.reader import find_segment, read_segment
-from mcs.adapters.archive.segment import SegmentBuffer
+from mcs.adapters.archive.reader import find_export_segment, read_segment
+from mcs.adapters.archive.segment import ExportSegmentBuffer
 from mcs.errors import BadSettings, LogLost
 from mcs.events.checkpoints import Checkpoint
 from mcs.events.event import LogPosition
-from mcs.ports import Archived, Clock, Mark, Stored, Stream, StreamInfo
+from mcs.ports import (
+    ArchivedStreamSummary,
+    Clock,
+    MessageFingerprint,
+    StoredMessage,
+    Stream,
+    StreamInfo,
+)
 
 SEGMENT_BYTES: Final = 4 * 1024 * 1024
 SEGMENT_MESSAGES: Final = 20_000
@@ -56,7 +63,7 @@ def open_archive(
     *,
     segment_bytes: int = SEGMENT_BYTES,
     segment_messages: int = SEGMENT_MESSAGES,
-) -> Iterator[FolderArchive]:
+) -> Iterator[ExportFolderWriter]:
     """Open and lock a folder for an export, creating the folder if necessary.
 
     Raises:
@@ -80,13 +87,13 @@ def open_archive(
             # Read the manifest again, because another export might have changed it before this
             # process got the lock.
             manifest = read_manifest(folder) or ExportManifest()
-            archive = FolderArchive(folder, clock, manifest, segment_bytes, segment_messages)
+            archive = ExportFolderWriter(folder, clock, manifest, segment_bytes, segment_messages)
             archive.check_segment_files()
-            archive.remove_leftovers()
+            archive.remove_leftover_files()
         yield archive
 
 
-class FolderArchive:
+class ExportFolderWriter:
     """An implementation of `mcs.ports.Archive` that exports the log to files in a folder."""
 
     def __init__(
@@ -102,14 +109,14 @@ class FolderArchive:
         self._clock = clock
         self._segment_bytes = segment_bytes
         self._segment_messages = segment_messages
-        self._buffers: dict[Stream, SegmentBuffer] = {}
+        self._buffers: dict[Stream, ExportSegmentBuffer] = {}
 
     @property
     def place(self) -> str:
         """The path of the export folder, for use in error messages."""
         return str(self.folder)
 
-    def archived(self, stream: Stream) -> Archived | None:
+    def archived(self, stream: Stream) -> ArchivedStreamSummary | None:
         """Return the part of a stream that is already exported, or None for an unknown stream.
 
         A stream is unknown until `begin` has added it to the manifest.
@@ -119,10 +126,10 @@ class FolderArchive:
             return None
         info = StreamInfo(first=exported.first, last=exported.last, identity=exported.identity)
         marks = (
-            Mark(segment.last, segment.last_time_ns, segment.last_digest)
+            MessageFingerprint(segment.last, segment.last_time_ns, segment.last_digest)
             for segment in exported.segments
         )
-        return Archived(info, tuple(marks))
+        return ArchivedStreamSummary(info, tuple(marks))
 
     @property
     def base(self) -> str:
@@ -153,7 +160,7 @@ class FolderArchive:
             self.manifest = msgspec.structs.replace(self.manifest, base=name)
             self._write_manifest(self.manifest.streams)
 
-    async def add(self, stream: Stream, messages: Sequence[Stored]) -> None:
+    async def add(self, stream: Stream, messages: Sequence[StoredMessage]) -> None:
         """Buffer the next messages of a stream, and write a file whenever the buffer is full."""
         segment = self._buffers.get(stream) or self._open_segment(stream)
         for stored in messages:
@@ -187,7 +194,7 @@ class FolderArchive:
                         f"{path} {problem}: restore the file, or export to another folder"
                     )
 
-    def remove_leftovers(self) -> None:
+    def remove_leftover_files(self) -> None:
         """Remove temporary files, and segment files that the manifest has replaced with others.
 
         A segment file counts as replaced if the manifest does not list it, but the export contains
@@ -215,11 +222,11 @@ class FolderArchive:
             return False
         return exported is not None and all(
             exported.first <= end.sequence <= exported.last
-            and end in read_segment(self.folder, find_segment(exported, end.sequence))
+            and end in read_segment(self.folder, find_export_segment(exported, end.sequence))
             for end in ends
         )
 
-    def _open_segment(self, stream: Stream) -> SegmentBuffer:
+    def _open_segment(self, stream: Stream) -> ExportSegmentBuffer:
         """Return a buffer for a stream's next file, or for its last file if under half full."""
         exported = self.manifest.streams[stream]
         last = exported.segments[-1] if exported.segments else None
@@ -228,16 +235,16 @@ class FolderArchive:
             and last.uncompressed_bytes * 2 < self._segment_bytes
             and (last.last - last.first) * 2 < self._segment_messages
         ):
-            buffer = SegmentBuffer(exported.segments[:-1])
+            buffer = ExportSegmentBuffer(exported.segments[:-1])
             for stored in read_segment(self.folder, last):
                 buffer.add(stored)
             buffer.unsaved = False
         else:
-            buffer = SegmentBuffer(exported.segments)
+            buffer = ExportSegmentBuffer(exported.segments)
         self._buffers[stream] = buffer
         return buffer
 
-    def _save(self, stream: Stream, buffer: SegmentBuffer) -> None:
+    def _save(self, stream: Stream, buffer: ExportSegmentBuffer) -> None:
         exported = self.manifest.streams[stream]
         segment, data = buffer.encode(stream, exported)
         segments = (*buffer.previous, segment)

@@ -26,7 +26,7 @@ from mcs.adapters.http.server_tls import create_server_context, load_certificate
 from mcs.errors import BadSettings, Unavailable
 from mcs.kubernetes.nodes.remote_command import ExitStatusTracker, protocol_sends_exit_status
 from mcs.kubernetes.nodes.virtual_nodes import KUBELET_PORT_COUNT
-from mcs.ports import Connection, Exchange, HttpRequest, HttpResponse
+from mcs.ports import Connection, HttpExchange, HttpRequest, HttpResponse
 
 # Virtual nodes and the gateway's Services get their ports from the same range. This many ports at
 # the start of the range are reserved for virtual nodes, so that users cannot take all ports by
@@ -42,7 +42,7 @@ SHUTDOWN_NOTICE_S: Final = 1.0
 MAX_PENDING_CONNECTIONS: Final = 512
 _CERTIFICATE_LIFETIME: Final = dt.timedelta(days=3650)
 
-KubeletHandler = Callable[[str, HttpRequest, Mapping[str, Any] | None], Awaitable[Exchange]]
+KubeletHandler = Callable[[str, HttpRequest, Mapping[str, Any] | None], Awaitable[HttpExchange]]
 """A handler for kubelet API requests. It takes the node name, request and client certificate."""
 
 _logger = logging.getLogger(__name__)
@@ -103,7 +103,7 @@ class TcpNodeServers:
                 next(iter(waiting)).cancel()
             peer = writer.get_extra_info("ssl_object").getpeercert()
 
-            async def handle(request: HttpRequest) -> Exchange:
+            async def handle(request: HttpRequest) -> HttpExchange:
                 exchange = await answer(node, request, peer or None)
                 waiting.pop(task, None)
                 return exchange
@@ -252,7 +252,7 @@ def _enable_keepalive(client: socket.socket) -> None:
 
 
 async def _handle_request(
-    client: HttpConnection, answer: Callable[[HttpRequest], Awaitable[Exchange]]
+    client: HttpConnection, answer: Callable[[HttpRequest], Awaitable[HttpExchange]]
 ) -> None:
     """Handle one request, then relay data between the client and the upstream connection."""
     async with asyncio.timeout(HEADER_TIMEOUT_S):
@@ -284,7 +284,7 @@ async def _handle_request(
         await upstream.close()
 
 
-async def _relay_response(upstream: Exchange, client: HttpConnection) -> None:
+async def _relay_response(upstream: HttpExchange, client: HttpConnection) -> None:
     """Copy the upstream response to the client, and report an error if it is interrupted."""
     status = ExitStatusTracker() if protocol_sends_exit_status(client.response.headers) else None
     try:
@@ -317,7 +317,7 @@ async def _end_response(
     await client.end_body()
 
 
-async def _copy_bytes(origin: Exchange, sink: Exchange) -> None:
+async def _copy_bytes(origin: HttpExchange, sink: HttpExchange) -> None:
     """Copy bytes from one connection to another until the origin reaches its end.
 
     Raises:

@@ -23,7 +23,7 @@ from mcs.adapters.certificates import (
     is_due_for_renewal,
     is_issued_by,
     issue_certificate,
-    list_hosts,
+    list_certificate_hosts,
     load_key_pair,
     to_alternative_name,
 )
@@ -91,7 +91,7 @@ class CertificateAuthority:
         newest = ca_bundle[0]
         usable = (
             now < serving.not_valid_after_utc
-            and list_hosts(serving) == sorted(self._hosts)
+            and list_certificate_hosts(serving) == sorted(self._hosts)
             and any(is_issued_by(serving, ca) for ca in ca_bundle)
         )
         is_propagating = len(ca_bundle) > 1 and now < get_issue_time(newest) + CA_PROPAGATION_DELAY

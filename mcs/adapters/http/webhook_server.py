@@ -112,7 +112,7 @@ class WebhookServer:
         while any(sock.fileno() >= 0 for sock in sockets):  # noqa: ASYNC110 (no event exists)
             await asyncio.sleep(0.01)
 
-    async def use(self, certificate: bytes, key: bytes) -> None:
+    async def serve_with_certificate(self, certificate: bytes, key: bytes) -> None:
         """Use a PEM certificate chain and key for new connections, and start listening if needed.
 
         Raises:

@@ -15,13 +15,13 @@ from urllib.parse import urlencode
 
 import msgspec
 
-from mcs.adapters.kubernetes.configuration import JSON, open_client
+from mcs.adapters.kubernetes.configuration import JSON, open_api_server_client
 from mcs.adapters.kubernetes.decoding import get_decoder
 from mcs.adapters.kubernetes.transport import CONNECTIONS, ApiServerTransport
 from mcs.adapters.kubernetes.watch import WATCH_TIMEOUT_S, get_idle_timeout_s, read_watch_events
 from mcs.errors import Expired, Invalid
-from mcs.kubernetes.kinds import Kind, Object, Unread
-from mcs.ports import Listed, Manifest, Patch, Watched
+from mcs.kubernetes.kinds import Kind, MetadataOnlyObject, Object
+from mcs.ports import Manifest, ObjectListResult, Patch, WatchEvent
 
 T = TypeVar("T", bound=Object)
 
@@ -50,7 +50,7 @@ class KubernetesCluster(ApiServerTransport):
 
     async def list(
         self, kind: Kind[T], *, namespace: str = "", labels: str = "", fields: str = ""
-    ) -> Listed[T]:
+    ) -> ObjectListResult[T]:
         """List all objects of a kind that match the selectors, following pagination."""
         for _ in range(MAX_RESTARTS):
             try:
@@ -68,7 +68,7 @@ class KubernetesCluster(ApiServerTransport):
         namespace: str = "",
         labels: str = "",
         fields: str = "",
-    ) -> AsyncIterator[AsyncIterator[Watched[T]]]:
+    ) -> AsyncIterator[AsyncIterator[WatchEvent[T]]]:
         """Watch for changes after resourceVersion `since`.
 
         The server ends the watch after about five minutes.
@@ -166,17 +166,17 @@ class KubernetesCluster(ApiServerTransport):
 
     async def _list_pages(
         self, kind: Kind[T], namespace: str, labels: str, fields: str
-    ) -> Listed[T]:
+    ) -> ObjectListResult[T]:
         items: list[T] = []
         query = {"limit": str(PAGE_SIZE)}
         where = self._describe_request("list", kind, namespace)
-        accept = METADATA_LIST if kind.type is Unread else JSON
+        accept = METADATA_LIST if kind.type is MetadataOnlyObject else JSON
         while True:
             path = _build_path(kind, namespace) + _build_query(query, labels, fields)
             page = get_decoder(kind).decode_page(await self.send("GET", path, where, accept=accept))
             items += kind.kept(page.items or ())
             if not page.metadata.continue_:
-                return Listed(items, page.metadata.resource_version)
+                return ObjectListResult(items, page.metadata.resource_version)
             query["continue"] = page.metadata.continue_
 
     def _describe_request(
@@ -201,7 +201,7 @@ async def connect(
     Raises:
         BadSettings: The kubeconfig or the context is missing or invalid.
     """
-    reopen_client = partial(open_client, kubeconfig, context)
+    reopen_client = partial(open_api_server_client, kubeconfig, context)
     return KubernetesCluster(await reopen_client(), reopen_client, connections)
 
 

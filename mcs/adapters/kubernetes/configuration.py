@@ -145,7 +145,7 @@ class ApiServerClient(ApiClient):
         return (("Authorization", token), *self._impersonation) if token else self._impersonation
 
 
-async def open_client(kubeconfig: str | None, context: str | None) -> ApiServerClient:
+async def open_api_server_client(kubeconfig: str | None, context: str | None) -> ApiServerClient:
     """Create an API server client from a kubeconfig or from the pod's service account.
 
     Without an explicit kubeconfig, this uses `KUBECONFIG` or else `~/.kube/config`, like kubectl.

@@ -16,7 +16,7 @@ from mcs.adapters.kubernetes.errors import ApiStatus
 from mcs.errors import ClusterError
 from mcs.kubernetes.kinds import NOTHING, Kind, Object, Pod
 from mcs.kubernetes.pods.pod_decoding import attach_raw_spec, needs_raw_spec
-from mcs.ports import Change, Watched
+from mcs.ports import WatchEvent, WatchEventType
 
 T = TypeVar("T", bound=Object)
 V = TypeVar("V")
@@ -35,7 +35,7 @@ class ListPage(msgspec.Struct, Generic[T]):
 
 
 class _Event(msgspec.Struct, Generic[T]):
-    type: Change
+    type: WatchEventType
     object: T
 
 
@@ -88,7 +88,7 @@ class KindDecoder(Generic[T]):
             page.items = _with_origins(page.items or [], data)
         return page
 
-    def decode_event(self, line: bytes | bytearray) -> Watched[T] | ApiStatus:
+    def decode_event(self, line: bytes | bytearray) -> WatchEvent[T] | ApiStatus:
         """Decode one line of a watch into an event, or into a status if it reports an error."""
         try:
             event = self._event.decode(line)
@@ -97,9 +97,9 @@ class KindDecoder(Generic[T]):
             # the watched kind. Decode the line again to check for these two event types. They are
             # rare, so the extra work is negligible.
             raw_event = _decode(_raw_event_decoder, line)
-            if raw_event.type == Change.BOOKMARK:
+            if raw_event.type == WatchEventType.BOOKMARK:
                 bookmark = _decode(_object_decoder, raw_event.object)
-                return Watched(Change.BOOKMARK, self._type(metadata=bookmark.metadata))
+                return WatchEvent(WatchEventType.BOOKMARK, self._type(metadata=bookmark.metadata))
             if raw_event.type == "ERROR":
                 return _decode(_status_decoder, raw_event.object)
             raise _to_cluster_error(error) from error
@@ -108,7 +108,7 @@ class KindDecoder(Generic[T]):
         item: Any = self._copy_raw_fields(event.object)
         if self._type is Pod and needs_raw_spec(item):
             item = attach_raw_spec(item, _decode(_raw_event_decoder, line).object)
-        return Watched(event.type, item)
+        return WatchEvent(event.type, item)
 
     def _copy_raw_fields(self, item: T) -> T:
         """Copy an object's `msgspec.Raw` fields, which would keep the whole response in memory."""

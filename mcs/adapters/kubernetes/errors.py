@@ -115,7 +115,7 @@ def _choose_error_type(code: int, reason: str) -> type[ClusterError]:
     return {403: Forbidden, 404: NotFound, 410: Expired}.get(code, ClusterError)
 
 
-def from_connection_error(error: Exception, request_label: str) -> Unreachable:
+def to_unreachable_error(error: Exception, request_label: str) -> Unreachable:
     """Convert a connection error or a timeout to an `Unreachable` exception."""
     text = str(error) or type(error).__name__
     if isinstance(error, TimeoutError):

@@ -23,7 +23,7 @@ from kubernetes_asyncio.config import kube_config
 from kubernetes_asyncio.config.kube_config import ConfigNode, KubeConfigMerger
 
 from mcs.errors import BadManifest, BadSettings
-from mcs.kubernetes.yaml_loading import Loader, load_yaml_documents
+from mcs.kubernetes.yaml_loading import ManifestYamlLoader, load_yaml_documents
 
 _SECTIONS: Final = {"contexts": "context", "clusters": "cluster", "users": "user"}
 _PATH_FIELDS: Final = {"certificate-authority", "client-certificate", "client-key", "tokenFile"}
@@ -32,7 +32,7 @@ _RESOLVED_TAGS: Final = {
     "tag:yaml.org,2002:bool",
     "tag:yaml.org,2002:merge",
 }
-# Suppress the warning of kubernetes_asyncio about a missing kubeconfig, because `open_client`
+# Suppress the warning of kubernetes_asyncio about a missing kubeconfig, because `open_api_server_client`
 # raises a more helpful error.
 kube_config.logger.addFilter(lambda record: "Config not found" not in record.msg)
 
@@ -180,7 +180,7 @@ def save_tokens(path: str, user: str, tokens: Mapping[str, str]) -> None:
         temporary.unlink(missing_ok=True)
 
 
-class _Loader(Loader):
+class _Loader(ManifestYamlLoader):
     """A YAML loader that keeps numbers and dates as strings, for names and passwords."""
 
     yaml_implicit_resolvers = {

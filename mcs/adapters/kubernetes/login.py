@@ -149,7 +149,7 @@ class KubeconfigAuthenticator(KubeConfigLoader):
                 save_tokens(str(self._user.path), str(self._user_name), tokens)
             except OSError as error:
                 _logger.warning("cannot save the renewed OIDC tokens to the kubeconfig: %s", error)
-        self._expires_s = oidc.read_expiry(provider["id-token"])
+        self._expires_s = oidc.read_jwt_expiry(provider["id-token"])
         self.token = f"Bearer {provider['id-token']}"
         return self.token
 

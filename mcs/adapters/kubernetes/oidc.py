@@ -47,7 +47,9 @@ async def renew_oidc_tokens(provider: dict[str, str]) -> bool:
         BadSettings: The configuration is incomplete, or the issuer rejected the renewal.
         aiohttp.ClientError, OSError: The issuer cannot be reached.
     """
-    if (token := provider.get("id-token")) and read_expiry(token) - RENEWAL_MARGIN_S > time.time():
+    if (token := provider.get("id-token")) and read_jwt_expiry(
+        token
+    ) - RENEWAL_MARGIN_S > time.time():
         return False
     if missing := {"idp-issuer-url", "client-id", "refresh-token"} - provider.keys():
         raise BadSettings(
@@ -97,7 +99,7 @@ def _create_session(url: str, tls: ssl.SSLContext) -> aiohttp.ClientSession:
     )
 
 
-def read_expiry(token: str) -> float:
+def read_jwt_expiry(token: str) -> float:
     """Return the expiry of a JSON Web Token as a Unix time, without verifying the signature."""
     try:
         claims = token.split(".")[1]

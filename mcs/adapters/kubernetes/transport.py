@@ -30,7 +30,7 @@ from multidict import CIMultiDict
 
 from mcs.adapters.http.exchange import HttpConnection
 from mcs.adapters.kubernetes.configuration import JSON, ApiServerClient
-from mcs.adapters.kubernetes.errors import error_from_response, from_connection_error
+from mcs.adapters.kubernetes.errors import error_from_response, to_unreachable_error
 from mcs.adapters.kubernetes.exchange import send_on_new_connection
 from mcs.adapters.kubernetes.proxies import CONNECT_S
 from mcs.errors import BadSettings
@@ -130,7 +130,7 @@ class ApiServerTransport:
                 )
                 data = await response.read()
         except (aiohttp.ClientError, OSError, BadSettings) as error:
-            raise from_connection_error(error, request_label) from error
+            raise to_unreachable_error(error, request_label) from error
         if response.status >= 300:
             raise error_from_response(response.status, response.headers, data, request_label)
         return data
@@ -153,7 +153,7 @@ class ApiServerTransport:
                 response = await self._open("GET", path, repeatable=True, timeout=timeout)
                 error_body = b"" if response.status == 200 else await response.read()
         except (aiohttp.ClientError, OSError, BadSettings) as error:
-            raise from_connection_error(error, request_label) from error
+            raise to_unreachable_error(error, request_label) from error
         try:
             if response.status != 200:
                 raise error_from_response(
@@ -196,7 +196,7 @@ class ApiServerTransport:
                     server_hostname=client.route.name,
                 )
         except (aiohttp.ClientError, OSError) as error:
-            raise from_connection_error(
+            raise to_unreachable_error(
                 error, f"open {path.partition('?')[0]} at {self.url}"
             ) from error
         async with socket:

@@ -16,10 +16,10 @@ from typing import Final, TypeVar
 import aiohttp
 
 from mcs.adapters.kubernetes.decoding import KindDecoder
-from mcs.adapters.kubernetes.errors import ApiStatus, error_from_status, from_connection_error
+from mcs.adapters.kubernetes.errors import ApiStatus, error_from_status, to_unreachable_error
 from mcs.errors import Expired, Unreachable
 from mcs.kubernetes.kinds import EVENTS, Kind, Object
-from mcs.ports import Watched
+from mcs.ports import WatchEvent
 
 T = TypeVar("T", bound=Object)
 
@@ -38,7 +38,7 @@ def get_idle_timeout_s(kind: Kind[T]) -> float:
 
 async def read_watch_events(
     content: aiohttp.StreamReader, decoder: KindDecoder[T], request_label: str
-) -> AsyncIterator[Watched[T]]:
+) -> AsyncIterator[WatchEvent[T]]:
     """Yield the events of a watch until the server ends it.
 
     Raises:
@@ -52,7 +52,7 @@ async def read_watch_events(
             # connection.
             chunk = await content.readany()
         except (aiohttp.ClientError, OSError, RuntimeError) as error:
-            raise from_connection_error(error, request_label) from error
+            raise to_unreachable_error(error, request_label) from error
         # The stream has ended. A trailing line without a newline is incomplete, and is dropped.
         if not chunk:
             return

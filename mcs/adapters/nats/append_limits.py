@@ -25,7 +25,9 @@ HEADER_RESERVE: Final = 512
 _PREFIXES: Final = {"mcs.obs.": Stream.OBSERVATIONS, "mcs.dec.": Stream.DECISIONS}
 
 
-def check_append(messages: Sequence[tuple[str, bytes]], max_payload: int = MAX_PAYLOAD) -> Stream:
+def validate_messages_to_append(
+    messages: Sequence[tuple[str, bytes]], max_payload: int = MAX_PAYLOAD
+) -> Stream:
     """Validate the subjects and sizes of messages to append, and return their stream.
 
     Raises:

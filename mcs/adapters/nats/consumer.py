@@ -29,11 +29,11 @@ from mcs.adapters.nats.consumer_api import (
     create_consumer,
     delete_consumer,
     generate_consumer_name,
-    parse_delivery,
+    parse_delivery_metadata,
 )
 from mcs.adapters.nats.pull_requests import PullRequestTracker
 from mcs.errors import Unavailable
-from mcs.ports import Stored, Stream
+from mcs.ports import StoredMessage, Stream
 
 WINDOW: Final = 3000
 """The maximum number of messages that are requested or buffered at the same time."""
@@ -73,7 +73,7 @@ class PullConsumer:
         *,
         after: int,
         verified: int,
-        on_message: Callable[[Stored], None],
+        on_message: Callable[[StoredMessage], None],
         on_change: Callable[[], None],
     ) -> None:
         self.position = after
@@ -139,7 +139,7 @@ class PullConsumer:
             buffered_count: The number of messages that the reader has buffered.
             buffered_bytes: The total size of these messages.
         """
-        free_slots = WINDOW - buffered_count - self.pulls.outstanding
+        free_slots = WINDOW - buffered_count - self.pulls.outstanding_message_count
         # Request nothing if the consumer is broken or the reader's buffer lacks room for a full
         # batch of messages. Waiting for that room avoids many small pull requests.
         if (
@@ -187,7 +187,7 @@ class PullConsumer:
             await delete_consumer(self._connection, self._stream, self._name)
 
     @property
-    def caught_up(self) -> bool:
+    def is_caught_up(self) -> bool:
         """Whether the consumer has received all messages and has a pull request open for more."""
         return self.pending == 0 and self.pulls.confirmed > 0
 
@@ -195,7 +195,7 @@ class PullConsumer:
         if self.broken:
             return
         self.received += 1
-        delivery = parse_delivery(message)
+        delivery = parse_delivery_metadata(message)
         if delivery is None:
             self._receive_status(message.headers or {})
             return
@@ -209,10 +209,10 @@ class PullConsumer:
             return
         self._delivered = number
         self.position = sequence
-        self.pulls.subtract()
-        self.behind = self.behind or not self.caught_up
+        self.pulls.subtract_outstanding_messages()
+        self.behind = self.behind or not self.is_caught_up
         self._advance_verified()
-        self._on_message(Stored(sequence, message.subject, time_ns, message.data))
+        self._on_message(StoredMessage(sequence, message.subject, time_ns, message.data))
 
     def _receive_status(self, headers: dict[str, str]) -> None:
         match headers.get("Status"):
@@ -223,7 +223,7 @@ class PullConsumer:
             case "404" | "408" | "409" if "Nats-Pending-Messages" in headers:
                 # The pull request has expired or reached its byte limit. Stop expecting the
                 # messages that it did not deliver, and wake the reader to send the next request.
-                self.pulls.subtract(int(headers["Nats-Pending-Messages"]))
+                self.pulls.subtract_outstanding_messages(int(headers["Nats-Pending-Messages"]))
                 self._on_change()
             case status:
                 self.stop(f"{status} {headers.get('Description', '')}")

@@ -13,13 +13,13 @@ from tenacity import retry, retry_if_exception_type, stop_after_attempt, wait_fi
 from mcs.adapters.nats.connection import NatsConnection, get_status_code
 from mcs.adapters.nats.jetstream_api import (
     ConsumerResponse,
-    call_api,
+    call_jetstream_api,
     fetch_stream_info,
-    get_last_from_replica,
+    get_last_message_from_replica,
     to_read_error,
 )
 from mcs.errors import NoResponders, Unavailable, Uncertain
-from mcs.ports import Stored, Stream
+from mcs.ports import StoredMessage, Stream
 
 NS_PER_S: Final = 1_000_000_000
 _INACTIVE_S: Final = 60.0
@@ -46,7 +46,7 @@ class DeliveryMetadata(NamedTuple):
     pending: int
 
 
-def parse_delivery(message: Msg) -> DeliveryMetadata | None:
+def parse_delivery_metadata(message: Msg) -> DeliveryMetadata | None:
     """Parse the delivery metadata of a message, or return None for a status message."""
     # The metadata is encoded in the reply subject, which has this form:
     #   $JS.ACK.<stream>.<consumer>.<count>.<stream seq>.<consumer seq>.<time>.<pending>
@@ -101,7 +101,7 @@ async def create_consumer(
         config["filter_subject"] = subject
         endpoint = f"{endpoint}.{subject}"
     request = {"stream_name": stream, "config": config, "action": "create"}
-    response = await call_api(connection, endpoint, ConsumerResponse, request)
+    response = await call_jetstream_api(connection, endpoint, ConsumerResponse, request)
     if response.error is not None:
         raise to_read_error(response.error, stream)
     return response.cluster.leader
@@ -118,7 +118,7 @@ async def delete_consumer(connection: NatsConnection, stream: Stream, name: str)
 
 async def get_message_on_subject(
     connection: NatsConnection, stream: Stream, sequence: int, subject: str
-) -> Stored | None:
+) -> StoredMessage | None:
     """Return message number `sequence` of a stream if its subject matches, or else None.
 
     This works for members that lack permission to read the whole stream. A result of None is always
@@ -130,15 +130,15 @@ async def get_message_on_subject(
     """
     # The requested message is usually the last message on its subject. Try that first, because NATS
     # can return a subject's last message without creating a consumer.
-    last = await get_last_from_replica(connection, stream, subject)
+    last = await get_last_message_from_replica(connection, stream, subject)
     if last is not None and last.sequence == sequence:
         return last
     return await _find_message(connection, stream, subject, sequence)
 
 
-async def get_last_on_subject(
+async def get_last_message_on_subject(
     connection: NatsConnection, stream: Stream, subject: str
-) -> Stored | None:
+) -> StoredMessage | None:
     """Return the last message on a subject, or None if the subject has no messages.
 
     A message may come from a replica that lacks newer messages. A result of None is always
@@ -148,7 +148,7 @@ async def get_last_on_subject(
         NoStream: The stream does not exist.
         Unavailable: No established leader of the stream responds.
     """
-    last = await get_last_from_replica(connection, stream, subject)
+    last = await get_last_message_from_replica(connection, stream, subject)
     if last is not None or not (await fetch_stream_info(connection, stream)).cluster.replicas:
         return last
     return await _find_message(connection, stream, subject, None)
@@ -156,7 +156,7 @@ async def get_last_on_subject(
 
 async def _find_message(
     connection: NatsConnection, stream: Stream, subject: str, sequence: int | None
-) -> Stored | None:
+) -> StoredMessage | None:
     """Read message `sequence`, or else the last one on `subject`, using temporary consumers.
 
     Any replica can prove that a message exists, but only the leader can prove that it does not.
@@ -174,9 +174,9 @@ async def _find_message(
         server = await create_consumer(connection, stream, name, start=sequence, subject=subject)
         message = await _pull_one(connection, stream, name)
         await delete_consumer(connection, stream, name)
-        delivery = parse_delivery(message)
+        delivery = parse_delivery_metadata(message)
         if delivery is not None and sequence in {None, delivery.sequence}:
-            return Stored(delivery.sequence, message.subject, delivery.time_ns, message.data)
+            return StoredMessage(delivery.sequence, message.subject, delivery.time_ns, message.data)
         if delivery is None and (status := get_status_code(message)) != "404":
             raise Unavailable(
                 f"cannot read from stream {stream}: the pull request ended with status {status}"

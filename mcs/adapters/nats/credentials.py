@@ -83,7 +83,7 @@ def reload_tls_context(credentials: NatsCredentials) -> ssl.SSLContext:
     return load_tls_context(credentials.tls_ca, credentials.tls_cert, credentials.tls_key)
 
 
-def read_certificate_member(certificate_path: str) -> NatsMember | None:
+def read_nats_user_from_certificate(certificate_path: str) -> NatsMember | None:
     """Return the NATS user (role and name) that a client certificate file identifies.
 
     The result is None if the path is empty or if `mcs nats` did not issue the certificate.

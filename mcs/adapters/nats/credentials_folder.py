@@ -43,7 +43,7 @@ from mcs.adapters.certificates import (
     is_due_for_renewal,
     is_issued_by,
     issue_certificate,
-    list_hosts,
+    list_certificate_hosts,
     load_key_pair,
     to_alternative_name,
 )
@@ -361,9 +361,9 @@ class CredentialsFolder:
         names = (
             sorted({*SERVER_HOSTS, *server_hosts})
             if server_hosts or old is None
-            else list_hosts(old)
+            else list_certificate_hosts(old)
         )
-        kept = old and list_hosts(old) == names and (self.server / KEY).exists()
+        kept = old and list_certificate_hosts(old) == names and (self.server / KEY).exists()
         if kept and _can_keep(self.server, old, ca, now):
             return False
         # The server certificate must also be valid for client authentication, because the servers
@@ -495,7 +495,7 @@ def _write(file: Path, data: bytes, *, durable: bool = False) -> bool:
     return True
 
 
-def get_default_folder() -> Path:
+def get_default_credentials_folder() -> Path:
     """Return the path of the credentials folder that mcs uses by default."""
     home = os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config"
     return Path(home) / "mcs" / "nats"

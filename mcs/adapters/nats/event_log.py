@@ -24,9 +24,9 @@ from nats.aio.client import Client
 from nats.aio.msg import Msg
 from nats.errors import SecureConnWantedError
 
-from mcs.adapters.nats.append_limits import check_append
+from mcs.adapters.nats.append_limits import validate_messages_to_append
 from mcs.adapters.nats.connection import Headers, NatsConnection
-from mcs.adapters.nats.consumer_api import get_last_on_subject, get_message_on_subject
+from mcs.adapters.nats.consumer_api import get_last_message_on_subject, get_message_on_subject
 from mcs.adapters.nats.credentials import (
     NatsCredentials,
     build_connect_options,
@@ -38,10 +38,10 @@ from mcs.adapters.nats.jetstream_api import (
     ApiError,
     ApiResponse,
     PubAck,
-    call_api,
+    call_jetstream_api,
     decode_response,
     fetch_stream_info,
-    find_gap,
+    find_stream_gap_error,
     get_message,
     parse_last_sequence,
     to_append_error,
@@ -49,11 +49,11 @@ from mcs.adapters.nats.jetstream_api import (
 )
 from mcs.adapters.nats.object_store import JetStreamSnapshots
 from mcs.adapters.nats.reader import JetStreamReader
-from mcs.adapters.nats.request_reply import Responder, request
+from mcs.adapters.nats.request_reply import NatsRequestResponder, request
 from mcs.adapters.nats.tls import explain_tls_error
 from mcs.adapters.nats.tolerant_client import ResilientNatsClient, cancel_until_done
 from mcs.errors import AppendRejected, BadSettings, LogError, Unavailable, Uncertain
-from mcs.ports import Stored, Stream, StreamInfo
+from mcs.ports import StoredMessage, Stream, StreamInfo
 
 logger = logging.getLogger(__name__)
 
@@ -115,7 +115,7 @@ async def connect(
     # Keep the list of NATS servers in order, so that a reconnecting client tries all other servers
     # before the one that it just lost.
     client.options["dont_randomize"] = True
-    if is_unauthenticated_remote(client):
+    if is_remote_server_without_auth(client):
         logger.warning(
             "NATS at %s does not require authentication, so anyone who can reach it can run pods "
             "in every cluster. Run `mcs nats init` to create accounts and certificates for it",
@@ -136,7 +136,7 @@ class JetStream:
         self.connection = connection
         self.snapshots = JetStreamSnapshots(connection)
         self._readers: list[JetStreamReader] = []
-        self._responders: set[Responder] = set()
+        self._responders: set[NatsRequestResponder] = set()
 
     @property
     def disconnects(self) -> int:
@@ -151,7 +151,7 @@ class JetStream:
         If `expected_last` is given, the append succeeds only if the stream ends at that sequence.
         `mcs.ports.EventLog.append` lists the exceptions.
         """
-        stream = check_append(messages, self.connection.max_payload)
+        stream = validate_messages_to_append(messages, self.connection.max_payload)
         fence = {} if expected_last is None else {_EXPECTED_LAST: str(expected_last)}
         if len(messages) == 1:
             subject, data = messages[0]
@@ -181,22 +181,22 @@ class JetStream:
     async def info(self, stream: Stream) -> StreamInfo:
         """Return the identity and the sequence range of a stream, as its leader reports them."""
         info = await fetch_stream_info(self.connection, stream)
-        if (lost := find_gap(info.state, stream)) is not None:
+        if (lost := find_stream_gap_error(info.state, stream)) is not None:
             raise lost
         last = info.state.last_seq
         first = info.state.first_seq if last else 1
         return StreamInfo(first=first, last=last, identity=info.config.identity)
 
-    async def get_idle_s(self, stream: Stream) -> float:
+    async def get_seconds_since_append(self, stream: Stream) -> float:
         """Return the seconds since the last append to a stream, measured by the server's clock.
 
         Raises:
             LogLost: The stream does not exist.
             Unavailable: The stream leader did not respond.
         """
-        return (await fetch_stream_info(self.connection, stream)).idle_s
+        return (await fetch_stream_info(self.connection, stream)).seconds_since_last_message
 
-    async def get(self, stream: Stream, sequence: int, subject: str = "") -> Stored | None:
+    async def get(self, stream: Stream, sequence: int, subject: str = "") -> StoredMessage | None:
         """Return message number `sequence`, or None if it is missing or on another subject."""
         if sequence <= 0:
             return None
@@ -204,13 +204,13 @@ class JetStream:
             return await get_message_on_subject(self.connection, stream, sequence, subject)
         return await get_message(self.connection, stream, {"seq": sequence})
 
-    async def last(self, stream: Stream, subject: str) -> Stored | None:
+    async def last(self, stream: Stream, subject: str) -> StoredMessage | None:
         """Return the last message that matches a subject, or None if no message matches."""
-        return await get_last_on_subject(self.connection, stream, subject)
+        return await get_last_message_on_subject(self.connection, stream, subject)
 
     async def trim(self, stream: Stream, first: int) -> None:
         """Remove the messages before sequence `first` from a stream."""
-        response = await call_api(
+        response = await call_jetstream_api(
             self.connection, f"STREAM.PURGE.{stream}", ApiResponse, {"seq": first}
         )
         if response.error is not None:
@@ -228,7 +228,7 @@ class JetStream:
         self, subject: str, reply: Callable[[str, bytes], Awaitable[bytes]]
     ) -> Callable[[], Awaitable[None]]:
         """Start handling requests on a subject with `reply`, and return a function to stop."""
-        responder = Responder(self.connection, reply)
+        responder = NatsRequestResponder(self.connection, reply)
 
         async def stop() -> None:
             # The responder's handler can reference all the state that this process built up as the
@@ -378,7 +378,7 @@ class _FirstConnectGuard:
         )
 
 
-def is_unauthenticated_remote(client: Client) -> bool:
+def is_remote_server_without_auth(client: Client) -> bool:
     """Return whether the client is connected to a non-loopback server without authentication."""
     server = client.connected_url
     if server is None or client._server_info.get("auth_required"):  # noqa: SLF001 (no public way)

@@ -29,7 +29,7 @@ from mcs.errors import (
     Unavailable,
     Uncertain,
 )
-from mcs.ports import Stored, Stream
+from mcs.ports import StoredMessage, Stream
 
 IDENTITY_KEY: Final = "mcs.identity"
 """The key in a stream's metadata that holds the random ID assigned when mcs created the stream."""
@@ -182,7 +182,7 @@ class StreamInfoResponse(ApiResponse, frozen=True):
     ts: str = _ZERO_TIME
 
     @property
-    def idle_s(self) -> float:
+    def seconds_since_last_message(self) -> float:
         """The seconds since the last message, measured by the server's clock."""
         return (parse_time_ns(self.ts) - parse_time_ns(self.state.last_ts)) / 1e9
 
@@ -243,7 +243,7 @@ def decode_response(message: Msg, type: type[T]) -> T:
         ) from error
 
 
-async def call_api(
+async def call_jetstream_api(
     connection: NatsConnection, endpoint: str, type: type[T], request: object = None
 ) -> T:
     """Send a request to `$JS.API.<endpoint>`, and return the decoded response.
@@ -276,7 +276,9 @@ async def fetch_stream_info(
         Unavailable: No server responded, or the responding server may have outdated data.
     """
     request = {"subjects_filter": subjects} if subjects else None
-    response = await call_api(connection, f"STREAM.INFO.{stream}", StreamInfoResponse, request)
+    response = await call_jetstream_api(
+        connection, f"STREAM.INFO.{stream}", StreamInfoResponse, request
+    )
     if response.error is not None:
         raise to_read_error(response.error, stream)
     if not response.cluster.has_quorum:
@@ -292,7 +294,7 @@ async def fetch_stream_info(
     return response
 
 
-def find_gap(state: StreamState, stream: Stream) -> LogLost | None:
+def find_stream_gap_error(state: StreamState, stream: Stream) -> LogLost | None:
     """Return a `LogLost` error if messages are missing in the middle of a stream, or else None.
 
     mcs removes messages only from the start of a stream. A server whose files were damaged while it
@@ -308,9 +310,9 @@ def find_gap(state: StreamState, stream: Stream) -> LogLost | None:
     )
 
 
-async def get_last_from_replica(
+async def get_last_message_from_replica(
     connection: NatsConnection, stream: Stream, subject: str
-) -> Stored | None:
+) -> StoredMessage | None:
     """Return the last message on a subject from an arbitrary replica, or None.
 
     The replica may be behind the leader, so None does not prove that there is no such message.
@@ -331,7 +333,9 @@ async def get_last_from_replica(
     headers = reply.headers or {}
     if SEQUENCE_HEADER in headers:
         stored_ns = parse_time_ns(headers["Nats-Time-Stamp"])
-        return Stored(int(headers[SEQUENCE_HEADER]), headers["Nats-Subject"], stored_ns, reply.data)
+        return StoredMessage(
+            int(headers[SEQUENCE_HEADER]), headers["Nats-Subject"], stored_ns, reply.data
+        )
     if get_status_code(reply) == "404":
         return None
     raise Unavailable(f"cannot read the last message on {subject} from stream {stream}: {headers}")
@@ -339,7 +343,7 @@ async def get_last_from_replica(
 
 async def get_message(
     connection: NatsConnection, stream: str, query: Mapping[str, object]
-) -> Stored | None:
+) -> StoredMessage | None:
     """Return one message from the stream's leader, or None if the message does not exist.
 
     Args:
@@ -363,8 +367,10 @@ async def get_message(
 
 async def _request_message(
     connection: NatsConnection, stream: str, query: Mapping[str, object]
-) -> Stored | None:
-    response = await call_api(connection, f"STREAM.MSG.GET.{stream}", MessageResponse, query)
+) -> StoredMessage | None:
+    response = await call_jetstream_api(
+        connection, f"STREAM.MSG.GET.{stream}", MessageResponse, query
+    )
     if response.error is not None:
         if response.error.err_code == MESSAGE_NOT_FOUND:
             return None
@@ -409,10 +415,12 @@ def parse_last_sequence(error: ApiError) -> int | None:
     return int(match[1]) if match else None
 
 
-def to_stored_message(raw: RawMessage) -> Stored:
-    """Convert a message from a STREAM.MSG.GET response to a `Stored` message."""
+def to_stored_message(raw: RawMessage) -> StoredMessage:
+    """Convert a message from a STREAM.MSG.GET response to a `StoredMessage` message."""
     data = base64.b64decode(raw.data)
-    return Stored(sequence=raw.seq, subject=raw.subject, time_ns=parse_time_ns(raw.time), data=data)
+    return StoredMessage(
+        sequence=raw.seq, subject=raw.subject, time_ns=parse_time_ns(raw.time), data=data
+    )
 
 
 def parse_time_ns(text: str) -> int:

@@ -25,13 +25,13 @@ from mcs.adapters.nats.jetstream_api import (
     ApiError,
     ApiResponse,
     PubAck,
-    call_api,
+    call_jetstream_api,
     decode_response,
     fetch_stream_info,
     get_message,
 )
 from mcs.errors import BadSnapshot, LogError, NoStream, Unavailable
-from mcs.ports import Stored
+from mcs.ports import StoredMessage
 
 BUCKET: Final = "mcs-snapshots"
 STREAM: Final = f"OBJ_{BUCKET}"
@@ -167,10 +167,10 @@ class JetStreamSnapshots:
             raise Unavailable(_NO_STORE) from error
         return sorted(response.state.subjects or {})
 
-    async def _get_last(self, subject: str) -> Stored | None:
+    async def _get_last(self, subject: str) -> StoredMessage | None:
         return await self._get({"last_by_subj": subject})
 
-    async def _get(self, request: dict[str, object]) -> Stored | None:
+    async def _get(self, request: dict[str, object]) -> StoredMessage | None:
         try:
             return await get_message(self._connection, STREAM, request)
         except NoStream as error:
@@ -182,7 +182,9 @@ class JetStreamSnapshots:
 
     async def _purge(self, subject: str) -> None:
         endpoint = f"STREAM.PURGE.{STREAM}"
-        response = await call_api(self._connection, endpoint, ApiResponse, {"filter": subject})
+        response = await call_jetstream_api(
+            self._connection, endpoint, ApiResponse, {"filter": subject}
+        )
         _raise_for_error(response.error)
 
 
@@ -206,7 +208,7 @@ def _decompress(meta: _ObjectMetadata, chunks: list[bytes]) -> bytes:
         raise BadSnapshot(f"cannot decompress snapshot {meta.name}: {error}") from error
 
 
-def _decode(message: Stored) -> _ObjectMetadata | None:
+def _decode(message: StoredMessage) -> _ObjectMetadata | None:
     """Decode a metadata message, or return None if mcs did not write it."""
     try:
         return msgspec.json.decode(message.data, type=_ObjectMetadata)

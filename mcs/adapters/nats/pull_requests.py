@@ -22,7 +22,7 @@ class PullRequestTracker:
         self._unconfirmed: deque[int] = deque()
 
     @property
-    def outstanding(self) -> int:
+    def outstanding_message_count(self) -> int:
         """The number of messages that were requested but have not arrived yet."""
         return self.confirmed + sum(self._unconfirmed)
 
@@ -35,14 +35,14 @@ class PullRequestTracker:
         if not self.confirmed and self._unconfirmed:
             self.confirmed = self._unconfirmed.popleft()
 
-    def subtract(self, count: int = 1) -> None:
+    def subtract_outstanding_messages(self, count: int = 1) -> None:
         """Reduce the number of outstanding messages, after they arrived or their request ended."""
         # This is the fast path for almost every message. The messages belong to a pull request that
         # the server is already known to have received.
         if count <= self.confirmed:
             self.confirmed -= count
             return
-        while count > 0 and self.outstanding:
+        while count > 0 and self.outstanding_message_count:
             self.confirm_oldest_request()
             part = min(count, self.confirmed)
             self.confirmed -= part

@@ -31,9 +31,9 @@ from typing import Final
 from mcs.adapters.nats.connection import NatsConnection
 from mcs.adapters.nats.consumer import HEARTBEAT_S, PullConsumer
 from mcs.adapters.nats.consumer_api import get_message_on_subject
-from mcs.adapters.nats.jetstream_api import fetch_stream_info, find_gap, get_message
+from mcs.adapters.nats.jetstream_api import fetch_stream_info, find_stream_gap_error, get_message
 from mcs.errors import LOST, LogError, LogLost, Unavailable
-from mcs.ports import Stored, Stream
+from mcs.ports import StoredMessage, Stream
 
 logger = logging.getLogger(__name__)
 
@@ -71,14 +71,14 @@ class JetStreamReader:
         self._connection = connection
         self._stream = stream
         self._subject = subject
-        self._buffer: deque[Stored] = deque()
+        self._buffer: deque[StoredMessage] = deque()
         self._buffer_bytes = 0
         self._position = after
         # The reader has verified that it missed no message up to this sequence. When the reader
         # replaces its JetStream consumer, the new consumer starts with this value.
         self._verified = after
         self._identity: str | None = None
-        self._newest: Stored | None = None
+        self._newest: StoredMessage | None = None
         self._gap_at: int | None = None
         # `_compare_with_leader` saves two sequences for its next call: the position of the
         # JetStream consumer, and the last sequence that the stream leader reported.
@@ -102,7 +102,9 @@ class JetStreamReader:
             return self._position
         return self._verified if self._consumer is None else self._consumer.verified
 
-    async def next(self, *, limit: int = 1000, timeout_s: float | None = None) -> list[Stored]:
+    async def next(
+        self, *, limit: int = 1000, timeout_s: float | None = None
+    ) -> list[StoredMessage]:
         """Return up to `limit` of the next messages, or an empty list after the timeout.
 
         Raises:
@@ -157,7 +159,7 @@ class JetStreamReader:
         verified = self._verified if self._consumer is None else self._consumer.verified
         return sum(message.sequence <= verified for message in islice(self._buffer, limit))
 
-    def _add(self, message: Stored) -> None:
+    def _add(self, message: StoredMessage) -> None:
         self._position = message.sequence
         self._newest = message
         self._buffer.append(message)
@@ -270,7 +272,9 @@ class JetStreamReader:
         await self._check_newest(info.state.first_seq)
         self._identity = identity
         self._verified = consumer.verified = self._position
-        consumer.claimed_last = info.state.last_seq if find_gap(info.state, self._stream) else 0
+        consumer.claimed_last = (
+            info.state.last_seq if find_stream_gap_error(info.state, self._stream) else 0
+        )
 
     async def _watch(self, consumer: PullConsumer) -> None:
         """Keep requesting messages and monitoring the consumer, until the consumer fails."""
@@ -283,7 +287,9 @@ class JetStreamReader:
                 async with asyncio.timeout(HEARTBEAT_S):
                     await self._changed.wait()
             except TimeoutError:
-                is_stalled = consumer.received == received and consumer.pulls.outstanding > 0
+                is_stalled = (
+                    consumer.received == received and consumer.pulls.outstanding_message_count > 0
+                )
                 idle_checks = idle_checks + 1 if is_stalled else 0
                 received = consumer.received
                 if idle_checks >= _MAX_IDLE_CHECKS:
@@ -309,7 +315,10 @@ class JetStreamReader:
         This means that the consumer's replica has fallen behind, which its heartbeats do not
         reveal.
         """
-        waits = consumer.position == self._compared_position and consumer.pulls.outstanding > 0
+        waits = (
+            consumer.position == self._compared_position
+            and consumer.pulls.outstanding_message_count > 0
+        )
         if waits and consumer.position < self._leader_last:
             consumer.stop(f"replica {consumer.server} has fallen behind the leader")
         self._compared_position = consumer.position
@@ -340,7 +349,7 @@ class JetStreamReader:
     async def _check_trim(self, consumer: PullConsumer) -> None:
         """Check that no message was trimmed before the consumer delivered it."""
         position = consumer.position
-        consumer.behind = not consumer.caught_up
+        consumer.behind = not consumer.is_caught_up
         consumer.checking_trim = True
         try:
             info = await fetch_stream_info(self._connection, self._stream)

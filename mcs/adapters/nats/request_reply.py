@@ -47,7 +47,7 @@ async def request(connection: NatsConnection, subject: str, data: bytes, timeout
     return message.data
 
 
-class Responder:
+class NatsRequestResponder:
     """A subscriber that handles the requests on one subject concurrently."""
 
     def __init__(
@@ -66,7 +66,7 @@ class Responder:
         """
         # Requests arrive on `subject` itself if the NATS server has no accounts configured. With
         # accounts, they arrive on `subjects.incoming(subject)`.
-        for variant in (subject, subjects.incoming(subject)):
+        for variant in (subject, subjects.to_incoming_request_subject(subject)):
             subscription = await self._connection.subscribe(variant, self._receive)
             self._subscriptions.append(subscription)
         try:
@@ -94,7 +94,7 @@ class Responder:
         task.add_done_callback(self._tasks.discard)
 
     async def _handle(self, message: Msg) -> None:
-        subject = subjects.control_of(message.subject)
+        subject = subjects.to_outgoing_request_subject(message.subject)
         try:
             data, headers = await self._handler(subject, message.data), None
         except Exception as error:  # noqa: BLE001 (reported to the requester)

@@ -10,7 +10,7 @@ import msgspec
 from nats.aio.msg import Msg
 
 from mcs.adapters.nats.connection import NatsConnection, get_status_code
-from mcs.adapters.nats.jetstream_api import ApiResponse, call_api, parse_time_ns
+from mcs.adapters.nats.jetstream_api import ApiResponse, call_jetstream_api, parse_time_ns
 from mcs.deployment.nats_accounts import STATISTICS_SUBJECT
 from mcs.errors import Unavailable
 
@@ -97,7 +97,7 @@ async def fetch_account_storage_usage(connection: NatsConnection) -> AccountStor
     Raises:
         Unavailable: The server did not respond or returned an error.
     """
-    account = await call_api(connection, "INFO", _AccountInfoResponse)
+    account = await call_jetstream_api(connection, "INFO", _AccountInfoResponse)
     if account.error is not None:
         raise Unavailable(account.error.description)
     return AccountStorageUsage(account.storage, account.limits.get("max_storage", -1))

@@ -25,7 +25,7 @@ from mcs.adapters.nats.jetstream_api import (
     STREAM_NOT_FOUND,
     ApiError,
     ApiResponse,
-    call_api,
+    call_jetstream_api,
 )
 from mcs.adapters.nats.object_store import BUCKET, CHUNK_PREFIX, METADATA_PREFIX
 from mcs.adapters.nats.object_store import STREAM as SNAPSHOTS
@@ -142,7 +142,7 @@ class _ConfigResponse(ApiResponse, frozen=True):
     config: Config = {}
 
 
-async def apply_streams(
+async def create_or_validate_streams(
     log: JetStream, *, replicas: int = 1, change: bool = False
 ) -> JetStreamSetupReport:
     """Create OBSERVATIONS, DECISIONS and the snapshot store, or validate them if they exist.
@@ -158,9 +158,11 @@ async def apply_streams(
         Unavailable: The server did not respond.
     """
     connection = log.connection
-    version = await check_server(connection)
+    version = await check_nats_server_support(connection)
     *streams, snapshots = [
-        await _apply(connection, stream, build_required_config(stream, replicas), change=change)
+        await _apply(
+            connection, stream, build_required_stream_config(stream, replicas), change=change
+        )
         for stream in (*Stream, SNAPSHOTS)
     ]
     return JetStreamSetupReport(
@@ -170,7 +172,7 @@ async def apply_streams(
     )
 
 
-async def compare_streams(log: JetStream) -> dict[str, tuple[ConfigDifference, ...] | None]:
+async def compare_stream_configs(log: JetStream) -> dict[str, tuple[ConfigDifference, ...] | None]:
     """Compare the configuration of each JetStream stream with the one that mcs requires.
 
     The value for a missing stream is None.
@@ -182,11 +184,13 @@ async def compare_streams(log: JetStream) -> dict[str, tuple[ConfigDifference, .
     """
     by_stream: dict[str, tuple[ConfigDifference, ...] | None] = {}
     for stream in (*Stream, SNAPSHOTS):
-        response = await call_api(log.connection, f"STREAM.INFO.{stream}", _ConfigResponse)
+        response = await call_jetstream_api(
+            log.connection, f"STREAM.INFO.{stream}", _ConfigResponse
+        )
         if response.error is None:
             replicas = cast(int, response.config["num_replicas"])
             by_stream[stream] = find_config_differences(
-                build_required_config(stream, replicas), response.config
+                build_required_stream_config(stream, replicas), response.config
             )
         elif response.error.err_code == STREAM_NOT_FOUND:
             by_stream[stream] = None
@@ -195,7 +199,7 @@ async def compare_streams(log: JetStream) -> dict[str, tuple[ConfigDifference, .
     return by_stream
 
 
-async def check_server(connection: NatsConnection) -> str:
+async def check_nats_server_support(connection: NatsConnection) -> str:
     """Check that the NATS server is suitable for mcs, and return its version.
 
     Raises:
@@ -217,7 +221,7 @@ async def check_server(connection: NatsConnection) -> str:
         "block (see deploy/nats), and enable JetStream for this account"
     )
     try:
-        response = await call_api(connection, "INFO", ApiResponse)
+        response = await call_jetstream_api(connection, "INFO", ApiResponse)
     except NoResponders as error:
         raise BadSettings(remedy) from error
     if response.error is not None:
@@ -227,7 +231,7 @@ async def check_server(connection: NatsConnection) -> str:
     return version
 
 
-def build_required_config(stream: str, replicas: int) -> Config:
+def build_required_stream_config(stream: str, replicas: int) -> Config:
     """Return the configuration fields that mcs requires for a stream.
 
     Compression shrinks the JSON of events to a quarter, but is enabled only with a single replica.
@@ -264,17 +268,21 @@ def find_config_differences(wanted: Config, config: Config) -> tuple[ConfigDiffe
 async def _apply(
     connection: NatsConnection, stream: str, wanted: Config, *, change: bool
 ) -> StreamSetupResult:
-    response = await call_api(connection, f"STREAM.INFO.{stream}", _ConfigResponse)
+    response = await call_jetstream_api(connection, f"STREAM.INFO.{stream}", _ConfigResponse)
     if response.error is not None and response.error.err_code == STREAM_NOT_FOUND:
         config = _add_identity({"name": stream, _CONSUMERS: _CONSUMER_LIMITS, **wanted})
-        response = await call_api(connection, f"STREAM.CREATE.{stream}", _ConfigResponse, config)
+        response = await call_jetstream_api(
+            connection, f"STREAM.CREATE.{stream}", _ConfigResponse, config
+        )
         if response.error is None:
             return StreamSetupResult(
                 stream=stream, identity=_get_identity(response.config), created=True
             )
         # Another process created the stream in the meantime.
         if response.error.err_code == _NAME_IN_USE:
-            response = await call_api(connection, f"STREAM.INFO.{stream}", _ConfigResponse)
+            response = await call_jetstream_api(
+                connection, f"STREAM.INFO.{stream}", _ConfigResponse
+            )
     if response.error is not None:
         raise _to_config_error(response.error, stream)
     current = response.config
@@ -299,7 +307,9 @@ async def _correct(
     config = current | changed
     if not _get_identity(current):
         config = _add_identity(config)
-    response = await call_api(connection, f"STREAM.UPDATE.{stream}", _ConfigResponse, config)
+    response = await call_jetstream_api(
+        connection, f"STREAM.UPDATE.{stream}", _ConfigResponse, config
+    )
     if response.error is not None:
         raise _to_config_error(response.error, stream)
     return response.config

@@ -23,7 +23,7 @@ _SIGNALS: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 
 
 class ProcessFork:
-    """An implementation of `mcs.ports.Fork` that uses `os.fork`."""
+    """An implementation of `mcs.ports.ChildProcessRunner` that uses `os.fork`."""
 
     def start(self, work: Callable[[], bytes]) -> Awaitable[bytes]:
         """Run `work` in a forked child process, and return an awaitable for its result.

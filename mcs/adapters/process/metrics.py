@@ -40,7 +40,7 @@ from prometheus_client.registry import Collector
 
 from mcs.errors import McsError
 from mcs.kubernetes.kinds import Kind
-from mcs.ports import Clock, Cluster, EventLog, Reader, Stored, Stream
+from mcs.ports import Clock, Cluster, EventLog, Reader, StoredMessage, Stream
 
 # Importing `State` at run time would load numpy, which costs 16 MiB and which agents do not need.
 if TYPE_CHECKING:
@@ -123,7 +123,7 @@ def register_certificate_expiry_metric(
     ).set_function(expires_s)
 
 
-def instrument_cluster(cluster: Cluster, registry: CollectorRegistry) -> Cluster:
+def instrument_api_client(cluster: Cluster, registry: CollectorRegistry) -> Cluster:
     """Wrap an API server client so that its writes are counted."""
     return cast("Cluster", _MeteredCluster(cluster, registry))
 
@@ -162,7 +162,7 @@ class _MeteredCluster:
         return counted
 
 
-def instrument_log(log: EventLog, clock: Clock, registry: CollectorRegistry) -> EventLog:
+def instrument_event_log(log: EventLog, clock: Clock, registry: CollectorRegistry) -> EventLog:
     """Wrap an event log so that its appends are counted and timed."""
     return cast("EventLog", _MeteredLog(log, clock, registry))
 
@@ -238,7 +238,9 @@ class _MeteredReader:
     def __getattr__(self, name: str) -> Any:
         return getattr(self._reader, name)
 
-    async def next(self, *, limit: int = 1000, timeout_s: float | None = None) -> list[Stored]:
+    async def next(
+        self, *, limit: int = 1000, timeout_s: float | None = None
+    ) -> list[StoredMessage]:
         """Return the next messages, and start timing a scheduler cycle if there are any."""
         messages = await self._reader.next(limit=limit, timeout_s=timeout_s)
         if messages:

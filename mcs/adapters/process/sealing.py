@@ -18,7 +18,7 @@ from mcs.errors import BadSeal
 _SUITE: Final = Suite(KEM.X25519, KDF.HKDF_SHA256, AEAD.CHACHA20_POLY1305)
 
 
-class HpkeSealing:
+class HpkeEncryption:
     """An implementation of `mcs.ports.Sealing` that uses HPKE.
 
     Public keys are base64 strings of 44 characters.

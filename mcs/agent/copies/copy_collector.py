@@ -13,7 +13,7 @@ from collections.abc import Callable
 from typing import Final
 
 from mcs.agent.context import AgentContext
-from mcs.agent.copies.copy_table import CopyKey, CopyTable
+from mcs.agent.copies.copy_table import CopyKey, CopyUsageTable
 from mcs.agent.copies.copy_writer import CopyWriter
 from mcs.errors import ClusterError
 from mcs.kubernetes.objects.copies import COPY_KINDS_BY_NAME
@@ -37,7 +37,7 @@ class CopyGarbageCollector:
         self,
         context: AgentContext,
         writer: CopyWriter,
-        table: CopyTable,
+        table: CopyUsageTable,
         on_unused: Callable[[str], None],
     ) -> None:
         self._writer = writer
@@ -57,7 +57,9 @@ class CopyGarbageCollector:
         for number in itertools.count():
             await self._clock.sleep(PASS_INTERVAL_S)
             pending, self._table.namespaces_to_collect = self._table.namespaces_to_collect, set()
-            namespaces = pending if number % FULL_PASS_EVERY else self._namespaces.list_enabled()
+            namespaces = (
+                pending if number % FULL_PASS_EVERY else self._namespaces.list_accepting_delegates()
+            )
             unused = {
                 key: uid
                 for namespace in sorted(namespaces)
@@ -75,7 +77,7 @@ class CopyGarbageCollector:
                     self._table.namespaces_to_collect.add(key.namespace)
             previously_unused = unused
 
-    async def delete_unused(self, source: str) -> None:
+    async def delete_unused_copies(self, source: str) -> None:
         """Delete the copies that were found unused for one source, unless they are in use again.
 
         The caller must ensure that no other write to this source's copies runs concurrently.

@@ -19,10 +19,15 @@ from typing import Final
 from mcs.agent.context import AgentContext
 from mcs.agent.copies import messages
 from mcs.agent.copies.copy_collector import CopyGarbageCollector
-from mcs.agent.copies.copy_table import CopyKey, CopyRecord, CopyTable
+from mcs.agent.copies.copy_table import CopyKey, CopyRecord, CopyUsageTable
 from mcs.agent.copies.copy_writer import CopyWriter
-from mcs.agent.copies.messages import ObjectRequest, ObjectResponse, ObjectStatus, map_concurrently
-from mcs.agent.copies.target_objects import TargetOverrides
+from mcs.agent.copies.messages import (
+    CopyContentRequest,
+    CopyContentResponse,
+    CopyContentStatus,
+    map_concurrently,
+)
+from mcs.agent.copies.target_objects import CopyOverrideFinder
 from mcs.agent.sealed.requests import request_batch
 from mcs.decisions import rejections
 from mcs.errors import ClusterError, Unavailable
@@ -65,9 +70,9 @@ class CopyController:
         self._clock = clock = context.clock
         self._keys = context.keys
         self._notify: Callable[[str], None] = lambda _: None
-        self._table = CopyTable()
+        self._table = CopyUsageTable()
         self._writer = CopyWriter(context.cluster, context.keys)
-        self._target_objects = TargetOverrides(context.cluster, context.keys)
+        self._target_objects = CopyOverrideFinder(context.cluster, context.keys)
         # The monotonic time at which each placement started waiting for its copies.
         self._waiting_since_s: dict[str, float] = {}
         # The last error of each unresponsive source.
@@ -104,12 +109,12 @@ class CopyController:
             True if all copies are current, False if the delegate has to wait, or a rejection if a
             required copy cannot be made.
         """
-        dependencies = decode_copies_annotation(annotations.get(self._keys.copies, ""))
+        dependencies = decode_copies_annotation(annotations.get(self._keys.copies_annotation, ""))
         if not dependencies:
             return True
         is_new = placement.id not in self._waiting_since_s
         since_s = self._waiting_since_s.setdefault(placement.id, self._clock.monotonic())
-        copies = self._table.mark_used(
+        copies = self._table.mark_copies_used(
             placement.id, placement.source, placement.namespace, dependencies
         )
         for copy in copies:
@@ -131,7 +136,7 @@ class CopyController:
                 return rejections.reject_missing_dependency(placement, copy.problem)
         return True
 
-    def get_failure(self, placement: Placement) -> str:
+    def get_copy_failure_message(self, placement: Placement) -> str:
         """Return why the copies for a placement cannot be made now, or "" if nothing failed."""
         failures = (copy.failure for copy in self._table.list_used_copies(placement.id))
         return self._source_errors.get(placement.source) or next(filter(None, failures), "")
@@ -157,18 +162,18 @@ class CopyController:
         """
         metadata = pod.metadata
         dependencies = decode_copies_annotation(
-            (metadata.annotations or {}).get(self._keys.copies, "")
+            (metadata.annotations or {}).get(self._keys.copies_annotation, "")
         )
         if dependencies:
             self._waiting_since_s.pop(placement, None)
-            self._table.mark_used(placement, source, metadata.namespace, dependencies)
+            self._table.mark_copies_used(placement, source, metadata.namespace, dependencies)
             self._queue.add(source)
         elif dependencies is None:
-            self._table.mark_all_used(placement, source, metadata.namespace)
+            self._table.mark_namespace_copies_used(placement, source, metadata.namespace)
             _logger.warning(
                 "cannot parse annotation %s of pod %s/%s: keeping all ConfigMaps and Secrets "
                 "that were copied from cluster %s into the pod's namespace",
-                self._keys.copies,
+                self._keys.copies_annotation,
                 metadata.namespace,
                 metadata.name,
                 source,
@@ -178,7 +183,7 @@ class CopyController:
         """Delete one source's unused copies, and refresh a batch of its copies that are in use."""
         # Deleting a copy must not race with writing the same copy. This method does both in
         # sequence, and the work queue never runs it twice at once for the same source.
-        await self._collector.delete_unused(source)
+        await self._collector.delete_unused_copies(source)
         requested_s, copies = self._clock.monotonic(), self._table.get_source_copies(source)
         since_s = requested_s - POLL_S
         due = [(key, copy) for key, copy in copies.items() if copy.needs_refresh(since_s)]
@@ -209,10 +214,10 @@ class CopyController:
 
     async def _fetch(
         self, source: str, copies: Mapping[CopyKey, CopyRecord]
-    ) -> list[ObjectResponse]:
+    ) -> list[CopyContentResponse]:
         """Return the desired state of each copy, in the order of `copies`.
 
-        It comes from the source, unless an object of this cluster overrides it (`TargetOverrides`).
+        It comes from the source, unless an object of this cluster overrides it (`CopyOverrideFinder`).
 
         Raises:
             Unavailable: The source does not respond.
@@ -235,11 +240,11 @@ class CopyController:
                 copy.version = ""
         overrides = await self._target_objects.find_overrides(copies)
         requests = [
-            ObjectRequest(copy.proxy_uid, key.namespace, key.kind, key.name, copy.version)
+            CopyContentRequest(copy.proxy_uid, key.namespace, key.kind, key.name, copy.version)
             for key, copy in copies.items()
             if key not in overrides
         ]
-        responses: list[ObjectResponse] = []
+        responses: list[CopyContentResponse] = []
         if requests:
             responses = await request_batch(
                 self._sealed, source, messages.TOPIC, requests, messages.response_decoder
@@ -250,28 +255,31 @@ class CopyController:
     async def _apply(
         self,
         requested_s: float,
-        copy_and_response: tuple[tuple[CopyKey, CopyRecord], ObjectResponse],
+        copy_and_response: tuple[tuple[CopyKey, CopyRecord], CopyContentResponse],
     ) -> None:
         """Write or delete one copy according to the response of its source.
 
         A copy that is left unconfirmed here stays due, so it is requested again.
         """
         (key, copy), response = copy_and_response
-        problem, absent = response.text[:MAX_MESSAGE_LENGTH], response.state is ObjectStatus.MISSING
+        problem, absent = (
+            response.text[:MAX_MESSAGE_LENGTH],
+            response.state is CopyContentStatus.MISSING,
+        )
         try:
             match response.state:
-                case ObjectStatus.FOUND:
+                case CopyContentStatus.FOUND:
                     written = await self._writer.write(key, extract_copy_content(response.content))
                     if isinstance(written, str):
                         problem = written
                     else:
                         copy.version, copy.written = response.version, _get_revision(written)
-                case ObjectStatus.MISSING if not copy.absent:
+                case CopyContentStatus.MISSING if not copy.absent:
                     await self._writer.delete(key)
                     copy.version = ""
-                case ObjectStatus.LATER:
+                case CopyContentStatus.LATER:
                     return
-                case ObjectStatus.UNKNOWN:
+                case CopyContentStatus.UNKNOWN:
                     # Each request for a copy names one proxy that uses the object, and the source
                     # does not know that proxy. Either the source has not read the placement yet, or
                     # the proxy is gone. Increasing the count makes the next request name another

@@ -82,7 +82,7 @@ class CopyRecord:
         return bool(self.users) and self.confirmed_s < max(stale_before_s, self.needed_s)
 
 
-class CopyTable:
+class CopyUsageTable:
     """An index of the copies in a target, by source and by the placements that use them.
 
     Attributes:
@@ -96,7 +96,7 @@ class CopyTable:
         # The source and namespace of each placement whose list of copies cannot be parsed.
         self._unparsed: dict[str, tuple[str, str]] = {}
 
-    def mark_used(
+    def mark_copies_used(
         self, placement: str, source: str, namespace: str, dependencies: Iterable[Dependency]
     ) -> tuple[CopyRecord, ...]:
         """Record that a placement uses these ConfigMaps and Secrets, and return their copy records.
@@ -110,7 +110,7 @@ class CopyTable:
             copy.users[placement] = None
         return copies
 
-    def mark_all_used(self, placement: str, source: str, namespace: str) -> None:
+    def mark_namespace_copies_used(self, placement: str, source: str, namespace: str) -> None:
         """Protect all copies from a source in one namespace from deletion, for this placement."""
         self._unparsed[placement] = source, namespace
 

@@ -100,7 +100,7 @@ class CopyWriter:
         Raises:
             ClusterError: The objects cannot be listed.
         """
-        labels = f"{self._keys.source}={source}" if source else self._keys.source
+        labels = f"{self._keys.source_label}={source}" if source else self._keys.source_label
         try:
             listed = await self._cluster.list(
                 COPY_KINDS_BY_NAME[kind], namespace=namespace, labels=labels
@@ -114,8 +114,8 @@ class CopyWriter:
             raise
         copies = {}
         for item in listed.items:
-            origin = (item.metadata.labels or {})[self._keys.source]
-            name = (item.metadata.annotations or {}).get(self._keys.copy_of, "")
+            origin = (item.metadata.labels or {})[self._keys.source_label]
+            name = (item.metadata.annotations or {}).get(self._keys.copy_of_annotation, "")
             key = CopyKey(origin, namespace, kind, name)
             if item.metadata.name == key.copy_name:
                 copies[key] = item.metadata

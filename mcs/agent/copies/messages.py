@@ -23,7 +23,7 @@ TOPIC: Final = "dependency"
 MAX_CONCURRENT_OBJECTS: Final = 16
 
 
-class ObjectRequest(msgspec.Struct, frozen=True, array_like=True):
+class CopyContentRequest(msgspec.Struct, frozen=True, array_like=True):
     """A target's request for one object that a delegate uses.
 
     Attributes:
@@ -38,7 +38,7 @@ class ObjectRequest(msgspec.Struct, frozen=True, array_like=True):
     version: str = ""
 
 
-class ObjectStatus(IntEnum):
+class CopyContentStatus(IntEnum):
     """The outcome of a request for one object.
 
     Attributes:
@@ -59,14 +59,14 @@ class ObjectStatus(IntEnum):
     UNKNOWN = 5
 
 
-class ObjectResponse(msgspec.Struct, frozen=True, array_like=True):
+class CopyContentResponse(msgspec.Struct, frozen=True, array_like=True):
     """A source's response for one requested object.
 
     Attributes:
         text: Why the object is missing or unreadable.
     """
 
-    state: ObjectStatus
+    state: CopyContentStatus
     version: str = ""
     content: Json = {}
     text: str = ""
@@ -83,6 +83,6 @@ async def map_concurrently(work: Callable[[T], Awaitable[R]], items: Iterable[T]
     return await asyncio.gather(*map(run_one, items))
 
 
-request_decoder: Final = msgspec.msgpack.Decoder(list[ObjectRequest])
-response_decoder: Final = msgspec.msgpack.Decoder(list[ObjectResponse])
+request_decoder: Final = msgspec.msgpack.Decoder(list[CopyContentRequest])
+response_decoder: Final = msgspec.msgpack.Decoder(list[CopyContentResponse])
 encode: Final = msgspec.msgpack.Encoder().encode

@@ -16,14 +16,16 @@ from mcs.decisions.rejections import accepts_delegates
 from mcs.errors import AlreadyExists, ClusterError, Forbidden, NotFound
 from mcs.kubernetes.admission.agent_policies import COPIES_ROLE
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import Kind, Namespace, Unread
+from mcs.kubernetes.kinds import Kind, MetadataOnlyObject, Namespace
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.namespaces import NamespaceInformer
 from mcs.runtime.retry import retry
 from mcs.runtime.workqueue import WorkQueue
 
 RBAC_GROUP: Final = "rbac.authorization.k8s.io"
-ROLE_BINDINGS: Final = Kind(Unread, "RoleBinding", "rolebindings", api=f"{RBAC_GROUP}/v1")
+ROLE_BINDINGS: Final = Kind(
+    MetadataOnlyObject, "RoleBinding", "rolebindings", api=f"{RBAC_GROUP}/v1"
+)
 RETRY_S: Final = 2.0
 # This is the retry delay after a Forbidden error. The agent has to keep retrying, because
 # Kubernetes does not notify it when the missing permission is granted.

@@ -11,13 +11,18 @@ from typing import Final, cast
 
 from mcs.agent.context import AgentContext
 from mcs.agent.copies import messages
-from mcs.agent.copies.messages import ObjectRequest, ObjectResponse, ObjectStatus, map_concurrently
+from mcs.agent.copies.messages import (
+    CopyContentRequest,
+    CopyContentResponse,
+    CopyContentStatus,
+    map_concurrently,
+)
 from mcs.errors import BadManifest, Forbidden, Invalid, NotFound
 from mcs.kubernetes.objects.copies import (
     COPY_KINDS_BY_NAME,
     TOKEN_SECRET_TYPE,
     extract_copy_content,
-    redirect_to_copies,
+    redirect_spec_to_copied_objects,
 )
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.projections.ledger import Ledger
@@ -43,7 +48,7 @@ class CopyRequestHandler:
         self._references: dict[str, frozenset[tuple[str, str]]] = {}
 
     async def handle_request(self, requester: str, payload: bytes) -> bytes:
-        """Return an encoded list with one `ObjectResponse` for each encoded `ObjectRequest`.
+        """Return an encoded list with one `CopyContentResponse` for each encoded `CopyContentRequest`.
 
         Raises:
             ClusterError: A request to the API server failed.
@@ -56,17 +61,17 @@ class CopyRequestHandler:
         versions = await self._list_versions(authorized)
         size = 0
 
-        async def respond(item: ObjectRequest) -> ObjectResponse:
+        async def respond(item: CopyContentRequest) -> CopyContentResponse:
             nonlocal size
             if item not in authorized:
-                return ObjectResponse(ObjectStatus.UNKNOWN)
+                return CopyContentResponse(CopyContentStatus.UNKNOWN)
             if (
                 item.version
                 and versions.get((item.namespace, item.kind, item.name)) == item.version
             ):
-                return ObjectResponse(ObjectStatus.SAME)
+                return CopyContentResponse(CopyContentStatus.SAME)
             if size > MAX_RESPONSE_BYTES:
-                return ObjectResponse(ObjectStatus.LATER)
+                return CopyContentResponse(CopyContentStatus.LATER)
             response = await self._read(item)
             size += len(messages.encode(response))
             return response
@@ -74,7 +79,7 @@ class CopyRequestHandler:
         return messages.encode(await map_concurrently(respond, requests))
 
     async def _list_versions(
-        self, requests: Iterable[ObjectRequest]
+        self, requests: Iterable[CopyContentRequest]
     ) -> dict[tuple[str, str, str], str]:
         """Return the current versions of the objects that the target already has a copy of.
 
@@ -98,16 +103,19 @@ class CopyRequestHandler:
                 )
         return versions
 
-    def _is_authorized(self, requester: str, item: ObjectRequest) -> bool:
+    def _is_authorized(self, requester: str, item: CopyContentRequest) -> bool:
         """Return whether a proxy placed in the requesting cluster uses the requested object."""
-        proxy, latest = self._pods.proxies.get(item.proxy), self._ledger.get_latest(item.proxy)
+        proxy, latest = (
+            self._pods.proxies.get(item.proxy),
+            self._ledger.get_latest_placement(item.proxy),
+        )
         if proxy is None or proxy.metadata.namespace != item.namespace:
             return False
         if latest is None or latest.target != requester or not latest.live:
             return False
         if item.proxy not in self._references:
             try:
-                _, dependencies = redirect_to_copies(
+                _, dependencies = redirect_spec_to_copied_objects(
                     reconstruct_user_pod(proxy, self._keys).spec, self._name
                 )
             except BadManifest:
@@ -117,7 +125,7 @@ class CopyRequestHandler:
             )
         return (item.kind, item.name) in self._references[item.proxy]
 
-    async def _read(self, item: ObjectRequest) -> ObjectResponse:
+    async def _read(self, item: CopyContentRequest) -> CopyContentResponse:
         subject = f'{item.kind} "{item.name}"'
         location = f"in namespace {item.namespace} of {self._name}"
         try:
@@ -126,17 +134,19 @@ class CopyRequestHandler:
             )
         # The API server returns Invalid for a name that no object can have.
         except (NotFound, Invalid):
-            return ObjectResponse(ObjectStatus.MISSING, text=f"{subject} does not exist {location}")
+            return CopyContentResponse(
+                CopyContentStatus.MISSING, text=f"{subject} does not exist {location}"
+            )
         except Forbidden as error:
             text = f"the agent of {self._name} cannot read {subject} {location}: {error.message}"
-            return ObjectResponse(ObjectStatus.UNREADABLE, text=text)
+            return CopyContentResponse(CopyContentStatus.UNREADABLE, text=text)
         if manifest.get("type") == TOKEN_SECRET_TYPE:
             text = f"{subject} {location} is a service-account token, which mcs never copies"
-            return ObjectResponse(ObjectStatus.MISSING, text=text)
+            return CopyContentResponse(CopyContentStatus.MISSING, text=text)
         metadata = cast(dict[str, str], manifest["metadata"])
         version = _format_version(metadata["uid"], metadata["resourceVersion"])
-        return ObjectResponse(
-            ObjectStatus.FOUND, version=version, content=extract_copy_content(manifest)
+        return CopyContentResponse(
+            CopyContentStatus.FOUND, version=version, content=extract_copy_content(manifest)
         )
 
 

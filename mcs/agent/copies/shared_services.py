@@ -24,13 +24,13 @@ from mcs.kubernetes.kinds import LAST_APPLIED, SERVICES, Service, ServiceSpec
 from mcs.kubernetes.objects.shared_services import (
     build_service_copy,
     build_service_copy_patch,
-    find_copy_source,
+    find_source_of_service_copy,
     is_reserved_service_name,
     make_portable_service_spec,
     restrict_selector_to_source,
 )
 from mcs.kubernetes.pod_phase import get_phase
-from mcs.kubernetes.status.reachability import selects_labels
+from mcs.kubernetes.status.reachability import service_selector_matches
 from mcs.projections.ledger import Ledger
 from mcs.runtime.informers.informer import Informer
 from mcs.runtime.informers.pods import PodEvent
@@ -165,7 +165,7 @@ class ServiceCopyController:
         return _CachedService(
             uid=metadata.uid,
             resource_version=metadata.resource_version,
-            source=find_copy_source(service, self._keys),
+            source=find_source_of_service_copy(service, self._keys),
             spec=make_portable_service_spec(service.spec),
             has_last_applied=LAST_APPLIED in (metadata.annotations or {}),
         )
@@ -351,8 +351,8 @@ class ServiceCopyController:
             if pod is None or pod.metadata.namespace != key.namespace:
                 continue
             labels = pod.metadata.labels or {}
-            if selects_labels(spec.selector or {}, labels) and not (
-                existing_selector and selects_labels(existing_selector, labels)
+            if service_selector_matches(spec.selector or {}, labels) and not (
+                existing_selector and service_selector_matches(existing_selector, labels)
             ):
                 self._warned[source].add(key)
                 state = "is out of date" if key in self._get_copies(source) else "does not exist"

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from mcs.agent.copies.copy_table import CopyKey, CopyRecord
-from mcs.agent.copies.messages import ObjectResponse, ObjectStatus
+from mcs.agent.copies.messages import CopyContentResponse, CopyContentStatus
 from mcs.errors import ClusterError, Forbidden
 from mcs.kubernetes.kinds import Metadata
 from mcs.kubernetes.objects.copies import COPY_KINDS_BY_NAME, extract_copy_content
@@ -35,10 +35,10 @@ CA_BUNDLE_MARKERS: Final = frozenset(
     }
 )
 """Label and annotation keys that mark a ConfigMap as a CA bundle of its cluster."""
-_LATER: Final = ObjectResponse(ObjectStatus.LATER)
+_LATER: Final = CopyContentResponse(CopyContentStatus.LATER)
 
 
-class TargetOverrides:
+class CopyOverrideFinder:
     """The target's own ConfigMaps and Secrets that delegates get instead of those of the source.
 
     An object of the target overrides the source's object of the same name.
@@ -50,7 +50,7 @@ class TargetOverrides:
 
     async def find_overrides(
         self, copies: Mapping[CopyKey, CopyRecord]
-    ) -> dict[CopyKey, ObjectResponse]:
+    ) -> dict[CopyKey, CopyContentResponse]:
         """Return the target's own content for each copy whose original the target overrides.
 
         The content has the same format as a response from the source.
@@ -68,7 +68,9 @@ class TargetOverrides:
             elif version := versions.get(key.name):
                 same = version == copy.version
                 overrides[key] = (
-                    ObjectResponse(ObjectStatus.SAME) if same else await self._read(key, version)
+                    CopyContentResponse(CopyContentStatus.SAME)
+                    if same
+                    else await self._read(key, version)
                 )
         return overrides
 
@@ -98,14 +100,14 @@ class TargetOverrides:
         A Secret qualifies only if it has the explicit mcs label.
         """
         labels = metadata.labels or {}
-        if self._keys.own in labels:
+        if self._keys.no_overwrite_label in labels:
             return True
         markers = {*labels, *(metadata.annotations or {})}
         return kind == CONFIG_MAP and (
             metadata.name in CA_BUNDLE_NAMES or not CA_BUNDLE_MARKERS.isdisjoint(markers)
         )
 
-    async def _read(self, key: CopyKey, version: str) -> ObjectResponse:
+    async def _read(self, key: CopyKey, version: str) -> CopyContentResponse:
         try:
             manifest = await self._cluster.read(
                 COPY_KINDS_BY_NAME[key.kind], key.name, namespace=key.namespace
@@ -113,6 +115,6 @@ class TargetOverrides:
         # The object might have been deleted since it was listed.
         except ClusterError:
             return _LATER
-        return ObjectResponse(
-            ObjectStatus.FOUND, version=version, content=extract_copy_content(manifest)
+        return CopyContentResponse(
+            CopyContentStatus.FOUND, version=version, content=extract_copy_content(manifest)
         )

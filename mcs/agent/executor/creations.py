@@ -21,9 +21,9 @@ from mcs.agent.executor.delays import REPORT_AFTER_S
 from mcs.agent.executor.delegate_sets import DelegateSetController
 from mcs.agent.executor.references import check_priority_class, check_referenced_objects
 from mcs.agent.executor.tolerations import find_missing_tolerations
-from mcs.agent.peers.manifests import ManifestReader, build_delegate
+from mcs.agent.peers.manifests import SourcePodManifestFetcher, build_delegate
 from mcs.decisions import rejections
-from mcs.decisions.delegate_reconciler import CreationState
+from mcs.decisions.delegate_reconciler import DelegateCreationState
 from mcs.errors import AlreadyExists, BadManifest, ClusterError, Conflict, NotFound
 from mcs.events.observations import DelegateRejected
 from mcs.kubernetes.cluster_labels import remove_satisfied_requirements, requires_any_label
@@ -31,7 +31,7 @@ from mcs.kubernetes.json_data import Json, get_list
 from mcs.kubernetes.kinds import NAMESPACES, PODS, Metadata, Namespace
 from mcs.kubernetes.ownership import find_delegate_owner, find_local_placement, is_gated
 from mcs.kubernetes.pods.gate import build_run_local_patch
-from mcs.kubernetes.pods.implied_tolerations import decode_transferred_user_pod
+from mcs.kubernetes.pods.implied_tolerations import decode_user_pod_sent_to_target
 from mcs.names import PlacementId
 from mcs.ports import Clock, Manifest
 from mcs.projections.placement import Placement
@@ -48,7 +48,7 @@ WATCH_TIMEOUT_S: Final = 10.0
 BLOCKED_RETRY_S: Final = 1.0
 
 
-class CreationBlocker(NamedTuple):
+class DelegateCreationBlocker(NamedTuple):
     """The reason why a delegate cannot be created yet.
 
     Attributes:
@@ -62,7 +62,7 @@ class CreationBlocker(NamedTuple):
     user_message: str = ""
 
 
-CreationOutcome = DelegateRejected | CreationBlocker | float
+CreationOutcome = DelegateRejected | DelegateCreationBlocker | float
 """The result of a creation attempt: a rejection, a blocker, or the seconds until the next check."""
 
 _logger = logging.getLogger(__name__)
@@ -78,36 +78,36 @@ class CreateRequestTracker:
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._states: dict[str, CreationState] = {}
+        self._states: dict[str, DelegateCreationState] = {}
         # The monotonic time at which each placement's last create request ended without a response.
         self._unanswered: dict[str, float] = {}
 
-    def get_state(self, placement: str) -> CreationState:
+    def get_state(self, placement: str) -> DelegateCreationState:
         """Return the state of the create request for a placement."""
-        return self._states.get(placement, CreationState.NONE)
+        return self._states.get(placement, DelegateCreationState.NONE)
 
-    def assume_unanswered(self, placement: str) -> None:
+    def assume_request_in_flight(self, placement: str) -> None:
         """Record that a previous agent may have sent a create request that is still in flight."""
         self.mark_sent(placement)
         self.mark_unanswered(placement)
 
     def mark_sent(self, placement: str) -> None:
         """Record that a request to create the placement's delegate is about to be sent."""
-        self._states[placement] = CreationState.OPEN
+        self._states[placement] = DelegateCreationState.OPEN
 
     def mark_unanswered(self, placement: str) -> None:
         """Record that a create request got no response, unless the watch has reported the pod."""
-        if self._states.get(placement) is CreationState.OPEN:
+        if self._states.get(placement) is DelegateCreationState.OPEN:
             self._unanswered[placement] = self._clock.monotonic()
 
     def mark_created(self, placement: str) -> None:
         """Record that the delegate exists."""
-        self._states[placement] = CreationState.MADE
+        self._states[placement] = DelegateCreationState.MADE
         self._unanswered.pop(placement, None)
 
-    def mark_vanished(self, placement: str) -> None:
+    def mark_delegate_vanished(self, placement: str) -> None:
         """Record that the delegate was created but disappeared before the watch reported it."""
-        self._states[placement] = CreationState.LOST
+        self._states[placement] = DelegateCreationState.LOST
         self._unanswered.pop(placement, None)
 
     def mark_refused(self, placement: str) -> None:
@@ -116,7 +116,10 @@ class CreateRequestTracker:
         A refused request counts as never sent, unless an earlier request is unanswered or has
         succeeded.
         """
-        if self.get_state(placement) is CreationState.OPEN and placement not in self._unanswered:
+        if (
+            self.get_state(placement) is DelegateCreationState.OPEN
+            and placement not in self._unanswered
+        ):
             self._states.pop(placement, None)
 
     def forget(self, placement: str) -> None:
@@ -144,7 +147,7 @@ class DelegateCreator:
 
     def __init__(self, context: AgentContext) -> None:
         self.requests = CreateRequestTracker(context.clock)
-        self.manifests = ManifestReader(context.sealed, context.clock)
+        self.manifests = SourcePodManifestFetcher(context.sealed, context.clock)
         self.copies = CopyController(context)
         self.sets = DelegateSetController(context)
         self._cluster = context.cluster
@@ -163,7 +166,7 @@ class DelegateCreator:
         Raises:
             ClusterError: The outcome is unknown or the failure is transient. The caller must retry.
         """
-        if placement.in_place:
+        if placement.runs_locally:
             return await self._start_local_pod(placement)
         namespace = await self._check_namespace(placement)
         if isinstance(namespace, DelegateRejected):
@@ -171,7 +174,7 @@ class DelegateCreator:
         manifest = self._prepare_manifest(placement)
         if isinstance(manifest, DelegateRejected):
             return self._reject(placement, manifest)
-        if isinstance(manifest, CreationBlocker):
+        if isinstance(manifest, DelegateCreationBlocker):
             return manifest
         if rejection := await check_referenced_objects(self._cluster, placement, manifest):
             return self._reject(placement, rejection)
@@ -189,11 +192,11 @@ class DelegateCreator:
         """Remove the scheduling gate of a local pod, so that it runs as an ordinary pod."""
         pod = self._pods.proxies.get(placement.uid)
         if pod is None or pod.metadata.deletion_timestamp is not None:
-            return CreationBlocker(
+            return DelegateCreationBlocker(
                 "the pod is being deleted, so its placement will be withdrawn", None
             )
         if not is_gated(pod):
-            return self._reject(placement, rejections.reject_local_run(placement))
+            return self._reject(placement, rejections.reject_ungated_local_pod(placement))
         self.requests.mark_sent(placement.id)
         tolerations = find_missing_tolerations(self._context, pod.spec)
         patch = build_run_local_patch(pod, PlacementId(placement.id), self._keys, tolerations)
@@ -214,20 +217,22 @@ class DelegateCreator:
         )
         return WATCH_TIMEOUT_S
 
-    def _prepare_manifest(self, placement: Placement) -> Json | DelegateRejected | CreationBlocker:
+    def _prepare_manifest(
+        self, placement: Placement
+    ) -> Json | DelegateRejected | DelegateCreationBlocker:
         """Return the manifest of the delegate, or why the delegate must wait or is rejected."""
         text = self.manifests.get(placement)
         if text is None:
-            overdue = self.manifests.get_overdue_message(placement)
+            overdue = self.manifests.describe_fetch_timeout(placement)
             reason = f"waiting for the pod manifest from cluster {placement.source}"
             return (
                 rejections.reject_missing_manifest(placement, overdue)
                 if overdue
-                else CreationBlocker(reason, None)
+                else DelegateCreationBlocker(reason, None)
             )
         try:
             manifest = build_delegate(placement, text, self._keys)
-            sent = decode_transferred_user_pod(text)
+            sent = decode_user_pod_sent_to_target(text)
         except BadManifest as error:
             return rejections.reject_bad_manifest(placement, error)
         spec, labels = cast(Json, manifest["spec"]), self._context.settings.all_labels
@@ -241,8 +246,8 @@ class DelegateCreator:
         if isinstance(prepared, DelegateRejected):
             return prepared
         if not prepared:
-            failure = self.copies.get_failure(placement)
-            return CreationBlocker(
+            failure = self.copies.get_copy_failure_message(placement)
+            return DelegateCreationBlocker(
                 "its ConfigMaps and Secrets are being copied",
                 REPORT_AFTER_S,
                 f"cannot copy its ConfigMaps and Secrets: {failure}" if failure else "",
@@ -250,7 +255,7 @@ class DelegateCreator:
         return manifest
 
     async def _send(self, placement: Placement, manifest: Manifest) -> CreationOutcome:
-        if self.requests.get_state(placement.id) is CreationState.MADE:
+        if self.requests.get_state(placement.id) is DelegateCreationState.MADE:
             # An earlier create request got no response, but the pod watch has just shown that it
             # created the delegate. Do not send another request, which could recreate the delegate
             # if it has been deleted in the meantime.
@@ -271,7 +276,7 @@ class DelegateCreator:
 
     def _handle_error(self, placement: Placement, error: ClusterError) -> CreationOutcome:
         """Record a failed create request, and return a rejection or re-raise a transient error."""
-        if rejections.is_definite_failure(error):
+        if rejections.is_definite_create_failure(error):
             self.requests.mark_refused(placement.id)
         else:
             self.requests.mark_unanswered(placement.id)
@@ -281,9 +286,9 @@ class DelegateCreator:
 
     async def resolve_unanswered_create(self, placement: Placement) -> CreationOutcome:
         """Determine the outcome of a create request that got no response."""
-        if placement.wanted:
+        if placement.should_delegate_run:
             return await self.create(placement)
-        if placement.in_place and placement.uid not in self._pods.proxies:
+        if placement.runs_locally and placement.uid not in self._pods.proxies:
             # For a local pod, the unanswered request was a patch that removes the scheduling gate.
             # The pod has been deleted, so the patch can have no effect. Stop tracking it.
             self.requests.forget(placement.id)
@@ -296,7 +301,7 @@ class DelegateCreator:
         self.requests.forget(placement.id)
         return 0.0
 
-    async def verify_exists(self, placement: Placement) -> float | None:
+    async def verify_delegate_exists(self, placement: Placement) -> float | None:
         """Check that a created delegate still exists when the watch has not reported it.
 
         Returns:
@@ -304,7 +309,7 @@ class DelegateCreator:
         """
         if await self._find_name_holder(placement) == placement.id:
             return WATCH_TIMEOUT_S
-        self.requests.mark_vanished(placement.id)
+        self.requests.mark_delegate_vanished(placement.id)
         return 0.0
 
     async def _check_namespace(self, placement: Placement) -> Namespace | DelegateRejected:
@@ -346,19 +351,19 @@ class DelegateCreator:
             # The API server reported that the pod exists, but the pod has since been deleted. An
             # earlier create request that got no response probably created that pod. Its containers
             # might have run, so the pod must not be created again.
-            self.requests.mark_vanished(placement.id)
+            self.requests.mark_delegate_vanished(placement.id)
             return 0.0
         self.requests.mark_refused(placement.id)
         if holder is None:
             return 0.0
         if holder:
             reason = f"pod {placement.delegate} of an earlier attempt is still being deleted"
-            return CreationBlocker(reason, BLOCKED_RETRY_S, reason)
+            return DelegateCreationBlocker(reason, BLOCKED_RETRY_S, reason)
         return self._reject(placement, rejections.reject_name_taken(placement))
 
     def _reject(self, placement: Placement, rejection: DelegateRejected) -> CreationOutcome:
         """Return `rejection`, or the seconds to wait if an earlier create may still succeed."""
-        if self.requests.get_state(placement.id) is CreationState.MADE:
+        if self.requests.get_state(placement.id) is DelegateCreationState.MADE:
             return 0.0
         if remaining_s := self.requests.get_remaining_timeout_s(placement.id):
             return min(remaining_s, BLOCKED_RETRY_S)

@@ -33,12 +33,12 @@ from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.pods.delegate_sets import (
     DelegateSet,
     SourceWorkload,
-    build_delegate_owners,
+    build_delegate_owner_references,
     build_delegate_set,
+    delegate_set_has_replica_count,
     find_delegate_set_name,
     find_workload,
     get_delegate_set_kind,
-    has_replica_count,
     make_delegate_set_name,
 )
 from mcs.projections.placement import Placement
@@ -164,7 +164,7 @@ class DelegateSetController:
         """
         parent = find_workload(pod)
         if not parent.may_have_scale_subresource:
-            return build_delegate_owners(namespace, None, self._kind)
+            return build_delegate_owner_references(namespace, None, self._kind)
         key = DelegateSetKey(placement.namespace, make_delegate_set_name(placement.source, parent))
         members = self._get_members(key)
         members.wanted[placement.id] = True
@@ -174,8 +174,8 @@ class DelegateSetController:
         except _UNUSABLE_ERRORS as error:
             self._warn_unusable(error)
             self.forget(placement.id)
-            return build_delegate_owners(namespace, None, self._kind)
-        return build_delegate_owners(namespace, members.written, self._kind)
+            return build_delegate_owner_references(namespace, None, self._kind)
+        return build_delegate_owner_references(namespace, members.written, self._kind)
 
     async def exclude_from_replica_count(self, placement: str) -> None:
         """Lower the replica count for a delegate that is about to be deleted."""
@@ -297,7 +297,7 @@ class DelegateSetController:
             return None
 
     def _count_replicas(self, key: DelegateSetKey, members: _Members) -> int:
-        if not has_replica_count(key.name):
+        if not delegate_set_has_replica_count(key.name):
             return 0
         wanted = sum(members.wanted.values())
         if members.written is not None and self._clock.monotonic() < members.lower_s:
@@ -310,7 +310,10 @@ class DelegateSetController:
         number = str(members.written.spec.replicas)
         for placement in [id for id, wanted in members.wanted.items() if wanted]:
             if pod := self._pods.delegates.get(placement):
-                patch = {"uid": pod.metadata.uid, "annotations": {self._keys.replicas: number}}
+                patch = {
+                    "uid": pod.metadata.uid,
+                    "annotations": {self._keys.replicas_annotation: number},
+                }
                 await patch_pod(self._cluster, pod, {"metadata": patch})
                 return
 

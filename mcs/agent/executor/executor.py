@@ -19,32 +19,32 @@ from typing import Final, assert_never
 from mcs.agent.context import AgentContext
 from mcs.agent.executor.creations import (
     WATCH_TIMEOUT_S,
-    CreationBlocker,
     CreationOutcome,
+    DelegateCreationBlocker,
     DelegateCreator,
     describe_delegate,
 )
 from mcs.agent.executor.delays import CreationDelayTracker
-from mcs.agent.executor.local_pods import move_or_keep_local_pod
-from mcs.agent.executor.retention import PlacementRetention, has_ended
+from mcs.agent.executor.local_pods import apply_or_cancel_local_pod_move
+from mcs.agent.executor.retention import EndedPlacementPruner, has_placement_ended
 from mcs.agent.executor.updates import DelegateUpdater
 from mcs.decisions.delegate_reconciler import (
     BindToVirtualNode,
     CreateDelegatePod,
-    CreationState,
+    DelegateCreationState,
     DelegateView,
     DeleteDelegatePod,
-    NoStep,
+    NoActionNeeded,
     ReportDelegateGone,
     WaitForChange,
-    reconcile,
+    reconcile_delegate,
 )
 from mcs.decisions.rejections import format_creation_error
 from mcs.errors import ClusterError, Conflict, NotFound
 from mcs.events import Decision, Observation, subjects
 from mcs.events.observations import DelegateGone, DelegateRejected
 from mcs.kubernetes.kinds import PODS, Pod
-from mcs.ports import Stored
+from mcs.ports import StoredMessage
 from mcs.projections.placement import Placement, PlacementStage
 from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.log_fields import LogFields, get_placement_log_fields
@@ -59,7 +59,7 @@ WAITING_FOR_API_SERVER: Final = (
 _logger = logging.getLogger(__name__)
 
 
-class Executor:
+class PlacementExecutor:
     """The controller that reconciles the delegates in a target with the scheduler's decisions.
 
     Create it before the agent starts the log readers and informers, so that it misses no event.
@@ -101,7 +101,7 @@ class Executor:
         self._reported: set[str] = set()
         # Deletions that the API server has accepted but the watch has not reported yet.
         self._deleted: dict[str, DeleteDelegatePod] = {}
-        self._retention = PlacementRetention(context)
+        self._retention = EndedPlacementPruner(context)
         context.placements.subscribe(self._on_event)
         context.pods.add_event_handler(self._on_pod)
 
@@ -142,11 +142,11 @@ class Executor:
                 placement.stage is PlacementStage.DECIDED
                 and placement.id not in self._pods.delegates
             )
-            if unseen and placement.decided and not placement.wanted:
-                self._requests.assume_unanswered(placement.id)
+            if unseen and placement.decided and not placement.should_delegate_run:
+                self._requests.assume_request_in_flight(placement.id)
 
     def _on_event(
-        self, _stored: Stored, _event: Decision | Observation, placement: Placement | None
+        self, _stored: StoredMessage, _event: Decision | Observation, placement: Placement | None
     ) -> None:
         if placement is None:
             return
@@ -205,7 +205,7 @@ class Executor:
         if pod is None and self._requests.is_unanswered(id):
             self._set_wait_reason(placement, "the outcome of a create request is still unknown")
             return await self._attempt_creation(placement, self._creator.resolve_unanswered_create)
-        if pod is None and has_ended(placement):
+        if pod is None and has_placement_ended(placement):
             del self._waiting[id]
             return await self._update_or_forget(placement, pod)
         view = DelegateView(
@@ -214,7 +214,7 @@ class Executor:
             left=id in self._seen_deleted,
             reported=id in self._reported,
         )
-        match step := reconcile(placement, view, removed=self._get_removal_sequence()):
+        match step := reconcile_delegate(placement, view, removed=self._get_removal_sequence()):
             case CreateDelegatePod():
                 return await self._attempt_creation(placement, self._creator.create)
             case DeleteDelegatePod():
@@ -223,16 +223,18 @@ class Executor:
                 self._report(placement, step.event)
             case WaitForChange():
                 self._set_wait_reason(placement, step.reason)
-                unseen = pod is None and view.creation is CreationState.MADE and not view.left
-                return await self._creator.verify_exists(placement) if unseen else None
-            case BindToVirtualNode() | NoStep():
+                unseen = (
+                    pod is None and view.creation is DelegateCreationState.MADE and not view.left
+                )
+                return await self._creator.verify_delegate_exists(placement) if unseen else None
+            case BindToVirtualNode() | NoActionNeeded():
                 del self._waiting[id]
                 if pod is None or pod.metadata.uid != placement.uid:
                     return await self._update_or_forget(placement, pod)
                 # The pod of this placement is a local pod, not a delegate. If the step is
                 # `BindToVirtualNode`, bind the pod to that virtual node, which moves the pod to
                 # another cluster. Otherwise, keep the pod in this cluster.
-                await move_or_keep_local_pod(
+                await apply_or_cancel_local_pod_move(
                     self._cluster,
                     self._keys,
                     pod,
@@ -304,7 +306,7 @@ class Executor:
             case DelegateRejected():
                 self._report(placement, outcome)
                 return None
-            case CreationBlocker():
+            case DelegateCreationBlocker():
                 self._set_wait_reason(placement, outcome.reason)
                 if outcome.user_message:
                     self._record_delay(placement, outcome.user_message, started_s)
@@ -313,7 +315,7 @@ class Executor:
                 return outcome
 
     def _record_delay(self, placement: Placement, reason: str, started_s: float) -> None:
-        if placement.wanted and (
+        if placement.should_delegate_run and (
             event := self._delays.record_failure(placement, reason, started_s)
         ):
             self._publisher.offer(subjects.delegate_channel(placement.source), event)
@@ -339,7 +341,7 @@ class Executor:
         """Update a running delegate, or drop the state of a placement that has ended."""
         if pod is not None:
             return await self._updates.update(placement, pod)
-        if not has_ended(placement):
+        if not has_placement_ended(placement):
             return None
         self._creator.manifests.forget(placement)
         self._requests.forget(placement.id)
@@ -350,7 +352,7 @@ class Executor:
         # watch event arrived before the response to the delete request, the entry was added
         # afterwards and still exists. Remove it now.
         self._deleted.pop(placement.id, None)
-        return self._retention.forget_if_due(placement)
+        return self._retention.forget_expired_placements(placement)
 
     def _get_removal_sequence(self) -> int:
         """Return the sequence of the decision that removed this cluster, or 0 if there is none."""

@@ -20,12 +20,12 @@ from mcs.kubernetes.objects.dependencies import (
     COPIED_KINDS,
     PRIORITY_CLASS,
     SERVICE_ACCOUNT,
-    list_dependencies,
+    list_pod_dependencies,
     select_dependencies_required_in_target,
 )
 from mcs.kubernetes.objects.priority_classes import (
+    encode_priority_class,
     find_default_priority_class,
-    format_priority_class,
     may_use_priority_class,
 )
 from mcs.ports import Cluster, Manifest
@@ -49,7 +49,7 @@ async def check_referenced_objects(
     # `serviceAccount` is a deprecated alias that the API server still accepts.
     account = spec.get("serviceAccountName") or spec.get("serviceAccount")
     for dependency in select_dependencies_required_in_target(
-        list_dependencies({**spec, "serviceAccountName": account})
+        list_pod_dependencies({**spec, "serviceAccountName": account})
     ):
         if dependency.kind in CLASS_KINDS or dependency.kind in COPIED_KINDS:
             continue
@@ -87,7 +87,7 @@ async def check_priority_class(
     classes = None if name else objects.get_placement_properties(PRIORITY_CLASSES)
     if classes is None:
         listed = await cluster.list(PRIORITY_CLASSES)
-        classes = {item.metadata.name: format_priority_class(item) for item in listed.items}
+        classes = {item.metadata.name: encode_priority_class(item) for item in listed.items}
     if name:
         used = next((each for each in classes.items() if each[0] == name), None)
     else:

@@ -10,25 +10,25 @@ from typing import Final
 
 from mcs.agent.context import AgentContext
 from mcs.events import Decision, Observation
-from mcs.ports import Stored, Stream
-from mcs.projections.placement import Placement, PlacementIntent
+from mcs.ports import StoredMessage, Stream
+from mcs.projections.placement import Placement, PlacementDesiredState
 
 RETENTION_S: Final = 600.0
 """How long an ended placement is kept, so that a delegate that appears late is still deleted."""
 
 
-def has_ended(placement: Placement) -> bool:
+def has_placement_ended(placement: Placement) -> bool:
     """Return whether a placement without a delegate needs no further action.
 
     A release can arrive after its placement was forgotten. It then creates a record without a
     source, about which the executor has nothing to report.
     """
     return placement.stage.is_final or (
-        placement.intent is PlacementIntent.RELEASED and not placement.source
+        placement.intent is PlacementDesiredState.RELEASED and not placement.source
     )
 
 
-class PlacementRetention:
+class EndedPlacementPruner:
     """A tracker that drops each pod's ended placements from the ledger after a retention period.
 
     Create it before the ledger starts reading, so that it misses no event.
@@ -47,7 +47,7 @@ class PlacementRetention:
         self._due_s: dict[str, float] = {}
         self._placements.subscribe(self._on_event)
 
-    def forget_if_due(self, placement: Placement) -> float | None:
+    def forget_expired_placements(self, placement: Placement) -> float | None:
         """Forget all placements of a pod once they have been over for `RETENTION_S`.
 
         Returns:
@@ -56,12 +56,13 @@ class PlacementRetention:
         """
         uid, ledger = placement.uid, self._placements.ledger
         if any(
-            not has_ended(each) or each.id in self._pods.delegates
+            not has_placement_ended(each) or each.id in self._pods.delegates
             for each in ledger.list_attempts(uid)
         ):
             return None
-        if placement.intent is not PlacementIntent.RELEASED and not self._is_known_to_scheduler(
-            uid
+        if (
+            placement.intent is not PlacementDesiredState.RELEASED
+            and not self._is_known_to_scheduler(uid)
         ):
             return RETENTION_S / 10
         now_s = self._clock.monotonic()
@@ -70,7 +71,7 @@ class PlacementRetention:
             return due_s - now_s
         del self._due_s[uid]
         self._last_observed.pop(uid, None)
-        ledger.forget(uid)
+        ledger.remove_placements_of_proxy(uid)
         return None
 
     def _is_known_to_scheduler(self, uid: str) -> bool:
@@ -79,11 +80,14 @@ class PlacementRetention:
         Until then, a compaction can restate the placement as wanted. Without the record of its end,
         the executor would create the delegate a second time.
         """
-        read = max(self._cluster_status.newest_based_on, self._placements.decisions.newest_based_on)
+        read = max(
+            self._cluster_status.last_decided_observation_sequence,
+            self._placements.decisions.newest_based_on,
+        )
         return self._last_observed.get(uid, 0) <= read
 
     def _on_event(
-        self, stored: Stored, _event: Decision | Observation, placement: Placement | None
+        self, stored: StoredMessage, _event: Decision | Observation, placement: Placement | None
     ) -> None:
         if placement is None:
             return

@@ -11,7 +11,7 @@ from mcs.decisions.taints import is_tolerated
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PodSpec, TolerationSpec
 from mcs.kubernetes.pods.constraints import to_toleration
-from mcs.kubernetes.pods.implied_tolerations import find_implied_tolerations
+from mcs.kubernetes.pods.implied_tolerations import find_admission_tolerations
 
 
 def find_missing_tolerations(
@@ -29,7 +29,7 @@ def find_missing_tolerations(
         spec: The spec of the pod.
         admission_tolerations: The tolerations that admission added in the source.
     """
-    implied = find_implied_tolerations(spec, admission_tolerations)
+    implied = find_admission_tolerations(spec, admission_tolerations)
     if not implied:
         return []
     taints = {taint for node in context.nodes.real.values() for taint in node.taints}

@@ -23,10 +23,10 @@ from mcs.agent.gateway.gateway import ServiceGateway
 from mcs.agent.peers.results import TaskResultCollector
 from mcs.decisions.proxy_reconciler import (
     CollectWorkflowResults,
-    ExplainWaiting,
     FinishProxy,
     ProxyView,
     ShowDelegateStatus,
+    ShowWaitReason,
     reconcile_proxy,
 )
 from mcs.decisions.user_messages import (
@@ -34,11 +34,17 @@ from mcs.decisions.user_messages import (
     PLACEMENT_EVENT_REASONS,
     ProxyNotice,
     build_proxy_notice,
-    relay_event,
+    convert_delegate_event_to_notice,
 )
 from mcs.errors import Conflict, NotFound
 from mcs.events import Decision, Observation, subjects
-from mcs.events.decisions import Cause, PlacementWithdrawn, PodDeferred, PodPlaced, ProxyEvicted
+from mcs.events.decisions import (
+    PlacementWithdrawn,
+    PodDeferred,
+    PodPlaced,
+    ProxyEvicted,
+    TerminationCause,
+)
 from mcs.events.observations import DelegateDelayed, DelegateRejected, DelegateReported
 from mcs.kubernetes.ownership import PodRole
 from mcs.kubernetes.pods.constraints import list_non_mcs_scheduling_gates
@@ -46,15 +52,15 @@ from mcs.kubernetes.status.reachability import (
     CONNECTING_REASON,
     build_target_lost_condition,
     has_condition,
-    is_network_joined,
+    is_target_network_joined,
 )
 from mcs.log.placement_ledger import LedgerListener, PlacementLedger
 from mcs.names import PodKey
-from mcs.ports import Stored
+from mcs.ports import StoredMessage
 from mcs.projections.ledger import Ledger
 from mcs.projections.placement import Placement
 from mcs.runtime.control.forecasts import Forecasts, receive_forecasts
-from mcs.runtime.event_recorder import RecordedEvent
+from mcs.runtime.event_recorder import QueuedKubernetesEvent
 from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.informers.services import CachedService, ServiceInformer
 from mcs.runtime.log_fields import LogFields, get_proxy_log_fields
@@ -84,7 +90,7 @@ CLEANUP_INTERVAL_S: Final = 60.0
 _logger = logging.getLogger(__name__)
 
 
-class FeedbackController:
+class ProxyFeedbackController:
     """The controller that updates the proxies of a source according to the event log.
 
     Create it before the agent starts the log readers and informers, so that it misses no event.
@@ -168,7 +174,7 @@ class FeedbackController:
             await self._queue.run()
 
     def _on_event(
-        self, stored: Stored, event: Decision | Observation, placement: Placement | None
+        self, stored: StoredMessage, event: Decision | Observation, placement: Placement | None
     ) -> None:
         if isinstance(event, DelegateReported):
             self._relay_delegate_events(stored, event)
@@ -179,10 +185,12 @@ class FeedbackController:
             self._record(stored, event, uid, placement)
             self._queue.add(uid)
 
-    def _record(self, stored: Stored, event: object, uid: str, placement: Placement | None) -> None:
+    def _record(
+        self, stored: StoredMessage, event: object, uid: str, placement: Placement | None
+    ) -> None:
         """Record a log event as a Kubernetes Event on the proxy, if it is relevant to users."""
         match event:
-            case PlacementWithdrawn(reason=Cause.PROXY_DELETED):
+            case PlacementWithdrawn(reason=TerminationCause.PROXY_DELETED):
                 # The placement was withdrawn because the user deleted the pod. The user already
                 # knows that, so record no Kubernetes Event.
                 return
@@ -198,7 +206,7 @@ class FeedbackController:
                 return
         self._record_notice(stored, pod, uid, build_proxy_notice(event, placement))
 
-    def _relay_delegate_events(self, stored: Stored, event: DelegateReported) -> None:
+    def _relay_delegate_events(self, stored: StoredMessage, event: DelegateReported) -> None:
         """Record on a proxy the Kubernetes Events that the target reported for its delegate."""
         placement = self._placements.ledger.placements.get(event.placement)
         if placement is None or not placement.decided or placement.uid not in self._pods.proxies:
@@ -210,11 +218,15 @@ class FeedbackController:
         pod = PodKey(placement.namespace, placement.name)
         for number, reported in enumerate(event.events):
             self._record_notice(
-                stored, pod, placement.uid, relay_event(reported, placement), number
+                stored,
+                pod,
+                placement.uid,
+                convert_delegate_event_to_notice(reported, placement),
+                number,
             )
 
     def _record_notice(
-        self, stored: Stored, pod: PodKey, uid: str, notice: ProxyNotice, number: int = 0
+        self, stored: StoredMessage, pod: PodKey, uid: str, notice: ProxyNotice, number: int = 0
     ) -> None:
         """Record a Kubernetes Event with the timestamp of the log message.
 
@@ -240,7 +252,7 @@ class FeedbackController:
     def _on_cluster(self, cluster: str) -> None:
         """Requeue the proxies placed in a cluster that was lost, has recovered or was removed."""
         for uid in self._pods.proxies:
-            latest = self._placements.ledger.get_latest(uid)
+            latest = self._placements.ledger.get_latest_placement(uid)
             if latest is not None and latest.target == cluster:
                 self._queue.add(uid)
 
@@ -269,7 +281,7 @@ class FeedbackController:
         )
 
     async def _reconcile(self, uid: str) -> float | None:
-        proxy = self._writer.get_latest(uid)
+        proxy = self._writer.get_latest_proxy(uid)
         if proxy is None:
             self._delayed_since_s.pop(uid, None)
             return None
@@ -295,7 +307,7 @@ class FeedbackController:
         """
         proxy, uid = view.proxy, view.proxy.metadata.uid
         target = view.latest.target if view.latest is not None else ""
-        reachable = is_network_joined(target, self._joined_networks)
+        reachable = is_target_network_joined(target, self._joined_networks)
         unready = None if reachable else self._gateway.get_unready_condition(proxy, target)
         if view.latest is not None and self._views.is_target_lost(view.latest):
             unready = build_target_lost_condition(target)
@@ -303,7 +315,7 @@ class FeedbackController:
             if isinstance(step, CollectWorkflowResults) and view.latest is not None:
                 self._results.request_results(proxy, view.latest)
             patch = self._writer.build_patch(step, proxy, reachable=reachable, unready=unready)
-            if isinstance(step, ShowDelegateStatus | ExplainWaiting):
+            if isinstance(step, ShowDelegateStatus | ShowWaitReason):
                 can_delay = (
                     isinstance(step, ShowDelegateStatus) and not step.urgent and patch is not None
                 )
@@ -326,11 +338,11 @@ class FeedbackController:
                 self._recorder.warn(proxy, step.reason, step.message)
         return None
 
-    def _is_obsolete(self, event: RecordedEvent) -> bool:
+    def _is_obsolete(self, event: QueuedKubernetesEvent) -> bool:
         """Return whether a queued Kubernetes Event is about placing a proxy that is now deleted."""
         if event.notice.reason not in PLACEMENT_EVENT_REASONS:
             return False
-        proxy = self._writer.get_latest(event.uid)
+        proxy = self._writer.get_latest_proxy(event.uid)
         if proxy is None:
             # Until the pod informer has synced, a proxy that is missing from its cache may still
             # exist.
@@ -375,7 +387,7 @@ class FeedbackController:
         absent_before: set[str] = set()
         while True:
             await self._clock.sleep(CLEANUP_INTERVAL_S)
-            absent = self._views.list_uids() - self._pods.proxies.keys()
+            absent = self._views.list_proxy_uids() - self._pods.proxies.keys()
             for uid in absent & absent_before if self._pods.synced.is_set() else ():
                 self._views.forget(uid)
                 self._results.forget(uid)

@@ -8,13 +8,13 @@ from mcs.agent.peers.results import TaskResultCollector
 from mcs.decisions.proxy_reconciler import ProxyView
 from mcs.events import Decision, Observation
 from mcs.events.decisions import (
-    Cause,
     PlacementRestated,
     PlacementWithdrawn,
     PodDeferred,
     PodPlaced,
     ProxyEvicted,
     ProxyReleased,
+    TerminationCause,
 )
 from mcs.events.forecasts import Forecast
 from mcs.events.observations import (
@@ -26,8 +26,8 @@ from mcs.events.observations import (
 from mcs.kubernetes.kinds import Pod
 from mcs.log.cluster_status import ClusterStatus
 from mcs.projections.ledger import Ledger
-from mcs.projections.placement import Placement, PlacementIntent
-from mcs.runtime.timestamps import format_meta_time
+from mcs.projections.placement import Placement, PlacementDesiredState
+from mcs.runtime.timestamps import format_metav1_time
 
 
 class ExpectedStartTime(NamedTuple):
@@ -71,9 +71,11 @@ class ProxyStateTracker:
         ):
             self._expected[uid] = previous
             return False
-        text = f"expected to start about {format_meta_time(likely_s)[:16]}Z"
+        text = f"expected to start about {format_metav1_time(likely_s)[:16]}Z"
         if forecast.within_s is not None:
-            text += f", by {format_meta_time(now_s + forecast.within_s)[:16]}Z in nine of ten cases"
+            text += (
+                f", by {format_metav1_time(now_s + forecast.within_s)[:16]}Z in nine of ten cases"
+            )
         self._expected[uid] = ExpectedStartTime(likely_s, text)
         return True
 
@@ -112,7 +114,7 @@ class ProxyStateTracker:
         """Record a proxy's eviction or release from an event that a compaction has restated."""
         if event.evicted:
             self._evicted.add(event.uid)
-        if event.intent == PlacementIntent.RELEASED:
+        if event.intent == PlacementDesiredState.RELEASED:
             self._released[event.uid] = ProxyReleased(
                 uid=event.uid,
                 source=event.source,
@@ -120,13 +122,13 @@ class ProxyStateTracker:
                 name=event.name,
                 placement=event.placement,
                 target=event.target,
-                reason=Cause(event.reason),
+                reason=TerminationCause(event.reason),
             )
 
     def build_view(self, proxy: Pod) -> ProxyView:
         """Return a proxy together with its latest placement and the decisions about it."""
         uid = proxy.metadata.uid
-        latest = self._ledger.get_latest(uid)
+        latest = self._ledger.get_latest_placement(uid)
         return ProxyView(
             proxy=proxy,
             latest=latest,
@@ -146,7 +148,7 @@ class ProxyStateTracker:
         removed = removal is not None and placement.decided < removal.sequence
         return target != self._name and (target in status.lost or removed)
 
-    def list_uids(self) -> set[str]:
+    def list_proxy_uids(self) -> set[str]:
         """Return the uids of all proxies for which any state is stored."""
         return {
             *self._ledger.by_proxy,
@@ -159,7 +161,7 @@ class ProxyStateTracker:
 
     def forget(self, uid: str) -> None:
         """Forget the placements, decisions and forecast of a deleted proxy."""
-        self._ledger.forget(uid)
+        self._ledger.remove_placements_of_proxy(uid)
         self._deferred.pop(uid, None)
         self._released.pop(uid, None)
         self._evicted.discard(uid)

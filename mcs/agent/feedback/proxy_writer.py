@@ -15,11 +15,11 @@ from mcs.decisions.proxy_reconciler import (
     BindProxy,
     CollectWorkflowResults,
     DeleteProxy,
-    ExplainWaiting,
     FinishProxy,
     ProxyStep,
     ReleaseProxy,
     ShowDelegateStatus,
+    ShowWaitReason,
 )
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PODS, Condition, Pod
@@ -32,7 +32,7 @@ from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.pods import PodInformer
 from mcs.runtime.log_fields import get_proxy_log_fields
 from mcs.runtime.pod_writes import get_pod_key, patch_pod, post_to_pod
-from mcs.runtime.timestamps import format_meta_time
+from mcs.runtime.timestamps import format_metav1_time
 
 # If the watch has not reported a deletion after this time, the proxy is assumed to still exist.
 DELETION_TIMEOUT_S: Final = 10.0
@@ -54,7 +54,7 @@ class ProxyWriter:
         # The monotonic time at which this process deleted each proxy, by uid.
         self._deleted: dict[str, float] = {}
 
-    def get_latest(self, uid: str) -> Pod | None:
+    def get_latest_proxy(self, uid: str) -> Pod | None:
         """Return the latest known state of a proxy, or None if it is gone."""
         deleted_s = self._deleted.get(uid)
         if deleted_s is not None and self._clock.monotonic() - deleted_s < DELETION_TIMEOUT_S:
@@ -87,7 +87,7 @@ class ProxyWriter:
             reachable: Whether this cluster can reach the delegate's IP address directly.
             unready: A `Ready` condition that explains why Services cannot reach the delegate.
         """
-        at = format_meta_time(self._clock.now())
+        at = format_metav1_time(self._clock.now())
         match step:
             case ShowDelegateStatus():
                 return proxy_status.build_proxy_status_patch(
@@ -99,8 +99,8 @@ class ProxyWriter:
                     unready=unready,
                     waits=step.waits,
                 )
-            case ExplainWaiting():
-                return scheduled_condition.build_waiting_patch(
+            case ShowWaitReason():
+                return scheduled_condition.build_waiting_condition_patch(
                     proxy, reason=step.reason, message=step.message, at=at
                 )
             case FinishProxy():

@@ -19,7 +19,7 @@ from mcs.kubernetes.status import scheduled_condition
 from mcs.kubernetes.status.status_patch import build_status_patch
 from mcs.names import SCHEDULER_NAME
 from mcs.runtime.pod_writes import patch_pod
-from mcs.runtime.timestamps import format_meta_time
+from mcs.runtime.timestamps import format_metav1_time
 from mcs.runtime.workqueue import WorkQueue
 
 # How many pods are remembered as already warned about. A pod that is dropped from this record may
@@ -47,7 +47,7 @@ class UnelectedPodReporter:
         # a pod is recorded, its value is set to None.
         self._pods: dict[str, Pod | None] = {}
         self._queue = WorkQueue(self._explain, context.clock, name="unelected pods", workers=1)
-        context.pods.add_unelected_handler(self._on_pod)
+        context.pods.add_missed_webhook_handler(self._on_pod)
 
     async def run(self) -> None:
         """Record warnings for unelected pods until cancelled."""
@@ -82,12 +82,12 @@ class UnelectedPodReporter:
 
         This happens when another client removes the pod's scheduling gate.
         """
-        return self._keys.finalizer in (pod.metadata.finalizers or ())
+        return self._keys.proxy_finalizer in (pod.metadata.finalizers or ())
 
     async def _remove_finalizer(self, pod: Pod) -> bool:
         """Remove the mcs finalizer, which would block deletion. Return False to request a retry."""
         meta = pod.metadata
-        patch = build_status_patch(pod, let_go=self._keys.finalizer)
+        patch = build_status_patch(pod, let_go=self._keys.proxy_finalizer)
         with contextlib.suppress(NotFound):
             try:
                 await patch_pod(self._cluster, pod, patch or {}, "status")
@@ -100,8 +100,8 @@ class UnelectedPodReporter:
 
     async def _set_condition(self, pod: Pod, message: str) -> None:
         """Set the `PodScheduled` condition of a Pending pod to explain why it is not scheduled."""
-        at = format_meta_time(self._clock.now())
-        patch = scheduled_condition.build_waiting_patch(
+        at = format_metav1_time(self._clock.now())
+        patch = scheduled_condition.build_waiting_condition_patch(
             pod, reason=NOT_ELECTED, message=message, at=at
         )
         if patch is not None:

@@ -28,7 +28,7 @@ MAX_CACHE_ENTRIES: Final = 1024
 _HAS_ADDRESS: Final = "spec.hostNetwork!=true,status.phase!=Succeeded,status.phase!=Failed"
 
 
-class ClientAuthorizer:
+class NetworkPolicyAuthorizer:
     """An authorizer that applies a proxy's NetworkPolicies to the clients of the gateway.
 
     Wait for `synced` before using it.

@@ -22,14 +22,14 @@ from typing import Final, NamedTuple
 
 from mcs.agent.context import AgentContext
 from mcs.agent.copies.shared_services import ServiceKey
-from mcs.agent.gateway.client_authorization import ClientAuthorizer
+from mcs.agent.gateway.client_authorization import NetworkPolicyAuthorizer
 from mcs.agent.gateway.pod_connections import BandwidthLimiter, connect_to_pod, forward_traffic
 from mcs.agent.gateway.slices import EndpointSliceWriter
 from mcs.errors import BadSettings, McsError, Refused, Unavailable
 from mcs.events.observations import Phase
 from mcs.kubernetes.kinds import Condition, Pod, ServicePort
 from mcs.kubernetes.objects.gateway_slices import (
-    build_slice_spec,
+    build_endpoint_slice_spec,
     get_named_ports,
     list_forwardable_ports,
 )
@@ -40,9 +40,9 @@ from mcs.kubernetes.status.reachability import (
     build_unreachable_condition,
     format_network_join_advice,
     is_delegate_ready,
-    is_network_joined,
     is_ready,
-    selects_labels,
+    is_target_network_joined,
+    service_selector_matches,
 )
 from mcs.names import VIRTUAL_NODE_PREFIX, is_virtual_node_name
 from mcs.ports import Connection
@@ -132,7 +132,7 @@ class ServiceGateway:
         self._joined_networks = (context.name, *context.settings.joined_networks)
         self._services = services
         self._changed = changed
-        self._clients = ClientAuthorizer(context)
+        self._clients = NetworkPolicyAuthorizer(context)
         self._connections = 0
         self._turns = itertools.count(1)
         self._limiter = BandwidthLimiter(context.clock, TOTAL_BYTES_PER_SECOND)
@@ -230,7 +230,9 @@ class ServiceGateway:
         node = pod.spec.node_name or ""
         return (
             is_virtual_node_name(node)
-            and not is_network_joined(node.removeprefix(VIRTUAL_NODE_PREFIX), self._joined_networks)
+            and not is_target_network_joined(
+                node.removeprefix(VIRTUAL_NODE_PREFIX), self._joined_networks
+            )
             and pod.metadata.deletion_timestamp is None
             and get_phase(pod) is Phase.RUNNING
         )
@@ -246,14 +248,16 @@ class ServiceGateway:
     def _find_services(self, pod: Pod) -> Iterator[CachedService]:
         """Yield the Services that select a pod."""
         for served in self._services.objects.get(pod.metadata.namespace, {}).values():
-            if selects_labels(served.spec.selector or {}, pod.metadata.labels or {}):
+            if service_selector_matches(served.spec.selector or {}, pod.metadata.labels or {}):
                 yield served
 
     def _find_pods(self, key: ServiceKey) -> Iterator[_RemotePod]:
         """Yield the remote pods that a Service selects."""
         if served := self._get_service(key):
             for remote in self._pods.get(key.namespace, {}).values():
-                if selects_labels(served.spec.selector or {}, remote.pod.metadata.labels or {}):
+                if service_selector_matches(
+                    served.spec.selector or {}, remote.pod.metadata.labels or {}
+                ):
                     yield remote
 
     def _list_available_pods(self, key: ServiceKey) -> list[_RemotePod]:
@@ -361,7 +365,7 @@ class ServiceGateway:
                     "cannot open a gateway port for Service %s: %s", "/".join(key), error
                 )
                 return False
-        spec = build_slice_spec(self._servers.address, listening.ports)
+        spec = build_endpoint_slice_spec(self._servers.address, listening.ports)
         return await self._slices.apply(key, service.uid, spec)
 
     async def _listen(self, key: ServiceKey, ports: tuple[ServicePort, ...]) -> _Listeners:

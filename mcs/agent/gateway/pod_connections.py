@@ -19,7 +19,7 @@ from mcs.kubernetes.nodes.port_forward import (
     build_port_forward_request,
     encode_data_frame,
 )
-from mcs.ports import Clock, Connection, Exchange
+from mcs.ports import Clock, Connection, HttpExchange
 from mcs.runtime.counters import COUNTERS
 
 # The burst size of the rate limit, in seconds of traffic. It lets a web page load at full speed.
@@ -29,7 +29,7 @@ BURST_S: Final = 2.0
 class PodConnection:
     """A `Connection` to one port of a remote pod, using the port-forward WebSocket protocol."""
 
-    def __init__(self, exchange: Exchange) -> None:
+    def __init__(self, exchange: HttpExchange) -> None:
         self._exchange = exchange
         self._frames = PortForwardDecoder()
 

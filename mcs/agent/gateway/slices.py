@@ -17,8 +17,8 @@ from mcs.kubernetes.objects.gateway_slices import (
     GATEWAY_MANAGER,
     MANAGED_BY_LABEL,
     EndpointSlice,
-    build_slice_manifest,
-    make_slice_name,
+    build_endpoint_slice_manifest,
+    make_endpoint_slice_name,
 )
 from mcs.runtime.informers.informer import Informer
 
@@ -59,7 +59,10 @@ class EndpointSliceWriter:
 
     async def apply(self, key: ServiceKey, service_uid: str, spec: EndpointSlice) -> bool:
         """Create or update the EndpointSlice of a Service. Return False to request a retry."""
-        manifest, cached = build_slice_manifest(key.name, service_uid, spec), self._get_cached(key)
+        manifest, cached = (
+            build_endpoint_slice_manifest(key.name, service_uid, spec),
+            self._get_cached(key),
+        )
         if cached is None:
             try:
                 await self._cluster.create(ENDPOINT_SLICES, manifest, namespace=key.namespace)
@@ -72,7 +75,7 @@ class EndpointSliceWriter:
             return False
         elif cached.spec != spec:
             patch = {**manifest, "metadata": {"uid": cached.uid}}
-            name = make_slice_name(key.name)
+            name = make_endpoint_slice_name(key.name)
             try:
                 await self._cluster.patch(ENDPOINT_SLICES, name, patch, namespace=key.namespace)
             except (NotFound, Conflict):
@@ -82,7 +85,7 @@ class EndpointSliceWriter:
     async def delete(self, key: ServiceKey) -> None:
         """Delete the gateway's EndpointSlice of a Service, if it exists."""
         if cached := self._get_cached(key):
-            name = make_slice_name(key.name)
+            name = make_endpoint_slice_name(key.name)
             # NotFound or Conflict means that the informer cache is stale. The next watch event
             # triggers another sync.
             with contextlib.suppress(NotFound, Conflict):
@@ -100,7 +103,7 @@ class EndpointSliceWriter:
         }
 
     def _get_cached(self, key: ServiceKey) -> _CachedSlice | None:
-        return self._informer.objects.get(key.namespace, {}).get(make_slice_name(key.name))
+        return self._informer.objects.get(key.namespace, {}).get(make_endpoint_slice_name(key.name))
 
 
 def _to_cached(endpoint_slice: EndpointSlice) -> _CachedSlice:

@@ -13,8 +13,8 @@ from collections.abc import Iterable, Mapping
 import msgspec
 
 from mcs.agent.observer.new_nodes import NewNodeBuffer
-from mcs.agent.observer.pod_columns import PodColumnBuffer
-from mcs.agent.observer.publisher import Publisher
+from mcs.agent.observer.pod_columns import PodsObservedEventBuilder
+from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.agent.observer.usage import NodeRequestTotals
 from mcs.decisions.reason_text import format_pool
 from mcs.events import subjects
@@ -46,7 +46,7 @@ class CapacityReporter:
 
     def __init__(
         self,
-        publisher: Publisher,
+        publisher: ObservationPublisher,
         usage: NodeRequestTotals,
         clock: Clock,
         pools: Iterable[NodePoolObserved] = (),
@@ -62,14 +62,14 @@ class CapacityReporter:
         self._pool_sizes: Counter[str] = Counter()
         self._published_pools: dict[str, NodePoolObserved] = {}
         # The pods of the current resync that are not published yet.
-        self._columns: PodColumnBuffer | None = None
+        self._columns: PodsObservedEventBuilder | None = None
         # The nodes and pods that the current resync has published. None if no resync is running.
         self._resynced: set[str] | None = set()
 
     def start_resync(self) -> None:
         """Start a resync, during which every node and pod is published again."""
         self._resynced = set()
-        self._columns = PodColumnBuffer()
+        self._columns = PodsObservedEventBuilder()
         self._published_pools.clear()
 
     def finish_resync(self) -> None:
@@ -80,7 +80,7 @@ class CapacityReporter:
         for pool in sorted({*self._pool_sizes, *self._autoscaling_pools}):
             self._publish_pool(pool)
 
-    def format_pool(self, name: str) -> str:
+    def format_node_pool(self, name: str) -> str:
         """Format the name and size of a node pool for a message to users."""
         return format_pool(self._published_pools.get(name, NodePoolObserved(name=name, nodes=0)))
 

@@ -10,8 +10,8 @@ from typing import Final
 
 import msgspec
 
-from mcs.agent.observer.publisher import Publisher
-from mcs.agent.observer.throttle import Throttle
+from mcs.agent.observer.publisher import ObservationPublisher
+from mcs.agent.observer.throttle import PerKeyRateLimiter
 from mcs.events.observations import Observation
 
 _encoder: Final = msgspec.json.Encoder()
@@ -26,14 +26,16 @@ def _fingerprint(event: Observation) -> bytes:
     return hashlib.blake2b(_encoder.encode(event), digest_size=_DIGEST_BYTES).digest()
 
 
-class ChangeFilter:
+class ObservationChangeFilter:
     """A filter for one channel that drops unchanged observations and throttles frequent ones.
 
     For each key it stores two digests, one of the last event and one of that event without its
     volatile fields. The events themselves would take too much memory.
     """
 
-    def __init__(self, publisher: Publisher, channel: str, throttle: Throttle) -> None:
+    def __init__(
+        self, publisher: ObservationPublisher, channel: str, throttle: PerKeyRateLimiter
+    ) -> None:
         self.channel = channel
         self._publisher = publisher
         self._throttle = throttle
@@ -43,7 +45,7 @@ class ChangeFilter:
         """Forget all published events at the start of a resync."""
         self._published.clear()
 
-    def publish(
+    def publish_if_changed(
         self,
         key: str,
         event: Observation,

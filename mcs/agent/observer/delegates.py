@@ -7,9 +7,9 @@ from collections.abc import Callable
 
 import msgspec
 
-from mcs.agent.observer.change_filter import ChangeFilter
-from mcs.agent.observer.publisher import Publisher
-from mcs.agent.observer.throttle import Throttle
+from mcs.agent.observer.change_filter import ObservationChangeFilter
+from mcs.agent.observer.publisher import ObservationPublisher
+from mcs.agent.observer.throttle import PerKeyRateLimiter
 from mcs.agent.observer.usage import NodeRequestTotals
 from mcs.errors import BadQuantity
 from mcs.events.observations import DelegateGone, DelegateObserved, End, Phase
@@ -19,7 +19,7 @@ from mcs.kubernetes.objects.devices import select_device_requests
 from mcs.kubernetes.observations import observe_delegate
 from mcs.kubernetes.ownership import DelegateOwner, find_delegate_owner
 from mcs.kubernetes.status import delegate_status
-from mcs.kubernetes.status.delegate_start import has_started
+from mcs.kubernetes.status.delegate_start import has_delegate_started
 from mcs.log.placement_ledger import PlacementLedger
 from mcs.names import Keys, PodKey, get_pool_of_prospective_node
 from mcs.ports import Clock
@@ -40,7 +40,7 @@ class DelegateReporter:
 
     def __init__(
         self,
-        publisher: Publisher,
+        publisher: ObservationPublisher,
         keys: Keys,
         pods: PodInformer,
         placements: PlacementLedger,
@@ -55,8 +55,10 @@ class DelegateReporter:
         self._placements = placements
         self._usage = usage
         self._format_pool = format_pool
-        self.throttle = Throttle(clock, self._publish_throttled, name="delegate annotations")
-        self._filters: dict[str, ChangeFilter] = {}
+        self.throttle = PerKeyRateLimiter(
+            clock, self._publish_throttled, name="delegate annotations"
+        )
+        self._filters: dict[str, ObservationChangeFilter] = {}
         # Why each placement's delegate cannot start, according to its Kubernetes Events.
         self._problems: dict[str, str] = {}
         # Why the autoscaler will not add a node for each placement's delegate.
@@ -64,7 +66,7 @@ class DelegateReporter:
         # The placements that were reported as gone during the running resync of each source.
         self._gone: dict[str, set[str]] = {}
 
-    def list_sources(self) -> list[str]:
+    def list_source_clusters(self) -> list[str]:
         """Return the names of the sources that have a delegate channel to resync."""
         return sorted(self._placements.sources | set(self._filters))
 
@@ -117,7 +119,9 @@ class DelegateReporter:
             return
         if event.after is None:
             deleting = event.pod.metadata.deletion_timestamp is not None
-            started = has_started(delegate_status.extract_status(event.pod), deleting=deleting)
+            started = has_delegate_started(
+                delegate_status.extract_delegate_status(event.pod), deleting=deleting
+            )
             end = _classify_end(event.pod.status.phase or "", started=started, deleting=deleting)
             self._publish_gone(*event.owner, get_pod_key(event.pod), end)
         else:
@@ -144,7 +148,7 @@ class DelegateReporter:
         else:
             self._usage.remove_delegate(owner.placement)
         stable = msgspec.structs.replace(observed, annotations={})
-        if self._get_filter(owner.source).publish(owner.placement, observed, stable):
+        if self._get_filter(owner.source).publish_if_changed(owner.placement, observed, stable):
             where = observed.node or "no node"
             _logger.debug(
                 "delegate %s of %s: published %s on %s",
@@ -196,10 +200,10 @@ class DelegateReporter:
     def _get_log_fields(self, placement: str) -> LogFields:
         return get_placement_log_fields(self._placements.ledger.placements.get(placement))
 
-    def _get_filter(self, source: str) -> ChangeFilter:
+    def _get_filter(self, source: str) -> ObservationChangeFilter:
         if source not in self._filters:
             channel = delegate_channel(source)
-            self._filters[source] = ChangeFilter(self._publisher, channel, self.throttle)
+            self._filters[source] = ObservationChangeFilter(self._publisher, channel, self.throttle)
         return self._filters[source]
 
 

@@ -27,7 +27,7 @@ class NamespacePreferences:
         self.synced = namespaces.synced
         self._namespaces = namespaces
         self._recorder = recorder
-        self._key = keys.prefer
+        self._key = keys.preferred_targets_annotation
         # The uids of the pods that already have a warning.
         self._warned = set[str]()
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from mcs.agent.observer.publisher import Publisher
+from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.events import subjects
 from mcs.events.observations import ObjectGone, ObjectObserved
 from mcs.kubernetes.kinds import NAMESPACES, QUOTAS
@@ -17,7 +17,7 @@ class ReferencedObjectReporter:
     It publishes all objects at the end of a resync, and individual changes between resyncs.
     """
 
-    def __init__(self, publisher: Publisher, objects: ReferencedObjectInformer) -> None:
+    def __init__(self, publisher: ObservationPublisher, objects: ReferencedObjectInformer) -> None:
         self._publisher = publisher
         self._objects = objects
         # The namespaces that have opted in to running pods from other clusters. The set also

@@ -21,7 +21,7 @@ from mcs.agent.observer.delegates import DelegateReporter
 from mcs.agent.observer.namespace_preferences import NamespacePreferences
 from mcs.agent.observer.objects import ReferencedObjectReporter
 from mcs.agent.observer.proxies import ProxyReporter
-from mcs.agent.observer.publisher import Publisher
+from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.agent.observer.quotas import FreedQuotaPoller
 from mcs.agent.observer.usage import NodeRequestTotals
 from mcs.events import SCHEMA, subjects
@@ -46,7 +46,7 @@ MIN_RESYNC_INTERVAL_S: Final = 10.0
 _logger = logging.getLogger(__name__)
 
 
-class Observer:
+class ClusterObserver:
     """The controller that publishes the state of the cluster during one epoch.
 
     The caller must run `publisher`, `cluster_status` and `placements`. `placements` and `objects`
@@ -60,7 +60,7 @@ class Observer:
 
     def __init__(
         self,
-        publisher: Publisher,
+        publisher: ObservationPublisher,
         clock: Clock,
         keys: Keys,
         nodes: NodeInformer,
@@ -93,7 +93,7 @@ class Observer:
                 placements,
                 self.usage,
                 clock=clock,
-                format_pool=self.capacity.format_pool,
+                format_pool=self.capacity.format_node_pool,
             )
         self._quotas = None
         if placements is not None and self.objects is not None:
@@ -132,9 +132,9 @@ class Observer:
             self._request(name)
         return bool(channels)
 
-    def set_schema(self, schema: int) -> None:
+    def set_schema_version(self, schema: int) -> None:
         """Switch to another version of the event schema, and resync all channels if it changed."""
-        if self._publisher.set_schema(schema):
+        if self._publisher.set_schema_version(schema):
             for channel in self._list_channels():
                 self._request(channel)
 
@@ -155,7 +155,7 @@ class Observer:
         # source. Every new channel needs a full resync, so request one. The text "after first use"
         # is stored in the log as the reason for the resync.
         self._publisher.on_open = lambda channel: self._request(channel, "after first use")
-        self._nodes.add_event_handler(self._on_node)
+        self._nodes.add_virtual_node_handler(self._on_node)
         self._nodes.add_real_node_handler(self.capacity.on_node)
         self._pods.add_event_handler(self._on_pod)
         self._pods.add_usage_handler(self.capacity.on_unmanaged_pod)
@@ -165,8 +165,8 @@ class Observer:
             await self._cluster_status.caught_up.wait()
             # Select the event schema version before the first resync, so that the active scheduler
             # can read all of its events.
-            self._publisher.set_schema(min(self._cluster_status.schema or SCHEMA, SCHEMA))
-            self._cluster_status.subscribe_schema(self.set_schema)
+            self._publisher.set_schema_version(min(self._cluster_status.schema or SCHEMA, SCHEMA))
+            self._cluster_status.subscribe_to_schema_version(self.set_schema_version)
             tasks.create_task(self.capacity.new_nodes.run())
             for reporter in (self.proxies, self.delegates):
                 if reporter is not None:
@@ -216,7 +216,7 @@ class Observer:
         elif channel == subjects.PROXY and self.proxies is not None:
             for virtual in self._nodes.virtual.values():
                 self.proxies.on_node(virtual, virtual)
-            for event in self._pods.list_as_events():
+            for event in self._pods.list_pods_as_events():
                 self.proxies.on_pod(event)
         elif source is not None and self.delegates is not None:
             for event in self._pods.list_delegates_from(source):
@@ -276,7 +276,9 @@ class Observer:
         if self.proxies is not None:
             channels.append(subjects.PROXY)
         if self.delegates is not None:
-            channels += [subjects.delegate_channel(name) for name in self.delegates.list_sources()]
+            channels += [
+                subjects.delegate_channel(name) for name in self.delegates.list_source_clusters()
+            ]
         return channels
 
     def _request(self, channel: str, reason: str = "on request") -> None:
@@ -289,7 +291,7 @@ class Observer:
         if before is None or after is None:
             # A virtual node was added or deleted. The role of a pod depends on whether its node is
             # virtual, so classify the pods again.
-            self._pods.reclassify()
+            self._pods.recompute_pod_roles()
 
     def _on_pod(self, event: PodEvent) -> None:
         if self.proxies is not None:

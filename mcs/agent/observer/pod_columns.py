@@ -18,7 +18,7 @@ _STRING_BYTES: Final = 3
 _AMOUNT_BYTES: Final = 24
 
 
-class PodColumnBuffer:
+class PodsObservedEventBuilder:
     """A buffer that collects pods for one `PodsObserved` event."""
 
     def __init__(self) -> None:

@@ -11,10 +11,10 @@ from collections.abc import Callable
 
 import msgspec
 
-from mcs.agent.observer.change_filter import ChangeFilter
+from mcs.agent.observer.change_filter import ObservationChangeFilter
 from mcs.agent.observer.missing_objects import MissingObjectTracker
-from mcs.agent.observer.publisher import Publisher
-from mcs.agent.observer.throttle import Throttle
+from mcs.agent.observer.publisher import ObservationPublisher
+from mcs.agent.observer.throttle import PerKeyRateLimiter
 from mcs.events import subjects
 from mcs.events.constraints import Dependency, Preference
 from mcs.events.observations import ProxyGone, ProxyObserved
@@ -47,12 +47,17 @@ class ProxyReporter:
     """
 
     def __init__(
-        self, publisher: Publisher, keys: Keys, pods: PodInformer, cluster: Cluster, clock: Clock
+        self,
+        publisher: ObservationPublisher,
+        keys: Keys,
+        pods: PodInformer,
+        cluster: Cluster,
+        clock: Clock,
     ) -> None:
         self.defaults: Callable[[Pod], tuple[Preference, ...]] = lambda _: ()
         self.missing = MissingObjectTracker(cluster, clock, self._republish)
-        self.throttle = Throttle(clock, self._republish, name="proxy changes")
-        self._filter = ChangeFilter(publisher, subjects.PROXY, self.throttle)
+        self.throttle = PerKeyRateLimiter(clock, self._republish, name="proxy changes")
+        self._filter = ObservationChangeFilter(publisher, subjects.PROXY, self.throttle)
         self._keys = keys
         self._pods = pods
 
@@ -89,7 +94,7 @@ class ProxyReporter:
         if after is None:
             self._filter.forget(key, msgspec.structs.replace(observed, present=False))
         else:
-            self._filter.publish(key, observed)
+            self._filter.publish_if_changed(key, observed)
 
     def publish_now(self, uid: str) -> None:
         """Publish a proxy's observation without throttling, because a target is waiting for it.
@@ -156,10 +161,12 @@ class ProxyReporter:
             if templates := self.missing.get_resource_claim_templates(uid):
                 observed = add_device_claim_requests(observed, templates)
         stable = msgspec.structs.replace(observed, digest="")
-        if self._filter.publish(uid, observed, stable, urgent=urgent):
+        if self._filter.publish_if_changed(uid, observed, stable, urgent=urgent):
             _logger.debug("proxy %s: published", name, extra=get_proxy_log_fields(pod))
         deleted = None if is_local else observe_proxy_deletion(pod)
-        if deleted is not None and self._filter.publish(_make_deletion_key(uid), deleted):
+        if deleted is not None and self._filter.publish_if_changed(
+            _make_deletion_key(uid), deleted
+        ):
             _logger.debug("proxy %s: published its deletion", name, extra=get_proxy_log_fields(pod))
 
 

@@ -28,7 +28,7 @@ from mcs.events.frames import FRAME_BYTES, SCHEMA, ObservationFrame, digest
 from mcs.events.observations import Observation, ResyncStarted
 from mcs.ports import Clock
 from mcs.runtime.counters import COUNTERS
-from mcs.runtime.timestamps import format_micro_time
+from mcs.runtime.timestamps import format_metav1_micro_time
 
 # The first retry delay for a failed append. It doubles up to `MAX_BACKOFF_S`.
 BACKOFF_S: Final = 0.05
@@ -50,7 +50,7 @@ _logger = logging.getLogger(__name__)
 _encoder = msgspec.json.Encoder()
 
 
-class Publisher:
+class ObservationPublisher:
     """A queue that appends the observations of one cluster to the log during one epoch.
 
     `joined` is the digest of the epoch's join frame, which is frame 0 of the `cluster` channel.
@@ -110,7 +110,7 @@ class Publisher:
                     self.on_open(channel)
             self._enqueue(channel, msgspec.Raw(_encoder.encode(event)), first=starts)
 
-    def set_schema(self, schema: int) -> bool:
+    def set_schema_version(self, schema: int) -> bool:
         """Set the schema version for later events, and return whether it changed."""
         changed = schema != self._schema
         self._schema = schema
@@ -200,7 +200,7 @@ class Publisher:
             channel=batch.channel,
             number=number,
             previous=previous,
-            at=format_micro_time(self._clock.now()),
+            at=format_metav1_micro_time(self._clock.now()),
             # `batch.events` holds events that are already encoded, as `msgspec.Raw` values. The
             # cast is safe because msgspec copies such values into the encoded frame unchanged.
             events=cast("tuple[Observation, ...]", tuple(batch.events)),

@@ -14,7 +14,7 @@ from mcs.events import Decision, Observation
 from mcs.events.observations import DelegateRejected
 from mcs.kubernetes.kinds import QUOTAS
 from mcs.log.placement_ledger import PlacementLedger
-from mcs.ports import Clock, Cluster, Stored
+from mcs.ports import Clock, Cluster, StoredMessage
 from mcs.projections.placement import Placement
 from mcs.quantities import Resources, parse_all
 from mcs.runtime.workqueue import WorkQueue
@@ -59,7 +59,7 @@ class FreedQuotaPoller:
         await self._queue.run()
 
     def _on_event(
-        self, _stored: Stored, event: Decision | Observation, _placement: Placement | None
+        self, _stored: StoredMessage, event: Decision | Observation, _placement: Placement | None
     ) -> None:
         if isinstance(event, DelegateRejected) and event.reason == QUOTA_EXCEEDED:
             namespace = event.namespace

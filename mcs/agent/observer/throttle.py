@@ -15,7 +15,7 @@ BURST: Final = 10
 INTERVAL_S: Final = 30.0
 
 
-class Throttle:
+class PerKeyRateLimiter:
     """A token bucket for each key, like the spam filter of client-go's event recorder.
 
     After a change was throttled, `on_allowed` is called with its key as soon as a token is

@@ -21,7 +21,7 @@ from mcs.kubernetes.kinds import PODS, Pod
 from mcs.kubernetes.ownership import find_delegate_owner
 from mcs.kubernetes.pod_phase import get_phase
 from mcs.names import Keys, format_virtual_node_name, split_placement_id
-from mcs.ports import Cluster, Requests
+from mcs.ports import Cluster, RequestReplyClient
 from mcs.runtime.control.responder import serve_requests
 from mcs.runtime.log_fields import get_proxy_log_fields
 from mcs.runtime.pod_writes import get_pod_key, post_to_pod
@@ -56,7 +56,7 @@ class EvictionAdmissionHandler:
     """
 
     def __init__(
-        self, name: str, cluster: Cluster, keys: Keys, requests: Requests | None = None
+        self, name: str, cluster: Cluster, keys: Keys, requests: RequestReplyClient | None = None
     ) -> None:
         self.requests = requests
         self._name = name
@@ -88,11 +88,11 @@ class EvictionAdmissionHandler:
         annotations = pod.metadata.annotations or {}
         request = EvictionRequest(
             uid=split_placement_id(owned.placement)[0],
-            namespace=annotations.get(self._keys.proxy_namespace, ""),
-            name=annotations.get(self._keys.proxy_name, ""),
+            namespace=annotations.get(self._keys.proxy_namespace_annotation, ""),
+            name=annotations.get(self._keys.proxy_name_annotation, ""),
             dry_run=review.dry_run,
         )
-        subject = subjects.control(owned.source, self._name, EVICTION_TOPIC)
+        subject = subjects.build_request_subject(owned.source, self._name, EVICTION_TOPIC)
         try:
             if self.requests is None:
                 raise Unavailable("not connected to NATS yet")

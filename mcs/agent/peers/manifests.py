@@ -55,7 +55,7 @@ class _Manifest(NamedTuple):
     text: str
 
 
-class ManifestReader:
+class SourcePodManifestFetcher:
     """The target's client and cache for pod manifests. Call `subscribe` before `run`."""
 
     def __init__(self, sealed: SealedRequests, clock: Clock) -> None:
@@ -93,7 +93,7 @@ class ManifestReader:
         self._queue.add(placement.source)
         return None
 
-    def get_overdue_message(self, placement: Placement) -> str:
+    def describe_fetch_timeout(self, placement: Placement) -> str:
         """Return an error message if a placement's manifest is overdue, otherwise ""."""
         since_s = self._since_s.get(placement.id)
         if since_s is None or self._clock.monotonic() < since_s + FETCH_TIMEOUT_S:
@@ -147,7 +147,7 @@ class ManifestReader:
                 # No usable manifest arrived. Put the placement at the end of the queue, so that the
                 # other placements are fetched before this one is retried.
                 wanted[placement.id] = placement
-                if self.get_overdue_message(placement):
+                if self.describe_fetch_timeout(placement):
                     self._notify(placement.id)
         if not wanted:
             return None
@@ -210,7 +210,7 @@ class ManifestResponder:
         self._ledger = ledger
         self._ledger_changed = asyncio.Event()
 
-    def on_event(self, *_: object) -> None:
+    def on_ledger_changed(self, *_: object) -> None:
         """Wake the requests that are waiting for the ledger to change."""
         self._ledger_changed.set()
 
@@ -235,7 +235,7 @@ class ManifestResponder:
 
     def _get_placement(self, requester: str, uid: str) -> Placement | None:
         """Return the live placement of a proxy if it is in the requesting cluster."""
-        live = self._ledger.get_live(uid)
+        live = self._ledger.get_live_placement(uid)
         return live if live is not None and live.target == requester else None
 
     def _get_manifest(self, requester: str, uid: str) -> str:

@@ -19,10 +19,14 @@ from mcs.errors import ClusterError, Unavailable
 from mcs.events.observations import DelegateConnected
 from mcs.events.subjects import delegate_channel
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.nodes.kubelet_api import PodRequest, Subresource, select_upgrade_headers
+from mcs.kubernetes.nodes.kubelet_api import (
+    PodStreamSubresource,
+    PodSubresourceRequest,
+    select_upgrade_headers,
+)
 from mcs.kubernetes.ownership import find_delegate_owner
 from mcs.names import EXEC_ROLE
-from mcs.ports import Exchange, HttpRequest, HttpResponse
+from mcs.ports import HttpExchange, HttpRequest, HttpResponse
 from mcs.runtime.pod_writes import get_pod_key
 
 TEXT_HEADERS: Final = (("content-type", "text/plain; charset=utf-8"),)
@@ -49,11 +53,11 @@ class PodStreamRequest(msgspec.Struct, frozen=True, array_like=True):
     """
 
     proxy: str
-    request: PodRequest
+    request: PodSubresourceRequest
 
 
 class TextResponse:
-    """A fixed plain-text HTTP response, such as a kubelet sends for errors, as an `Exchange`.
+    """A fixed plain-text HTTP response, such as a kubelet sends for errors, as an `HttpExchange`.
 
     An API server shows the text to the user only if the status is 400 or 500.
     """
@@ -94,7 +98,7 @@ class PodStreamServer:
         await self._pods.synced.wait()
         await self._streams.serve(self.open)
 
-    async def open(self, source: str, payload: bytes) -> Exchange:
+    async def open(self, source: str, payload: bytes) -> HttpExchange:
         """Forward an encoded `PodStreamRequest` to the API server, and return the connection."""
         decoded = msgspec.msgpack.decode(payload, type=PodStreamRequest)
         request = decoded.request
@@ -110,7 +114,7 @@ class PodStreamServer:
                 HttpRequest(request.method, target, select_upgrade_headers(request.headers))
             )
             if exchange.response.status < 400:
-                if request.subresource is not Subresource.LOG:
+                if request.subresource is not PodStreamSubresource.LOG:
                     self._record(source, pod, request)
                 return exchange
             # The API server's error message names the delegate, but the user knows only the proxy's
@@ -136,10 +140,10 @@ class PodStreamServer:
         ]
         return max(permitted, key=lambda pod: pod.metadata.creation_timestamp or "", default=None)
 
-    def _record(self, source: str, pod: Pod, request: PodRequest) -> None:
+    def _record(self, source: str, pod: Pod, request: PodSubresourceRequest) -> None:
         owned = find_delegate_owner(pod, self._keys)
         assert owned is not None, "`_find_delegate` returns only pods with an owner"
-        if request.subresource is Subresource.PORT_FORWARD:
+        if request.subresource is PodStreamSubresource.PORT_FORWARD:
             minute = self._clock.monotonic() // RECORD_INTERVAL_S
             if minute != self._minute:
                 self._minute, self._recorded = minute, set()
@@ -159,7 +163,7 @@ class _Status(msgspec.Struct):
     message: str
 
 
-async def read_error_text(exchange: Exchange) -> str:
+async def read_error_text(exchange: HttpExchange) -> str:
     """Read the error message from an HTTP response of an API server or agent, and close it."""
     body = b""
     try:

@@ -24,9 +24,9 @@ from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.objects.task_results import (
     NODE_ID_ANNOTATION,
     TASK_RESULTS,
-    TaskResult,
-    build_source_task_result,
-    extract_task_result,
+    ArgoTaskResult,
+    build_argo_result_for_source,
+    extract_argo_task_result,
     get_task_result_name,
     has_same_owner,
 )
@@ -50,7 +50,7 @@ class DelegateTaskResults(msgspec.Struct, frozen=True, array_like=True):
         gone: Whether the delegate does not exist.
     """
 
-    objects: dict[str, TaskResult] = {}
+    objects: dict[str, ArgoTaskResult] = {}
     error: str = ""
     gone: bool = False
 
@@ -89,7 +89,7 @@ class TaskResultResponder:
             if get_task_result_name(pod):
                 manifest = await self._cluster.read(TASK_RESULTS, name, namespace=namespace)
                 return DelegateTaskResults(
-                    objects={TASK_RESULTS.plural: extract_task_result(manifest)}
+                    objects={TASK_RESULTS.plural: extract_argo_task_result(manifest)}
                 )
         except NotFound:
             # The delegate did not write an Argo task result.
@@ -231,9 +231,9 @@ class TaskResultCollector:
         self._changed(proxy.metadata.uid)
         return True
 
-    async def _write(self, task_result: TaskResult, proxy: Pod) -> None:
+    async def _write(self, task_result: ArgoTaskResult, proxy: Pod) -> None:
         namespace = proxy.metadata.namespace
-        manifest = build_source_task_result(task_result, proxy)
+        manifest = build_argo_result_for_source(task_result, proxy)
         try:
             await self._cluster.create(TASK_RESULTS, manifest, namespace=namespace)
         except AlreadyExists:

@@ -18,8 +18,8 @@ from mcs.errors import BadQuantity, NotFound
 from mcs.kubernetes.nodes.resource_metrics import (
     POD_METRICS,
     ContainerUsage,
+    ContainerUsageCounters,
     PodMetrics,
-    UsageCounters,
 )
 from mcs.names import split_placement_id
 
@@ -48,7 +48,7 @@ class PodMetricsResponder:
         self._cluster = context.cluster
         self._pods = context.pods
         self._sealed = context.sealed
-        self._meters = UsageCounters()
+        self._meters = ContainerUsageCounters()
 
     async def run(self) -> None:
         """Serve usage requests until cancelled."""
@@ -76,7 +76,7 @@ class PodMetricsResponder:
                 _logger.warning(
                     "ignoring invalid metrics of pod %s: %s", metrics.metadata.name, error
                 )
-        self._meters.retain(self._pods.delegates)
+        self._meters.retain_pods(self._pods.delegates)
         return msgspec.msgpack.encode(usage_by_uid)
 
     async def _list_metrics(self, namespace: str) -> list[PodMetrics]:

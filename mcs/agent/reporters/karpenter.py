@@ -7,7 +7,7 @@ from typing import Final
 
 from mcs.agent.context import AgentContext
 from mcs.errors import ClusterError, Forbidden, NotFound
-from mcs.kubernetes.nodes.node_pools import KARPENTER_POOLS, observe_karpenter_pool
+from mcs.kubernetes.nodes.node_pools import KARPENTER_POOLS, build_karpenter_pool_observation
 
 POLL_S: Final = 10.0
 # The polling interval while Karpenter is not installed or its NodePools cannot be listed.
@@ -42,6 +42,6 @@ class KarpenterReader:
                 "cannot list Karpenter's NodePools: %s; retrying in %.0f s", error, POLL_S
             )
             return POLL_S
-        pools = (observe_karpenter_pool(item) for item in listed.items)
+        pools = (build_karpenter_pool_observation(item) for item in listed.items)
         self._capacity.set_autoscaling_pools([pool for pool in pools if pool is not None])
         return POLL_S

@@ -21,7 +21,7 @@ from mcs.errors import BadSeal, NoAnswer, Unavailable
 from mcs.events import subjects
 from mcs.events.event import Count
 from mcs.log.joins import find_public_key
-from mcs.ports import EventLog, Requests, Sealing
+from mcs.ports import EventLog, RequestReplyClient, Sealing
 from mcs.runtime.control.responder import RequestHandler, serve_requests
 
 T = TypeVar("T")
@@ -65,7 +65,7 @@ class SealedRequests:
         name: str,
         *,
         log: EventLog,
-        requests: Requests,
+        requests: RequestReplyClient,
         sealing: Sealing,
         draw_id: Callable[[], str],
     ) -> None:
@@ -96,7 +96,7 @@ class SealedRequests:
             if topic not in self._handlers:
                 raise NoAnswer("this agent is not serving requests yet")
             return await self._handlers[topic](cluster, payload)
-        subject = subjects.control(cluster, self._name, topic)
+        subject = subjects.build_request_subject(cluster, self._name, topic)
         async with self._locks[subject]:
             id, nonce = self._draw_id(), self._draw_id()
             sealed = await self._seal(cluster, msgspec.msgpack.encode((nonce, payload)), subject)
@@ -124,7 +124,7 @@ class SealedRequests:
         """
 
         async def serve_part(requester: str, data: bytes) -> bytes:
-            subject = subjects.control(self._name, requester, topic)
+            subject = subjects.build_request_subject(self._name, requester, topic)
             request = msgspec.msgpack.decode(data, type=_Request)
             if request.part == 0:
                 payload = self._sealing.open(request.question, subject.encode())

@@ -28,7 +28,7 @@ from mcs.errors import BadSeal, NoAnswer, NoResponders, Refused, Unavailable
 from mcs.events import subjects
 from mcs.events.event import Count
 from mcs.log.joins import find_public_key
-from mcs.ports import Clock, EventLog, Exchange, HttpResponse, Requests, Sealing
+from mcs.ports import Clock, EventLog, HttpExchange, HttpResponse, RequestReplyClient, Sealing
 
 TOPIC: Final = "streams"
 # A read gets an empty response if no data has arrived for this long.
@@ -49,7 +49,7 @@ MAX_STREAMS: Final = 512
 # The maximum size of one write. NATS accepts messages of up to 1 MiB.
 PART_BYTES: Final = 512 * 1024
 
-StreamHandler = Callable[[str, bytes], Awaitable[Exchange]]
+StreamHandler = Callable[[str, bytes], Awaitable[HttpExchange]]
 """A handler that authorizes and opens a stream, given the requesting cluster and its request."""
 
 _logger = logging.getLogger(__name__)
@@ -108,7 +108,7 @@ class SealedStreams:
         name: str,
         *,
         log: EventLog,
-        requests: Requests,
+        requests: RequestReplyClient,
         sealing: Sealing,
         clock: Clock,
         draw_id: Callable[[], str],
@@ -123,7 +123,7 @@ class SealedStreams:
         # The streams that this agent serves, by requesting cluster and stream id.
         self._served: dict[tuple[str, str], _ServerStream] = {}
 
-    async def open(self, cluster: str, payload: bytes) -> Exchange:
+    async def open(self, cluster: str, payload: bytes) -> HttpExchange:
         """Open a byte stream to the agent of `cluster`, and wait for the HTTP response headers.
 
         A stream to this cluster itself is handled within the process.
@@ -162,7 +162,7 @@ class SealedStreams:
         """
         self._open = handler
         stop = await self._requests.answer(
-            subjects.control(self._name, "*", TOPIC), self._handle_request
+            subjects.build_request_subject(self._name, "*", TOPIC), self._handle_request
         )
         try:
             await asyncio.get_running_loop().create_future()
@@ -173,7 +173,7 @@ class SealedStreams:
             # a read then receive an error response instead of no response.
             await stop()
 
-    async def call(
+    async def send_stream_request(
         self, cluster: str, public_key: str, call: _Call, data: bytes, *, retry_for_s: float
     ) -> bytes:
         """Send one open, read, write or close request, and return the decrypted response.
@@ -183,7 +183,7 @@ class SealedStreams:
         Raises:
             NoAnswer: The request failed, or no valid response arrived in time.
         """
-        subject = subjects.control(cluster, self._name, TOPIC)
+        subject = subjects.build_request_subject(cluster, self._name, TOPIC)
         wait_s = RESPONSE_TIMEOUT_S + (IDLE_S if call.verb is _Verb.READ else 0.0)
         until_s = self._clock.monotonic() + retry_for_s
         try:
@@ -205,7 +205,7 @@ class SealedStreams:
 
         The client sees any exception as `Unavailable`.
         """
-        requester = subjects.asker(subject)
+        requester = subjects.get_request_sender(subject)
         call = msgspec.msgpack.decode(packed, type=_Call)
         data = self._sealing.open(call.sealed, _build_context(subject, call, "ask"))
         if call.verb is _Verb.OPEN:
@@ -235,7 +235,7 @@ class SealedStreams:
 class _ServerStream:
     """The server side of an encrypted byte stream, which closes itself if requests stop."""
 
-    def __init__(self, key: str, opening: Awaitable[Exchange], clock: Clock) -> None:
+    def __init__(self, key: str, opening: Awaitable[HttpExchange], clock: Clock) -> None:
         self.key = key
         self._clock = clock
         self._used_s = clock.monotonic()
@@ -335,7 +335,7 @@ class _ServerStream:
 
 
 class _ClientStream:
-    """The client side of an encrypted byte stream between agents, which implements `Exchange`."""
+    """The client side of an encrypted byte stream between agents, which implements `HttpExchange`."""
 
     response: HttpResponse
 
@@ -406,7 +406,7 @@ class _ClientStream:
     async def _call(self, verb: _Verb, data: bytes = b"") -> bytes:
         self._counts[verb] += 1
         call = _Call(self._id, verb, self._counts[verb])
-        return await self._streams.call(
+        return await self._streams.send_stream_request(
             self._cluster, self._key, call, data, retry_for_s=self._retry_for_s
         )
 

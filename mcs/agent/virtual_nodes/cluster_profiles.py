@@ -17,7 +17,7 @@ from mcs.kubernetes.objects.cluster_profiles import (
     build_cluster_profile,
     build_cluster_profile_status,
 )
-from mcs.runtime.timestamps import format_meta_time
+from mcs.runtime.timestamps import format_metav1_time
 
 # The interval between ClusterProfile updates. Free capacity changes constantly, so an update for
 # every change would be too expensive.
@@ -73,7 +73,7 @@ class ClusterProfileController:
         for name, heartbeat in heartbeats.items():
             lost = name in self._cluster_status.lost
             self._since.pop((name, not lost), None)
-            since = self._since.setdefault((name, lost), format_meta_time(self._clock.now()))
+            since = self._since.setdefault((name, lost), format_metav1_time(self._clock.now()))
             status = build_cluster_profile_status(name, heartbeat, lost=lost, since=since)
             if name not in existing:
                 try:

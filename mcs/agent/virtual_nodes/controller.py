@@ -28,7 +28,7 @@ from mcs.kubernetes.ownership import PodRole, is_virtual_node
 from mcs.names import format_virtual_node_name
 from mcs.ports import Patch
 from mcs.runtime.informers.pods import PodEvent
-from mcs.runtime.timestamps import format_meta_time, format_micro_time
+from mcs.runtime.timestamps import format_metav1_micro_time, format_metav1_time
 from mcs.runtime.workqueue import WorkQueue
 
 # The renewal interval of a node's Lease, as in the kubelet. The Lease lasts 40 seconds.
@@ -83,7 +83,7 @@ class VirtualNodeController:
         self._version = ""
         self._targets.subscribe(self._queue.add)
         context.cluster_status.subscribe(self._queue.add)
-        context.nodes.add_event_handler(self._on_node)
+        context.nodes.add_virtual_node_handler(self._on_node)
         context.pods.add_event_handler(self._on_pod)
 
     async def run(self) -> None:
@@ -102,7 +102,7 @@ class VirtualNodeController:
             ):
                 await synced.wait()
             for cluster in self._cluster_status.known.values():
-                self._targets.add_restated_cluster(cluster)
+                self._targets.add_cluster_from_compaction(cluster)
             for target in self._targets.list_cluster_names():
                 self._queue.add(target)
             self.ready.set()
@@ -112,7 +112,7 @@ class VirtualNodeController:
 
     def _on_node(self, before: Node | None, after: Node | None) -> None:
         node = after or before
-        target = (node.metadata.labels or {}).get(self._keys.target) if node else None
+        target = (node.metadata.labels or {}).get(self._keys.target_label) if node else None
         if target and node is not None and is_virtual_node(node):
             self._queue.add(target)
 
@@ -190,7 +190,7 @@ class VirtualNodeController:
 
     async def _update_status(self, node: Node, *, lost: bool) -> None:
         """Patch the status of a virtual node if it differs from the desired status."""
-        at, name = format_meta_time(self._clock.now()), node.metadata.name
+        at, name = format_metav1_time(self._clock.now()), node.metadata.name
         self._version = self._version or await self._cluster.version()
         endpoint = await self._endpoint_of(name) if self._endpoint_of is not None else None
         patch = virtual_nodes.build_node_status_patch(
@@ -247,7 +247,7 @@ class VirtualNodeController:
             _logger.warning("cannot renew the Lease of node %s: %s", node.metadata.name, reason)
 
     async def _renew_lease(self, node: Node) -> None:
-        name, at = node.metadata.name, format_micro_time(self._clock.now())
+        name, at = node.metadata.name, format_metav1_micro_time(self._clock.now())
         patch = virtual_nodes.build_lease_patch(holder=name, at=at)
         namespace = virtual_nodes.LEASE_NAMESPACE
         try:

@@ -18,7 +18,7 @@ from mcs.kubernetes.status import foreign_pods
 from mcs.kubernetes.status.foreign_pods import NonProxyPodAction
 from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.pod_writes import get_pod_key, patch_pod, post_to_pod
-from mcs.runtime.timestamps import format_meta_time
+from mcs.runtime.timestamps import format_metav1_time
 from mcs.runtime.workqueue import WorkQueue
 
 WORKERS: Final = 4
@@ -40,7 +40,7 @@ class VirtualKubelet:
         self._queue = WorkQueue(
             self._reconcile, context.clock, name="foreign pods", workers=WORKERS
         )
-        context.nodes.add_event_handler(self._on_node)
+        context.nodes.add_virtual_node_handler(self._on_node)
         context.pods.add_event_handler(self._on_pod)
 
     async def run(self) -> None:
@@ -85,7 +85,7 @@ class VirtualKubelet:
                 )
             case NonProxyPodAction.WRITE_STATUS:
                 patch = foreign_pods.build_non_proxy_status_patch(
-                    pod, at=format_meta_time(self._clock.now())
+                    pod, at=format_metav1_time(self._clock.now())
                 )
                 if patch is not None:
                     await patch_pod(self._cluster, pod, patch, "status")

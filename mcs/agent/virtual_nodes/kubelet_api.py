@@ -17,10 +17,10 @@ from mcs.agent.virtual_nodes.kubelet_authorization import KubeletAuthorizer
 from mcs.errors import NoAnswer, Refused, Unavailable
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.nodes import kubelet_api
-from mcs.kubernetes.nodes.kubelet_api import PodRequest
+from mcs.kubernetes.nodes.kubelet_api import PodSubresourceRequest
 from mcs.kubernetes.nodes.resource_metrics import format_resource_metrics
 from mcs.names import VIRTUAL_NODE_PREFIX
-from mcs.ports import Exchange, HttpRequest
+from mcs.ports import HttpExchange, HttpRequest
 
 _EMPTY_METRICS_PATHS: Final = {"/metrics", "/metrics/cadvisor", "/metrics/probes"}
 """Metrics paths that get an empty response, because Prometheus alerts if a scrape fails."""
@@ -46,7 +46,7 @@ class KubeletApi:
 
     async def handle_request(
         self, node: str, request: HttpRequest, certificate: Mapping[str, Any] | None
-    ) -> Exchange:
+    ) -> HttpExchange:
         """Authorize and handle a request to a virtual node, given the client's certificate."""
         if refusal := await self._authorization.find_denial(node, request, certificate):
             return TextResponse(*refusal)
@@ -69,7 +69,7 @@ class KubeletApi:
             )
         return await self._open_stream(target, pod, pod_request)
 
-    async def _serve_usage(self, node: str, target: str) -> Exchange:
+    async def _serve_usage(self, node: str, target: str) -> HttpExchange:
         """Return the resource metrics of the pods on a virtual node, in Prometheus format."""
         try:
             usage = await fetch_pod_metrics(self._sealed, target)
@@ -83,21 +83,23 @@ class KubeletApi:
         }
         return TextResponse(200, format_resource_metrics(used))
 
-    def _find_proxy(self, node: str, pod_request: PodRequest) -> Pod | None:
+    def _find_proxy(self, node: str, pod_request: PodSubresourceRequest) -> Pod | None:
         wanted = pod_request.namespace, pod_request.pod, node
         for pod in self._pods.proxies.values():
             if (pod.metadata.namespace, pod.metadata.name, pod.spec.node_name) == wanted:
                 return pod
         return None
 
-    async def _open_stream(self, target: str, pod: Pod, pod_request: PodRequest) -> Exchange:
+    async def _open_stream(
+        self, target: str, pod: Pod, pod_request: PodSubresourceRequest
+    ) -> HttpExchange:
         payload = msgspec.msgpack.encode(PodStreamRequest(pod.metadata.uid, pod_request))
         try:
             return await self._streams.open(target, payload)
         except Unavailable as error:
             return self._build_error(target, error)
 
-    def _build_error(self, target: str, error: Unavailable) -> Exchange:
+    def _build_error(self, target: str, error: Unavailable) -> HttpExchange:
         """Return the error response for a target that is unreachable or refuses the request."""
         match error:
             case Refused():

@@ -12,7 +12,7 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 from mcs.errors import ClusterError, LeadershipLost
-from mcs.kubernetes.kinds import Camel, Kind, Object, UserInfo
+from mcs.kubernetes.kinds import CamelCaseStruct, Kind, Object, UserInfo
 from mcs.kubernetes.nodes.kubelet_api import find_required_node_subresource
 from mcs.ports import Clock, Cluster, HttpRequest
 
@@ -23,7 +23,7 @@ MAX_CACHE_ENTRIES: Final = 1024
 _VERBS: Final = {"GET": "get", "POST": "create", "PUT": "update", "DELETE": "delete"}
 
 
-class _TokenStatus(Camel, frozen=True, kw_only=True):
+class _TokenStatus(CamelCaseStruct, frozen=True, kw_only=True):
     authenticated: bool = False
     user: UserInfo = UserInfo()
 
@@ -34,7 +34,7 @@ class TokenReview(Object, frozen=True, kw_only=True):
     status: _TokenStatus = _TokenStatus()
 
 
-class _AccessStatus(Camel, frozen=True, kw_only=True):
+class _AccessStatus(CamelCaseStruct, frozen=True, kw_only=True):
     allowed: bool = False
 
 

@@ -68,7 +68,7 @@ class QueueQuotaController:
         capacity = self._sum_capacity()
         listed = await self._cluster.list(CLUSTER_QUEUES)
         for item in listed.items if capacity else ():
-            if self._keys.quota in (item.metadata.annotations or {}):
+            if self._keys.queue_quota_annotation in (item.metadata.annotations or {}):
                 try:
                     await self._update_queue(item.metadata.name, capacity)
                 except _QUEUE_ERRORS as error:

@@ -19,8 +19,8 @@ from mcs.events.frames import ObservationFrame
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined
 from mcs.log.cluster_status import ClusterRemoval
 from mcs.log.consumer import StreamConsumer
-from mcs.ports import EventLog, Stored, Stream
-from mcs.runtime.timestamps import format_micro_time
+from mcs.ports import EventLog, StoredMessage, Stream
+from mcs.runtime.timestamps import format_metav1_micro_time
 from mcs.settings import TARGET
 
 # The maximum number of epochs to remember for one cluster name. Without this limit, a faulty agent
@@ -74,7 +74,7 @@ class TargetHeartbeats:
         """
         await self._consumer.run(self._fold)
 
-    def add_restated_cluster(self, cluster: KnownCluster) -> None:
+    def add_cluster_from_compaction(self, cluster: KnownCluster) -> None:
         """Add a cluster whose join was trimmed from the log but restated by a compaction.
 
         Call this only after `caught_up` is set.
@@ -124,9 +124,9 @@ class TargetHeartbeats:
     def format_last_seen(self, cluster_name: str) -> str:
         """Return the RFC 3339 time of the last message from a cluster's agent, or "" if none."""
         seen_ns = self._seen_ns.get(cluster_name)
-        return format_micro_time(seen_ns / 1e9) if seen_ns else ""
+        return format_metav1_micro_time(seen_ns / 1e9) if seen_ns else ""
 
-    def _fold(self, stored: Stored, frame: ObservationFrame) -> None:
+    def _fold(self, stored: StoredMessage, frame: ObservationFrame) -> None:
         self._seen_ns[frame.cluster] = stored.time_ns
         for event in frame.events:
             match event:

@@ -8,14 +8,14 @@ from __future__ import annotations
 from typing import Final
 
 from mcs.errors import Busy, Unreachable
-from mcs.kubernetes.kinds import Camel, Kind, Object, UserInfo
+from mcs.kubernetes.kinds import CamelCaseStruct, Kind, Object, UserInfo
 from mcs.ports import Clock, Cluster
 from mcs.runtime.retry import retry
 
 RETRY_S: Final = 2.0
 
 
-class _ReviewStatus(Camel, frozen=True, kw_only=True):
+class _ReviewStatus(CamelCaseStruct, frozen=True, kw_only=True):
     user_info: UserInfo = UserInfo()
 
 
@@ -34,7 +34,7 @@ SELF_SUBJECT_REVIEWS: Final = Kind(
 )
 
 
-async def whoami(cluster: Cluster, clock: Clock) -> str:
+async def fetch_own_username(cluster: Cluster, clock: Clock) -> str:
     """Return the user name of this process, retrying while the API server is unavailable.
 
     Raises:

@@ -25,7 +25,7 @@ class EventLogRateLimiter:
         # The monotonic time at which each namespace's token bucket will be full again.
         self._full_s: dict[str, float] = {}
 
-    def charge(self, namespace: str, size_bytes: int) -> str:
+    def charge_or_get_denial(self, namespace: str, size_bytes: int) -> str:
         """Deduct a pod's size from its namespace's log budget, or return why the pod is denied.
 
         The result is "" if the pod is allowed.

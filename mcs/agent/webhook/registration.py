@@ -18,10 +18,10 @@ from mcs.kubernetes.admission.registration import (
     WEBHOOK,
     WebhookService,
     WebhookUrl,
-    build_drift_patch,
     build_webhook_configuration,
+    build_webhook_drift_patch,
     find_webhook_path_secret,
-    list_registered_paths,
+    list_registered_webhook_paths,
 )
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import WEBHOOKS
@@ -122,7 +122,7 @@ class WebhookRegistration:
         return current
 
     def _remember_paths(self, registered: Json) -> None:
-        self._paths = (list_registered_paths(registered), *self._paths[:1])
+        self._paths = (list_registered_webhook_paths(registered), *self._paths[:1])
 
     async def ensure_webhook(self, ca_bundle: bytes) -> None:
         """Create, repair or verify the webhook configuration for the PEM-encoded `ca_bundle`.
@@ -134,7 +134,7 @@ class WebhookRegistration:
         current = await self._read()
         suffix = find_webhook_path_secret(current) or await self._generate_suffix()
         desired = self._build_desired(ca_bundle, suffix, self._home)
-        if not self._writes and build_drift_patch(desired, current):
+        if not self._writes and build_webhook_drift_patch(desired, current):
             # The webhook configuration has two valid variants: while no agent responds, elected
             # pods are either admitted or denied. This process only verifies the configuration and
             # does not choose the variant. The first variant did not match, so compare with the
@@ -142,9 +142,9 @@ class WebhookRegistration:
             desired = self._build_desired(ca_bundle, suffix, "")
         if not current:
             await self._create(desired)
-        elif patch := build_drift_patch(desired, current):
+        elif patch := build_webhook_drift_patch(desired, current):
             await self._repair(patch)
-        if list_registered_paths(desired) not in self._paths[:1]:
+        if list_registered_webhook_paths(desired) not in self._paths[:1]:
             self._remember_paths(desired)
         self._registered = True
 
@@ -187,7 +187,9 @@ class WebhookRegistration:
             await self._cluster.create(WEBHOOKS, desired)
         # Another replica created the configuration first.
         except AlreadyExists:
-            if patch := build_drift_patch(desired, await self._cluster.read(WEBHOOKS, WEBHOOK)):
+            if patch := build_webhook_drift_patch(
+                desired, await self._cluster.read(WEBHOOKS, WEBHOOK)
+            ):
                 await self._repair(patch)
         except Forbidden as error:
             raise _make_error(f"missing and cannot be created: {error.message}") from error

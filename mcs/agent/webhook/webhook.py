@@ -27,7 +27,7 @@ _logger: Final = logging.getLogger(__name__)
 class TlsServer(Protocol):
     """An HTTPS server whose certificate can be replaced while it runs."""
 
-    async def use(self, certificate: bytes, key: bytes) -> None:
+    async def serve_with_certificate(self, certificate: bytes, key: bytes) -> None:
         """Switch to this PEM certificate chain and private key."""
 
 
@@ -62,7 +62,7 @@ class WebhookController:
             or (certificate.certificate, certificate.key)
             != (self._served.certificate, self._served.key)
         ):
-            await self._server.use(certificate.certificate, certificate.key)
+            await self._server.serve_with_certificate(certificate.certificate, certificate.key)
             self._served = certificate
             _logger.info("loaded a new webhook certificate")
         await self._registrar.ensure_webhook(certificate.ca_bundle)

@@ -7,10 +7,10 @@ import click
 import mcs
 from mcs.commands.cli_support.option_types import IMAGE
 from mcs.commands.cli_support.options import (
-    option,
+    option_with_env_var,
 )
 
-image_option = option(
+image_option = option_with_env_var(
     "--image",
     metavar="IMAGE",
     type=IMAGE,
@@ -18,13 +18,13 @@ image_option = option(
     help="Container image of mcs, built from the Dockerfile. Prefer a digest: "
     "REGISTRY/mcs@sha256:…",
 )
-replicas_option = option(
+replicas_option = option_with_env_var(
     "--replicas",
     type=click.IntRange(1, 9),
     default=2,
     help="Number of replicas. One replica is active, and the others are on standby.",
 )
-nats_dir_option = option(
+nats_dir_option = option_with_env_var(
     "--nats-dir FOLDER",
     help="Folder with the CA, the files of nats-server and all credentials. Default: "
     "~/.config/mcs/nats.",

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
-from mcs.commands.cli_support.options import option, pop_log_source
+from mcs.commands.cli_support.options import option_with_env_var, pop_log_source
 
 if TYPE_CHECKING:
     from mcs.app.log_source import LogSource
@@ -68,6 +68,6 @@ deleted_pods = create_name_completer(
     )
 )
 
-source_option = option(
+source_option = option_with_env_var(
     "--cluster NAME", help="Source cluster, in which the pod is created.", shell_complete=clusters
 )

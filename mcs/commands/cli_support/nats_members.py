@@ -10,11 +10,11 @@ from typing import Any
 
 import click
 
-from mcs.adapters.nats.credentials import read_certificate_member
+from mcs.adapters.nats.credentials import read_nats_user_from_certificate
 from mcs.adapters.nats.credentials_folder import (
     CredentialsFolder,
     CredentialsUpdateSummary,
-    get_default_folder,
+    get_default_credentials_folder,
 )
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.errors import BadSettings, McsError, NotReady
@@ -91,9 +91,11 @@ def resolve_credentials_folder(nats_dir: str) -> CredentialsFolder:
     Raises:
         BadSettings: The folder contains the credentials of a single member only.
     """
-    folder = CredentialsFolder(Path(nats_dir).absolute() if nats_dir else get_default_folder())
+    folder = CredentialsFolder(
+        Path(nats_dir).absolute() if nats_dir else get_default_credentials_folder()
+    )
     certificate = folder.path / CERTIFICATE
-    if certificate.exists() and (member := read_certificate_member(str(certificate))):
+    if certificate.exists() and (member := read_nats_user_from_certificate(str(certificate))):
         raise BadSettings(
             f"{folder.path} has the credentials of {member.role} {member.name} only: use the "
             "folder that `mcs nats init` created, such as ~/.config/mcs/nats"

@@ -37,7 +37,7 @@ They are hidden from `--help`, because a standard installation does not need the
 _PATHS: Final = {"FILE": "file", "FOLDER": "dir", "DIR": "dir"}
 
 
-def option(name: str, *more: str, **settings: Any) -> Callable[[F], F]:
+def option_with_env_var(name: str, *more: str, **settings: Any) -> Callable[[F], F]:
     """Create a click option that can also be set by an environment variable.
 
     The variable is named after the option, such as `MCS_METRICS_PORT` for `--metrics-port`.
@@ -97,53 +97,57 @@ def combine_options(*options: Callable[[F], F]) -> Callable[[F], F]:
 
 
 nats_options: Callable[[F], F] = combine_options(
-    option(
+    option_with_env_var(
         "--nats URL",
         help="URLs of the NATS servers, separated by commas. Default: the URL in --nats-dir.",
     ),
-    option(
+    option_with_env_var(
         "--nats-dir FOLDER",
         help="Folder that `mcs nats init` created, or the credentials folder of one member. "
         "Default: ~/.config/mcs/nats, unless --nats is given.",
     ),
-    *(option(flag, name, hidden=True) for name, flag in _LOGIN_OPTIONS.items()),
+    *(option_with_env_var(flag, name, hidden=True) for name, flag in _LOGIN_OPTIONS.items()),
 )
 
 reading_options: Callable[[F], F] = combine_options(
     nats_options,
-    option("--demo-dir DIR", help="Read the log of `mcs demo` in DIR."),
-    option("--log FOLDER", "folder", help="Read the log that `mcs export` wrote to FOLDER."),
+    option_with_env_var("--demo-dir DIR", help="Read the log of `mcs demo` in DIR."),
+    option_with_env_var(
+        "--log FOLDER", "folder", help="Read the log that `mcs export` wrote to FOLDER."
+    ),
 )
 
 SINCE_HELP: Final = "Start time: a duration before now (90s, 10m, 2h30m, 1d) or an RFC 3339 time."
 
-at_option: Callable[[F], F] = option(
+at_option: Callable[[F], F] = option_with_env_var(
     "--at MOMENT",
     help="Point in time: a duration before now (90s, 10m), an RFC 3339 time, or a log position "
     "(dec:45, cycle:45, obs:678).",
 )
 
-json_option: Callable[[F], F] = option("--json", "as_json", is_flag=True, help="Print JSON.")
+json_option: Callable[[F], F] = option_with_env_var(
+    "--json", "as_json", is_flag=True, help="Print JSON."
+)
 
-by_option: Callable[[F], F] = option(
+by_option: Callable[[F], F] = option_with_env_var(
     "--by NAME",
     help="Name to record in the log as the author of this command. Default: your user name.",
 )
 
 process_options: Callable[[F], F] = combine_options(
-    option(
+    option_with_env_var(
         "--metrics-port PORT",
         type=click.IntRange(0, 65535),
         default=0,
         help="Port for /metrics, /healthz and /readyz. 0 disables them.",
     ),
-    option(
+    option_with_env_var(
         "--log-format",
         type=click.Choice(["plain", "json"]),
         default="plain",
         help="Format of log lines on standard error.",
     ),
-    option(
+    option_with_env_var(
         "--log-level",
         type=click.Choice(["debug", "info", "warning", "error"]),
         default="info",

@@ -22,7 +22,7 @@ def echo_json(value: object) -> None:
     click.echo(CONTROL_CHARACTERS.sub(lambda match: f"\\u{ord(match[0]):04x}", text))
 
 
-class SafeConsole(Console):
+class SanitizingConsole(Console):
     """A console that replaces control characters and lets `mcs.cli` handle closed pipes."""
 
     def on_broken_pipe(self) -> None:
@@ -37,7 +37,7 @@ class SafeConsole(Console):
             yield Segment(text if control else replace_control_characters(text), style, control)
 
 
-def create_wide_console() -> SafeConsole:
+def create_wide_console() -> SanitizingConsole:
     """Create a console as wide as the terminal, or wide enough for tables without a terminal."""
     is_limited = sys.stdout.isatty() or "COLUMNS" in os.environ
-    return SafeConsole(highlight=False, width=None if is_limited else _WIDE_COLUMNS)
+    return SanitizingConsole(highlight=False, width=None if is_limited else _WIDE_COLUMNS)

@@ -11,7 +11,7 @@ import msgspec
 
 from mcs.commands.cli_support.options import (
     combine_options,
-    option,
+    option_with_env_var,
 )
 
 if TYPE_CHECKING:
@@ -27,30 +27,32 @@ REFUSE_HELP = (
 STOPPING_NOTE = "SIGTERM or Ctrl-C stops the process gracefully. A second signal stops it at once."
 
 cluster_options = combine_options(
-    option("--kubeconfig FILE", help="Kubeconfig file. Default: the same as for kubectl."),
-    option("--context NAME", help="Kubeconfig context of the cluster."),
-    option(
+    option_with_env_var(
+        "--kubeconfig FILE", help="Kubeconfig file. Default: the same as for kubectl."
+    ),
+    option_with_env_var("--context NAME", help="Kubeconfig context of the cluster."),
+    option_with_env_var(
         "--source",
         is_flag=True,
         help="Make the cluster only a source, in which elected pods are created.",
     ),
-    option(
+    option_with_env_var(
         "--target",
         is_flag=True,
         help="Make the cluster only a target, in which pods run. Default: both source and target.",
     ),
-    option(
+    option_with_env_var(
         "--namespace NAME", default="mcs-system", help="Namespace of the agent's Lease and Secret."
     ),
-    option(
+    option_with_env_var(
         "--webhook-url URL",
         "url",
         help="URL at which the API server reaches the webhook. Default: the webhook's Service.",
     ),
-    option("--webhook-service NAME", "service", default="mcs-agent", hidden=True),
-    option("--webhook-secret NAME", "secret", default="mcs-webhook", hidden=True),
-    option("--refuse-while-away", is_flag=True, help=REFUSE_HELP),
-    option(
+    option_with_env_var("--webhook-service NAME", "service", default="mcs-agent", hidden=True),
+    option_with_env_var("--webhook-secret NAME", "secret", default="mcs-webhook", hidden=True),
+    option_with_env_var("--refuse-while-away", is_flag=True, help=REFUSE_HELP),
+    option_with_env_var(
         "--domain NAME",
         default="multicluster.admiralty.io",
         help="Domain prefix of annotations and labels. It must be the same in all clusters.",

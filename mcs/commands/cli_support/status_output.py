@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from mcs.app.log_source import LogSource
-from mcs.commands.cli_support.output import SafeConsole, echo_json
+from mcs.commands.cli_support.output import SanitizingConsole, echo_json
 from mcs.commands.cli_support.queries import run_query
 from mcs.query.history import History
 from mcs.query.status.log_size import LogSize
@@ -31,7 +31,7 @@ def print_status(source: LogSource, *, as_json: bool, at: str = "") -> None:
     if as_json:
         echo_json(status)
         return
-    console = SafeConsole()
+    console = SanitizingConsole()
     if at:
         console.print(
             to_rich_text(

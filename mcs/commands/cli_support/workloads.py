@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
-from mcs.commands.cli_support.options import option
+from mcs.commands.cli_support.options import option_with_env_var
 
 if TYPE_CHECKING:
     from mcs.planning.workload import SimulatedWorkload
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 _MAX_PODS: Final = 1_000_000
 
 
-load_option = option(
+load_option = option_with_env_var(
     "--load X",
     type=click.FloatRange(0.001, 1000),
     default=1.0,
@@ -33,7 +33,7 @@ def load_workload(
     seed: int = 0,
 ) -> SimulatedWorkload:
     """Generate a synthetic workload by name, or read a recorded workload from trace files."""
-    from mcs.planning.estimate.alibaba_trace import read_trace
+    from mcs.planning.estimate.alibaba_trace import read_alibaba_trace
     from mcs.planning.estimate.synthetic import MODELS, WorkloadSize, generate_workload
 
     models = [name for name in names if name in MODELS]
@@ -62,4 +62,4 @@ def load_workload(
             "--nodes applies only to models of synthetic workloads: a trace file defines its own "
             "nodes"
         )
-    return read_trace(paths, clusters=clusters, seed=seed, limit=pods)
+    return read_alibaba_trace(paths, clusters=clusters, seed=seed, limit=pods)

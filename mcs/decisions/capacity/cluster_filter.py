@@ -7,7 +7,7 @@ import numpy as np
 from mcs.decisions.capacity.shapes import PassFlags
 from mcs.decisions.reference_filter import (
     check_default_priority_class,
-    find_unmet_reference,
+    find_unusable_referenced_object,
     requires_source_cluster,
 )
 from mcs.events.decisions import Excluded, Exclusion, Fits, Verdict
@@ -47,12 +47,12 @@ class ClusterFilter:
             [member.removing for member in self.members],
             {place: backoff.reason for place, backoff in self._backoffs.items()},
             state.objects.version,
-            [name for name in members if self.is_reachable(name)],
+            [name for name in members if self.is_source_alive(name)],
             [(name, dict(each.cordons)) for name, each in sorted(members.items()) if each.cordons],
         )
         self.passing: dict[object, PassFlags] = {}
 
-    def is_reachable(self, source: str) -> bool:
+    def is_source_alive(self, source: str) -> bool:
         """Return whether a source's agent is alive, which is required to place its pods."""
         member = self._members.get(source)
         return member is not None and not (member.lost or member.removed or member.removing)
@@ -85,15 +85,15 @@ class ClusterFilter:
             return excluded
         if self._members[pods.source].cordons.get(name):
             return Excluded(reason=Exclusion.VIRTUAL_NODE_CORDONED)
-        unmet = find_unmet_reference(self._objects, pods, name) or self._check_default_class(
-            pods, name
-        )
+        unmet = find_unusable_referenced_object(
+            self._objects, pods, name
+        ) or self._check_default_class(pods, name)
         if unmet:
             return unmet
         for cluster, backoff_reason, known_objects in pods.blocked:
             if (
                 cluster == name
-                and self._objects.get_last_change(name, pods.namespace) <= known_objects
+                and self._objects.get_last_change_sequence(name, pods.namespace) <= known_objects
             ):
                 return Excluded(reason=Exclusion.BACKOFF, detail=backoff_reason)
         backoff = (

@@ -22,7 +22,7 @@ import numpy.typing as npt
 
 from mcs.decisions.node_fit import MAX_REPLICAS
 from mcs.decisions.policies.most_replicas import MostReplicas
-from mcs.decisions.policies.sums import Sum
+from mcs.decisions.policies.sums import ReplicaScoreFormula
 from mcs.projections.node_usage import Column, Rows
 
 RANK_BITS: Final = 20
@@ -63,7 +63,7 @@ def _load_installed() -> ctypes.CDLL | None:
 library: ctypes.CDLL | None = _load_installed()
 
 
-class KernelTable(NamedTuple):
+class ReplicaCounterArrays(NamedTuple):
     """The arrays from which `kernel.c` counts fitting pods, in the field order of its C struct.
 
     Attributes:
@@ -96,7 +96,7 @@ class KernelTable(NamedTuple):
 class ReplicaCounter:
     """A counter of how many identical pods fit on each node and cluster, written in numpy."""
 
-    def __init__(self, table: KernelTable) -> None:
+    def __init__(self, table: ReplicaCounterArrays) -> None:
         self._table = table
 
     def apply_node_changes(self, changes_start: int, changes_end: int) -> None:
@@ -129,13 +129,13 @@ class ReplicaCounter:
         """Return the row of the node on which the most pods fit. At least one pod must fit."""
         return int(rows.start) + int(self.compute_node_sort_keys(rows).argmax())
 
-    def choose(
+    def choose_cluster_and_node(
         self,
         changes_start: int,
         changes_end: int,
         allowed_clusters: bytes,
         overcommitted: bytes | None,
-        score: Sum,
+        score: ReplicaScoreFormula,
     ) -> int:
         """Return the row of the best node in the cluster with the highest score.
 
@@ -172,7 +172,7 @@ class ReplicaCounter:
 class CompiledReplicaCounter(ReplicaCounter):
     """A counter of how many identical pods fit on each node and cluster, which calls C code."""
 
-    def __init__(self, table: KernelTable, library: ctypes.CDLL) -> None:
+    def __init__(self, table: ReplicaCounterArrays, library: ctypes.CDLL) -> None:
         super().__init__(table)
         sizes = *table.free.shape, len(table.rooms), len(table.amounts)
         # This array has the layout of the C struct: eleven pointers, followed by four sizes.
@@ -195,13 +195,13 @@ class CompiledReplicaCounter(ReplicaCounter):
         row: int = self._library.best(self._address, rows.start, rows.stop)
         return row
 
-    def choose(
+    def choose_cluster_and_node(
         self,
         changes_start: int,
         changes_end: int,
         allowed_clusters: bytes,
         overcommitted: bytes | None,
-        score: Sum,
+        score: ReplicaScoreFormula,
     ) -> int:
         """Update the counts, and return the row of the best node in the highest-scoring cluster."""
         row: int = self._library.choose(
@@ -210,7 +210,7 @@ class CompiledReplicaCounter(ReplicaCounter):
         return row
 
 
-def extract_replicas(keys: Column) -> Column:
+def decode_replica_counts(keys: Column) -> Column:
     """Return the number of pods that fit on each node, which is encoded in the node's sort key."""
     return np.maximum(keys, 0) >> RANK_BITS
 
@@ -227,6 +227,6 @@ def subtract_overcommitment(replicas: Column, overcommitted: bytes | None) -> Co
     )
 
 
-def create_replica_counter(table: KernelTable) -> ReplicaCounter:
+def create_replica_counter(table: ReplicaCounterArrays) -> ReplicaCounter:
     """Create a counter of fitting pods, which uses the C library if available, or else numpy."""
     return ReplicaCounter(table) if library is None else CompiledReplicaCounter(table, library)

@@ -13,7 +13,7 @@ from typing import Final
 import numpy as np
 
 from mcs.decisions.capacity.kernel import RANK_BITS, Matrix
-from mcs.decisions.capacity.node_filter import NO_NODE, NodeFilter, NodeKinds
+from mcs.decisions.capacity.node_filter import NO_NODE, NodeFilter, NodeKindRegistry
 from mcs.decisions.node_fit import DEFAULT_PODS
 from mcs.events.constraints import Constraints, Toleration
 from mcs.projections.node_usage import Column, NodeUsageTable, Rows, wrap_int64
@@ -37,7 +37,7 @@ class CapacityColumns:
 
     Attributes:
         rows: The range of rows of each cluster.
-        kind: The `NodeKinds` number of each node.
+        kind: The `NodeKindRegistry` number of each node.
         rank: The rank of each node's name in its cluster. The first name has the highest rank.
         place: The cluster index of each row.
         offered: The allocatable amounts, by resource and row.
@@ -60,7 +60,7 @@ class CapacityColumns:
         self.numbers = {name: number for number, name in enumerate(clusters)}
         self.rows = [slice(0, 0)] * len(clusters)
         self.resources = {PODS: 0, UNKNOWN_RESOURCE: 1}
-        self.kinds = NodeKinds()
+        self.kinds = NodeKindRegistry()
         self.nodes: list[NodeState | None] = []
         self.kind = np.zeros(0, np.int64)
         self.rank = np.zeros(0, np.int64)
@@ -132,7 +132,7 @@ class CapacityColumns:
         self._free[0, row] -= sign
         self.position[number] += 1
 
-    def get_used(self, cluster: str, node_name: str) -> Resources:
+    def get_used_resources(self, cluster: str, node_name: str) -> Resources:
         """Return the resources in use on a node, including this cycle's reservations.
 
         Resources with an amount of zero are omitted.
@@ -149,7 +149,7 @@ class CapacityColumns:
         """Recompute the total allocatable and free resources of each cluster that changed."""
         for number in np.flatnonzero(self._added != self.position).tolist():
             rows = self.rows[number]
-            schedulable = self._schedulable.passes(self.nodes, self.kind, rows)
+            schedulable = self._schedulable.compute_pass_flags(self.nodes, self.kind, rows)
             self.totals[:, number] = _sum_capped(self.offered[:, rows] * schedulable)
             self.left[:, number] = _sum_capped(np.maximum(self.free[:, rows], 0) * schedulable)
             self._added[number] = self.position[number]
@@ -204,7 +204,7 @@ class CapacityColumns:
         self.offered[:, at] = [
             [get_allocatable(node, name) for node in nodes] for name in self.resources
         ]
-        kind = np.array([self.kinds.get_number(node) for node in nodes], np.int64)
+        kind = np.array([self.kinds.get_kind_number(node) for node in nodes], np.int64)
         before = [self.nodes[begin + row] for row in rows]
         for row, node in zip(rows, nodes, strict=True):
             self.nodes[begin + row] = node

@@ -17,7 +17,7 @@ import numpy.typing as npt
 from mcs.decisions.node_fit import find_node_exclusion
 from mcs.decisions.policies.cheapest import DEAREST
 from mcs.errors import BadQuantity
-from mcs.events.constraints import Constraints, Taint, Term
+from mcs.events.constraints import Constraints, NodeSelectorTerm, Taint
 from mcs.events.decisions import Excluded, Exclusion
 from mcs.projections.node_usage import Column, Rows
 from mcs.projections.nodes import NodeState
@@ -32,7 +32,7 @@ NO_NODE: Final = 0
 _NO_NODE: Final = Excluded(reason=Exclusion.NO_NODES)
 
 
-class NodeKinds:
+class NodeKindRegistry:
     """A registry that gives nodes with the same labels, taints and status the same kind number.
 
     It also stores an example node and the price of each kind.
@@ -43,7 +43,7 @@ class NodeKinds:
         self.prices: list[int] = [DEAREST]
         self._numbers: dict[_Key, int] = {}
 
-    def get_number(self, node: NodeState | None) -> int:
+    def get_kind_number(self, node: NodeState | None) -> int:
         """Return the number shared by nodes with this node's labels, taints and status.
 
         A node that resembles no earlier node gets a new kind number.
@@ -71,7 +71,7 @@ def _parse_price(node: NodeState) -> int:
 class NodeFilter:
     """The check of which nodes satisfy a pod's node selector, affinity and tolerations."""
 
-    def __init__(self, constraints: Constraints, kinds: NodeKinds) -> None:
+    def __init__(self, constraints: Constraints, kinds: NodeKindRegistry) -> None:
         self._constraints = constraints
         self._kinds = kinds
         self._by_name = _refers_to_node_names(constraints)
@@ -93,7 +93,7 @@ class NodeFilter:
         return self._reasons[kind]
 
     @property
-    def by_kind(self) -> npt.NDArray[np.bool_] | None:
+    def pass_flags_by_node_kind(self) -> npt.NDArray[np.bool_] | None:
         """Whether each set of identical nodes passes, or None if the pod selects nodes by name."""
         if self._by_name:
             return None
@@ -102,7 +102,7 @@ class NodeFilter:
 
     def has_passing_node(self, nodes: list[NodeState | None], node_kinds: Iterable[int]) -> bool:
         """Return whether the pod may run on any of the nodes, whose kinds are `node_kinds`."""
-        by_kind = self.by_kind
+        by_kind = self.pass_flags_by_node_kind
         if by_kind is not None:
             return any(by_kind[kind] for kind in node_kinds)
         # The pod's constraints usually allow only a few host names, while a cluster can have
@@ -111,11 +111,11 @@ class NodeFilter:
             nodes = [each for each in nodes if each and each.labels.get(HOSTNAME) in hosts]
         return any(not self.find_exclusion(each, NO_NODE) for each in nodes)
 
-    def passes(
+    def compute_pass_flags(
         self, nodes: list[NodeState | None], kinds: Column, rows: Rows | slice
     ) -> npt.NDArray[np.bool_]:
         """Return one flag for each selected node that says whether the pod may run on it."""
-        by_kind = self.by_kind
+        by_kind = self.pass_flags_by_node_kind
         if by_kind is not None:
             return by_kind[kinds[rows]]
         selected = nodes[rows] if isinstance(rows, slice) else [nodes[row] for row in rows.tolist()]
@@ -135,21 +135,23 @@ class NodeFilter:
         self._open = np.array([not reason for reason in self._reasons], np.bool_)
 
 
-def add_required_affinity_term(constraints: Constraints, term: Term) -> Constraints:
+def add_required_affinity_term(constraints: Constraints, term: NodeSelectorTerm) -> Constraints:
     """Return the constraints with one more required node affinity term, and no preferred terms."""
     required = (
-        (Term(),) if constraints.affinity is None else filter(_can_match, constraints.affinity)
+        (NodeSelectorTerm(),)
+        if constraints.affinity is None
+        else filter(_can_match, constraints.affinity)
     )
     both = (
-        Term(labels=(*each.labels, *term.labels), fields=(*each.fields, *term.fields))
+        NodeSelectorTerm(labels=(*each.labels, *term.labels), fields=(*each.fields, *term.fields))
         for each in required
     )
     return msgspec.structs.replace(constraints, affinity=tuple(both), preferred=())
 
 
-def _can_match(term: Term) -> bool:
+def _can_match(term: NodeSelectorTerm) -> bool:
     """Return whether a node selector term is non-empty, since an empty term matches no node."""
-    return term != Term()
+    return term != NodeSelectorTerm()
 
 
 def _refers_to_node_names(constraints: Constraints) -> bool:

@@ -15,9 +15,9 @@ import numpy as np
 
 from mcs.decisions.capacity.node_columns import CapacityColumns, ClusterTotals
 from mcs.decisions.capacity.node_filter import NodeFilter, add_required_affinity_term
-from mcs.decisions.capacity.shapes import EligibleNodes, PassFlags, ShapeCapacity
+from mcs.decisions.capacity.shapes import EligibleNodes, PassFlags, PodShapeCapacity
 from mcs.decisions.policies.candidates import Candidates, Column, Scoring
-from mcs.decisions.policies.sums import Sum
+from mcs.decisions.policies.sums import ReplicaScoreFormula
 from mcs.events.constraints import Constraints
 from mcs.events.decisions import Excluded, Exclusion, Fits, Verdict
 from mcs.projections.nodes import NodeTable
@@ -69,7 +69,7 @@ class ClusterRanking:
         reasons: The verdicts by cluster name.
     """
 
-    def __init__(self, shape: ShapeCapacity, source: str, clusters: int) -> None:
+    def __init__(self, shape: PodShapeCapacity, source: str, clusters: int) -> None:
         self.shape = shape
         self.source = source
         self.open: PassFlags = np.zeros(clusters, np.bool_)
@@ -130,7 +130,7 @@ class ClusterScores:
     def __init__(self, inventory: NodeTable, clusters: Sequence[str] | None = None) -> None:
         self.clusters = tuple(sorted(inventory.usage) if clusters is None else clusters)
         self._columns = CapacityColumns(inventory, self.clusters)
-        self._shapes: dict[bytes, ShapeCapacity] = {}
+        self._shapes: dict[bytes, PodShapeCapacity] = {}
         self._eligible: dict[bytes, EligibleNodes] = {}
         self._rankings: OrderedDict[object, ClusterRanking] = OrderedDict()
         self._node_filter: dict[bytes, NodeFilter] = {}
@@ -147,7 +147,7 @@ class ClusterScores:
         if (
             isinstance(cached, ClusterScores)
             and cached.clusters == tuple(clusters)
-            and not cached.is_oversized
+            and not cached.needs_cache_rebuild
         ):
             cached.refresh()
             return cached
@@ -155,17 +155,17 @@ class ClusterScores:
         return scores
 
     @property
-    def position(self) -> Column:
+    def change_counts_by_cluster(self) -> Column:
         """A counter per cluster, which increases whenever its nodes or free capacity change."""
         return self._columns.position
 
     @property
-    def version(self) -> int:
+    def total_change_count(self) -> int:
         """A counter that increases whenever the nodes or free capacity of any cluster change."""
-        return int(self.position.sum())
+        return int(self.change_counts_by_cluster.sum())
 
     @property
-    def is_oversized(self) -> bool:
+    def needs_cache_rebuild(self) -> bool:
         """Whether the cache should be rebuilt, because most of its node kinds are obsolete."""
         columns = self._columns
         return len(columns.kinds.examples) > 2 * len(columns.nodes) + _SPARE_KINDS
@@ -176,7 +176,7 @@ class ClusterScores:
 
     def get_shape_capacity(
         self, requests: Resources, constraints: Constraints, key: bytes = b""
-    ) -> ShapeCapacity:
+    ) -> PodShapeCapacity:
         """Return the capacity tracker for pods with these requests and constraints.
 
         `key` is the JSON encoding of both, if the caller already has it.
@@ -194,7 +194,7 @@ class ClusterScores:
             if rules not in self._eligible:
                 eligible = EligibleNodes(self._columns, self._get_node_filter(constraints))
                 self._eligible[rules] = eligible
-            shape = self._shapes[key] = ShapeCapacity(
+            shape = self._shapes[key] = PodShapeCapacity(
                 self._columns, requests, self._eligible[rules]
             )
         return shape
@@ -222,7 +222,7 @@ class ClusterScores:
         return weights
 
     def get_ranking(
-        self, key: object, shape: ShapeCapacity, source: str, allowed_clusters: PassFlags
+        self, key: object, shape: PodShapeCapacity, source: str, allowed_clusters: PassFlags
     ) -> ClusterRanking:
         """Return the cached scoring data for `key`, limited to `allowed_clusters`.
 
@@ -241,7 +241,7 @@ class ClusterScores:
         return ranking
 
     def find_best_cluster_and_node(
-        self, ranking: ClusterRanking, policy: Scoring, score: Sum | None
+        self, ranking: ClusterRanking, policy: Scoring, score: ReplicaScoreFormula | None
     ) -> tuple[str, str] | None:
         """Return the cluster with the highest score and its best node, or None if nothing fits.
 
@@ -250,7 +250,7 @@ class ClusterScores:
         """
         columns, shape = self._columns, ranking.shape
         if score is not None and ranking.layouts == columns.layouts and not columns.packs:
-            row = shape.choose(ranking.among, score)
+            row = shape.choose_cluster_and_node(ranking.among, score)
             node = columns.nodes[row] if row >= 0 else None
             return (node.cluster, node.name) if node is not None else None
         scores = self.compute_scores(ranking, policy)
@@ -277,12 +277,14 @@ class ClusterScores:
             price=self._columns.prices.__getitem__,
         )
 
-    def get_verdict(self, shape: ShapeCapacity, cluster: int) -> Verdict:
+    def get_verdict(self, shape: PodShapeCapacity, cluster: int) -> Verdict:
         """Return the verdict on whether one more pod fits in the cluster with this index."""
         shape.update((cluster,))
         return shape.get_verdict(cluster)
 
-    def fit(self, requests: Resources, constraints: Constraints, cluster: str) -> ClusterFit:
+    def compute_cluster_fit(
+        self, requests: Resources, constraints: Constraints, cluster: str
+    ) -> ClusterFit:
         """Return how many such pods fit in a cluster after this cycle's reservations, and where."""
         number = self._columns.numbers.get(cluster)
         if number is None:
@@ -297,9 +299,9 @@ class ClusterScores:
         """Reserve a pod's requests on a node until `refresh`, or free them if `sign` is -1."""
         self._columns.reserve(cluster, node, requests, sign)
 
-    def get_used(self, cluster: str, node: str) -> Resources:
+    def get_used_resources(self, cluster: str, node: str) -> Resources:
         """Return the resources in use on a node, including this cycle's reservations."""
-        return self._columns.get_used(cluster, node)
+        return self._columns.get_used_resources(cluster, node)
 
     def count_replicas(self, ranking: ClusterRanking) -> Column:
         """Return the number of pods that fit in each cluster, with 0 for excluded clusters."""

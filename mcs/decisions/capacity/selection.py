@@ -25,14 +25,14 @@ from mcs.decisions.capacity.scores import (
 )
 from mcs.decisions.node_fit import fits_empty_node
 from mcs.decisions.policies.candidates import Scoring
-from mcs.decisions.policies.preferring import POINTS, Preferring
-from mcs.decisions.policies.registry import recorded
-from mcs.decisions.policies.sums import Sum, as_sum
-from mcs.decisions.scale_up import get_unix_seconds
+from mcs.decisions.policies.preferring import POINTS, NodeAffinityBonusPolicy
+from mcs.decisions.policies.registry import parse_policy_or_default
+from mcs.decisions.policies.sums import ReplicaScoreFormula, to_replica_score_formula
+from mcs.decisions.scale_up import get_log_time_unix_s
 from mcs.events.decisions import Excluded, Exclusion, Fits
 from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster
 from mcs.projections.nodes import NodeTable
-from mcs.projections.prospective_nodes import build_prospective_node, is_prospective
+from mcs.projections.prospective_nodes import build_prospective_node, is_prospective_node
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import Resources
@@ -70,10 +70,12 @@ class ClusterSelector:
         if filter_key == self.filter.key and len(passing) <= MAX_RANKINGS:
             self.filter.passing = passing
         self.scores.passing = self.filter.key, self.filter.passing
-        self.prepared: dict[EquivalenceClass, tuple[ClusterRanking, Scoring, Sum | None]] = {}
+        self.prepared: dict[
+            EquivalenceClass, tuple[ClusterRanking, Scoring, ReplicaScoreFormula | None]
+        ] = {}
         self._policy_text = state.policy.score
-        self._policy = recorded(state.policy.score)
-        self._sum = as_sum(self._policy, self.scores.build_policy_input())
+        self._policy = parse_policy_or_default(state.policy.score)
+        self._sum = to_replica_score_formula(self._policy, self.scores.build_policy_input())
 
     @cached_property
     def scale_up_selector(self) -> ClusterSelector | None:
@@ -81,22 +83,24 @@ class ClusterSelector:
         prospects = self._state.inventory.prospects
         if not prospects.pools:
             return None
-        prospects.set_backed_off(self._state.rests.get_active_pools(self._state.elapsed_ms).keys())
+        prospects.set_backed_off_pools(
+            self._state.rests.get_node_pool_backoffs(self._state.elapsed_ms).keys()
+        )
         return ClusterSelector(self._state, apart=self._apart, nodes=prospects)
 
-    def version(self, state: State) -> object:
+    def get_cache_key(self, state: State) -> object:
         """Return a value that changes whenever a pod's placement or verdicts could change."""
         growing = bool(state.inventory.prospects.pools)
         return (
-            self.scores.version,
+            self.scores.total_change_count,
             self.filter.key,
             state.backlog.queue.version,
             self._policy_text,
             # Two changes happen without any event: a node pool's back-off expires, or a pod has
             # waited long enough to trigger a scale-up. The next two entries make the version change
             # in these cases.
-            growing and (*state.rests.get_active_pools(state.elapsed_ms),),
-            growing and state.policy.grow_after_s > 0 and get_unix_seconds(state),
+            growing and (*state.rests.get_node_pool_backoffs(state.elapsed_ms),),
+            growing and state.policy.grow_after_s > 0 and get_log_time_unix_s(state),
             growing and [usage.change_count for usage in state.inventory.usage.values()],
         )
 
@@ -119,7 +123,7 @@ class ClusterSelector:
 
     def count_replicas(self, pods: EquivalenceClass, cluster: str) -> int:
         """Return how many more pods of an equivalence class fit in a cluster."""
-        return self.scores.fit(pods.requests, pods.constraints, cluster).total
+        return self.scores.compute_cluster_fit(pods.requests, pods.constraints, cluster).total
 
     def list_allowed_clusters(self, pods: EquivalenceClass) -> tuple[str, ...]:
         """Return the names of the clusters that pass the filters for an equivalence class."""
@@ -130,9 +134,9 @@ class ClusterSelector:
         """Reserve a pod's requests on the chosen node."""
         self._get_selector(choice).scores.reserve(choice.target, choice.node, requests)
 
-    def fit(self, proxy: Proxy, cluster: str) -> ClusterFit:
+    def compute_cluster_fit(self, proxy: Proxy, cluster: str) -> ClusterFit:
         """Return how many such pods fit in a cluster and where, ignoring the cluster filters."""
-        return self.scores.fit(proxy.requests, proxy.constraints, cluster)
+        return self.scores.compute_cluster_fit(proxy.requests, proxy.constraints, cluster)
 
     def cancel_reservation(self, choice: NodeChoice, requests: Resources) -> None:
         """Cancel the reservation of a pod's requests on a node."""
@@ -163,7 +167,7 @@ class ClusterSelector:
         if ranking.about != self.filter.key:
             ranking.about = self.filter.key
             ranking.judged[:] = NEVER_COMPUTED
-        changed = np.flatnonzero(ranking.judged != self.scores.position).tolist()
+        changed = np.flatnonzero(ranking.judged != self.scores.change_counts_by_cluster).tolist()
         if not changed and ranking.reasons:
             return ranking.reasons
         for number in changed:
@@ -172,7 +176,7 @@ class ClusterSelector:
             else:
                 capacity_verdict = self.scores.get_verdict(ranking.shape, number)
                 ranking.verdicts[number] = self.filter.get_final_verdict(number, capacity_verdict)
-        ranking.judged[:] = self.scores.position
+        ranking.judged[:] = self.scores.change_counts_by_cluster
         reasons = dict(zip(self.filter.clusters, ranking.verdicts, strict=True))
         reasons |= self.filter.get_non_target_verdicts(key)
         ranking.reasons = reasons
@@ -182,7 +186,9 @@ class ClusterSelector:
         """Return a verdict for each cluster with a backed-off node pool that would fit the pod."""
         verdicts: VerdictsByCluster = {}
         pools, open_to = self._state.inventory.prospects.pools, self.list_allowed_clusters(pods)
-        for key, backoff in self._state.rests.get_active_pools(self._state.elapsed_ms).items():
+        for key, backoff in self._state.rests.get_node_pool_backoffs(
+            self._state.elapsed_ms
+        ).items():
             if key in pools and key[0] in open_to:
                 node = build_prospective_node(key[0], pools[key].seen, "")
                 if fits_empty_node(pods.requests, pods.constraints, node):
@@ -193,17 +199,17 @@ class ClusterSelector:
 
     def _get_selector(self, choice: NodeChoice) -> ClusterSelector:
         """Return this selector for a real node, or the scale-up selector for a prospective node."""
-        if is_prospective(choice.node) and self.scale_up_selector is not None:
+        if is_prospective_node(choice.node) and self.scale_up_selector is not None:
             return self.scale_up_selector
         return self
 
     def _prepare_scoring(
         self, pods: EquivalenceClass, among: Sequence[str] | None = None
-    ) -> tuple[ClusterRanking, Scoring, Sum | None]:
+    ) -> tuple[ClusterRanking, Scoring, ReplicaScoreFormula | None]:
         """Return the cached data and the policy that are needed to score clusters for these pods.
 
         The policy includes the pods' preferred node affinity. The third value is the same policy as
-        a `Sum`, if it has that form.
+        a `ReplicaScoreFormula`, if it has that form.
         """
         ranking = self._get_ranking(pods, among)
         if not pods.constraints.preferred:
@@ -211,8 +217,12 @@ class ClusterSelector:
         weights = self.scores.get_affinity_weights(pods.constraints).get_weights(
             self.scores.count_replicas(ranking)
         )
-        policy = Preferring(self._policy, POINTS * weights)
-        return ranking, policy, as_sum(policy, self.scores.build_policy_input(ranking.source))
+        policy = NodeAffinityBonusPolicy(self._policy, POINTS * weights)
+        return (
+            ranking,
+            policy,
+            to_replica_score_formula(policy, self.scores.build_policy_input(ranking.source)),
+        )
 
     def _get_ranking(
         self, pods: EquivalenceClass, among: Sequence[str] | None = None

@@ -10,15 +10,15 @@ import numpy as np
 import numpy.typing as npt
 
 from mcs.decisions.capacity.kernel import (
-    KernelTable,
+    ReplicaCounterArrays,
     create_replica_counter,
-    extract_replicas,
+    decode_replica_counts,
     subtract_overcommitment,
 )
 from mcs.decisions.capacity.node_columns import UNKNOWN_RESOURCE, CapacityColumns
 from mcs.decisions.capacity.node_filter import NO_NODE, NodeFilter
 from mcs.decisions.node_fit import MAX_REPLICAS
-from mcs.decisions.policies.sums import Sum
+from mcs.decisions.policies.sums import ReplicaScoreFormula
 from mcs.events.decisions import Excluded, Exclusion, Fits, Insufficient, Verdict
 from mcs.projections.node_usage import Column
 from mcs.quantities import MAX_AMOUNT, PODS, Resources
@@ -44,10 +44,10 @@ class EligibleNodes:
             self.rows, self._layout[:] = np.zeros(len(columns.nodes), np.bool_), -1
         for number in _take_stale(self._layout, columns.layout, clusters):
             rows = columns.rows[number]
-            self.rows[rows] = self.node_filter.passes(columns.nodes, columns.kind, rows)
+            self.rows[rows] = self.node_filter.compute_pass_flags(columns.nodes, columns.kind, rows)
 
 
-class ShapeCapacity:
+class PodShapeCapacity:
     """The number of pods with certain requests and constraints that fit in each cluster.
 
     Attributes:
@@ -85,7 +85,7 @@ class ShapeCapacity:
         if clusters:
             self._eligible.update(clusters)
             for number in _take_stale(self._layout, columns.layout, clusters):
-                self.rooms[number] = extract_replicas(
+                self.rooms[number] = decode_replica_counts(
                     self._counter.compute_node_sort_keys(columns.rows[number])
                 ).sum()
 
@@ -108,7 +108,7 @@ class ShapeCapacity:
             self._debts, self._owed = debts, owed.tobytes()
         return self._owed if debts else None
 
-    def choose(self, allowed_clusters: bytes, score: Sum) -> int:
+    def choose_cluster_and_node(self, allowed_clusters: bytes, score: ReplicaScoreFormula) -> int:
         """Return the row of the best node in the best cluster, or -1 if the pod fits nowhere.
 
         The counts are first updated for the pending changes to the nodes' free capacity.
@@ -117,7 +117,7 @@ class ShapeCapacity:
         clusters.
         """
         begin, self._end = self._end, self._columns.end
-        return self._counter.choose(
+        return self._counter.choose_cluster_and_node(
             begin, self._end, allowed_clusters, self.overcommitted_replicas, score
         )
 
@@ -131,7 +131,7 @@ class ShapeCapacity:
         rows = self._columns.rows[cluster]
         if self._columns.packs:
             keys = self._counter.compute_node_sort_keys(rows)
-            rooms = np.where(keys > 0, extract_replicas(keys), MAX_REPLICAS + 1)
+            rooms = np.where(keys > 0, decode_replica_counts(keys), MAX_REPLICAS + 1)
             best = rows.start + int(np.where(rooms == rooms.min(), keys, 0).argmax())
         else:
             best = self._counter.find_best_node_row(rows)
@@ -158,7 +158,7 @@ class ShapeCapacity:
         resources = [columns.resources.get(name, nowhere) for name, _ in self._requested]
         amounts = [amount for _, amount in self._requested]
         self._counter = create_replica_counter(
-            KernelTable(
+            ReplicaCounterArrays(
                 changes=columns.changes,
                 previous=columns.previous,
                 before=columns.before,
@@ -184,7 +184,7 @@ class ShapeCapacity:
         """Return the most common reason why the filters exclude the nodes of a cluster."""
         rows, reasons = self._columns.rows[cluster], Counter[Excluded]()
         nodes, kinds = self._columns.nodes[rows], self._columns.kind[rows]
-        if self._eligible.node_filter.by_kind is None:
+        if self._eligible.node_filter.pass_flags_by_node_kind is None:
             each = (
                 self._eligible.node_filter.find_exclusion(node, NO_NODE) for node in nodes if node
             )

@@ -9,7 +9,7 @@ from __future__ import annotations
 import msgspec
 
 from mcs.decisions.policies.candidates import Candidates, Column
-from mcs.decisions.policies.utilization import fullness
+from mcs.decisions.policies.utilization import compute_utilization_with_pod
 from mcs.quantities import Resources
 
 
@@ -18,7 +18,7 @@ class Binpack(msgspec.Struct, frozen=True):
 
     def score(self, candidates: Candidates, requests: Resources) -> Column:
         """Return each cluster's utilization with this pod added, in thousandths."""
-        return fullness(candidates, requests)
+        return compute_utilization_with_pod(candidates, requests)
 
     def scale(self, scores: Column) -> Column:
         """Return the scores unchanged, because they already range from 0 to 1000."""

@@ -18,7 +18,7 @@ POINTS: Final = SCALE // 100
 """The points that each unit of a preference's weight adds to a score."""
 
 
-class Preferring(msgspec.Struct, frozen=True):
+class NodeAffinityBonusPolicy(msgspec.Struct, frozen=True):
     """A scoring policy that adds bonus points for a pod's preferred node affinity to a policy."""
 
     policy: Scoring
@@ -34,3 +34,7 @@ class Preferring(msgspec.Struct, frozen=True):
         The method only completes the interface, because this policy is never part of a blend.
         """
         return np.minimum(scores, SCALE)
+
+
+# Earlier releases used this name, which must stay importable.
+Preferring = NodeAffinityBonusPolicy

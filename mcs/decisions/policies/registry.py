@@ -20,7 +20,7 @@ from mcs.decisions.policies.most_replicas import MostReplicas
 from mcs.decisions.policies.prefer import Prefer
 from mcs.decisions.policies.prefer_home import PreferHome
 from mcs.decisions.policies.spread import Spread
-from mcs.decisions.policies.weighted import Blend
+from mcs.decisions.policies.weighted import WeightedSumPolicy
 from mcs.errors import BadSettings
 
 PLAIN: Final[Mapping[str, Scoring]] = {
@@ -48,7 +48,7 @@ _PART: Final = re.compile(r"(?:([0-9]{1,4})\s*\*\s*)?([a-z][a-z-]*)(?::(.*))?")
 
 
 @lru_cache(maxsize=64)
-def scoring(text: str) -> Scoring:
+def parse_scoring_policy(text: str) -> Scoring:
     """Parse the name of a scoring policy, or a weighted sum such as `2*most-replicas+spread`.
 
     Raises:
@@ -57,26 +57,26 @@ def scoring(text: str) -> Scoring:
     parts = tuple(_parse_part(each.strip()) for each in text.split("+"))
     if len(parts) > MAX_PARTS:
         raise BadSettings(f"{text!r} blends {len(parts)} policies, but the limit is {MAX_PARTS}")
-    return parts[0][1] if len(parts) == 1 else Blend(parts)
+    return parts[0][1] if len(parts) == 1 else WeightedSumPolicy(parts)
 
 
-def known(text: str) -> bool:
+def is_known_scoring_policy(text: str) -> bool:
     """Return whether this version of mcs supports the scoring policy named by `text`."""
     try:
-        scoring(text)
+        parse_scoring_policy(text)
     except BadSettings:
         return False
     return True
 
 
-def recorded(text: str) -> Scoring:
+def parse_policy_or_default(text: str) -> Scoring:
     """Parse a policy name from the log, and fall back to `most-replicas` if it is unknown.
 
     No decision depends on the substitute. A scheduler activates its own policy first, and `mcs
     verify` skips cycles under an unknown policy. Only readers such as `mcs why` show the
     substitute's scores.
     """
-    return scoring(text) if known(text) else PLAIN["most-replicas"]
+    return parse_scoring_policy(text) if is_known_scoring_policy(text) else PLAIN["most-replicas"]
 
 
 def _parse_part(text: str) -> tuple[int, Scoring]:
@@ -101,3 +101,9 @@ def _build_policy(word: str, argument: str | None) -> Scoring:
 
 def _describe_choices() -> str:
     return f"use one of {', '.join(FORMS)}, or a blend such as 2*most-replicas+spread"
+
+
+# Earlier releases used these names, which must stay importable.
+known = is_known_scoring_policy
+recorded = parse_policy_or_default
+scoring = parse_scoring_policy

@@ -9,7 +9,7 @@ from __future__ import annotations
 import msgspec
 
 from mcs.decisions.policies.candidates import SCALE, Candidates, Column
-from mcs.decisions.policies.utilization import fullness
+from mcs.decisions.policies.utilization import compute_utilization_with_pod
 from mcs.quantities import Resources
 
 
@@ -18,7 +18,7 @@ class Spread(msgspec.Struct, frozen=True):
 
     def score(self, candidates: Candidates, requests: Resources) -> Column:
         """Return the fraction of each cluster that is free after adding the pod, in thousandths."""
-        return SCALE - fullness(candidates, requests)
+        return SCALE - compute_utilization_with_pod(candidates, requests)
 
     def scale(self, scores: Column) -> Column:
         """Return the scores unchanged, because they already range from 0 to 1000."""

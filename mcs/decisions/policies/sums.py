@@ -11,11 +11,11 @@ from mcs.decisions.policies.candidates import Candidates, Scoring
 from mcs.decisions.policies.cheapest import COUNTED, Cheapest
 from mcs.decisions.policies.most_replicas import MostReplicas
 from mcs.decisions.policies.prefer_home import PreferHome
-from mcs.decisions.policies.preferring import Preferring
+from mcs.decisions.policies.preferring import NodeAffinityBonusPolicy
 from mcs.quantities import MAX_AMOUNT
 
 
-class Sum(NamedTuple):
+class ReplicaScoreFormula(NamedTuple):
     """A scoring policy as a constant per cluster plus points for the number of pods that fit.
 
     Attributes:
@@ -29,8 +29,8 @@ class Sum(NamedTuple):
     scaled: bool = False
 
 
-def as_sum(policy: Scoring, empty: Candidates) -> Sum | None:
-    """Convert a policy to the `Sum` form that the C code evaluates, or return None if impossible.
+def to_replica_score_formula(policy: Scoring, empty: Candidates) -> ReplicaScoreFormula | None:
+    """Convert a policy to the `ReplicaScoreFormula` form that the C code evaluates, or return None if impossible.
 
     Args:
         policy: The policy to convert.
@@ -38,12 +38,17 @@ def as_sum(policy: Scoring, empty: Candidates) -> Sum | None:
     """
     match policy:
         case MostReplicas():
-            return Sum(empty.replicas.tobytes(), most=MAX_AMOUNT)
+            return ReplicaScoreFormula(empty.replicas.tobytes(), most=MAX_AMOUNT)
         case Cheapest():
-            return Sum(policy.score(empty, {}).tobytes(), most=COUNTED - 1)
-        case Preferring(policy=MostReplicas()):
-            return Sum(policy.points.tobytes(), scaled=True)
-        case Preferring(policy=Cheapest() | PreferHome()):
-            return Sum(policy.score(empty, {}).tobytes())
+            return ReplicaScoreFormula(policy.score(empty, {}).tobytes(), most=COUNTED - 1)
+        case NodeAffinityBonusPolicy(policy=MostReplicas()):
+            return ReplicaScoreFormula(policy.points.tobytes(), scaled=True)
+        case NodeAffinityBonusPolicy(policy=Cheapest() | PreferHome()):
+            return ReplicaScoreFormula(policy.score(empty, {}).tobytes())
         case _:
             return None
+
+
+# Earlier releases used these names, which must stay importable.
+Sum = ReplicaScoreFormula
+as_sum = to_replica_score_formula

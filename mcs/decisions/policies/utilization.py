@@ -15,7 +15,7 @@ _EXACT: Final = 2**53
 _SHIFT: Final = 11
 
 
-def fullness(candidates: Candidates, requests: Resources) -> Column:
+def compute_utilization_with_pod(candidates: Candidates, requests: Resources) -> Column:
     """Return each cluster's utilization after adding a pod with these requests, in thousandths.
 
     This is the mean over the requested resources, or the share of pod slots if the pod requests
@@ -26,11 +26,11 @@ def fullness(candidates: Candidates, requests: Resources) -> Column:
     for name, amount in requested.items():
         total = candidates.total(name)
         left = np.minimum(np.maximum(candidates.left(name), 0), total)
-        summed += thousandths(total - np.maximum(left - amount, 0), total)
+        summed += divide_in_thousandths(total - np.maximum(left - amount, 0), total)
     return summed // len(requested)
 
 
-def thousandths(part: Column, whole: Column) -> Column:
+def divide_in_thousandths(part: Column, whole: Column) -> Column:
     """Return `part / whole` in thousandths, rounded down, or 1000 where `whole` is 0.
 
     `part` must be between 0 and `whole`. For amounts above 2**53, the lowest bits are ignored.
@@ -41,3 +41,8 @@ def thousandths(part: Column, whole: Column) -> Column:
     if whole.all():
         return part * SCALE // whole
     return np.where(whole > 0, part * SCALE // np.maximum(whole, 1), SCALE)
+
+
+# Earlier releases used these names, which must stay importable.
+fullness = compute_utilization_with_pod
+thousandths = divide_in_thousandths

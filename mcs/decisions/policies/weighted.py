@@ -13,7 +13,7 @@ from mcs.decisions.policies.candidates import Candidates, Column, Scoring
 from mcs.quantities import Resources
 
 
-class Blend(msgspec.Struct, frozen=True):
+class WeightedSumPolicy(msgspec.Struct, frozen=True):
     """A weighted sum of scoring policies. `parts` holds pairs of a positive weight and a policy."""
 
     parts: tuple[tuple[int, Scoring], ...]
@@ -28,3 +28,7 @@ class Blend(msgspec.Struct, frozen=True):
     def scale(self, scores: Column) -> Column:
         """Convert scores to the range 0 to 1000 by dividing them by the sum of the weights."""
         return scores // sum(weight for weight, _ in self.parts)
+
+
+# Earlier releases used this name, which must stay importable.
+Blend = WeightedSumPolicy

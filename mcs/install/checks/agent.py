@@ -8,7 +8,12 @@ from typing import Final
 
 from mcs.deployment.manifests import UI_APP
 from mcs.install.checks.api_server import REACHABILITY_CHECK
-from mcs.install.checks.check import Check, Problem, format_kubectl_command, format_shell_command
+from mcs.install.checks.check import (
+    HealthCheckDefinition,
+    HealthProblem,
+    format_kubectl_command,
+    format_shell_command,
+)
 from mcs.install.checks.cluster_facts import SERVICE_ACCOUNT, ClusterFacts
 from mcs.names import DEFAULT_DOMAIN
 
@@ -21,7 +26,7 @@ WEBHOOK_OUTAGE_EFFECT: Final = "new elected pods run locally or are rejected"
 
 def format_reinstall_command(facts: ClusterFacts, *, name: str = "", domain: str = "") -> str:
     """Return the command that reinstalls the agent, optionally with a new name or domain."""
-    roles = facts.member.roles if facts.member else ()
+    roles = facts.federation_member.roles if facts.federation_member else ()
     words = ["--cluster", name or facts.name or facts.configured_name or "NAME"]
     words += [f"--{role}" for role in roles if len(roles) == 1]
     if (domain := domain or facts.domain) not in {"", DEFAULT_DOMAIN}:
@@ -38,33 +43,33 @@ def format_kubectl_for_mcs_namespace(facts: ClusterFacts, *words: str) -> str:
 
 def format_logs_command(facts: ClusterFacts) -> str:
     """Return the command or the instruction that shows the agent's logs."""
-    if facts.is_started_manually:
+    if facts.is_agent_started_manually:
         return (
             f"check the output of {format_shell_command('mcs', 'agent', '--cluster', facts.name)}"
         )
     return format_kubectl_for_mcs_namespace(facts, "logs", "deployment/mcs-agent")
 
 
-def _make_object_check(*kinds: str) -> Callable[[ClusterFacts], Iterator[Problem]]:
+def _make_object_check(*kinds: str) -> Callable[[ClusterFacts], Iterator[HealthProblem]]:
     """Create a check that reports missing or modified Kubernetes objects of mcs.
 
     The check covers each object whose `kind` ends with one of the strings in `kinds`.
     """
 
-    def find(facts: ClusterFacts) -> Iterator[Problem]:
+    def find(facts: ClusterFacts) -> Iterator[HealthProblem]:
         for difference in facts.differences:
-            if difference.kind.endswith(kinds) and not facts.is_started_manually:
+            if difference.kind.endswith(kinds) and not facts.is_agent_started_manually:
                 state = "is missing" if difference.missing else "does not match this version of mcs"
-                yield Problem(
+                yield HealthProblem(
                     f"{difference.kind} {difference.name} {state}", format_reinstall_command(facts)
                 )
 
     return find
 
 
-def _check_policies(facts: ClusterFacts) -> Iterator[Problem]:
-    if facts.is_started_manually:
-        yield Problem(
+def _check_policies(facts: ClusterFacts) -> Iterator[HealthProblem]:
+    if facts.is_agent_started_manually:
+        yield HealthProblem(
             "the agent was started manually: no admission policies protect the pods that mcs "
             "manages, and disruption budgets do not count them",
             format_reinstall_command(facts),
@@ -73,10 +78,10 @@ def _check_policies(facts: ClusterFacts) -> Iterator[Problem]:
     yield from _make_object_check("AdmissionPolicy", "AdmissionPolicyBinding")(facts)
 
 
-def _check_context(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_context(facts: ClusterFacts) -> Iterator[HealthProblem]:
     if not facts.context:
         others = "; ".join(facts.unreachable)
-        yield Problem(
+        yield HealthProblem(
             f"no kubeconfig context points to {facts.name}, so its API server was not checked"
             + (f". Unreachable contexts: {others}" if others else ""),
             "mcs check --kubeconfig FILE",
@@ -84,12 +89,12 @@ def _check_context(facts: ClusterFacts) -> Iterator[Problem]:
         )
 
 
-def _check_installed(facts: ClusterFacts) -> Iterator[Problem]:
-    if not facts.installed:
-        yield Problem("mcs is not installed in this cluster", format_reinstall_command(facts))
+def _check_installed(facts: ClusterFacts) -> Iterator[HealthProblem]:
+    if not facts.is_mcs_installed:
+        yield HealthProblem("mcs is not installed in this cluster", format_reinstall_command(facts))
 
 
-def _make_readiness_check(*, web_ui: bool) -> Callable[[ClusterFacts], Iterator[Problem]]:
+def _make_readiness_check(*, web_ui: bool) -> Callable[[ClusterFacts], Iterator[HealthProblem]]:
     """Create a check for Deployments with unready pods.
 
     Args:
@@ -97,12 +102,12 @@ def _make_readiness_check(*, web_ui: bool) -> Callable[[ClusterFacts], Iterator[
             has a separate check, because its failure must not cause other checks to be skipped.
     """
 
-    def find(facts: ClusterFacts) -> Iterator[Problem]:
+    def find(facts: ClusterFacts) -> Iterator[HealthProblem]:
         for deployment in facts.workloads:
             if deployment.ready < deployment.wanted and web_ui is (deployment.name == UI_APP):
                 reason = f": {deployment.problem}" if deployment.problem else ""
                 pods = ("describe", "pods", "-l", f"app.kubernetes.io/name={deployment.name}")
-                yield Problem(
+                yield HealthProblem(
                     f"{deployment.ready} of {deployment.wanted} pods of {deployment.name} "
                     f"are ready{reason}",
                     format_kubectl_for_mcs_namespace(facts, *pods),
@@ -112,69 +117,69 @@ def _make_readiness_check(*, web_ui: bool) -> Callable[[ClusterFacts], Iterator[
     return find
 
 
-def _check_lease(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_lease(facts: ClusterFacts) -> Iterator[HealthProblem]:
     if facts.lease_age_s is None:
-        yield Problem(
+        yield HealthProblem(
             f"no agent has become the leader: namespace {facts.namespace} has no agent Lease",
             format_logs_command(facts),
         )
     elif facts.lease_age_s > STALE_LEASE_S:
-        yield Problem(
+        yield HealthProblem(
             f"no agent has renewed its Lease for {facts.lease_age_s:,.0f} s: "
             f"{WEBHOOK_OUTAGE_EFFECT}, and delegates are not created, updated or deleted",
             format_logs_command(facts),
         )
 
 
-def _check_joined(facts: ClusterFacts) -> Iterator[Problem]:
-    if facts.state is None or facts.member is not None:
+def _check_joined(facts: ClusterFacts) -> Iterator[HealthProblem]:
+    if facts.state is None or facts.federation_member is not None:
         return
     other = facts.state.membership.members.get(facts.configured_name)
     if other is not None and not other.removed:
-        yield Problem(
+        yield HealthProblem(
             f"another cluster has joined the federation as {facts.configured_name}",
             format_reinstall_command(facts, name="ANOTHER-NAME"),
         )
     else:
-        yield Problem(
+        yield HealthProblem(
             "mcs is installed here, but the cluster has not joined", format_logs_command(facts)
         )
 
 
-def _check_domain(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_domain(facts: ClusterFacts) -> Iterator[HealthProblem]:
     counts = Counter(facts.domains.values())
     common = max(counts, key=lambda domain: (counts[domain], domain == DEFAULT_DOMAIN), default="")
     if facts.domain and common and facts.domain != common:
-        yield Problem(
+        yield HealthProblem(
             f"the agent uses the annotation domain {facts.domain}, but other clusters use {common}",
             format_reinstall_command(facts, domain=common),
         )
 
 
-def _check_name_conflict(facts: ClusterFacts) -> Iterator[Problem]:
-    if facts.member is not None and facts.member.conflicting_uid:
-        yield Problem(
+def _check_name_conflict(facts: ClusterFacts) -> Iterator[HealthProblem]:
+    if facts.federation_member is not None and facts.federation_member.conflicting_uid:
+        yield HealthProblem(
             f"an agent of another cluster uses the name {facts.name}: the kube-system namespace "
-            f"of that cluster has uid {facts.member.conflicting_uid}",
+            f"of that cluster has uid {facts.federation_member.conflicting_uid}",
             "correct --cluster or --context of that agent",
         )
 
 
-def _check_heartbeat(facts: ClusterFacts) -> Iterator[Problem]:
-    member = facts.member
+def _check_heartbeat(facts: ClusterFacts) -> Iterator[HealthProblem]:
+    member = facts.federation_member
     if member is not None and (member.lost or member.left):
         reason = "its agent sends no heartbeats" if member.lost else "its agent was stopped"
         remove = format_shell_command("mcs", "cluster", "remove", facts.name)
         caution = "only if the cluster is permanently gone, or its pods would run twice"
-        yield Problem(
+        yield HealthProblem(
             f"no pods are placed in {facts.name}: {reason}",
             f"{format_logs_command(facts)}    # {caution}: {remove}",
         )
 
 
-def _check_version(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_version(facts: ClusterFacts) -> Iterator[HealthProblem]:
     if facts.state is not None and facts.schema < facts.state.schema:
-        yield Problem(
+        yield HealthProblem(
             f"the agent writes events of schema {facts.schema}, but the scheduler supports "
             f"schema {facts.state.schema}",
             format_reinstall_command(facts),
@@ -182,67 +187,81 @@ def _check_version(facts: ClusterFacts) -> Iterator[Problem]:
         )
 
 
-def _check_capacity(facts: ClusterFacts) -> Iterator[Problem]:
-    if facts.member is not None and not facts.member.is_capacity_known:
-        yield Problem(
+def _check_capacity(facts: ClusterFacts) -> Iterator[HealthProblem]:
+    if facts.federation_member is not None and not facts.federation_member.is_capacity_known:
+        yield HealthProblem(
             "the agent has not reported the cluster's nodes yet, so no pods are placed in it",
             format_logs_command(facts),
             warning=True,
         )
 
 
-CONTEXT_CHECK: Final = Check("context", "the API server can be checked", _check_context)
-INSTALLED_CHECK: Final = Check(
+CONTEXT_CHECK: Final = HealthCheckDefinition(
+    "context", "the API server can be checked", _check_context
+)
+INSTALLED_CHECK: Final = HealthCheckDefinition(
     "installed", "mcs is installed", _check_installed, (REACHABILITY_CHECK.name,)
 )
-# Each of the following tuples lists the prerequisites of a check, and is passed as `Check.after`. A
+# Each of the following tuples lists the prerequisites of a check, and is passed as `HealthCheckDefinition.after`. A
 # check runs only if its prerequisites have passed. Each tuple extends the tuple above it.
 NEEDS_INSTALLATION: Final = (REACHABILITY_CHECK.name, INSTALLED_CHECK.name)
 NEEDS_LEADER: Final = (*NEEDS_INSTALLATION, "agent-rights", "deployments", "lease")
 NEEDS_MEMBERSHIP: Final = (*NEEDS_LEADER, "joined")
 NEEDS_HEARTBEAT: Final = (*NEEDS_MEMBERSHIP, "domain", "heartbeat")
-LOG_ONLY_CHECKS: Final[tuple[Check[ClusterFacts], ...]] = (
-    Check("name", "no other cluster uses the name", _check_name_conflict),
-    Check("heartbeat", "the agent sends heartbeats", _check_heartbeat, NEEDS_MEMBERSHIP),
-    Check("agent-version", "the agent is up to date", _check_version, NEEDS_MEMBERSHIP),
-    Check("capacity", "the agent has reported the nodes", _check_capacity, NEEDS_HEARTBEAT),
+LOG_ONLY_CHECKS: Final[tuple[HealthCheckDefinition[ClusterFacts], ...]] = (
+    HealthCheckDefinition("name", "no other cluster uses the name", _check_name_conflict),
+    HealthCheckDefinition(
+        "heartbeat", "the agent sends heartbeats", _check_heartbeat, NEEDS_MEMBERSHIP
+    ),
+    HealthCheckDefinition(
+        "agent-version", "the agent is up to date", _check_version, NEEDS_MEMBERSHIP
+    ),
+    HealthCheckDefinition(
+        "capacity", "the agent has reported the nodes", _check_capacity, NEEDS_HEARTBEAT
+    ),
 )
 """The checks that need only the log, and so also work without access to the API server."""
 
-AGENT_CHECKS: Final[tuple[Check[ClusterFacts], ...]] = (
+AGENT_CHECKS: Final[tuple[HealthCheckDefinition[ClusterFacts], ...]] = (
     INSTALLED_CHECK,
-    Check(
+    HealthCheckDefinition(
         "agent-rights",
         "the agent has its RBAC permissions",
         _make_object_check(SERVICE_ACCOUNT, "Role", "RoleBinding"),
         NEEDS_INSTALLATION,
     ),
-    Check(
+    HealthCheckDefinition(
         "admission-policies",
         "the admission policies are in place",
         _check_policies,
         NEEDS_INSTALLATION,
     ),
-    Check(
+    HealthCheckDefinition(
         "delegate-sets",
         "DelegateSets are defined",
         _make_object_check("Definition"),
         NEEDS_INSTALLATION,
     ),
-    Check(
+    HealthCheckDefinition(
         "deployments",
         "the Deployments of mcs are ready",
         _make_readiness_check(web_ui=False),
         NEEDS_INSTALLATION,
     ),
-    Check(
+    HealthCheckDefinition(
         "page",
         "the web UI is ready, if it is installed",
         _make_readiness_check(web_ui=True),
         NEEDS_INSTALLATION,
     ),
-    Check("lease", "an agent holds the leader Lease", _check_lease, NEEDS_LEADER[:-1]),
-    Check("joined", "the cluster has joined the federation", _check_joined, NEEDS_LEADER),
-    Check("domain", "all agents use the same annotation domain", _check_domain, NEEDS_INSTALLATION),
+    HealthCheckDefinition(
+        "lease", "an agent holds the leader Lease", _check_lease, NEEDS_LEADER[:-1]
+    ),
+    HealthCheckDefinition(
+        "joined", "the cluster has joined the federation", _check_joined, NEEDS_LEADER
+    ),
+    HealthCheckDefinition(
+        "domain", "all agents use the same annotation domain", _check_domain, NEEDS_INSTALLATION
+    ),
     *LOG_ONLY_CHECKS,
 )

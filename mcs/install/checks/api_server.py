@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from mcs.install.checks.check import Check, Problem, format_kubectl_command
+from mcs.install.checks.check import HealthCheckDefinition, HealthProblem, format_kubectl_command
 
 # mcs needs ValidatingAdmissionPolicy and webhook matchConditions, which are stable since 1.30.
 MIN_KUBERNETES: Final = (1, 30)
@@ -36,29 +36,29 @@ class ApiServerFacts(msgspec.Struct, frozen=True, kw_only=True):
     reference: str = "this machine"
 
 
-def _check_responds(facts: ApiServerFacts) -> Iterator[Problem]:
+def _check_responds(facts: ApiServerFacts) -> Iterator[HealthProblem]:
     if facts.error:
-        yield Problem(
+        yield HealthProblem(
             facts.error, format_kubectl_command(facts.context, "get", "--raw", "/readyz?verbose")
         )
 
 
-def _check_version(facts: ApiServerFacts) -> Iterator[Problem]:
+def _check_version(facts: ApiServerFacts) -> Iterator[HealthProblem]:
     match = re.match(r"v?(\d+)\.(\d+)", facts.version)
     if match is None or (int(match[1]), int(match[2])) < MIN_KUBERNETES:
         oldest = ".".join(map(str, MIN_KUBERNETES))
-        yield Problem(
+        yield HealthProblem(
             f"this is Kubernetes {facts.version or 'of an unknown version'}, and mcs needs "
             f"{oldest} for its admission policies",
             f"upgrade the control plane to {oldest} or later",
         )
 
 
-def _check_clock(facts: ApiServerFacts) -> Iterator[Problem]:
+def _check_clock(facts: ApiServerFacts) -> Iterator[HealthProblem]:
     if abs(facts.ahead_s) < MAX_CLOCK_SKEW_S:
         return
     side = "ahead of" if facts.ahead_s > 0 else "behind"
-    yield Problem(
+    yield HealthProblem(
         f"the clock of the API server is {abs(facts.ahead_s):,.0f} s {side} that of "
         f"{facts.reference}: certificates and tokens may be rejected, and timestamps may be wrong",
         "timedatectl set-ntp true    # on the machine whose clock is wrong",
@@ -66,9 +66,13 @@ def _check_clock(facts: ApiServerFacts) -> Iterator[Problem]:
     )
 
 
-REACHABILITY_CHECK: Final = Check("api-server", "the API server responds", _check_responds)
-VERSION_CHECK: Final = Check(
+REACHABILITY_CHECK: Final = HealthCheckDefinition(
+    "api-server", "the API server responds", _check_responds
+)
+VERSION_CHECK: Final = HealthCheckDefinition(
     "kubernetes-version", "Kubernetes is recent enough", _check_version, (REACHABILITY_CHECK.name,)
 )
-CLOCK_CHECK: Final = Check("clock", "the clocks agree", _check_clock, (REACHABILITY_CHECK.name,))
+CLOCK_CHECK: Final = HealthCheckDefinition(
+    "clock", "the clocks agree", _check_clock, (REACHABILITY_CHECK.name,)
+)
 API_SERVER_CHECKS: Final = (REACHABILITY_CHECK, VERSION_CHECK, CLOCK_CHECK)

@@ -6,21 +6,21 @@ from typing import Any, Final
 
 from mcs.install.checks.agent import AGENT_CHECKS, CONTEXT_CHECK
 from mcs.install.checks.api_server import API_SERVER_CHECKS
-from mcs.install.checks.check import Check
+from mcs.install.checks.check import HealthCheckDefinition
 from mcs.install.checks.cluster_facts import ClusterFacts
 from mcs.install.checks.federation import FEDERATION_CHECKS
 from mcs.install.checks.nats import NATS_CHECKS
 from mcs.install.checks.placement import PLACEMENT_CHECKS
 from mcs.install.checks.webhook import WEBHOOK_CHECKS
 
-CLUSTER_CHECKS: Final[tuple[Check[ClusterFacts], ...]] = (
+CLUSTER_CHECKS: Final[tuple[HealthCheckDefinition[ClusterFacts], ...]] = (
     *API_SERVER_CHECKS,
     *AGENT_CHECKS,
     *WEBHOOK_CHECKS,
     *PLACEMENT_CHECKS,
 )
 
-ALL_CHECKS: Final[tuple[Check[Any], ...]] = (
+ALL_CHECKS: Final[tuple[HealthCheckDefinition[Any], ...]] = (
     *NATS_CHECKS,
     *FEDERATION_CHECKS,
     CONTEXT_CHECK,

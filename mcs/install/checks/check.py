@@ -21,7 +21,7 @@ class CheckSeverity(StrEnum):
     ERROR = "error"
 
 
-class Problem(msgspec.Struct, frozen=True):
+class HealthProblem(msgspec.Struct, frozen=True):
     """A problem that a check has found.
 
     Attributes:
@@ -36,7 +36,7 @@ class Problem(msgspec.Struct, frozen=True):
     warning: bool = False
 
 
-class Check(NamedTuple, Generic[F_contra]):
+class HealthCheckDefinition(NamedTuple, Generic[F_contra]):
     """The definition of one health check.
 
     Attributes:
@@ -49,7 +49,7 @@ class Check(NamedTuple, Generic[F_contra]):
 
     name: str
     title: str
-    find: Callable[[F_contra], Iterable[Problem]]
+    find: Callable[[F_contra], Iterable[HealthProblem]]
     after: tuple[str, ...] = ()
 
 
@@ -64,7 +64,7 @@ class CheckResult(msgspec.Struct, frozen=True, kw_only=True):
     subject: str
     check: str
     title: str
-    problems: tuple[Problem, ...] = ()
+    problems: tuple[HealthProblem, ...] = ()
 
     @property
     def level(self) -> CheckSeverity:
@@ -79,7 +79,7 @@ class CheckResult(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def run_checks(
-    checks: Sequence[Check[F_contra]], facts: F_contra, subject: str
+    checks: Sequence[HealthCheckDefinition[F_contra]], facts: F_contra, subject: str
 ) -> tuple[CheckResult, ...]:
     """Run checks in order, and skip any check that depends on a check that did not pass."""
     not_passed: set[str] = set()

@@ -131,7 +131,7 @@ class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
     missing_argo_objects: tuple[str, ...] = ()
 
     @property
-    def member(self) -> ClusterMember | None:
+    def federation_member(self) -> ClusterMember | None:
         """The cluster's state as a federation member, or None if it is not a member.
 
         The value is also None if the event log could not be read.
@@ -147,15 +147,15 @@ class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
     @property
     def is_source(self) -> bool:
         """Whether the cluster is a source. A cluster that has not joined counts as a source."""
-        return self.member is None or SOURCE in self.member.roles
+        return self.federation_member is None or SOURCE in self.federation_member.roles
 
     @property
-    def installed(self) -> bool:
+    def is_mcs_installed(self) -> bool:
         """Whether the cluster has a webhook, a Deployment or a Lease of mcs."""
         return bool(self.webhook or self.workloads) or self.lease_age_s is not None
 
     @property
-    def is_started_manually(self) -> bool:
+    def is_agent_started_manually(self) -> bool:
         """Whether the agent was started manually, outside the cluster, with user credentials."""
         account = any(each.missing and each.kind == SERVICE_ACCOUNT for each in self.differences)
         return account and not self.workloads

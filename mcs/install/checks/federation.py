@@ -9,8 +9,8 @@ import msgspec
 
 from mcs.events.frames import SCHEMA
 from mcs.install.checks.check import (
-    Check,
-    Problem,
+    HealthCheckDefinition,
+    HealthProblem,
     format_context_placeholder,
     format_kubectl_command,
     format_shell_command,
@@ -18,10 +18,10 @@ from mcs.install.checks.check import (
 from mcs.projections.placement import REJECTED
 from mcs.projections.state import State
 from mcs.query.status.model import SCHEDULER_INACTIVE_AFTER_S
-from mcs.query.status.stuck_pods import find_stuck_items
+from mcs.query.status.stuck_pods import find_stuck_pods_and_agents
 
 
-class LogFacts(msgspec.Struct, frozen=True, kw_only=True):
+class EventLogHealthData(msgspec.Struct, frozen=True, kw_only=True):
     """The data that `mcs check` collected from the event log.
 
     Attributes:
@@ -39,27 +39,27 @@ class LogFacts(msgspec.Struct, frozen=True, kw_only=True):
     context: str = format_context_placeholder("SCHEDULER")
 
 
-def _check_log(facts: LogFacts) -> Iterator[Problem]:
+def _check_log(facts: EventLogHealthData) -> Iterator[HealthProblem]:
     if facts.error:
-        yield Problem(facts.error, "mcs verify")
+        yield HealthProblem(facts.error, "mcs verify")
 
 
-def _check_scheduler(facts: LogFacts) -> Iterator[Problem]:
+def _check_scheduler(facts: EventLogHealthData) -> Iterator[HealthProblem]:
     if facts.last_decision_age_s is None:
-        yield Problem(
+        yield HealthProblem(
             "no scheduler has run yet, so no pods are placed", _format_scheduler_remedy(facts)
         )
     elif facts.last_decision_age_s >= SCHEDULER_INACTIVE_AFTER_S:
         since = f"the last decision is {facts.last_decision_age_s:,.0f} s old"
-        yield Problem(
+        yield HealthProblem(
             f"no scheduler is active: {since}, so no pods are placed",
             _format_scheduler_remedy(facts),
         )
 
 
-def _check_version(facts: LogFacts) -> Iterator[Problem]:
+def _check_version(facts: EventLogHealthData) -> Iterator[HealthProblem]:
     if facts.state.schema < facts.schema:
-        yield Problem(
+        yield HealthProblem(
             f"the active scheduler supports event schema {facts.state.schema}, but this version of "
             f"mcs uses schema {facts.schema}: the additional data from newer agents is ignored",
             "mcs manifests scheduler | "
@@ -68,7 +68,7 @@ def _check_version(facts: LogFacts) -> Iterator[Problem]:
         )
 
 
-def _check_rejected_pods(facts: LogFacts) -> Iterator[Problem]:
+def _check_rejected_pods(facts: EventLogHealthData) -> Iterator[HealthProblem]:
     state = facts.state
     for uid in sorted(state.backlog.proxies):
         proxy = state.backlog.proxies[uid]
@@ -77,36 +77,38 @@ def _check_rejected_pods(facts: LogFacts) -> Iterator[Problem]:
         if last is None or last.stage is not REJECTED or proxy.deleting or proxy.gone:
             continue
         pod = f"{proxy.namespace}/{proxy.name}"
-        yield Problem(
+        yield HealthProblem(
             f"{last.target} rejected pod {pod} from {proxy.source}: {last.message or last.reason}",
             format_shell_command("mcs", "why", pod, "--cluster", proxy.source),
             warning=True,
         )
 
 
-def _check_stuck_pods(facts: LogFacts) -> Iterator[Problem]:
-    for stuck in find_stuck_items(facts.state):
+def _check_stuck_pods(facts: EventLogHealthData) -> Iterator[HealthProblem]:
+    for stuck in find_stuck_pods_and_agents(facts.state):
         remedy = f"repair {stuck.cluster}, its network or its agent: see the checks of that cluster"
-        yield Problem(f"{stuck.what} waits for {stuck.waits_for}", remedy, warning=True)
+        yield HealthProblem(f"{stuck.what} waits for {stuck.waits_for}", remedy, warning=True)
 
 
-def _format_scheduler_remedy(facts: LogFacts) -> str:
+def _format_scheduler_remedy(facts: EventLogHealthData) -> str:
     pods = format_kubectl_command(facts.context, "--namespace", "mcs-system", "get", "pods")
     return f"{pods}    # or start `mcs scheduler`"
 
 
 _NEEDS_SCHEDULER: Final = ("log", "scheduler")
-FEDERATION_CHECKS: Final[tuple[Check[LogFacts], ...]] = (
-    Check("log", "the log is complete", _check_log),
-    Check("scheduler", "a scheduler is active", _check_scheduler, ("log",)),
-    Check("scheduler-version", "the scheduler is up to date", _check_version, _NEEDS_SCHEDULER),
-    Check(
+FEDERATION_CHECKS: Final[tuple[HealthCheckDefinition[EventLogHealthData], ...]] = (
+    HealthCheckDefinition("log", "the log is complete", _check_log),
+    HealthCheckDefinition("scheduler", "a scheduler is active", _check_scheduler, ("log",)),
+    HealthCheckDefinition(
+        "scheduler-version", "the scheduler is up to date", _check_version, _NEEDS_SCHEDULER
+    ),
+    HealthCheckDefinition(
         "refused-pods",
         "clusters accept the pods placed there",
         _check_rejected_pods,
         _NEEDS_SCHEDULER,
     ),
-    Check(
+    HealthCheckDefinition(
         "stuck-pods",
         "no pod waits for a lost or failing cluster",
         _check_stuck_pods,

@@ -9,8 +9,8 @@ from typing import Final
 import msgspec
 
 from mcs.install.checks.check import (
-    Check,
-    Problem,
+    HealthCheckDefinition,
+    HealthProblem,
     format_context_placeholder,
     format_kubectl_command,
 )
@@ -54,42 +54,42 @@ class NatsFacts(msgspec.Struct, frozen=True, kw_only=True):
     context: str = format_context_placeholder("NATS")
 
 
-def _check_responds(facts: NatsFacts) -> Iterator[Problem]:
+def _check_responds(facts: NatsFacts) -> Iterator[HealthProblem]:
     if facts.error and not facts.refused:
         pods = format_kubectl_command(facts.context, "--namespace", "mcs-nats", "get", "pods")
-        yield Problem(facts.error, f"{pods}    # if NATS runs in that cluster")
+        yield HealthProblem(facts.error, f"{pods}    # if NATS runs in that cluster")
 
 
-def _check_credentials(facts: NatsFacts) -> Iterator[Problem]:
+def _check_credentials(facts: NatsFacts) -> Iterator[HealthProblem]:
     if facts.refused:
         yield _parse_problem(facts.error)
 
 
-def _check_authentication(facts: NatsFacts) -> Iterator[Problem]:
+def _check_authentication(facts: NatsFacts) -> Iterator[HealthProblem]:
     if facts.is_open:
-        yield Problem(
+        yield HealthProblem(
             "nats-server has no authentication: any client can run pods in every cluster",
             "mcs nats init",
             warning=True,
         )
 
 
-def _check_version(facts: NatsFacts) -> Iterator[Problem]:
+def _check_version(facts: NatsFacts) -> Iterator[HealthProblem]:
     if facts.unsuitable:
         yield _parse_problem(facts.unsuitable)
 
 
-def _check_certificates(facts: NatsFacts) -> Iterator[Problem]:
+def _check_certificates(facts: NatsFacts) -> Iterator[HealthProblem]:
     for owner, days in sorted(facts.certificates.items(), key=lambda item: item[1]):
         if days < EXPIRY_WARNING_DAYS:
             when = f"expires in {days:.0f} days" if days > 0 else "has expired"
-            yield Problem(f"the certificate of {owner} {when}", "mcs nats renew", days > 0)
+            yield HealthProblem(f"the certificate of {owner} {when}", "mcs nats renew", days > 0)
 
 
-def _check_storage(facts: NatsFacts) -> Iterator[Problem]:
+def _check_storage(facts: NatsFacts) -> Iterator[HealthProblem]:
     for disk in facts.disks:
         if disk.limit > 0 and disk.used >= STORAGE_WARNING_RATIO * disk.limit:
-            yield Problem(
+            yield HealthProblem(
                 f"{disk.name} has used {disk.used / disk.limit:.0%} of its "
                 f"{disk.limit / 2**20:,.0f} MiB for streams; when it is full, no pods are placed",
                 "give it a larger disk, or keep events for less time: `mcs scheduler --keep HOURS`",
@@ -97,39 +97,47 @@ def _check_storage(facts: NatsFacts) -> Iterator[Problem]:
             )
 
 
-def _check_streams(facts: NatsFacts) -> Iterator[Problem]:
+def _check_streams(facts: NatsFacts) -> Iterator[HealthProblem]:
     if facts.missing:
-        yield Problem(f"there is no stream {', '.join(facts.missing)}", "mcs streams apply")
+        yield HealthProblem(f"there is no stream {', '.join(facts.missing)}", "mcs streams apply")
 
 
-def _check_stream_settings(facts: NatsFacts) -> Iterator[Problem]:
+def _check_stream_settings(facts: NatsFacts) -> Iterator[HealthProblem]:
     for setting in facts.different:
-        yield Problem(setting, "mcs streams apply --change")
+        yield HealthProblem(setting, "mcs streams apply --change")
 
 
-def _parse_problem(message: str) -> Problem:
-    """Split an error message of the form "problem: remedy" into a `Problem`."""
+def _parse_problem(message: str) -> HealthProblem:
+    """Split an error message of the form "problem: remedy" into a `HealthProblem`."""
     text, _, remedy = message.rpartition(": ")
     command = re.fullmatch(r"run `([^`]+)`", remedy)
-    return Problem(text or remedy, command[1] if command else remedy)
+    return HealthProblem(text or remedy, command[1] if command else remedy)
 
 
 _NEEDS_CONNECTION: Final = ("nats-server", "nats-login")
 _NEEDS_JETSTREAM: Final = (*_NEEDS_CONNECTION, "nats-version")
-NATS_CHECKS: Final[tuple[Check[NatsFacts], ...]] = (
-    Check("nats-server", "nats-server responds", _check_responds),
-    Check("nats-login", "NATS accepts your credentials", _check_credentials, ("nats-server",)),
-    Check("nats-open", "NATS requires credentials", _check_authentication, _NEEDS_CONNECTION),
-    Check(
+NATS_CHECKS: Final[tuple[HealthCheckDefinition[NatsFacts], ...]] = (
+    HealthCheckDefinition("nats-server", "nats-server responds", _check_responds),
+    HealthCheckDefinition(
+        "nats-login", "NATS accepts your credentials", _check_credentials, ("nats-server",)
+    ),
+    HealthCheckDefinition(
+        "nats-open", "NATS requires credentials", _check_authentication, _NEEDS_CONNECTION
+    ),
+    HealthCheckDefinition(
         "nats-version",
         "nats-server is recent enough, with JetStream",
         _check_version,
         _NEEDS_CONNECTION,
     ),
-    Check("nats-certificates", "certificates are valid for a month", _check_certificates),
-    Check("nats-space", "NATS has free storage for events", _check_storage, _NEEDS_JETSTREAM),
-    Check("streams", "the streams exist", _check_streams, _NEEDS_JETSTREAM),
-    Check(
+    HealthCheckDefinition(
+        "nats-certificates", "certificates are valid for a month", _check_certificates
+    ),
+    HealthCheckDefinition(
+        "nats-space", "NATS has free storage for events", _check_storage, _NEEDS_JETSTREAM
+    ),
+    HealthCheckDefinition("streams", "the streams exist", _check_streams, _NEEDS_JETSTREAM),
+    HealthCheckDefinition(
         "stream-settings",
         "the streams have the right settings",
         _check_stream_settings,

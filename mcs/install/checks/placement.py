@@ -12,15 +12,15 @@ from mcs.install.checks.agent import (
     format_logs_command,
 )
 from mcs.install.checks.check import (
-    Check,
-    Problem,
+    HealthCheckDefinition,
+    HealthProblem,
     format_context_placeholder,
     format_kubectl_command,
     format_shell_command,
 )
 from mcs.install.checks.cluster_facts import ClusterFacts
 from mcs.kubernetes.kinds import ROLES
-from mcs.kubernetes.objects.referenced_objects import may_use_object
+from mcs.kubernetes.objects.referenced_objects import source_may_use_object
 from mcs.kubernetes.objects.task_results import RESULTS_ROLE
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS, format_virtual_node_name
 
@@ -32,14 +32,14 @@ def _format_label_command(facts: ClusterFacts, cluster: str, namespace: str, lab
     return format_kubectl_command(context, "label", "namespace", namespace, label)
 
 
-def _check_namespace_labels(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_namespace_labels(facts: ClusterFacts) -> Iterator[HealthProblem]:
     """Report namespaces that are enabled for mcs in a source but not in a target, or vice versa."""
     others = [name for name in facts.list_targets() if name != facts.name]
     if not facts.is_source or not others:
         return
     for namespace in facts.list_enabled_namespaces():
         if not facts.find_targets_with_enabled_namespace(namespace):
-            yield Problem(
+            yield HealthProblem(
                 f"namespace {namespace} has the label {_ENABLED} only in this cluster, so its pods "
                 "cannot run in other clusters",
                 _format_label_command(facts, others[0], namespace, _ENABLED),
@@ -48,7 +48,7 @@ def _check_namespace_labels(facts: ClusterFacts) -> Iterator[Problem]:
     for namespace in sorted({*facts.labels} - {*facts.list_enabled_namespaces()}):
         for target, value in facts.find_targets_with_enabled_namespace(namespace).items():
             if facts.name in value.partition(";")[0].split(","):
-                yield Problem(
+                yield HealthProblem(
                     f"{target} accepts pods from {facts.name} in namespace {namespace}, but the "
                     f"namespace lacks the label {_ENABLED} in {facts.name}",
                     _format_label_command(facts, facts.name, namespace, _ENABLED),
@@ -56,43 +56,45 @@ def _check_namespace_labels(facts: ClusterFacts) -> Iterator[Problem]:
                 )
 
 
-def _check_allowed_sources(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_allowed_sources(facts: ClusterFacts) -> Iterator[HealthProblem]:
     """Report namespaces that mcs is enabled for, but whose pods no target accepts."""
     if not facts.is_source:
         return
     for namespace in facts.list_enabled_namespaces():
         targets = facts.find_targets_with_enabled_namespace(namespace)
-        if targets and not any(may_use_object(facts.name, value) for value in targets.values()):
+        if targets and not any(
+            source_may_use_object(facts.name, value) for value in targets.values()
+        ):
             label = f"{SOURCE_LABELS}{facts.name}={NAMESPACE_ENABLED}"
-            yield Problem(
+            yield HealthProblem(
                 f"no other cluster accepts pods from {facts.name} in namespace {namespace}",
                 _format_label_command(facts, next(iter(targets)), namespace, label),
                 warning=True,
             )
 
 
-def _check_pods_accepted(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_pods_accepted(facts: ClusterFacts) -> Iterator[HealthProblem]:
     for namespace, refusal in sorted(facts.refusals.items()):
-        yield Problem(
+        yield HealthProblem(
             f"namespace {namespace} rejects a minimal test pod: {refusal.text}",
             format_kubectl_command(facts.kubectl_context, "describe", "namespace", namespace),
             warning=refusal.is_partial,
         )
 
 
-def _check_virtual_nodes(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_virtual_nodes(facts: ClusterFacts) -> Iterator[HealthProblem]:
     for target in facts.list_targets() if facts.is_source else ():
         if target not in facts.virtual_nodes:
-            yield Problem(
+            yield HealthProblem(
                 f"node {format_virtual_node_name(target)} is missing: no pod can run in {target}",
                 format_logs_command(facts),
             )
 
 
-def _check_kubelet_endpoints(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_kubelet_endpoints(facts: ClusterFacts) -> Iterator[HealthProblem]:
     for target, node in sorted(facts.virtual_nodes.items()):
         if not node.address:
-            yield Problem(
+            yield HealthProblem(
                 f"node {format_virtual_node_name(target)} has no address: "
                 "kubectl logs, exec and top do not "
                 f"work for pods in {target}",
@@ -100,7 +102,7 @@ def _check_kubelet_endpoints(facts: ClusterFacts) -> Iterator[Problem]:
                 warning=True,
             )
         elif node.error:
-            yield Problem(
+            yield HealthProblem(
                 f"the API server cannot reach node {format_virtual_node_name(target)} "
                 f"at {node.address}, for "
                 f"kubectl logs, exec and top: {node.error}",
@@ -109,7 +111,7 @@ def _check_kubelet_endpoints(facts: ClusterFacts) -> Iterator[Problem]:
             )
 
 
-def _check_argo_results(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_argo_results(facts: ClusterFacts) -> Iterator[HealthProblem]:
     """Report namespaces that lack the CRDs or RBAC that remote Argo Workflows steps need.
 
     Without these objects, a step from another cluster cannot report its results.
@@ -123,7 +125,7 @@ def _check_argo_results(facts: ClusterFacts) -> Iterator[Problem]:
         missing = [*facts.missing_argo_objects, *([f"Role {RESULTS_ROLE}"] if role is None else [])]
         if missing:
             apply = format_kubectl_command(facts.kubectl_context, "apply", "-f", "-")
-            yield Problem(
+            yield HealthProblem(
                 f"steps of Argo Workflows in namespace {namespace} cannot run in this cluster, "
                 f"which lacks {', '.join(missing)}",
                 format_shell_command("mcs", "manifests", "argo", "--namespace", namespace)
@@ -132,28 +134,32 @@ def _check_argo_results(facts: ClusterFacts) -> Iterator[Problem]:
             )
 
 
-PLACEMENT_CHECKS: Final[tuple[Check[ClusterFacts], ...]] = (
-    Check("virtual-nodes", "each target has a virtual node", _check_virtual_nodes, NEEDS_HEARTBEAT),
-    Check(
+PLACEMENT_CHECKS: Final[tuple[HealthCheckDefinition[ClusterFacts], ...]] = (
+    HealthCheckDefinition(
+        "virtual-nodes", "each target has a virtual node", _check_virtual_nodes, NEEDS_HEARTBEAT
+    ),
+    HealthCheckDefinition(
         "kubelet",
         "kubectl logs and exec reach the agent",
         _check_kubelet_endpoints,
         NEEDS_HEARTBEAT,
     ),
-    Check(
+    HealthCheckDefinition(
         "namespace-labels",
         "namespaces have the label in both clusters",
         _check_namespace_labels,
         NEEDS_MEMBERSHIP,
     ),
-    Check(
+    HealthCheckDefinition(
         "open-namespaces",
         "another cluster accepts the pods of each namespace",
         _check_allowed_sources,
         (*NEEDS_MEMBERSHIP, "namespace-labels"),
     ),
-    Check("pods-accepted", "namespaces accept pods", _check_pods_accepted, NEEDS_INSTALLATION),
-    Check(
+    HealthCheckDefinition(
+        "pods-accepted", "namespaces accept pods", _check_pods_accepted, NEEDS_INSTALLATION
+    ),
+    HealthCheckDefinition(
         "argo", "steps of Argo Workflows can report results", _check_argo_results, NEEDS_MEMBERSHIP
     ),
 )

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from mcs.install.checks.api_server import API_SERVER_CHECKS, REACHABILITY_CHECK, ApiServerFacts
-from mcs.install.checks.check import Check, Problem, format_kubectl_command
+from mcs.install.checks.check import HealthCheckDefinition, HealthProblem, format_kubectl_command
 
 _MAX_LISTED: Final = 5
 
@@ -25,12 +25,12 @@ class PreflightFacts(ApiServerFacts, frozen=True, kw_only=True):
     terminating: tuple[str, ...] = ()
 
 
-def _check_permissions(facts: PreflightFacts) -> Iterator[Problem]:
+def _check_permissions(facts: PreflightFacts) -> Iterator[HealthProblem]:
     if facts.denied:
         more = len(facts.denied) - _MAX_LISTED
         listed = ", ".join(facts.denied[:_MAX_LISTED]) + (f" and {more} more" if more > 0 else "")
         role = ("--clusterrole=cluster-admin", f"--user={facts.user}")
-        yield Problem(
+        yield HealthProblem(
             f"{facts.user} may not {listed}; ask an administrator for these permissions",
             format_kubectl_command(
                 facts.context, "create", "clusterrolebinding", "mcs-installer", *role
@@ -38,9 +38,9 @@ def _check_permissions(facts: PreflightFacts) -> Iterator[Problem]:
         )
 
 
-def _check_namespaces(facts: PreflightFacts) -> Iterator[Problem]:
+def _check_namespaces(facts: PreflightFacts) -> Iterator[HealthProblem]:
     for name in facts.terminating:
-        yield Problem(
+        yield HealthProblem(
             f"namespace {name} is being deleted, so no objects can be created in it",
             format_kubectl_command(
                 facts.context, "wait", "--for=delete", f"namespace/{name}", "--timeout=5m"
@@ -48,10 +48,12 @@ def _check_namespaces(facts: PreflightFacts) -> Iterator[Problem]:
         )
 
 
-PREFLIGHT_CHECKS: Final[tuple[Check[PreflightFacts], ...]] = (
+PREFLIGHT_CHECKS: Final[tuple[HealthCheckDefinition[PreflightFacts], ...]] = (
     *API_SERVER_CHECKS,
-    Check("rights", "you may install mcs", _check_permissions, (REACHABILITY_CHECK.name,)),
-    Check(
+    HealthCheckDefinition(
+        "rights", "you may install mcs", _check_permissions, (REACHABILITY_CHECK.name,)
+    ),
+    HealthCheckDefinition(
         "namespaces", "the namespaces can be used", _check_namespaces, (REACHABILITY_CHECK.name,)
     ),
 )

@@ -13,7 +13,7 @@ from mcs.install.checks.agent import (
     format_logs_command,
     format_reinstall_command,
 )
-from mcs.install.checks.check import Check, Problem
+from mcs.install.checks.check import HealthCheckDefinition, HealthProblem
 from mcs.install.checks.cluster_facts import ClusterFacts
 
 # The webhook certificate is normally renewed more than this many days before it expires, so less
@@ -27,48 +27,48 @@ _FIREWALL_REMEDY: Final = (
 )
 
 
-def _check_registration(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_registration(facts: ClusterFacts) -> Iterator[HealthProblem]:
     if facts.webhook is None:
-        yield Problem(
+        yield HealthProblem(
             "no webhook is registered, so elected pods run locally like ordinary pods",
             format_reinstall_command(facts),
         )
     elif facts.webhook.differs:
-        yield Problem(
+        yield HealthProblem(
             "the webhook rules do not match this version of mcs: some pods may not be elected",
             format_reinstall_command(facts),
         )
 
 
-def _check_ca_bundle(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_ca_bundle(facts: ClusterFacts) -> Iterator[HealthProblem]:
     if facts.webhook is not None and not facts.webhook.trusted:
-        yield Problem(
+        yield HealthProblem(
             f"the webhook's caBundle lacks the CA of its certificate: {WEBHOOK_OUTAGE_EFFECT}",
             _format_renew_command(facts),
         )
 
 
-def _check_certificate(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_certificate(facts: ClusterFacts) -> Iterator[HealthProblem]:
     days = facts.webhook.days_until_expiry if facts.webhook is not None else None
     if days is not None and days < _EXPIRY_WARNING_DAYS:
         when = f"expires in {days:.0f} days, and was not renewed" if days > 0 else "has expired"
-        yield Problem(
+        yield HealthProblem(
             f"the webhook's certificate {when}", _format_renew_command(facts), warning=days > 0
         )
 
 
-def _check_endpoints(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_endpoints(facts: ClusterFacts) -> Iterator[HealthProblem]:
     if facts.webhook is not None and facts.webhook.service and not facts.webhook.endpoints:
-        yield Problem(
+        yield HealthProblem(
             f"Service {facts.webhook.service} has no ready pod: {WEBHOOK_OUTAGE_EFFECT}",
             format_kubectl_for_mcs_namespace(facts, "rollout", "status", "deployment/mcs-agent"),
         )
 
 
-def _check_election(facts: ClusterFacts) -> Iterator[Problem]:
+def _check_election(facts: ClusterFacts) -> Iterator[HealthProblem]:
     if facts.election_problem:
         timed_out = any(word in facts.election_problem for word in _TIMEOUT_PHRASES)
-        yield Problem(
+        yield HealthProblem(
             f"an elected pod would not be placed: {facts.election_problem}",
             _FIREWALL_REMEDY if timed_out else format_logs_command(facts),
         )
@@ -82,27 +82,29 @@ def _format_renew_command(facts: ClusterFacts) -> str:
 
 _NEEDS_REGISTRATION: Final = (*NEEDS_INSTALLATION, "webhook")
 _NEEDS_RUNNING_AGENT: Final = (*_NEEDS_REGISTRATION, *NEEDS_HEARTBEAT)
-WEBHOOK_CHECKS: Final[tuple[Check[ClusterFacts], ...]] = (
-    Check("webhook", "the webhook is registered", _check_registration, NEEDS_INSTALLATION),
-    Check(
+WEBHOOK_CHECKS: Final[tuple[HealthCheckDefinition[ClusterFacts], ...]] = (
+    HealthCheckDefinition(
+        "webhook", "the webhook is registered", _check_registration, NEEDS_INSTALLATION
+    ),
+    HealthCheckDefinition(
         "webhook-authority",
         "the API server trusts the webhook",
         _check_ca_bundle,
         _NEEDS_REGISTRATION,
     ),
-    Check(
+    HealthCheckDefinition(
         "webhook-certificate",
         "the certificate of the webhook is valid",
         _check_certificate,
         _NEEDS_REGISTRATION,
     ),
-    Check(
+    HealthCheckDefinition(
         "webhook-service",
         "the Service of the webhook has endpoints",
         _check_endpoints,
         _NEEDS_RUNNING_AGENT,
     ),
-    Check(
+    HealthCheckDefinition(
         "election",
         "elected pods become proxies",
         _check_election,

@@ -13,12 +13,12 @@ from typing import Final, cast
 from mcs.kubernetes.admission.not_elected import NOT_ELECTED
 from mcs.kubernetes.admission.policies import (
     NOT_OPTED_IN_SELECTOR,
-    build_policy,
+    build_admission_policy,
+    build_cel_is_gated,
+    build_cel_label_value,
     build_policy_binding,
     build_refusing_validation,
     build_resource_rule,
-    cel_is_gated,
-    cel_label,
     quote_cel,
 )
 from mcs.kubernetes.json_data import Json
@@ -41,7 +41,7 @@ _WRITE_OPERATIONS: Final = ("CREATE", "UPDATE", "DELETE")
 _CREATED: Final = "request.operation == 'CREATE'"
 _DELETED: Final = "request.operation == 'DELETE'"
 _OPTED_IN: Final = (
-    f"{cel_label('namespaceObject', NAMESPACE_LABEL)} == {quote_cel(NAMESPACE_ENABLED)}"
+    f"{build_cel_label_value('namespaceObject', NAMESPACE_LABEL)} == {quote_cel(NAMESPACE_ENABLED)}"
 )
 _PREFIX: Final = quote_cel(VIRTUAL_NODE_PREFIX)
 _RBAC: Final = "rbac.authorization.k8s.io"
@@ -74,7 +74,7 @@ def build_agent_policies(namespace: str, user: str, keys: Keys) -> list[Json]:
             user,
             [build_resource_rule(["CREATE"], ["pods/binding"])],
             f"object.target.name.startsWith({_PREFIX}) && "
-            f"({_OPTED_IN} || {cel_label('object', VIRTUAL_NODE_TAINT)} == {quote_cel(PROVIDER)})",
+            f"({_OPTED_IN} || {build_cel_label_value('object', VIRTUAL_NODE_TAINT)} == {quote_cel(PROVIDER)})",
             "bind pods only to virtual nodes, in namespaces that opted in",
         ),
         *_build_daemon_pod_policy(user),
@@ -143,7 +143,7 @@ def _build_restriction(
 
     `allowed` is a CEL expression, and `message` completes the sentence "the agent may".
     """
-    restriction = build_policy(
+    restriction = build_admission_policy(
         name,
         rules=rules,
         conditions={"by-the-agent": f"request.userInfo.username == {quote_cel(user)}"},
@@ -166,10 +166,10 @@ def _cel_allows_pod_write(namespace: str, keys: Keys) -> str:
     """
 
     def is_delegate(variable: str) -> str:
-        return f"{cel_label(variable, keys.proxy_uid)} != ''"
+        return f"{build_cel_label_value(variable, keys.proxy_uid_label)} != ''"
 
-    was_gated = cel_is_gated("oldObject")
-    was_local = f"oldObject.metadata.?annotations[?{quote_cel(keys.placement)}].orValue('') != ''"
+    was_gated = build_cel_is_gated("oldObject")
+    was_local = f"oldObject.metadata.?annotations[?{quote_cel(keys.placement_annotation)}].orValue('') != ''"
     same_workload = " && ".join(
         f"object.spec.?{kind}.orValue([]) == oldObject.spec.?{kind}.orValue([])"
         for kind in ("containers", "initContainers", "volumes")
@@ -178,7 +178,7 @@ def _cel_allows_pod_write(namespace: str, keys: Keys) -> str:
         f"oldObject.spec.?schedulerName.orValue('') == {quote_cel(SCHEDULER_NAME)} || "
         f"oldObject.spec.?nodeName.orValue('').startsWith({_PREFIX}) || {was_gated} || "
         f"oldObject.spec.?nodeSelector[?{quote_cel(VIRTUAL_NODE_TAINT)}].orValue('') != '' || "
-        f"{quote_cel(keys.finalizer)} in oldObject.metadata.?finalizers.orValue([])"
+        f"{quote_cel(keys.proxy_finalizer)} in oldObject.metadata.?finalizers.orValue([])"
     )
     created = (
         f"{is_delegate('object')} && {_OPTED_IN} && request.namespace != {quote_cel(namespace)}"
@@ -210,17 +210,17 @@ def _build_service_policy(user: str, keys: Keys) -> list[Json]:
     A copy selects only the delegates of one source and has no external IPs, so it cannot capture
     traffic for the cluster's own pods or addresses.
     """
-    source = cel_label("object", keys.source)
+    source = build_cel_label_value("object", keys.source_label)
     is_copy = (
         f"{source} != '' && "
-        f"object.spec.?selector[?{quote_cel(keys.source)}].orValue('') == {source}"
+        f"object.spec.?selector[?{quote_cel(keys.source_label)}].orValue('') == {source}"
         " && object.spec.type == 'ClusterIP' && !has(object.spec.externalIPs)"
     )
     return _build_restriction(
         "mcs-agent-services",
         user,
         [build_resource_rule(_WRITE_OPERATIONS, ["services"])],
-        f"({_CREATED} || {cel_label('oldObject', keys.source)} != '') && "
+        f"({_CREATED} || {build_cel_label_value('oldObject', keys.source_label)} != '') && "
         f"({_DELETED} || ({is_copy}))",
         "write only its copies of Services, which must select the delegates of one source cluster",
     )
@@ -228,7 +228,7 @@ def _build_service_policy(user: str, keys: Keys) -> list[Json]:
 
 def _cel_is_gateway_slice(variable: str) -> str:
     """Return a CEL expression that matches an EndpointSlice that the gateway manages."""
-    return f"{cel_label(variable, MANAGED_BY_LABEL)} == {quote_cel(GATEWAY_MANAGER)}"
+    return f"{build_cel_label_value(variable, MANAGED_BY_LABEL)} == {quote_cel(GATEWAY_MANAGER)}"
 
 
 def _cel_allows_node_write() -> str:
@@ -243,7 +243,7 @@ def _cel_allows_node_write() -> str:
 
 def _cel_is_virtual_node() -> str:
     """Return a CEL expression that matches a virtual node or its Lease."""
-    has_label = f"{cel_label('{}', VIRTUAL_NODE_TAINT)} == {quote_cel(PROVIDER)}"
+    has_label = f"{build_cel_label_value('{}', VIRTUAL_NODE_TAINT)} == {quote_cel(PROVIDER)}"
     created = f"object.metadata.name.startsWith({_PREFIX}) && {has_label.replace('{}', 'object')}"
     return f"{_CREATED} ? {created} : {has_label.replace('{}', 'oldObject')}"
 

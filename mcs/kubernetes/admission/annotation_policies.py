@@ -11,11 +11,11 @@ from __future__ import annotations
 from typing import Final
 
 from mcs.kubernetes.admission.policies import (
-    build_policy,
+    build_admission_policy,
+    build_cel_annotation_changed,
+    build_cel_annotation_value,
     build_refusing_validation,
     build_resource_rule,
-    cel_annotation,
-    cel_annotation_changed,
     quote_cel,
 )
 from mcs.kubernetes.json_data import Json
@@ -35,15 +35,15 @@ def build_annotations_policy(agent_user: str, keys: Keys) -> Json:
     # This is the CEL version of `Creator.to_annotations`.
     groups = r"request.userInfo.?groups.orValue([]).filter(g, !g.contains('\n')).join('\n')"
     names_another_user = " || ".join(
-        f"!({cel_annotation('object', key)} in ['', {actual}])"
+        f"!({build_cel_annotation_value('object', key)} in ['', {actual}])"
         for key, actual in (
-            (keys.creator, "request.userInfo.username"),
-            (keys.creator_groups, groups),
+            (keys.creator_annotation, "request.userInfo.username"),
+            (keys.creator_groups_annotation, groups),
         )
     )
-    protected = (*keys.get_creator_keys(), keys.placement)
-    changed = " || ".join(map(cel_annotation_changed, protected))
-    return build_policy(
+    protected = (*keys.get_creator_annotation_keys(), keys.placement_annotation)
+    changed = " || ".join(map(build_cel_annotation_changed, protected))
+    return build_admission_policy(
         ANNOTATIONS_POLICY,
         rules=[build_resource_rule(["CREATE", "UPDATE"], ["pods", "pods/status"])],
         conditions={
@@ -61,15 +61,15 @@ def build_annotations_policy(agent_user: str, keys: Keys) -> Json:
     )
 
 
-def build_bindings_policy(agent_user: str, keys: Keys) -> Json:
+def build_pod_binding_admission_policy(agent_user: str, keys: Keys) -> Json:
     """Build the policy that refuses Bindings with the annotations or labels that mcs trusts.
 
     The API server copies the annotations of a Binding to the pod, and newer versions also copy the
     labels. The policies for pods do not see that change.
     """
     protected = {
-        "annotations": (*keys.get_creator_keys(), keys.placement),
-        "labels": (keys.proxy_uid, keys.attempt, keys.source),
+        "annotations": (*keys.get_creator_annotation_keys(), keys.placement_annotation),
+        "labels": (keys.proxy_uid_label, keys.attempt_label, keys.source_label),
     }
     has_protected_key = " || ".join(
         f"object.metadata.?{field}[?{quote_cel(key)}].hasValue()"
@@ -77,7 +77,7 @@ def build_bindings_policy(agent_user: str, keys: Keys) -> Json:
         for key in names
     )
     listed = " and ".join(f"the {field} {', '.join(names)}" for field, names in protected.items())
-    return build_policy(
+    return build_admission_policy(
         BINDINGS_POLICY,
         rules=[build_resource_rule(["CREATE"], ["pods/binding", "bindings"])],
         conditions={

@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import Final
 
 from mcs.kubernetes.admission.policies import (
-    build_policy,
+    build_admission_policy,
+    build_cel_is_gated,
+    build_cel_is_ungated_proxy,
     build_refusing_validation,
     build_resource_rule,
-    cel_is_gated,
-    cel_is_ungated_proxy,
     quote_cel,
 )
 from mcs.kubernetes.json_data import Json
@@ -44,7 +44,7 @@ def build_unsupported_changes_policy(keys: Keys) -> Json:
     annotations of a bound proxy, and the toleration that would turn an existing pod into a proxy.
     mcs applies all other changes that Kubernetes allows to the delegate (see `delegate_patches`).
     """
-    elect, cluster = quote_cel(keys.elect), quote_cel(keys.clustername)
+    elect, cluster = quote_cel(keys.elect_annotation), quote_cel(keys.clustername_annotation)
     elected_again = (
         f"has(oldObject.spec.nodeName) && ({_cel_annotation_as_list('object', elect)} != "
         f"{_cel_annotation_as_list('oldObject', elect)} || "
@@ -52,10 +52,10 @@ def build_unsupported_changes_policy(keys: Keys) -> Json:
         f"{_cel_annotation_as_list('oldObject', cluster)})"
     )
     was_proxy, is_proxy = (
-        f"{cel_is_gated('oldObject')} || {cel_is_ungated_proxy('oldObject')}",
-        cel_is_ungated_proxy("object"),
+        f"{build_cel_is_gated('oldObject')} || {build_cel_is_ungated_proxy('oldObject')}",
+        build_cel_is_ungated_proxy("object"),
     )
-    return build_policy(
+    return build_admission_policy(
         CHANGES_POLICY,
         rules=[build_resource_rule(["UPDATE"], ["pods", f"pods/{_DEBUG}", f"pods/{_RESIZE}"])],
         variables={"change": f"({was_proxy}) ? {_SUBRESOURCE} : {quote_cel(_ELECTION)}"},

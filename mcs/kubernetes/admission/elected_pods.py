@@ -22,10 +22,10 @@ from mcs.kubernetes.admission.review_response import RequestingUser
 from mcs.kubernetes.cluster_labels import requires_any_label
 from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.objects.dependencies import list_dependencies
-from mcs.kubernetes.observations import check_observation_size, measure_log_bytes
-from mcs.kubernetes.pods.constraints import extract_constraints
-from mcs.kubernetes.pods.pod_groups import find_native_group_name, parse_group
+from mcs.kubernetes.objects.dependencies import list_pod_dependencies
+from mcs.kubernetes.observations import check_observation_size, measure_encoded_size
+from mcs.kubernetes.pods.constraints import extract_scheduling_constraints
+from mcs.kubernetes.pods.pod_groups import find_native_group_name, parse_pod_group
 from mcs.kubernetes.pods.proxy import (
     add_gate,
     add_proxy_tolerations,
@@ -111,18 +111,18 @@ def admit_pod(
         user_spec = _recover_user_spec(spec, annotations, keys)
     except BadManifest as error:
         return PodRefusal(message=_describe_incomplete_copy(name, error, keys), code=_INVALID)
-    pinned_to = annotations.get(keys.clustername, "").strip()
+    pinned_to = annotations.get(keys.clustername_annotation, "").strip()
     may_stay = bool(home) and pinned_to in {"", home} and not requires_any_label(user_spec, labels)
     fallback_reason = f"{away}, so it runs in this cluster" if away and may_stay else ""
     if reason := _explain_not_elected(metadata, user_spec.get("nodeName"), keys) or fallback_reason:
         patch = _patch_to_ordinary_pod(metadata, spec, user_spec, keys)
         return PodAdmission(operations=patch, warnings=(f"pod {name} is not elected: {reason}",))
     user_pod = _decode_with_spec(pod, user_spec)
-    description = extract_constraints(user_pod.spec), list_dependencies(user_spec)
+    description = extract_scheduling_constraints(user_pod.spec), list_pod_dependencies(user_spec)
     if problem := check_observation_size(description):
         return PodRefusal(message=f"pod {name}: {problem}", code=_TOO_LARGE)
     try:
-        group = parse_group(user_pod, keys)
+        group = parse_pod_group(user_pod, keys)
     except BadGroup as error:
         return PodRefusal(message=f"pod {name}: {error}", code=_INVALID)
     wanted, aside = (add_gate(user_spec), {}) if may_stay else build_proxy_spec(user_spec)
@@ -142,7 +142,7 @@ def admit_pod(
         ),
         # `log_bytes` estimates how much the pod adds to the event log. The API server can call the
         # webhook twice for one pod. To count it once, use 0 if it already has a proxy's spec.
-        log_bytes=0 if is_copy else _LIFETIME_LOG_BYTES + measure_log_bytes(description),
+        log_bytes=0 if is_copy else _LIFETIME_LOG_BYTES + measure_encoded_size(description),
     )
 
 
@@ -170,30 +170,32 @@ def _admit_update(
     annotations = cast(dict[str, str], metadata.get("annotations") or {})
     old_annotations = cast(Json, cast(Json, old.get("metadata") or {}).get("annotations") or {})
     trusted = {
-        key: str(old_annotations[key]) for key in keys.get_creator_keys() if key in old_annotations
+        key: str(old_annotations[key])
+        for key in keys.get_creator_annotation_keys()
+        if key in old_annotations
     }
-    if keys.placement in old_annotations:
+    if keys.placement_annotation in old_annotations:
         # Accept the update's value of the placement annotation. This is safe, because a separate
         # admission policy allows only the agent to change that annotation.
-        trusted[keys.placement] = annotations.get(
-            keys.placement, str(old_annotations[keys.placement])
+        trusted[keys.placement_annotation] = annotations.get(
+            keys.placement_annotation, str(old_annotations[keys.placement_annotation])
         )
     if has_gate(old_spec) or not (is_proxy_spec(spec) or is_proxy_spec(old_spec)):
         annotation_patch = tuple(
-            _patch_annotations(metadata, trusted, remove=keys.get_creator_keys())
+            _patch_annotations(metadata, trusted, remove=keys.get_creator_annotation_keys())
         )
         if not has_gate(old_spec) or _opens_gate_on_purpose(pod, old, keys):
             return PodAdmission(operations=annotation_patch)
         gate = () if has_gate(spec) else _patch_spec(spec, add_gate(spec))
         return PodAdmission(
-            operations=(*annotation_patch, *_add_finalizer(metadata, keys.finalizer), *gate),
+            operations=(*annotation_patch, *_add_finalizer(metadata, keys.proxy_finalizer), *gate),
             warnings=_warn_about_kept_gate(_format_pod_name(metadata, namespace), spec, old_spec),
         )
     try:
         # `schedulerName` is immutable, so use the value of the stored pod instead of the update's
         # value.
         kept = {**spec, "schedulerName": old_spec.get("schedulerName")}
-        user_spec = restore_user_spec(kept, annotations.get(keys.set_aside, ""))
+        user_spec = restore_user_spec(kept, annotations.get(keys.removed_fields_annotation, ""))
     except BadManifest as error:
         return PodRefusal(
             message=_describe_incomplete_copy(_format_pod_name(metadata, namespace), error, keys),
@@ -201,7 +203,7 @@ def _admit_update(
         )
     decoded_spec = _decode_with_spec(pod, user_spec).spec
     if problem := check_observation_size(
-        (extract_constraints(decoded_spec), list_dependencies(user_spec))
+        (extract_scheduling_constraints(decoded_spec), list_pod_dependencies(user_spec))
     ):
         return PodRefusal(
             message=f"pod {_format_pod_name(metadata, namespace)}: {problem}", code=_TOO_LARGE
@@ -233,9 +235,12 @@ def _opens_gate_on_purpose(
     spec = get_dict(pod, "spec")
     return (
         "deletionTimestamp" in get_dict(old, "metadata")
-        or keys.placement in now
+        or keys.placement_annotation in now
         or (is_proxy_spec(spec) and not has_gate(spec))
-        or (now.get(keys.force_local) == "true" and before.get(keys.force_local) != "true")
+        or (
+            now.get(keys.force_local_annotation) == "true"
+            and before.get(keys.force_local_annotation) != "true"
+        )
     )
 
 
@@ -254,8 +259,12 @@ def _annotate_group_name(pod: Pod, group: Group | None, keys: Keys) -> Iterator[
     If the feature gate is off, the API server drops the native field after this webhook.
     """
     native_group = pod.spec.scheduling_group or pod.spec.workload_ref
-    if group is not None and native_group and keys.group not in (pod.metadata.annotations or {}):
-        path = f"/metadata/annotations/{_escape_pointer(keys.group)}"
+    if (
+        group is not None
+        and native_group
+        and keys.group_annotation not in (pod.metadata.annotations or {})
+    ):
+        path = f"/metadata/annotations/{_escape_pointer(keys.group_annotation)}"
         yield {"op": "add", "path": path, "value": group.name.replace("/", ".")}
 
 
@@ -264,7 +273,9 @@ def _warn_about_missing_group_size(name: str, group: str, keys: Keys) -> tuple[s
     if not group:
         return ()
     problem = f"pod {name} is placed by itself, not with its group {group!r}"
-    return (f"{problem}. To place the group together, add the annotation {keys.group_size}",)
+    return (
+        f"{problem}. To place the group together, add the annotation {keys.group_size_annotation}",
+    )
 
 
 def _format_pod_name(metadata: Json, namespace: str) -> str:
@@ -275,7 +286,7 @@ def _format_pod_name(metadata: Json, namespace: str) -> str:
 
 def _describe_incomplete_copy(name: str, error: BadManifest, keys: Keys) -> str:
     return (
-        f"pod {name} is a copy of an elected pod, but lacks a valid annotation {keys.set_aside} "
+        f"pod {name} is a copy of an elected pod, but lacks a valid annotation {keys.removed_fields_annotation} "
         f"({error}). Copy that annotation too (kubectl debug --keep-annotations), or create the "
         f"pod from its original manifest"
     )
@@ -284,12 +295,12 @@ def _describe_incomplete_copy(name: str, error: BadManifest, keys: Keys) -> str:
 def _explain_not_elected(metadata: Json, node_name: object, keys: Keys) -> str:
     """Return why mcs will not place a pod that seems to be elected, or "" if mcs will place it."""
     annotations = cast(dict[str, str], metadata.get("annotations") or {})
-    if keys.elect in annotations and not has_elect_annotation(annotations, keys):
-        return f"its annotation {keys.elect} is {annotations[keys.elect]!r}"
+    if keys.elect_annotation in annotations and not has_elect_annotation(annotations, keys):
+        return f"its annotation {keys.elect_annotation} is {annotations[keys.elect_annotation]!r}"
     if node_name:
         return f"it is bound to node {node_name} by hand. To let mcs place it, remove spec.nodeName"
     if _is_controlled_by("DaemonSet", metadata):
-        return f"a DaemonSet pod must run on its node. Remove {keys.elect} from the pod template"
+        return f"a DaemonSet pod must run on its node. Remove {keys.elect_annotation} from the pod template"
     return ""
 
 
@@ -308,7 +319,7 @@ def _recover_user_spec(spec: Json, annotations: dict[str, str], keys: Keys) -> J
     """
     if not tolerates_virtual_nodes(spec):
         return remove_gate(spec)
-    user = restore_user_spec(spec, annotations.get(keys.set_aside, ""))
+    user = restore_user_spec(spec, annotations.get(keys.removed_fields_annotation, ""))
     if str(user.get("nodeName", "")).startswith(VIRTUAL_NODE_PREFIX):
         # A pod that was cloned from a bound proxy must be placed again, so drop its virtual node.
         del user["nodeName"]
@@ -327,16 +338,21 @@ def _patch_proxy_metadata(
         trusted: The verified annotations with the pod's creator and placement.
     """
     annotations = cast(dict[str, str], metadata.get("annotations") or {})
-    marks = {keys.elect: annotations.get(keys.elect, ""), **trusted}
+    marks = {keys.elect_annotation: annotations.get(keys.elect_annotation, ""), **trusted}
     if aside:
-        marks[keys.set_aside] = _encoder.encode(aside).decode()
+        marks[keys.removed_fields_annotation] = _encoder.encode(aside).decode()
     yield from _patch_annotations(metadata, marks, remove=_list_reserved_annotations(keys))
-    yield from _add_finalizer(metadata, keys.finalizer)
+    yield from _add_finalizer(metadata, keys.proxy_finalizer)
 
 
 def _list_reserved_annotations(keys: Keys) -> tuple[str, ...]:
     """Return the annotations that only mcs may write on a user's pod."""
-    return (keys.set_aside, keys.placement, keys.delegate_name, *keys.get_creator_keys())
+    return (
+        keys.removed_fields_annotation,
+        keys.placement_annotation,
+        keys.delegate_name_annotation,
+        *keys.get_creator_annotation_keys(),
+    )
 
 
 def _patch_to_ordinary_pod(
@@ -346,7 +362,7 @@ def _patch_to_ordinary_pod(
     if not is_proxy_spec(spec):
         return tuple(_patch_annotations(metadata, {}, remove=_list_reserved_annotations(keys)))
     finalizers = cast(list[str], metadata.get("finalizers") or [])
-    others = [finalizer for finalizer in finalizers if finalizer != keys.finalizer]
+    others = [finalizer for finalizer in finalizers if finalizer != keys.proxy_finalizer]
     drop_finalizer: Json = {"op": "add", "path": "/metadata/finalizers", "value": others}
     return (
         *_patch_annotations(metadata, {}, remove=_list_reserved_annotations(keys)),

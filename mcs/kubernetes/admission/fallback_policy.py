@@ -12,14 +12,14 @@ from typing import Final, cast
 
 from mcs.kubernetes.admission.policies import (
     OPTED_IN_SELECTOR,
-    build_policy,
+    build_admission_policy,
+    build_cel_annotation_value,
+    build_cel_is_elected,
+    build_cel_is_gated,
+    build_cel_is_ungated_proxy,
     build_policy_binding,
     build_refusing_validation,
     build_resource_rule,
-    cel_annotation,
-    cel_is_elected,
-    cel_is_gated,
-    cel_is_ungated_proxy,
 )
 from mcs.kubernetes.json_data import Json
 from mcs.names import Keys
@@ -37,15 +37,15 @@ def build_fallback_policy(keys: Keys) -> list[Json]:
         ".exists(o, o.kind == 'DaemonSet' && o.?controller.orValue(false))"
     )
     falls_back = (
-        f"{cel_is_elected('object.metadata', keys)} && !{cel_is_gated('object')} && "
-        f"!({cel_is_ungated_proxy('object')}) && !has(object.spec.nodeName) && !{of_daemon_set}"
+        f"{build_cel_is_elected('object.metadata', keys)} && !{build_cel_is_gated('object')} && "
+        f"!({build_cel_is_ungated_proxy('object')}) && !has(object.spec.nodeName) && !{of_daemon_set}"
     )
-    labels = f"(',' + {cel_annotation('params', keys.cluster_labels)} + ',')"
-    fallback = build_policy(
+    labels = f"(',' + {build_cel_annotation_value('params', keys.cluster_labels_annotation)} + ',')"
+    fallback = build_admission_policy(
         FALLBACK_POLICY,
         rules=[build_resource_rule(["CREATE"], ["pods"])],
         conditions={
-            "has-cluster-rule": f"{falls_back} && ({cel_depends_on_cluster_labels(labels)})"
+            "has-cluster-rule": f"{falls_back} && ({build_cel_pod_uses_cluster_labels(labels)})"
         },
         validations=[
             build_refusing_validation(
@@ -59,13 +59,13 @@ def build_fallback_policy(keys: Keys) -> list[Json]:
     cast(Json, fallback["spec"])["paramKind"] = {"apiVersion": "v1", "kind": "Node"}
     binding = build_policy_binding(FALLBACK_POLICY)
     cast(Json, binding["spec"])["paramRef"] = {
-        "selector": {"matchLabels": {keys.local: "true"}},
+        "selector": {"matchLabels": {keys.local_virtual_node_label: "true"}},
         "parameterNotFoundAction": "Allow",
     }
     return [fallback, binding]
 
 
-def cel_depends_on_cluster_labels(labels: str) -> str:
+def build_cel_pod_uses_cluster_labels(labels: str) -> str:
     """Return CEL that matches pods whose node selector or affinity depends on a cluster label.
 
     A requirement on a cluster label is harmless only if both the cluster and a node without the

@@ -4,7 +4,7 @@ The delegate of a gated pod may already be running in another cluster, so the po
 without its gate. Without its finalizer, a deleted pod would disappear at once, and a StatefulSet
 would start the replacement while the delegate still runs.
 
-While an agent is running, the webhook restores both (`cel_drops_gate_or_finalizer` selects these
+While an agent is running, the webhook restores both (`build_cel_drops_gate_or_finalizer` selects these
 updates). The policies refuse the updates that the webhook did not correct.
 """
 
@@ -13,13 +13,13 @@ from __future__ import annotations
 from typing import Final
 
 from mcs.kubernetes.admission.policies import (
-    build_policy,
+    build_admission_policy,
+    build_cel_annotation_value,
+    build_cel_has_annotation,
+    build_cel_is_gated,
+    build_cel_is_ungated_proxy,
     build_refusing_validation,
     build_resource_rule,
-    cel_annotation,
-    cel_has_annotation,
-    cel_is_gated,
-    cel_is_ungated_proxy,
     quote_cel,
 )
 from mcs.kubernetes.json_data import Json
@@ -29,7 +29,9 @@ GATE_POLICY: Final = "mcs-gate"
 GATE_WARNING_POLICY: Final = "mcs-gate-warning"
 
 _NOT_DELETED: Final = "!has(oldObject.metadata.deletionTimestamp)"
-_GATE_REMOVED: Final = f"{_NOT_DELETED} && {cel_is_gated('oldObject')} && !{cel_is_gated('object')}"
+_GATE_REMOVED: Final = (
+    f"{_NOT_DELETED} && {build_cel_is_gated('oldObject')} && !{build_cel_is_gated('object')}"
+)
 # This CEL expression is true if the requesting user is allowed to delete the gate policy. Such a
 # user counts as an administrator, because they could bypass the policy by deleting it.
 _IS_ADMINISTRATOR: Final = (
@@ -41,11 +43,11 @@ _IS_ADMINISTRATOR: Final = (
 def build_gate_policy(agent_user: str, keys: Keys) -> Json:
     """Build the policy that lets only the user `agent_user` remove the gate and the finalizer.
 
-    An administrator overrides the policy by adding the annotation `Keys.force_local` in the same
+    An administrator overrides the policy by adding the annotation `Keys.force_local_annotation` in the same
     request. The policy does not apply to a pod that is being deleted.
     """
     finalizer_removed = _cel_removes_finalizer(keys)
-    return build_policy(
+    return build_admission_policy(
         GATE_POLICY,
         rules=[build_resource_rule(["UPDATE"], ["pods"])],
         conditions={
@@ -60,12 +62,12 @@ def build_gate_policy(agent_user: str, keys: Keys) -> Json:
                 f"this update removes the scheduling gate {GATE}, so the pod could run twice: here "
                 f"and in another cluster. Remove only your own gates and keep this gate, or try "
                 f"again when the mcs agent is running. To start the pod here without mcs, a "
-                f"cluster administrator can add the annotation {keys.force_local}=true in the "
+                f"cluster administrator can add the annotation {keys.force_local_annotation}=true in the "
                 f"same update",
                 unless=f"!({_GATE_REMOVED}) || variables.forced",
             ),
             build_refusing_validation(
-                f"this update removes the finalizer {keys.finalizer} from a pod that may be "
+                f"this update removes the finalizer {keys.proxy_finalizer} from a pod that may be "
                 f"starting in another cluster. Keep the finalizer, or delete the pod first",
                 unless=f"!({finalizer_removed}) || variables.forced",
             ),
@@ -75,7 +77,7 @@ def build_gate_policy(agent_user: str, keys: Keys) -> Json:
 
 def build_gate_warning_policy(keys: Keys) -> Json:
     """Build the policy that warns an administrator who removes the mcs scheduling gate by force."""
-    return build_policy(
+    return build_admission_policy(
         GATE_WARNING_POLICY,
         rules=[build_resource_rule(["UPDATE"], ["pods"])],
         conditions={"forced": f"{_cel_forces_local(keys)} && {_GATE_REMOVED}"},
@@ -83,21 +85,21 @@ def build_gate_warning_policy(keys: Keys) -> Json:
             build_refusing_validation(
                 f"this pod may also be running in another cluster until the mcs agent of this "
                 f"cluster is back. In the other clusters, delete the pod whose label "
-                f"{keys.proxy_uid} is the UID of this pod"
+                f"{keys.proxy_uid_label} is the UID of this pod"
             )
         ],
     )
 
 
-def cel_drops_gate_or_finalizer(keys: Keys) -> str:
+def build_cel_drops_gate_or_finalizer(keys: Keys) -> str:
     """Return CEL that matches updates that drop the gate or the finalizer by accident.
 
     A webhook configuration does not know the agent's user name, so the expression recognizes the
     agent's patches (`mcs.kubernetes.pods.gate`) by their content. The policy from
     `build_gate_policy` refuses such a patch from any other user.
     """
-    is_local = cel_has_annotation("object", keys.placement)
-    is_remote = cel_is_ungated_proxy("object")
+    is_local = build_cel_has_annotation("object", keys.placement_annotation)
+    is_remote = build_cel_is_ungated_proxy("object")
     return (
         f"(({_GATE_REMOVED} && !({is_remote})) || ({_cel_removes_finalizer(keys)})) && "
         f"!{is_local} && !({_cel_forces_local(keys)})"
@@ -107,12 +109,12 @@ def cel_drops_gate_or_finalizer(keys: Keys) -> str:
 def _cel_removes_finalizer(keys: Keys) -> str:
     """Return a CEL expression that matches the removal of the finalizer from an unbound proxy."""
     old, new = (
-        f"({quote_cel(keys.finalizer)} in {variable}.metadata.?finalizers.orValue([]))"
+        f"({quote_cel(keys.proxy_finalizer)} in {variable}.metadata.?finalizers.orValue([]))"
         for variable in ("oldObject", "object")
     )
     return (
         f"{old} && !{new} && {_NOT_DELETED} && !has(oldObject.spec.nodeName) && "
-        f"({cel_is_gated('oldObject')} || {cel_is_ungated_proxy('oldObject')})"
+        f"({build_cel_is_gated('oldObject')} || {build_cel_is_ungated_proxy('oldObject')})"
     )
 
 
@@ -121,5 +123,8 @@ def _cel_forces_local(keys: Keys) -> str:
 
     An annotation that the pod already has does not count, because it may come from a template.
     """
-    old, new = (cel_annotation(variable, keys.force_local) for variable in ("oldObject", "object"))
+    old, new = (
+        build_cel_annotation_value(variable, keys.force_local_annotation)
+        for variable in ("oldObject", "object")
+    )
     return f"{new} == 'true' && {old} != 'true'"

@@ -71,15 +71,16 @@ def find_annotation_warnings(
     pod_metadata = [metadata] if kind == "Pod" else [*_find_nested_metadata(manifest.get("spec"))]
     if kind == "DaemonSet":
         if any(
-            keys.elect in _get_mapping(candidate, "annotations")
+            keys.elect_annotation in _get_mapping(candidate, "annotations")
             for candidate in (metadata, *pod_metadata)
         ):
-            yield f"pods of a DaemonSet belong to nodes and are not elected: remove {keys.elect}"
+            yield f"pods of a DaemonSet belong to nodes and are not elected: remove {keys.elect_annotation}"
         return
     for candidate in pod_metadata:
         yield from _check_pod_metadata(candidate, keys)
     if kind == "Pod" or any(
-        keys.elect in _get_mapping(candidate, "annotations") for candidate in pod_metadata
+        keys.elect_annotation in _get_mapping(candidate, "annotations")
+        for candidate in pod_metadata
     ):
         return
     location = (
@@ -90,7 +91,7 @@ def find_annotation_warnings(
             yield f"{meant} does nothing on a {kind}: annotate its pods, in {location}"
 
 
-def cel_has_mcs_like_key(keys: Keys) -> str:
+def build_cel_has_mcs_like_key(keys: Keys) -> str:
     """Return CEL that matches user-created objects with an mcs-like label or annotation key.
 
     Elected pods do not match, because the pod webhook checks them.
@@ -109,7 +110,7 @@ def cel_has_mcs_like_key(keys: Keys) -> str:
         f"!has(object.metadata.ownerReferences) && "
         f"[{maps}].exists(m, m.exists(k, k.matches({quote_cel(_build_key_pattern(keys))}))) && "
         f"!(request.resource.resource == 'pods' && "
-        f"{quote_cel(keys.elect)} in object.metadata.?annotations.orValue({{}}))"
+        f"{quote_cel(keys.elect_annotation)} in object.metadata.?annotations.orValue({{}}))"
     )
 
 
@@ -119,8 +120,8 @@ def _check_pod_metadata(metadata: Json, keys: Keys) -> Iterator[str]:
     for key, meant in _find_similar_keys(metadata, "annotations", keys):
         if key != meant:
             yield f"annotation {key!r} does nothing: did you mean {meant}?"
-        elif keys.elect not in annotations:
-            yield f"annotation {key} does nothing without {keys.elect}"
+        elif keys.elect_annotation not in annotations:
+            yield f"annotation {key} does nothing without {keys.elect_annotation}"
     for key, meant in _find_similar_keys(metadata, "labels", keys):
         yield f"label {key!r} does nothing: make it an annotation, {meant}"
 
@@ -141,7 +142,13 @@ def _find_similar_keys(metadata: Json, field: str, keys: Keys) -> Iterator[tuple
 @lru_cache(maxsize=1)
 def _list_user_annotations(keys: Keys) -> tuple[str, ...]:
     """Return the mcs annotations that users set."""
-    return keys.elect, keys.clustername, keys.group, keys.group_size, keys.group_placement
+    return (
+        keys.elect_annotation,
+        keys.clustername_annotation,
+        keys.group_annotation,
+        keys.group_size_annotation,
+        keys.group_placement_annotation,
+    )
 
 
 def _build_key_pattern(keys: Keys) -> str:

@@ -18,16 +18,16 @@ OPT_OUT_VALUES: Final = frozenset({"false", "no", "off", "0"})
 
 def has_elect_annotation(annotations: Mapping[str, str], keys: Keys) -> bool:
     """Return whether the annotations contain `elect` with a value that does not opt out."""
-    value = annotations.get(keys.elect)
+    value = annotations.get(keys.elect_annotation)
     return value is not None and value.strip().lower() not in OPT_OUT_VALUES
 
 
-def requests_election(pod: Pod, keys: Keys) -> bool:
+def is_meant_to_be_elected(pod: Pod, keys: Keys) -> bool:
     """Return whether a pod's annotations or scheduler name show that mcs should place it."""
     annotations = pod.metadata.annotations or {}
     return (
         has_elect_annotation(annotations, keys)
-        or (keys.clustername in annotations and keys.elect not in annotations)
+        or (keys.clustername_annotation in annotations and keys.elect_annotation not in annotations)
         or (pod.spec.scheduler_name == SCHEDULER_NAME and not pod.spec.node_name)
     )
 
@@ -36,27 +36,27 @@ def explain_not_elected(pod: Pod, namespace: Namespace | None, keys: Keys) -> st
     """Return a message that explains why a pod is not a proxy, and what its user can do.
 
     Args:
-        pod: A pod for which `requests_election` is true.
+        pod: A pod for which `is_meant_to_be_elected` is true.
         namespace: The namespace of the pod, or None if it is unknown.
         keys: The annotation and label keys of mcs.
     """
     is_waiting = pod.spec.scheduler_name == SCHEDULER_NAME and not pod.spec.node_name
     subject = f"the pod waits for scheduler {SCHEDULER_NAME}, but" if is_waiting else "the pod"
     labels = (namespace.metadata.labels or {}) if namespace is not None else None
-    if keys.elect not in (pod.metadata.annotations or {}):
-        reason = f"it lacks the annotation {keys.elect}"
-        remedy = f"create the pod again with {keys.elect}, or without "
-        remedy += "spec.schedulerName" if is_waiting else keys.clustername
+    if keys.elect_annotation not in (pod.metadata.annotations or {}):
+        reason = f"it lacks the annotation {keys.elect_annotation}"
+        remedy = f"create the pod again with {keys.elect_annotation}, or without "
+        remedy += "spec.schedulerName" if is_waiting else keys.clustername_annotation
     elif labels is not None and labels.get(NAMESPACE_LABEL) != NAMESPACE_ENABLED:
         reason = f"its namespace lacks the label {NAMESPACE_LABEL}={NAMESPACE_ENABLED}"
         remedy = "label the namespace, then create the pod again"
     elif is_daemon_set_pod(pod):
         reason = "a DaemonSet pod must run on its node"
-        remedy = f"remove {keys.elect} from the DaemonSet's template"
+        remedy = f"remove {keys.elect_annotation} from the DaemonSet's template"
     else:
         reason = (
             "pods are elected when they are created, and only if mcs is available at that time "
             "and they have no node"
         )
-        remedy = f"create the pod again with {keys.elect} and without spec.nodeName"
+        remedy = f"create the pod again with {keys.elect_annotation} and without spec.nodeName"
     return f"{subject} is not elected because {reason}. To fix this, {remedy}"

@@ -47,11 +47,11 @@ NOT_OPTED_IN_SELECTOR: Final[Json] = {
 
 def build_proxy_namespace_policy() -> Json:
     """Build the policy that refuses proxy-like pods in namespaces where mcs is not enabled."""
-    return build_policy(
+    return build_admission_policy(
         PROXIES_POLICY,
         rules=[build_resource_rule(["CREATE"], ["pods"])],
         conditions={
-            "is-a-proxy": f"{cel_is_gated('object')} || ({cel_is_ungated_proxy('object')})"
+            "is-a-proxy": f"{build_cel_is_gated('object')} || ({build_cel_is_ungated_proxy('object')})"
         },
         validations=[
             build_refusing_validation(
@@ -67,11 +67,12 @@ def build_proxy_namespace_policy() -> Json:
 
 def build_delegate_labels_policy(user: str, keys: Keys) -> Json:
     """Build the policy that lets only the agent's `user` write the labels that mark delegates."""
-    labels = [keys.proxy_uid, keys.attempt, keys.source]
+    labels = [keys.proxy_uid_label, keys.attempt_label, keys.source_label]
     changed = " || ".join(
-        f"{cel_label('object', key)} != {cel_label('oldObject', key)}" for key in labels
+        f"{build_cel_label_value('object', key)} != {build_cel_label_value('oldObject', key)}"
+        for key in labels
     )
-    return build_policy(
+    return build_admission_policy(
         DELEGATES_POLICY,
         rules=[build_resource_rule(["CREATE", "UPDATE"], ["pods", "pods/status"])],
         conditions={
@@ -87,7 +88,7 @@ def build_delegate_labels_policy(user: str, keys: Keys) -> Json:
                 f"manifest of a new pod"
             )
         ],
-        objects={"matchExpressions": [{"key": keys.proxy_uid, "operator": "Exists"}]},
+        objects={"matchExpressions": [{"key": keys.proxy_uid_label, "operator": "Exists"}]},
     )
 
 
@@ -102,7 +103,7 @@ def build_virtual_node_deletion_policy() -> Json:
     conditions = "oldObject.?status.?conditions.orValue([])"
     lost = f"{conditions}.exists(c, c.type == 'Ready' && c.status != 'True')"
     forced = "request.options.?gracePeriodSeconds.orValue(-1) == 0"
-    return build_policy(
+    return build_admission_policy(
         NODES_POLICY,
         rules=[build_resource_rule(["DELETE"], ["nodes"], scope="Cluster")],
         conditions={"not-forced": f"{lost} && !({forced})"},
@@ -117,7 +118,7 @@ def build_virtual_node_deletion_policy() -> Json:
     )
 
 
-def build_policy(
+def build_admission_policy(
     name: str,
     *,
     rules: Sequence[Json],
@@ -150,8 +151,8 @@ def build_policy(
                 "objectSelector": objects or {},
                 "resourceRules": list(rules),
             },
-            "matchConditions": build_named_expressions(conditions),
-            "variables": build_named_expressions(variables or {}),
+            "matchConditions": build_named_cel_expressions(conditions),
+            "variables": build_named_cel_expressions(variables or {}),
             "validations": list(validations),
         },
     }
@@ -172,7 +173,7 @@ def build_refusing_validation(message: str, *, unless: str = "false") -> Json:
     return {"expression": unless, "message": message, "reason": "Forbidden"}
 
 
-def build_named_expressions(expressions: Mapping[str, str]) -> list[Json]:
+def build_named_cel_expressions(expressions: Mapping[str, str]) -> list[Json]:
     """Convert a dict of CEL expressions into the `name` and `expression` list that policies use."""
     return [{"name": name, "expression": text} for name, text in expressions.items()]
 
@@ -194,7 +195,7 @@ def build_resource_rule(
     }
 
 
-def cel_is_ungated_proxy(variable: str) -> str:
+def build_cel_is_ungated_proxy(variable: str) -> str:
     """Return CEL that is true if a pod's toleration and scheduling fields mark it as a proxy.
 
     This is the CEL version of `proxy.is_proxy_spec`, without its check of the scheduling gate.
@@ -216,39 +217,42 @@ def cel_is_ungated_proxy(variable: str) -> str:
     )
 
 
-def cel_is_gated(variable: str) -> str:
+def build_cel_is_gated(variable: str) -> str:
     """Return a CEL expression that is true if a pod has the scheduling gate of mcs."""
     return f"{variable}.spec.?schedulingGates.orValue([]).exists(g, g.name == {quote_cel(GATE)})"
 
 
-def cel_is_elected(metadata: str, keys: Keys) -> str:
+def build_cel_is_elected(metadata: str, keys: Keys) -> str:
     """Return CEL that is true if the metadata at a CEL path has an enabled `elect` annotation.
 
     This is the CEL version of `has_elect_annotation`.
     """
-    elect, declined = quote_cel(keys.elect), ", ".join(map(quote_cel, sorted(OPT_OUT_VALUES)))
+    elect, declined = (
+        quote_cel(keys.elect_annotation),
+        ", ".join(map(quote_cel, sorted(OPT_OUT_VALUES))),
+    )
     return (
         f"has({metadata}.annotations) && {elect} in {metadata}.annotations && "
         f"!({metadata}.annotations[{elect}].trim().lowerAscii() in [{declined}])"
     )
 
 
-def cel_label(variable: str, key: str) -> str:
+def build_cel_label_value(variable: str, key: str) -> str:
     """Return a CEL expression for a label's value, which is empty if the label is missing."""
     return f"{variable}.metadata.?labels[?{quote_cel(key)}].orValue('')"
 
 
-def cel_annotation(variable: str, key: str) -> str:
+def build_cel_annotation_value(variable: str, key: str) -> str:
     """Return a CEL expression for an annotation's value, which is empty if it is missing."""
     return f"{variable}.metadata.?annotations[?{quote_cel(key)}].orValue('')"
 
 
-def cel_has_annotation(variable: str, key: str) -> str:
+def build_cel_has_annotation(variable: str, key: str) -> str:
     """Return a CEL expression that is true if an object has an annotation."""
     return f"{variable}.metadata.?annotations[?{quote_cel(key)}].hasValue()"
 
 
-def cel_annotation_changed(key: str) -> str:
+def build_cel_annotation_changed(key: str) -> str:
     """Return a CEL expression that is true if an update adds, changes or removes an annotation."""
     old, new = (
         f"{variable}.metadata.?annotations[?{quote_cel(key)}]"

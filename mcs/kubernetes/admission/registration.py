@@ -28,19 +28,19 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from mcs.kubernetes.admission.fallback_policy import cel_depends_on_cluster_labels
-from mcs.kubernetes.admission.gate_policies import cel_drops_gate_or_finalizer
-from mcs.kubernetes.admission.hints import WORKLOAD_API_GROUPS, cel_has_mcs_like_key
+from mcs.kubernetes.admission.fallback_policy import build_cel_pod_uses_cluster_labels
+from mcs.kubernetes.admission.gate_policies import build_cel_drops_gate_or_finalizer
+from mcs.kubernetes.admission.hints import WORKLOAD_API_GROUPS, build_cel_has_mcs_like_key
 from mcs.kubernetes.admission.policies import (
     ADMISSION_API,
     OPTED_IN_SELECTOR,
-    build_named_expressions,
+    build_cel_annotation_changed,
+    build_cel_has_annotation,
+    build_cel_is_elected,
+    build_cel_is_gated,
+    build_cel_is_ungated_proxy,
+    build_named_cel_expressions,
     build_resource_rule,
-    cel_annotation_changed,
-    cel_has_annotation,
-    cel_is_elected,
-    cel_is_gated,
-    cel_is_ungated_proxy,
     quote_cel,
 )
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
@@ -119,7 +119,9 @@ def build_webhook_configuration(
     workloads: Json = {
         **_build_webhook("workloads", at, ca_bundle, keys, WORKLOADS_PATH + suffix),
         "rules": [build_resource_rule(["CREATE", "UPDATE"], WORKLOAD_RESOURCES, group="apps")],
-        "matchConditions": build_named_expressions({"newly-elected": _cel_is_newly_elected(keys)}),
+        "matchConditions": build_named_cel_expressions(
+            {"newly-elected": _cel_is_newly_elected(keys)}
+        ),
     }
     hints: Json = {
         **_build_webhook("hints", at, ca_bundle, keys, HINTS_PATH + suffix),
@@ -128,7 +130,9 @@ def build_webhook_configuration(
             build_resource_rule(["CREATE", "UPDATE"], ["*"])
             | {"apiGroups": [*WORKLOAD_API_GROUPS], "apiVersions": ["*"]},
         ],
-        "matchConditions": build_named_expressions({"nearly-right": cel_has_mcs_like_key(keys)}),
+        "matchConditions": build_named_cel_expressions(
+            {"nearly-right": build_cel_has_mcs_like_key(keys)}
+        ),
         "timeoutSeconds": HINT_TIMEOUT_S,
     }
     evictions: Json = {
@@ -142,7 +146,7 @@ def build_webhook_configuration(
             build_resource_rule(["CREATE"], [TASK_RESULTS.plural], group=TASK_RESULTS.group)
             | {"apiVersions": ["*"]}
         ],
-        "matchConditions": build_named_expressions({"of-a-delegate": _WRITTEN_BY_DELEGATE}),
+        "matchConditions": build_named_cel_expressions({"of-a-delegate": _WRITTEN_BY_DELEGATE}),
         "failurePolicy": "Fail",
     }
     return {
@@ -176,7 +180,7 @@ def _build_election_webhooks(
     required: Json = {
         **_build_webhook("proxypod", at, ca_bundle, keys, path),
         "rules": [build_resource_rule(["CREATE", "UPDATE"], ["pods"])],
-        "matchConditions": build_named_expressions({"elected": _cel_needs_election(keys)}),
+        "matchConditions": build_named_cel_expressions({"elected": _cel_needs_election(keys)}),
         "failurePolicy": "Fail",
         "reinvocationPolicy": "IfNeeded",
     }
@@ -191,12 +195,12 @@ def _build_election_webhooks(
         **required,
         **_build_webhook("here", at, ca_bundle, keys, path),
         "rules": [build_resource_rule(["CREATE"], ["pods"])],
-        "matchConditions": build_named_expressions({"may-run-here": may_run_locally}),
+        "matchConditions": build_named_cel_expressions({"may-run-here": may_run_locally}),
         "failurePolicy": "Ignore",
         "reinvocationPolicy": "IfNeeded",
         "timeoutSeconds": FALLBACK_TIMEOUT_S,
     }
-    return [{**required, "matchConditions": build_named_expressions(remote_only)}, optional]
+    return [{**required, "matchConditions": build_named_cel_expressions(remote_only)}, optional]
 
 
 def _build_restore_webhook(
@@ -211,9 +215,9 @@ def _build_restore_webhook(
         **_build_webhook("restore", at, ca_bundle, keys, path),
         "rules": [build_resource_rule(["UPDATE"], ["pods"])],
         "objectSelector": {
-            "matchExpressions": [{"key": keys.proxy_uid, "operator": "DoesNotExist"}]
+            "matchExpressions": [{"key": keys.proxy_uid_label, "operator": "DoesNotExist"}]
         },
-        "matchConditions": build_named_expressions({"drops-marks": _cel_drops_marks(keys)}),
+        "matchConditions": build_named_cel_expressions({"drops-marks": _cel_drops_marks(keys)}),
         "timeoutSeconds": FALLBACK_TIMEOUT_S,
     }
 
@@ -247,7 +251,7 @@ def _build_webhook(
     }
 
 
-def list_registered_paths(configuration: Mapping[str, object]) -> frozenset[str]:
+def list_registered_webhook_paths(configuration: Mapping[str, object]) -> frozenset[str]:
     """Return the URL paths of all webhooks in a MutatingWebhookConfiguration."""
     hooks = cast(list[Json], configuration.get("webhooks") or [])
     clients = [cast(Json, entry.get("clientConfig") or {}) for entry in hooks]
@@ -261,7 +265,7 @@ def list_registered_paths(configuration: Mapping[str, object]) -> frozenset[str]
 
 def find_webhook_path_secret(configuration: Mapping[str, object]) -> str:
     """Return the secret token that ends every webhook's URL path, or "" if the tokens differ."""
-    secrets = {path[1:].partition("/")[2] for path in list_registered_paths(configuration)}
+    secrets = {path[1:].partition("/")[2] for path in list_registered_webhook_paths(configuration)}
     return secrets.pop() if len(secrets) == 1 else ""
 
 
@@ -277,7 +281,9 @@ def find_fallback_cluster(configuration: Mapping[str, object]) -> str:
     return match[1] if match else ""
 
 
-def build_drift_patch(wanted: Mapping[str, object], actual: Mapping[str, object]) -> Json | None:
+def build_webhook_drift_patch(
+    wanted: Mapping[str, object], actual: Mapping[str, object]
+) -> Json | None:
     """Return a merge patch that restores the top-level fields of `wanted`, or None if they match.
 
     Fields that others have added, such as labels and API server defaults, do not count as drift.
@@ -310,15 +316,13 @@ def _cel_needs_election(keys: Keys) -> str:
     a gated pod, only a change of the creator matches, because the restore webhook protects the
     gate.
     """
-    changed = " || ".join(map(cel_annotation_changed, keys.get_creator_keys()))
+    changed = " || ".join(map(build_cel_annotation_changed, keys.get_creator_annotation_keys()))
     is_proxy, was_proxy, was_gated = (
-        cel_is_ungated_proxy("object"),
-        cel_is_ungated_proxy("oldObject"),
-        cel_is_gated("oldObject"),
+        build_cel_is_ungated_proxy("object"),
+        build_cel_is_ungated_proxy("oldObject"),
+        build_cel_is_gated("oldObject"),
     )
-    is_elected = (
-        f"({cel_is_elected('object.metadata', keys)}) || {cel_is_gated('object')} || ({is_proxy})"
-    )
+    is_elected = f"({build_cel_is_elected('object.metadata', keys)}) || {build_cel_is_gated('object')} || ({is_proxy})"
     return (
         f"request.operation == 'CREATE' ? {is_elected} "
         f": ({was_gated} ? ({changed}) "
@@ -329,11 +333,15 @@ def _cel_needs_election(keys: Keys) -> str:
 def _cel_drops_marks(keys: Keys) -> str:
     """Return CEL that matches updates that overwrite the gate, finalizer or annotations of mcs."""
     drops_placement = (
-        f"{cel_has_annotation('oldObject', keys.placement)} && "
-        f"!{cel_has_annotation('object', keys.placement)}"
+        f"{build_cel_has_annotation('oldObject', keys.placement_annotation)} && "
+        f"!{build_cel_has_annotation('object', keys.placement_annotation)}"
     )
-    changes_creator = " || ".join(map(cel_annotation_changed, keys.get_creator_keys()))
-    return f"{changes_creator} || ({drops_placement}) || ({cel_drops_gate_or_finalizer(keys)})"
+    changes_creator = " || ".join(
+        map(build_cel_annotation_changed, keys.get_creator_annotation_keys())
+    )
+    return (
+        f"{changes_creator} || ({drops_placement}) || ({build_cel_drops_gate_or_finalizer(keys)})"
+    )
 
 
 def _cel_may_run_locally(home: str, keys: Keys) -> str:
@@ -342,10 +350,10 @@ def _cel_may_run_locally(home: str, keys: Keys) -> str:
     The cluster's name is the only cluster label that is known here. `fallback_policy` checks the
     other labels.
     """
-    is_elected = cel_is_elected("object.metadata", keys)
-    pinned = f"object.metadata.?annotations[?{quote_cel(keys.clustername)}].orValue('').trim()"
-    is_copy = f"{cel_is_gated('object')} || ({cel_is_ungated_proxy('object')})"
-    has_rule = cel_depends_on_cluster_labels(quote_cel(f",{CLUSTER_NAME_LABEL}={home},"))
+    is_elected = build_cel_is_elected("object.metadata", keys)
+    pinned = f"object.metadata.?annotations[?{quote_cel(keys.clustername_annotation)}].orValue('').trim()"
+    is_copy = f"{build_cel_is_gated('object')} || ({build_cel_is_ungated_proxy('object')})"
+    has_rule = build_cel_pod_uses_cluster_labels(quote_cel(f",{CLUSTER_NAME_LABEL}={home},"))
     # `find_fallback_cluster` parses the cluster's name out of this expression, so keep the two in
     # sync.
     return f"{is_elected} && {pinned} in ['', {quote_cel(home)}] && !({is_copy}) && !({has_rule})"
@@ -355,7 +363,7 @@ def _cel_is_newly_elected(keys: Keys) -> str:
     """Return CEL that matches user-created workloads whose pod template becomes elected."""
 
     def is_template_elected(variable: str) -> str:
-        return f"({cel_is_elected(f'{variable}.spec.template.metadata', keys)})"
+        return f"({build_cel_is_elected(f'{variable}.spec.template.metadata', keys)})"
 
     return (
         f"{is_template_elected('object')} && !has(object.metadata.ownerReferences) && "

@@ -20,7 +20,7 @@ _BAD_REQUEST: Final = 400
 _encode: Final = msgspec.json.Encoder().encode
 
 
-def review_task_result(body: bytes) -> tuple[int, bytes]:
+def review_argo_task_result(body: bytes) -> tuple[int, bytes]:
     """Return the HTTP status and body that respond to the AdmissionReview of a new task result.
 
     The result is always allowed. It is left unchanged if the request did not come from a pod.

@@ -9,13 +9,13 @@ from typing import Final
 import msgspec
 
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import Camel
+from mcs.kubernetes.kinds import CamelCaseStruct
 from mcs.names import Keys
 
 _encode: Final = msgspec.json.Encoder().encode
 
 
-class RequestingUser(Camel, frozen=True, kw_only=True):
+class RequestingUser(CamelCaseStruct, frozen=True, kw_only=True):
     """The user who sent an admission request, as the API server authenticated that user."""
 
     username: str = ""
@@ -26,15 +26,18 @@ class RequestingUser(Camel, frozen=True, kw_only=True):
         """Return the annotations that record this user on a pod, or none if the user is unknown."""
         # The annotation has one group per line, so a name with a newline could forge other groups.
         groups = [group for group in self.groups or () if "\n" not in group]
-        values = {keys.creator: self.username, keys.creator_groups: "\n".join(groups)}
+        values = {
+            keys.creator_annotation: self.username,
+            keys.creator_groups_annotation: "\n".join(groups),
+        }
         return {key: value for key, value in values.items() if value}
 
 
-class _Kind(Camel, frozen=True, kw_only=True):
+class _Kind(CamelCaseStruct, frozen=True, kw_only=True):
     kind: str = ""
 
 
-class AdmissionRequest(Camel, frozen=True, kw_only=True):
+class AdmissionRequest(CamelCaseStruct, frozen=True, kw_only=True):
     """The request in an AdmissionReview.
 
     Attributes:
@@ -54,7 +57,7 @@ class AdmissionRequest(Camel, frozen=True, kw_only=True):
     old: Json | None = msgspec.field(name="oldObject", default=None)
 
 
-class _Review(Camel, frozen=True, kw_only=True):
+class _Review(CamelCaseStruct, frozen=True, kw_only=True):
     request: AdmissionRequest
 
 

@@ -8,22 +8,22 @@ from typing import Final
 import msgspec
 
 from mcs.kubernetes.admission.review_response import decode_review_request, encode_review_response
-from mcs.kubernetes.kinds import Camel, Metadata, Object, Service
+from mcs.kubernetes.kinds import CamelCaseStruct, Metadata, Object, Service
 from mcs.kubernetes.objects.gateway_slices import list_forwardable_ports
-from mcs.kubernetes.status.reachability import is_network_joined, routes_traffic_by_readiness
+from mcs.kubernetes.status.reachability import is_target_network_joined, routes_traffic_by_readiness
 from mcs.names import Keys
 
 _NO_TRAFFIC: Final = "no traffic from this cluster and are not ready"
 _SLOW_TRAFFIC: Final = "traffic through the agent, at a few MiB/s and only if the target allows it"
 
 
-class _Spec(Camel, frozen=True, kw_only=True):
+class _Spec(CamelCaseStruct, frozen=True, kw_only=True):
     template: Object = Object()
     # The Service that gives the pods of a StatefulSet their DNS names.
     service_name: str = ""
 
 
-class _Workload(Camel, frozen=True, kw_only=True):
+class _Workload(CamelCaseStruct, frozen=True, kw_only=True):
     spec: _Spec = _Spec()
 
 
@@ -81,9 +81,9 @@ def list_service_warnings(
         keys: The annotation and label keys of mcs.
     """
     pods = review.pods
-    target = (pods.annotations or {}).get(keys.clustername, "").strip()
+    target = (pods.annotations or {}).get(keys.clustername_annotation, "").strip()
     if (
-        is_network_joined(target, (local_cluster, *joined_networks))
+        is_target_network_joined(target, (local_cluster, *joined_networks))
         if target
         else "*" in joined_networks
     ):

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 import msgspec
 
 from mcs.events.observations import NodeObserved
-from mcs.quantities import PODS, Resources, bounded
+from mcs.quantities import PODS, Resources, clamp_amounts
 
 
 class ClusterSummary(msgspec.Struct, frozen=True, kw_only=True):
@@ -47,7 +47,7 @@ def summarize_cluster(
         for name, amount in compute_free_capacity(node, used.get(node.name, {}), on_node).items():
             free[name] = free.get(name, 0) + amount
     return ClusterSummary(
-        totals=bounded(totals), free=bounded(free), nodes=node_count, pods=pod_count
+        totals=clamp_amounts(totals), free=clamp_amounts(free), nodes=node_count, pods=pod_count
     )
 
 

@@ -18,7 +18,7 @@ Headers = tuple[tuple[str, str], ...]
 Query = tuple[tuple[str, str], ...]
 
 
-class Subresource(StrEnum):
+class PodStreamSubresource(StrEnum):
     """A streaming subresource of a pod. The values are the names in the Kubernetes API."""
 
     LOG = "log"
@@ -27,7 +27,7 @@ class Subresource(StrEnum):
     PORT_FORWARD = "portforward"
 
 
-class PodRequest(msgspec.Struct, frozen=True, array_like=True):
+class PodSubresourceRequest(msgspec.Struct, frozen=True, array_like=True):
     """A request for a streaming subresource of a running pod.
 
     Agents send this struct to each other, so the order of its fields must not change.
@@ -38,7 +38,7 @@ class PodRequest(msgspec.Struct, frozen=True, array_like=True):
         headers: The headers that negotiate a protocol upgrade.
     """
 
-    subresource: Subresource
+    subresource: PodStreamSubresource
     namespace: str
     pod: str
     container: str
@@ -54,34 +54,38 @@ class PodRequest(msgspec.Struct, frozen=True, array_like=True):
 
 
 _PATHS: Final = {
-    "containerLogs": Subresource.LOG,
-    "exec": Subresource.EXEC,
-    "attach": Subresource.ATTACH,
-    "portForward": Subresource.PORT_FORWARD,
+    "containerLogs": PodStreamSubresource.LOG,
+    "exec": PodStreamSubresource.EXEC,
+    "attach": PodStreamSubresource.ATTACH,
+    "portForward": PodStreamSubresource.PORT_FORWARD,
 }
 _LOG_PARAMETERS: Final = (
     *("follow", "previous", "timestamps", "sinceSeconds", "sinceTime"),
     *("tailLines", "limitBytes", "stream"),
 )
 _PARAMETERS: Final = {
-    Subresource.LOG: {name: name for name in _LOG_PARAMETERS},
-    Subresource.EXEC: {"command": "command"},
-    Subresource.ATTACH: {},
-    Subresource.PORT_FORWARD: {"port": "ports"},
+    PodStreamSubresource.LOG: {name: name for name in _LOG_PARAMETERS},
+    PodStreamSubresource.EXEC: {"command": "command"},
+    PodStreamSubresource.ATTACH: {},
+    PodStreamSubresource.PORT_FORWARD: {"port": "ports"},
 }
 _STREAMS: Final = {"input": "stdin", "output": "stdout", "error": "stderr", "tty": "tty"}
 _UPGRADE_HEADERS: Final = ("connection", "upgrade", "x-stream-protocol-version")
 _WEBSOCKET_PREFIX: Final = "sec-websocket-"
 
 
-def parse_kubelet_request(method: str, target: str, headers: Headers) -> PodRequest | None:
+def parse_kubelet_request(
+    method: str, target: str, headers: Headers
+) -> PodSubresourceRequest | None:
     """Parse a kubelet API request, or return None if it is not about a pod's subresource."""
     url = urlsplit(target)
     first, *rest = (unquote(part) for part in url.path.strip("/").split("/"))
     subresource = _PATHS.get(first)
     if subresource is None:
         return None
-    container = "" if subresource is Subresource.PORT_FORWARD else rest.pop() if rest else ""
+    container = (
+        "" if subresource is PodStreamSubresource.PORT_FORWARD else rest.pop() if rest else ""
+    )
     # The path contains the namespace, the pod name and optionally the pod's UID.
     if len(rest) not in (2, 3) or not all(rest):
         return None
@@ -89,7 +93,7 @@ def parse_kubelet_request(method: str, target: str, headers: Headers) -> PodRequ
         _translate_parameter(subresource, name, value)
         for name, value in parse_qsl(url.query, keep_blank_values=True)
     ]
-    return PodRequest(
+    return PodSubresourceRequest(
         subresource=subresource,
         namespace=rest[0],
         pod=rest[1],
@@ -118,9 +122,11 @@ def find_required_node_subresource(path: str) -> str:
     return {"metrics": "metrics", "stats": "stats", "logs": "log"}.get(first, "proxy")
 
 
-def _translate_parameter(subresource: Subresource, name: str, value: str) -> tuple[str, str] | None:
+def _translate_parameter(
+    subresource: PodStreamSubresource, name: str, value: str
+) -> tuple[str, str] | None:
     """Convert a kubelet query parameter to its API server form, or return None to drop it."""
-    if subresource in (Subresource.EXEC, Subresource.ATTACH) and name in _STREAMS:
+    if subresource in (PodStreamSubresource.EXEC, PodStreamSubresource.ATTACH) and name in _STREAMS:
         return _STREAMS[name], "true" if value in ("1", "true") else "false"
     if (name, value) == ("stream", "All"):
         # `stream=All` is the default for container logs. Drop it, because API servers that cannot

@@ -12,7 +12,14 @@ from typing import Any, Final
 from mcs.errors import BadQuantity, BadSettings
 from mcs.events.constraints import Taint
 from mcs.events.observations import NodePoolObserved
-from mcs.kubernetes.kinds import Camel, Condition, Kind, Object, RequirementSpec, TaintSpec
+from mcs.kubernetes.kinds import (
+    CamelCaseStruct,
+    Condition,
+    Kind,
+    Object,
+    RequirementSpec,
+    TaintSpec,
+)
 from mcs.quantities import (
     CPU,
     EPHEMERAL_STORAGE,
@@ -20,7 +27,7 @@ from mcs.quantities import (
     PODS,
     Resources,
     add,
-    bounded,
+    clamp_amounts,
     parse,
     parse_all,
 )
@@ -43,7 +50,7 @@ _NODES: Final = "nodes"
 """The name under which Karpenter's limits and resources count nodes."""
 
 
-def parse_pool(text: str) -> NodePoolObserved:
+def parse_node_pool_option(text: str) -> NodePoolObserved:
     """Parse the value of a `--pool` option.
 
     The value has the pool's name, the allocatable resources of a new node, the maximum number of
@@ -83,7 +90,7 @@ def parse_pool(text: str) -> NodePoolObserved:
         name=name,
         nodes=0,
         limit=limit,
-        allocatable=bounded(allocatable),
+        allocatable=clamp_amounts(allocatable),
         labels=dict(sorted(labels.items())),
         taints=tuple(taints),
     )
@@ -102,29 +109,29 @@ def sum_scale_up_capacity(pools: Iterable[NodePoolObserved]) -> Resources:
             # whole pool. That capacity must be counted exactly once.
             count = max(0, pool.limit - pool.nodes) if pool.limit else 1
             total = add(total, {name: count * n for name, n in pool.allocatable.items() if count})
-    return bounded(total)
+    return clamp_amounts(total)
 
 
-class _TemplateMetadata(Camel, frozen=True, kw_only=True):
+class _TemplateMetadata(CamelCaseStruct, frozen=True, kw_only=True):
     labels: dict[str, str] | None = None
 
 
-class _TemplateSpec(Camel, frozen=True, kw_only=True):
+class _TemplateSpec(CamelCaseStruct, frozen=True, kw_only=True):
     requirements: tuple[RequirementSpec, ...] = ()
     taints: tuple[TaintSpec, ...] | None = None
 
 
-class _Template(Camel, frozen=True, kw_only=True):
+class _Template(CamelCaseStruct, frozen=True, kw_only=True):
     metadata: _TemplateMetadata = _TemplateMetadata()
     spec: _TemplateSpec = _TemplateSpec()
 
 
-class _PoolSpec(Camel, frozen=True, kw_only=True):
+class _PoolSpec(CamelCaseStruct, frozen=True, kw_only=True):
     limits: dict[str, str | int] | None = None
     template: _Template = _Template()
 
 
-class _PoolStatus(Camel, frozen=True, kw_only=True):
+class _PoolStatus(CamelCaseStruct, frozen=True, kw_only=True):
     resources: dict[str, str | int] | None = None
     conditions: tuple[Condition, ...] | None = None
 
@@ -141,7 +148,7 @@ KARPENTER_POOLS: Final = Kind(
 )
 
 
-def observe_karpenter_pool(pool: KarpenterPool) -> NodePoolObserved | None:
+def build_karpenter_pool_observation(pool: KarpenterPool) -> NodePoolObserved | None:
     """Return the capacity that Karpenter can still add to a pool, or None if it cannot scale up.
 
     The capacity is the pool's limits minus its current resources, because only the cloud provider

@@ -13,7 +13,7 @@ from __future__ import annotations
 from typing import Final
 
 from mcs.errors import Unavailable
-from mcs.kubernetes.nodes.kubelet_api import PodRequest, Subresource
+from mcs.kubernetes.nodes.kubelet_api import PodStreamSubresource, PodSubresourceRequest
 
 _HEADERS: Final = (
     ("connection", "Upgrade"),
@@ -36,10 +36,12 @@ _MAX_FRAME_BYTES: Final = 1024 * 1024
 """The largest frame that is accepted. Kubelets send at most 32 KiB."""
 
 
-def build_port_forward_request(namespace: str, pod: str, port: int) -> PodRequest:
+def build_port_forward_request(namespace: str, pod: str, port: int) -> PodSubresourceRequest:
     """Build the request that opens a connection to a port of a pod."""
     query = (("ports", str(port)),)
-    return PodRequest(Subresource.PORT_FORWARD, namespace, pod, "", query, headers=_HEADERS)
+    return PodSubresourceRequest(
+        PodStreamSubresource.PORT_FORWARD, namespace, pod, "", query, headers=_HEADERS
+    )
 
 
 def encode_data_frame(data: bytes) -> bytes:

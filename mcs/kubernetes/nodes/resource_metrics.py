@@ -12,7 +12,7 @@ from typing import Final
 
 import msgspec
 
-from mcs.kubernetes.kinds import Camel, Kind, Object
+from mcs.kubernetes.kinds import CamelCaseStruct, Kind, Object
 from mcs.quantities import CPU, MEMORY, parse
 
 _LINE: Final = '{name}{{container="{container}",namespace="{namespace}",pod="{pod}"}} {value} {at}'
@@ -20,7 +20,7 @@ _DURATION_PART: Final = re.compile(r"(\d+(?:\.\d+)?)(h|m(?!s)|s|ms)")
 _SECONDS: Final = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3}
 
 
-class ContainerMetrics(Camel, frozen=True, kw_only=True):
+class ContainerMetrics(CamelCaseStruct, frozen=True, kw_only=True):
     """The resource usage of one container in the Metrics API: CPU in cores and memory in bytes."""
 
     name: str
@@ -56,7 +56,7 @@ class ContainerUsage(msgspec.Struct, frozen=True, array_like=True):
     at_s: float
 
 
-class UsageCounters:
+class ContainerUsageCounters:
     """The cumulative usage counters of containers, by the UID of their pod."""
 
     def __init__(self) -> None:
@@ -79,7 +79,7 @@ class UsageCounters:
         self._counters[uid] = counted
         return tuple(counted.values())
 
-    def retain(self, uids: Iterable[str]) -> None:
+    def retain_pods(self, uids: Iterable[str]) -> None:
         """Drop the counters of all pods except those with the given UIDs."""
         kept = set(uids)
         self._counters = {uid: counters for uid, counters in self._counters.items() if uid in kept}

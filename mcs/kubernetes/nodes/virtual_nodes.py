@@ -71,8 +71,8 @@ def _build_metadata(
     # attract DaemonSets and affect topology spread constraints.
     recorded = ",".join(f"{key}={value}" for key, value in sorted(cluster_labels.items()))
     return {
-        "labels": {**build_node_labels(target, keys), keys.local: "true"},
-        "annotations": {keys.cluster_labels: recorded},
+        "labels": {**build_node_labels(target, keys), keys.local_virtual_node_label: "true"},
+        "annotations": {keys.cluster_labels_annotation: recorded},
     }
 
 
@@ -90,7 +90,7 @@ def build_node_labels(target: str, keys: Keys) -> dict[str, str]:
     """Return the labels that describe a virtual node and that make other controllers ignore it."""
     return {
         "kubernetes.io/role": "cluster",
-        keys.target: target,
+        keys.target_label: target,
         # Kubernetes ignores nodes with this label, whatever its value, when it computes
         # topology-aware routing hints. The value is "false" so that the virtual node does not match
         # selectors for control plane nodes, which expect another value.

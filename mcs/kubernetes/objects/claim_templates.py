@@ -14,15 +14,15 @@ import msgspec
 
 from mcs.events.constraints import Dependency
 from mcs.events.observations import ProxyObserved
-from mcs.kubernetes.kinds import Camel, Kind, Object, TolerationSpec
+from mcs.kubernetes.kinds import CamelCaseStruct, Kind, Object, TolerationSpec
 from mcs.kubernetes.objects.dependencies import CLAIM_TEMPLATE
 from mcs.kubernetes.objects.devices import DEVICE_API, DEVICE_CLASS_PREFIX
-from mcs.quantities import Resources, add, bounded
+from mcs.quantities import Resources, add, clamp_amounts
 
 _COUNTABLE_MODES: Final = (None, "", "ExactCount")
 
 
-class _Exactly(Camel, frozen=True, kw_only=True):
+class _Exactly(CamelCaseStruct, frozen=True, kw_only=True):
     device_class_name: str = ""
     allocation_mode: str | None = None
     count: int | None = None
@@ -30,19 +30,19 @@ class _Exactly(Camel, frozen=True, kw_only=True):
     tolerations: tuple[TolerationSpec, ...] | None = None
 
 
-class _Request(Camel, frozen=True, kw_only=True):
+class _Request(CamelCaseStruct, frozen=True, kw_only=True):
     exactly: _Exactly | None = None
 
 
-class _Devices(Camel, frozen=True, kw_only=True):
+class _Devices(CamelCaseStruct, frozen=True, kw_only=True):
     requests: tuple[_Request, ...] | None = None
 
 
-class _Claim(Camel, frozen=True, kw_only=True):
+class _Claim(CamelCaseStruct, frozen=True, kw_only=True):
     devices: _Devices = _Devices()
 
 
-class _Spec(Camel, frozen=True, kw_only=True):
+class _Spec(CamelCaseStruct, frozen=True, kw_only=True):
     spec: _Claim = _Claim()
 
 
@@ -79,7 +79,9 @@ def add_device_claim_requests(
             )
         else:
             requests = add(requests, _count_requested_devices(template))
-    return msgspec.structs.replace(proxy, requests=bounded(requests), dependencies=tuple(remaining))
+    return msgspec.structs.replace(
+        proxy, requests=clamp_amounts(requests), dependencies=tuple(remaining)
+    )
 
 
 def _count_requested_devices(template: ClaimTemplate) -> Resources:

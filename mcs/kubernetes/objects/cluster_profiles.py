@@ -11,14 +11,14 @@ from typing import Final
 from mcs.events.observations import ClusterHeartbeat
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import Kind, Unread
+from mcs.kubernetes.kinds import Kind, MetadataOnlyObject
 from mcs.quantities import render
 
 CLUSTER_SET_LABEL: Final = "multicluster.x-k8s.io/clusterset"
 MANAGER_LABEL: Final = "x-k8s.io/cluster-manager"
 MANAGER_NAME: Final = "mcs"
 CLUSTER_PROFILES: Final = Kind(
-    Unread, "ClusterProfile", "clusterprofiles", api="multicluster.x-k8s.io/v1alpha1"
+    MetadataOnlyObject, "ClusterProfile", "clusterprofiles", api="multicluster.x-k8s.io/v1alpha1"
 )
 
 

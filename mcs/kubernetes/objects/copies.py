@@ -19,23 +19,25 @@ import msgspec
 
 from mcs.events.constraints import Dependency
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import LAST_APPLIED, Kind, ManagedMetadata, Metadata, Unread
+from mcs.kubernetes.kinds import LAST_APPLIED, Kind, ManagedMetadata, Metadata, MetadataOnlyObject
 from mcs.kubernetes.objects.dependencies import (
     CLAIM_TEMPLATE,
     CONFIG_MAP,
     COPIED_KINDS,
     SECRET,
-    find_references,
-    list_dependencies,
+    find_object_references,
+    list_pod_dependencies,
 )
 from mcs.kubernetes.objects.devices import DEVICE_API
 from mcs.kubernetes.objects.takeover import find_other_field_managers, is_adopted_by_other_owner
 from mcs.names import MAX_POD_NAME, Keys
 
-COPY_KINDS_BY_NAME: Final[Mapping[str, Kind[Unread]]] = {
-    CONFIG_MAP: Kind(Unread, CONFIG_MAP, "configmaps"),
-    SECRET: Kind(Unread, SECRET, "secrets"),
-    CLAIM_TEMPLATE: Kind(Unread, CLAIM_TEMPLATE, "resourceclaimtemplates", api=DEVICE_API),
+COPY_KINDS_BY_NAME: Final[Mapping[str, Kind[MetadataOnlyObject]]] = {
+    CONFIG_MAP: Kind(MetadataOnlyObject, CONFIG_MAP, "configmaps"),
+    SECRET: Kind(MetadataOnlyObject, SECRET, "secrets"),
+    CLAIM_TEMPLATE: Kind(
+        MetadataOnlyObject, CLAIM_TEMPLATE, "resourceclaimtemplates", api=DEVICE_API
+    ),
 }
 TOKEN_SECRET_TYPE: Final = "kubernetes.io/service-account-token"  # noqa: S105 # the type of a Secret
 _CONTENT_FIELDS: Final = ("type", "immutable", "data", "binaryData", "spec")
@@ -43,14 +45,14 @@ _DIGEST_LENGTH: Final = 16
 _INVALID_NAME_CHARACTER: Final = re.compile(r"[^a-z0-9.-]")
 
 
-def redirect_to_copies(spec: Json, source: str) -> tuple[Json, tuple[Dependency, ...]]:
+def redirect_spec_to_copied_objects(spec: Json, source: str) -> tuple[Json, tuple[Dependency, ...]]:
     """Rename the objects in a pod spec to their copies, and return the spec and objects to copy."""
     copied = tuple(
-        dict.fromkeys(item for item in list_dependencies(spec) if item.kind in COPIED_KINDS)
+        dict.fromkeys(item for item in list_pod_dependencies(spec) if item.kind in COPIED_KINDS)
     )
     if copied:
         spec = deepcopy(spec)
-        for parent, field, dependency in [*find_references(spec)]:
+        for parent, field, dependency in [*find_object_references(spec)]:
             if dependency.kind in COPIED_KINDS:
                 parent[field] = make_copy_name(source, dependency.name)
     return spec, copied
@@ -81,15 +83,15 @@ def decode_copies_annotation(annotation: str) -> tuple[Dependency, ...] | None:
         return None
 
 
-def restore_original_names(
+def restore_names_of_copied_objects(
     text: str, annotations: Mapping[str, str], labels: Mapping[str, str], keys: Keys
 ) -> str:
     """Replace the names of copied objects with their original names in a delegate's JSON status.
 
     `annotations` and `labels` are those of the delegate.
     """
-    source = labels.get(keys.source, "")
-    used = decode_copies_annotation(annotations.get(keys.copies, "")) or ()
+    source = labels.get(keys.source_label, "")
+    used = decode_copies_annotation(annotations.get(keys.copies_annotation, "")) or ()
     names = {make_copy_name(source, item.name): item for item in used}
 
     def restore(match: re.Match[str]) -> str:
@@ -112,8 +114,8 @@ def build_copy_manifest(content: Json, keys: Keys, *, source: str, name: str) ->
     """Build the manifest for the copy of the object `name` from the cluster `source`."""
     metadata = {
         "name": make_copy_name(source, name),
-        "labels": {keys.source: source},
-        "annotations": {keys.copy_of: name},
+        "labels": {keys.source_label: source},
+        "annotations": {keys.copy_of_annotation: name},
     }
     return {**content, "metadata": metadata}
 
@@ -143,8 +145,8 @@ def is_copy(metadata: ManagedMetadata, keys: Keys, *, source: str, name: str) ->
     """
     annotations = metadata.annotations or {}
     return (
-        (metadata.labels or {}).get(keys.source) == source
-        and annotations.get(keys.copy_of) == name
+        (metadata.labels or {}).get(keys.source_label) == source
+        and annotations.get(keys.copy_of_annotation) == name
         and LAST_APPLIED not in annotations
         and not is_adopted_by_other_owner(metadata)
         and not any(writer.operation == "Apply" for writer in find_other_field_managers(metadata))

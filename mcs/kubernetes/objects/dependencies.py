@@ -94,7 +94,7 @@ _SPEC: Final[_FieldTree] = {
 """The paths in a pod spec that name other objects. A list does not add a level to a path."""
 
 
-class NameReference(NamedTuple):
+class ObjectNameReference(NamedTuple):
     """A location in a pod spec that names another object.
 
     Attributes:
@@ -108,30 +108,30 @@ class NameReference(NamedTuple):
     dependency: Dependency
 
 
-def find_references(parent: Json, tree: _FieldTree = _SPEC) -> Iterator[NameReference]:
+def find_object_references(parent: Json, tree: _FieldTree = _SPEC) -> Iterator[ObjectNameReference]:
     """Yield every reference to another object in a pod spec, and skip malformed fields."""
     for field in [field for field in tree if field in parent]:
         inner, value = tree[field], parent[field]
         if not isinstance(inner, _NameField):
             for item in value if isinstance(value, list) else (value,):
                 if isinstance(item, dict):
-                    yield from find_references(item, inner)
+                    yield from find_object_references(item, inner)
         elif isinstance(value, str) and value:
             kind = inner.kind or str(parent.get("kind"))
             optional = inner.optional or parent.get("optional") is True
             if (kind, value) not in PRESENT_IN_EVERY_CLUSTER:
                 dependency = Dependency(kind=kind, name=value, optional=optional)
-                yield NameReference(parent, field, dependency)
+                yield ObjectNameReference(parent, field, dependency)
 
 
-def list_dependencies(spec: Json) -> tuple[Dependency, ...]:
+def list_pod_dependencies(spec: Json) -> tuple[Dependency, ...]:
     """Return the objects that a pod spec refers to, sorted by kind and name.
 
     An object is optional only if every reference to it is optional. Each object appears once,
     except that a claim template appears once per reference, because each reference creates a claim.
     """
     by_key: dict[tuple[str, str, int], Dependency] = {}
-    for number, reference in enumerate(find_references(spec)):
+    for number, reference in enumerate(find_object_references(spec)):
         occurrence = number if reference.dependency.kind == CLAIM_TEMPLATE else 0
         key = reference.dependency.kind, reference.dependency.name, occurrence
         if key not in by_key or not reference.dependency.optional:

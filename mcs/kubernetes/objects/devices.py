@@ -19,7 +19,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from mcs.kubernetes.kinds import Camel, Kind, Object, TaintSpec
+from mcs.kubernetes.kinds import CamelCaseStruct, Kind, Object, TaintSpec
 from mcs.quantities import Resources
 
 DEVICE_CLASS_PREFIX: Final = "deviceclass.resource.kubernetes.io/"
@@ -37,15 +37,15 @@ _UNSUPPORTED_SYNTAX: Final = re.compile(r"\\|//|\|\||\?")
 """Escapes, comments and alternatives, which make the whole expression count as true."""
 
 
-class _Expression(Camel, frozen=True, kw_only=True):
+class _Expression(CamelCaseStruct, frozen=True, kw_only=True):
     expression: str = ""
 
 
-class _Selector(Camel, frozen=True, kw_only=True):
+class _Selector(CamelCaseStruct, frozen=True, kw_only=True):
     cel: _Expression = _Expression()
 
 
-class _ClassSpec(Camel, frozen=True, kw_only=True):
+class _ClassSpec(CamelCaseStruct, frozen=True, kw_only=True):
     selectors: tuple[_Selector, ...] | None = None
     extended_resource_name: str | None = None
 
@@ -56,19 +56,19 @@ class DeviceClass(Object, frozen=True, kw_only=True):
     spec: _ClassSpec = _ClassSpec()
 
 
-class _Device(Camel, frozen=True, kw_only=True):
+class _Device(CamelCaseStruct, frozen=True, kw_only=True):
     name: str = ""
     attributes: dict[str, dict[str, Any]] | None = None
     taints: tuple[TaintSpec, ...] | None = None
     node_name: str | None = None
 
 
-class _Pool(Camel, frozen=True, kw_only=True):
+class _Pool(CamelCaseStruct, frozen=True, kw_only=True):
     name: str = ""
     generation: int = 0
 
 
-class _SliceSpec(Camel, frozen=True, kw_only=True):
+class _SliceSpec(CamelCaseStruct, frozen=True, kw_only=True):
     driver: str = ""
     pool: _Pool = _Pool()
     node_name: str | None = None
@@ -81,7 +81,7 @@ class ResourceSlice(Object, frozen=True, kw_only=True):
     spec: _SliceSpec = _SliceSpec()
 
 
-class _Result(Camel, frozen=True, kw_only=True):
+class _Result(CamelCaseStruct, frozen=True, kw_only=True):
     driver: str = ""
     pool: str = ""
     device: str = ""
@@ -89,19 +89,19 @@ class _Result(Camel, frozen=True, kw_only=True):
     share_id: str | None = msgspec.field(name="shareID", default=None)
 
 
-class _Results(Camel, frozen=True, kw_only=True):
+class _Results(CamelCaseStruct, frozen=True, kw_only=True):
     results: tuple[_Result, ...] | None = None
 
 
-class _Allocation(Camel, frozen=True, kw_only=True):
+class _Allocation(CamelCaseStruct, frozen=True, kw_only=True):
     devices: _Results = _Results()
 
 
-class _Consumer(Camel, frozen=True, kw_only=True):
+class _Consumer(CamelCaseStruct, frozen=True, kw_only=True):
     uid: str = ""
 
 
-class _ClaimStatus(Camel, frozen=True, kw_only=True):
+class _ClaimStatus(CamelCaseStruct, frozen=True, kw_only=True):
     allocation: _Allocation | None = None
     reserved_for: tuple[_Consumer, ...] | None = None
 
@@ -145,7 +145,7 @@ class Device(NamedTuple):
     attributes: Mapping[str, object]
 
 
-class SliceDevices(NamedTuple):
+class ResourceSliceDevices(NamedTuple):
     """The devices of one ResourceSlice.
 
     Attributes:
@@ -171,7 +171,7 @@ class DeviceSelector(NamedTuple):
     required: tuple[tuple[str, object], ...]
 
 
-class ClassifiedDevice(NamedTuple):
+class DeviceWithClasses(NamedTuple):
     """The node of a device, and the resource names of all DeviceClasses that select the device."""
 
     node: str
@@ -198,7 +198,7 @@ def parse_device_class(item: DeviceClass) -> DeviceSelector:
     return DeviceSelector(tuple(names), tuple(required))
 
 
-def parse_resource_slice(item: ResourceSlice) -> SliceDevices:
+def parse_resource_slice(item: ResourceSlice) -> ResourceSliceDevices:
     """Return the devices of a ResourceSlice, except those that a taint makes unavailable."""
     driver, pool = sys.intern(item.spec.driver), sys.intern(item.spec.pool.name)
     usable = tuple(
@@ -210,10 +210,10 @@ def parse_resource_slice(item: ResourceSlice) -> SliceDevices:
         for device in item.spec.devices or ()
         if all(taint.effect == "None" for taint in device.taints or ())
     )
-    return SliceDevices((driver, pool), item.spec.pool.generation, usable)
+    return ResourceSliceDevices((driver, pool), item.spec.pool.generation, usable)
 
 
-def select_current_devices(slices: Iterable[SliceDevices]) -> Iterator[Device]:
+def select_current_devices(slices: Iterable[ResourceSliceDevices]) -> Iterator[Device]:
     """Return the devices in the highest generation of each pool.
 
     Drivers update their slices one at a time, so older generations can still exist.
@@ -246,15 +246,15 @@ def parse_resource_claim(item: ResourceClaim) -> DeviceAllocation | None:
     return DeviceAllocation(pods[0].uid, taken) if taken else None
 
 
-def classify_devices(
+def match_devices_to_classes(
     devices: Iterable[Device], classes: Sequence[DeviceSelector]
-) -> dict[DeviceId, ClassifiedDevice]:
+) -> dict[DeviceId, DeviceWithClasses]:
     """Return the node and the resource names of each device.
 
     A device that is moving to another slice can be in both slices, but is returned only once.
     """
     return {
-        device.id: ClassifiedDevice(
+        device.id: DeviceWithClasses(
             device.node,
             frozenset(
                 name
@@ -267,13 +267,13 @@ def classify_devices(
     }
 
 
-def count_devices_by_node(devices: Mapping[DeviceId, ClassifiedDevice]) -> dict[str, Resources]:
+def count_devices_by_node(devices: Mapping[DeviceId, DeviceWithClasses]) -> dict[str, Resources]:
     """Return the device counts by node name, with devices that nodes share under the key ""."""
     return _count_by_holder((offer.node, offer) for offer in devices.values())
 
 
 def count_devices_by_pod(
-    devices: Mapping[DeviceId, ClassifiedDevice], allocations: Iterable[DeviceAllocation]
+    devices: Mapping[DeviceId, DeviceWithClasses], allocations: Iterable[DeviceAllocation]
 ) -> dict[str, Resources]:
     """Return the counts of allocated devices for each pod UID."""
     return _count_by_holder(
@@ -289,7 +289,7 @@ def select_device_requests(requests: Resources) -> Resources:
     return {name: count for name, count in requests.items() if name.startswith(DEVICE_CLASS_PREFIX)}
 
 
-def _count_by_holder(pairs: Iterable[tuple[str, ClassifiedDevice]]) -> dict[str, Resources]:
+def _count_by_holder(pairs: Iterable[tuple[str, DeviceWithClasses]]) -> dict[str, Resources]:
     counts: defaultdict[str, Counter[str]] = defaultdict(Counter)
     for holder, offer in pairs:
         counts[holder].update(offer.names)

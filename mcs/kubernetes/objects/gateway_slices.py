@@ -17,7 +17,7 @@ from typing import Final
 import msgspec
 
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import Camel, Kind, Object, Pod, ServicePort, ServiceSpec
+from mcs.kubernetes.kinds import CamelCaseStruct, Kind, Object, Pod, ServicePort, ServiceSpec
 from mcs.kubernetes.objects.shared_services import HEADLESS
 
 MANAGED_BY_LABEL: Final = "endpointslice.kubernetes.io/managed-by"
@@ -25,7 +25,7 @@ GATEWAY_MANAGER: Final = "mcs-gateway"
 SERVICE_NAME_LABEL: Final = "kubernetes.io/service-name"
 
 
-class EndpointPort(Camel, frozen=True, kw_only=True):
+class EndpointPort(CamelCaseStruct, frozen=True, kw_only=True):
     """A port of an EndpointSlice. Its `name` must match the name of the Service port."""
 
     name: str | None = None
@@ -34,13 +34,13 @@ class EndpointPort(Camel, frozen=True, kw_only=True):
     app_protocol: str | None = None
 
 
-class EndpointConditions(Camel, frozen=True, kw_only=True):
+class EndpointConditions(CamelCaseStruct, frozen=True, kw_only=True):
     """The conditions of an endpoint in an EndpointSlice."""
 
     ready: bool | None = None
 
 
-class SliceEndpoint(Camel, frozen=True, kw_only=True):
+class SliceEndpoint(CamelCaseStruct, frozen=True, kw_only=True):
     """An endpoint in an EndpointSlice, which for mcs is always the gateway."""
 
     addresses: tuple[str, ...] = ()
@@ -60,16 +60,16 @@ ENDPOINT_SLICES: Final = Kind(
 )
 
 
-class _ContainerPort(Camel, frozen=True, kw_only=True):
+class _ContainerPort(CamelCaseStruct, frozen=True, kw_only=True):
     name: str = ""
     container_port: int = 0
 
 
-class _Container(Camel, frozen=True, kw_only=True):
+class _Container(CamelCaseStruct, frozen=True, kw_only=True):
     ports: tuple[_ContainerPort, ...] | None = None
 
 
-class _Spec(Camel, frozen=True, kw_only=True):
+class _Spec(CamelCaseStruct, frozen=True, kw_only=True):
     containers: tuple[_Container, ...] = ()
     init_containers: tuple[_Container, ...] | None = None
 
@@ -77,7 +77,7 @@ class _Spec(Camel, frozen=True, kw_only=True):
 _specs: Final = msgspec.json.Decoder(_Spec | None)
 
 
-def make_slice_name(service: str) -> str:
+def make_endpoint_slice_name(service: str) -> str:
     """Return the name of the gateway's EndpointSlice for a Service."""
     return f"{service}-{GATEWAY_MANAGER}"
 
@@ -103,7 +103,7 @@ def get_named_ports(pod: Pod) -> dict[str, int]:
     }
 
 
-def build_slice_spec(address: str, ports: Mapping[ServicePort, int]) -> EndpointSlice:
+def build_endpoint_slice_spec(address: str, ports: Mapping[ServicePort, int]) -> EndpointSlice:
     """Build the content of the EndpointSlice for a gateway at `address`.
 
     `ports` maps each Service port to the gateway port that serves it.
@@ -123,9 +123,13 @@ def build_slice_spec(address: str, ports: Mapping[ServicePort, int]) -> Endpoint
     )
 
 
-def build_slice_manifest(service: str, uid: str, spec: EndpointSlice) -> Json:
+def build_endpoint_slice_manifest(service: str, uid: str, spec: EndpointSlice) -> Json:
     """Build the manifest of an EndpointSlice, owned by the Service with this name and UID."""
     owner = {"apiVersion": "v1", "kind": "Service", "name": service, "uid": uid}
     labels = {MANAGED_BY_LABEL: GATEWAY_MANAGER, SERVICE_NAME_LABEL: service}
-    metadata = {"name": make_slice_name(service), "labels": labels, "ownerReferences": [owner]}
+    metadata = {
+        "name": make_endpoint_slice_name(service),
+        "labels": labels,
+        "ownerReferences": [owner],
+    }
     return {**msgspec.to_builtins(spec), "metadata": metadata}

@@ -27,7 +27,7 @@ MAX_SOURCES: Final = 64
 """The maximum number of sources reported for one object, so its labels cannot fill the log."""
 
 
-def format_priority_class(item: PriorityClass) -> str:
+def encode_priority_class(item: PriorityClass) -> str:
     """Encode a PriorityClass as the string in its observation, such as `1000;Never;default`."""
     never = ";Never" if item.preemption_policy == "Never" else ""
     default = ";default" if item.global_default else ""

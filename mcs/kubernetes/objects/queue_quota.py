@@ -14,13 +14,17 @@ from typing import Final, cast
 
 from mcs.errors import BadSettings
 from mcs.kubernetes.json_data import Json, get_dict, get_list
-from mcs.kubernetes.kinds import Kind, Unread
+from mcs.kubernetes.kinds import Kind, MetadataOnlyObject
 from mcs.names import Keys
 from mcs.quantities import parse, render
 
 KUEUE_GROUP: Final = "kueue.x-k8s.io"
 CLUSTER_QUEUES: Final = Kind(
-    Unread, "ClusterQueue", "clusterqueues", api=f"{KUEUE_GROUP}/v1beta2", namespaced=False
+    MetadataOnlyObject,
+    "ClusterQueue",
+    "clusterqueues",
+    api=f"{KUEUE_GROUP}/v1beta2",
+    namespaced=False,
 )
 _SHARE: Final = re.compile(r"(100|[1-9]?[0-9])%\Z")
 
@@ -34,9 +38,11 @@ def build_quota_patch(queue: Json, capacity: Mapping[str, int], keys: Keys) -> J
         BadSettings: The `quota` annotation is not a percentage from 0% to 100%.
     """
     metadata = get_dict(queue, "metadata")
-    share = str(get_dict(metadata, "annotations").get(keys.quota, ""))
+    share = str(get_dict(metadata, "annotations").get(keys.queue_quota_annotation, ""))
     if not _SHARE.match(share):
-        raise BadSettings(f"annotation {keys.quota} is {share!r}: use a percentage from 0% to 100%")
+        raise BadSettings(
+            f"annotation {keys.queue_quota_annotation} is {share!r}: use a percentage from 0% to 100%"
+        )
     groups = copy.deepcopy(get_list(get_dict(queue, "spec"), "resourceGroups"))
     changed = False
     for group in groups:

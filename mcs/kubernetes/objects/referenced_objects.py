@@ -31,12 +31,12 @@ from mcs.kubernetes.kinds import (
     SERVICE_ACCOUNTS,
     STORAGE_CLASSES,
     Kind,
-    Limits,
     Object,
     PriorityClass,
+    QuotaOrLimitRange,
 )
 from mcs.kubernetes.objects.dependencies import PRESENT_IN_EVERY_CLUSTER
-from mcs.kubernetes.objects.priority_classes import MAX_SOURCES, format_priority_class
+from mcs.kubernetes.objects.priority_classes import MAX_SOURCES, encode_priority_class
 from mcs.names import ALL_SOURCES, NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS
 
 REPORTED_KINDS: Final[tuple[Kind[Any], ...]] = (
@@ -58,7 +58,7 @@ _KINDS_WITH_SOURCE_LABELS: Final = (NAMESPACES, SERVICE_ACCOUNTS, CLAIMS)
 """The kinds whose labels name the source clusters that may use them."""
 
 
-def observe_object(kind: Kind[Any], item: Object) -> ObjectObserved | None:
+def observe_referenced_object(kind: Kind[Any], item: Object) -> ObjectObserved | None:
     """Return the observation of an object, or None if the scheduler need not know about it.
 
     That applies to objects that new delegates cannot use, and to objects that every cluster has.
@@ -80,10 +80,10 @@ def observe_object(kind: Kind[Any], item: Object) -> ObjectObserved | None:
             value = f"{value};{level}"
     if kind is CLAIMS and not value:
         return None
-    if isinstance(item, Limits):
+    if isinstance(item, QuotaOrLimitRange):
         value = hashlib.blake2b(item.spec, digest_size=8).hexdigest()
     if isinstance(item, PriorityClass):
-        value = format_priority_class(item)
+        value = encode_priority_class(item)
     return ObjectObserved(kind=kind.name, name=metadata.name, namespace=namespace, value=value)
 
 
@@ -100,7 +100,7 @@ def list_allowed_sources(labels: Mapping[str, str]) -> list[str]:
     return [ALL_SOURCES] if ALL_SOURCES in allowed else allowed[:MAX_SOURCES]
 
 
-def may_use_object(source: str, observed_value: str) -> bool:
+def source_may_use_object(source: str, observed_value: str) -> bool:
     """Return whether pods of `source` may use an object, given the value in its observation."""
     return parse_allowed_sources(observed_value).is_open_to(source)
 

@@ -53,7 +53,9 @@ def make_portable_service_spec(spec: ServiceSpec) -> ServiceSpec | None:
 
 def restrict_selector_to_source(spec: ServiceSpec, source: str, keys: Keys) -> ServiceSpec:
     """Return the Service spec with a selector that matches only the delegates of one source."""
-    return msgspec.structs.replace(spec, selector={**(spec.selector or {}), keys.source: source})
+    return msgspec.structs.replace(
+        spec, selector={**(spec.selector or {}), keys.source_label: source}
+    )
 
 
 def build_service_copy(name: str, spec: ServiceSpec, source: str, keys: Keys) -> Json:
@@ -61,8 +63,8 @@ def build_service_copy(name: str, spec: ServiceSpec, source: str, keys: Keys) ->
 
     `spec` is the result of `restrict_selector_to_source`.
     """
-    annotations = {keys.copy_of: name}
-    metadata = {"name": name, "labels": {keys.source: source}, "annotations": annotations}
+    annotations = {keys.copy_of_annotation: name}
+    metadata = {"name": name, "labels": {keys.source_label: source}, "annotations": annotations}
     manifest: Json = {"metadata": metadata, "spec": msgspec.to_builtins(spec)}
     applied = {"apiVersion": "v1", "kind": "Service", **manifest}
     annotations[LAST_APPLIED] = msgspec.json.encode(applied, order="sorted").decode()
@@ -89,18 +91,18 @@ def build_service_copy_patch(
     }
 
 
-def find_copy_source(service: Service, keys: Keys) -> str:
+def find_source_of_service_copy(service: Service, keys: Keys) -> str:
     """Return the cluster from which mcs copied a Service, or "" if mcs does not own the Service.
 
     A copy belongs to its own cluster once another client has changed its spec, applied a manifest
     over it or adopted it. Added labels and annotations and changes of the status do not count.
     """
     metadata = service.metadata
-    source = (metadata.labels or {}).get(keys.source, "")
+    source = (metadata.labels or {}).get(keys.source_label, "")
     annotations = metadata.annotations or {}
     is_copy = (
-        annotations.get(keys.copy_of) == metadata.name
-        and (service.spec.selector or {}).get(keys.source) == source
+        annotations.get(keys.copy_of_annotation) == metadata.name
+        and (service.spec.selector or {}).get(keys.source_label) == source
         and not is_adopted_by_other_owner(metadata)
         and not find_other_field_managers(metadata)
         # Accept a Service without the last-applied annotation, because earlier versions of mcs did
@@ -126,7 +128,7 @@ def _is_intact(service: Service, last_applied: str, keys: Keys) -> bool:
         # Both mcs and kubectl write the last-applied annotation. kubectl includes the namespace in
         # it, and mcs never does.
         not written.metadata.namespace
-        and keys.copy_of in (written.metadata.annotations or {})
+        and keys.copy_of_annotation in (written.metadata.annotations or {})
         and (before.selector or {}).items() <= (now.selector or {}).items()
         and {port.port for port in before.ports or ()} <= {port.port for port in now.ports or ()}
         and bool(before.publish_not_ready_addresses) <= bool(now.publish_not_ready_addresses)

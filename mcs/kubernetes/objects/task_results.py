@@ -7,7 +7,7 @@ target to the source before the proxy finishes.
 In a target, the delegate writes the result under its own name, because two sources and the target
 itself may run the same workflow at the same time. The instance ID `MCS_INSTANCE_ID` keeps the
 target's Argo controllers from handling the pod and its result. It also marks the result for the
-webhook in `review_task_result`.
+webhook in `review_argo_task_result`.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ import msgspec
 
 from mcs.events.constraints import Dependency
 from mcs.kubernetes.json_data import Json, get_list
-from mcs.kubernetes.kinds import ROLES, Kind, Metadata, OwnerReference, Pod, Unread
+from mcs.kubernetes.kinds import ROLES, Kind, Metadata, MetadataOnlyObject, OwnerReference, Pod
 
 TASK_RESULTS: Final = Kind(
-    Unread, "WorkflowTaskResult", "workflowtaskresults", api="argoproj.io/v1alpha1"
+    MetadataOnlyObject, "WorkflowTaskResult", "workflowtaskresults", api="argoproj.io/v1alpha1"
 )
 NODE_ID_ANNOTATION: Final = "workflows.argoproj.io/node-id"
 """The pod annotation that contains the name of the pod's task result."""
@@ -42,7 +42,7 @@ _UNCOPIED_FIELDS: Final = ("apiVersion", "kind", "metadata", "status")
 """The top-level fields of a result that are not copied, because the source sets them."""
 
 
-class TaskResult(msgspec.Struct, frozen=True, array_like=True):
+class ArgoTaskResult(msgspec.Struct, frozen=True, array_like=True):
     """The part of a WorkflowTaskResult that a target sends to the source.
 
     Attributes:
@@ -59,7 +59,7 @@ def list_task_result_dependencies(pod: Pod) -> tuple[Dependency, ...]:
     return (Dependency(kind=ROLES.name, name=RESULTS_ROLE),) if get_task_result_name(pod) else ()
 
 
-def isolate_task_result(delegate: Json) -> Json:
+def isolate_argo_task_result(delegate: Json) -> Json:
     """Return a delegate manifest whose Argo task result cannot clash with the target's own Argo.
 
     The delegate writes the result under its own name and with the instance ID of mcs.
@@ -79,14 +79,14 @@ def isolate_task_result(delegate: Json) -> Json:
     return {**delegate, "metadata": {**metadata, "labels": labels}, "spec": {**spec, **writers}}
 
 
-def extract_task_result(manifest: Json) -> TaskResult:
+def extract_argo_task_result(manifest: Json) -> ArgoTaskResult:
     """Return the part of a WorkflowTaskResult object that is copied to the source."""
     labels = cast(Json, manifest["metadata"]).get("labels") or {}
     fields = {key: value for key, value in manifest.items() if key not in _UNCOPIED_FIELDS}
-    return TaskResult(labels=cast(dict[str, str], labels), fields=fields)
+    return ArgoTaskResult(labels=cast(dict[str, str], labels), fields=fields)
 
 
-def build_source_task_result(task_result: TaskResult, proxy: Pod) -> Json:
+def build_argo_result_for_source(task_result: ArgoTaskResult, proxy: Pod) -> Json:
     """Build the WorkflowTaskResult to write in the source cluster.
 
     The name, the owners and any labels that the proxy also has are taken from the proxy, so a

@@ -11,7 +11,13 @@ from typing import Final
 
 import msgspec
 
-from mcs.events.constraints import Constraints, Preference, Requirement, Term, Toleration
+from mcs.events.constraints import (
+    Constraints,
+    NodeSelectorTerm,
+    Preference,
+    Requirement,
+    Toleration,
+)
 from mcs.kubernetes.kinds import (
     NodeAffinitySpec,
     PodSpec,
@@ -19,7 +25,7 @@ from mcs.kubernetes.kinds import (
     TermSpec,
     TolerationSpec,
 )
-from mcs.kubernetes.pods.implied_tolerations import find_implied_tolerations
+from mcs.kubernetes.pods.implied_tolerations import find_admission_tolerations
 from mcs.names import GATE
 
 MAX_PREFERENCE_BYTES: Final = 8 * 1024
@@ -31,7 +37,7 @@ mcs ignores larger preferences, but kube-scheduler in the target still applies t
 _encoder: Final = msgspec.json.Encoder()
 
 
-def extract_constraints(
+def extract_scheduling_constraints(
     spec: PodSpec, admission_tolerations: Sequence[TolerationSpec] = ()
 ) -> Constraints:
     """Return the node selector, node affinity and tolerations of a pod.
@@ -43,7 +49,7 @@ def extract_constraints(
     """
     declared, implied = (
         spec.tolerations or (),
-        find_implied_tolerations(spec, admission_tolerations),
+        find_admission_tolerations(spec, admission_tolerations),
     )
     node_affinity = (spec.affinity and spec.affinity.node_affinity) or NodeAffinitySpec()
     required = node_affinity.required_during_scheduling_ignored_during_execution
@@ -52,7 +58,7 @@ def extract_constraints(
         Preference(weight=preference.weight, term=term)
         for preference in preferred
         # Drop a preference with an empty term, because Kubernetes matches it with no node.
-        if (term := _to_term(preference.preference)) != Term()
+        if (term := _to_term(preference.preference)) != NodeSelectorTerm()
     )
     return Constraints(
         selector=dict(sorted((spec.node_selector or {}).items())),
@@ -69,8 +75,8 @@ def list_non_mcs_scheduling_gates(spec: PodSpec) -> tuple[str, ...]:
     return tuple(gate.name for gate in spec.scheduling_gates or () if gate.name != GATE)
 
 
-def _to_term(term: TermSpec) -> Term:
-    return Term(
+def _to_term(term: TermSpec) -> NodeSelectorTerm:
+    return NodeSelectorTerm(
         labels=tuple(_to_requirement(item) for item in term.match_expressions or ()),
         fields=tuple(_to_requirement(item) for item in term.match_fields or ()),
     )

@@ -24,8 +24,8 @@ import msgspec
 from mcs.errors import BadManifest
 from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import LAST_APPLIED
-from mcs.kubernetes.objects.copies import encode_copies_annotation, redirect_to_copies
-from mcs.kubernetes.objects.task_results import isolate_task_result
+from mcs.kubernetes.objects.copies import encode_copies_annotation, redirect_spec_to_copied_objects
+from mcs.kubernetes.objects.task_results import isolate_argo_task_result
 from mcs.kubernetes.pods import tolerations
 from mcs.kubernetes.pods.downward_api import (
     SPARK_PROPERTIES_FILE,
@@ -33,8 +33,8 @@ from mcs.kubernetes.pods.downward_api import (
     set_spark_driver_pod_name,
 )
 from mcs.kubernetes.pods.match_label_keys import expand_match_label_keys
-from mcs.kubernetes.pods.mirror_record import encode_initial_copied_values
-from mcs.kubernetes.pods.source_only_keys import is_source_only_key
+from mcs.kubernetes.pods.mirror_record import encode_initial_value_digests
+from mcs.kubernetes.pods.source_only_keys import is_source_only_metadata_key
 from mcs.names import Keys, PodKey
 
 TOKEN_PATH: Final = "/var/run/secrets/kubernetes.io/serviceaccount"  # noqa: S105 # a well-known path
@@ -144,7 +144,7 @@ def build_delegate_manifest(
         raise BadManifest(f"unreadable manifest: {error}") from error
     annotations = cast(dict[str, str], get_dict(metadata, "annotations"))
     marks = _get_delegate_keys(keys)
-    spec, copied = redirect_to_copies(spec, source) if target != source else (spec, ())
+    spec, copied = redirect_spec_to_copied_objects(spec, source) if target != source else (spec, ())
     delegate: Json = {
         "apiVersion": "v1",
         "kind": "Pod",
@@ -152,7 +152,11 @@ def build_delegate_manifest(
             "name": name,
             "namespace": pod.namespace,
             "labels": {
-                **{key: labels[key] for key in sorted(labels) if not is_source_only_key(key)},
+                **{
+                    key: labels[key]
+                    for key in sorted(labels)
+                    if not is_source_only_metadata_key(key)
+                },
                 marks.uid: uid,
                 marks.attempt: str(attempt),
                 marks.source: source,
@@ -162,13 +166,13 @@ def build_delegate_manifest(
                 marks.namespace: pod.namespace,
                 marks.name: pod.name,
                 **field_annotations,
-                **({keys.copies: encode_copies_annotation(copied)} if copied else {}),
+                **({keys.copies_annotation: encode_copies_annotation(copied)} if copied else {}),
             },
             **_select_owners(metadata, is_remote=target != source),
         },
         "spec": spec,
     }
-    delegate = delegate if target == source else isolate_task_result(delegate)
+    delegate = delegate if target == source else isolate_argo_task_result(delegate)
     digest = "" if "status" in user_pod else compute_manifest_digest(manifest)
     return _add_sync_annotations(delegate, digest, keys)
 
@@ -180,8 +184,8 @@ def _add_sync_annotations(delegate: Json, digest: str, keys: Keys) -> Json:
     the delegate is created. A delegate without the digest counts as not yet up to date.
     """
     marks = {
-        keys.mirrored: encode_initial_copied_values(delegate, keys),
-        **({keys.updated: digest} if digest else {}),
+        keys.mirrored_digests_annotation: encode_initial_value_digests(delegate, keys),
+        **({keys.manifest_digest_annotation: digest} if digest else {}),
     }
     cast(Json, cast(Json, delegate["metadata"])["annotations"]).update(marks)
     return delegate
@@ -205,7 +209,11 @@ class _DelegateKeys(NamedTuple):
 @lru_cache(maxsize=1)
 def _get_delegate_keys(keys: Keys) -> _DelegateKeys:
     return _DelegateKeys(
-        keys.proxy_uid, keys.attempt, keys.source, keys.proxy_namespace, keys.proxy_name
+        keys.proxy_uid_label,
+        keys.attempt_label,
+        keys.source_label,
+        keys.proxy_namespace_annotation,
+        keys.proxy_name_annotation,
     )
 
 
@@ -218,9 +226,9 @@ def _select_annotations(annotations: dict[str, str], keys: Keys) -> dict[str, st
     return {
         key: annotations[key]
         for key in sorted(annotations)
-        if (not keys.is_mcs_key(key) or key in keys.get_creator_keys())
+        if (not keys.is_mcs_key(key) or key in keys.get_creator_annotation_keys())
         and key != LAST_APPLIED
-        and not is_source_only_key(key)
+        and not is_source_only_metadata_key(key)
     }
 
 

@@ -27,12 +27,12 @@ from mcs.kubernetes.pods.mirror_record import (
     CopiedValueDigests,
     list_images,
     make_condition_key,
-    make_condition_value,
+    serialize_condition,
 )
 from mcs.names import Keys
 
 
-def build_spec_patch(pod: Pod, desired_manifest: Json, keys: Keys) -> Json | None:
+def build_delegate_spec_patch(pod: Pod, desired_manifest: Json, keys: Keys) -> Json | None:
     """Return a strategic merge patch that gives a delegate the spec of `desired_manifest`.
 
     Return None if the spec is up to date.
@@ -64,7 +64,7 @@ def build_spec_patch(pod: Pod, desired_manifest: Json, keys: Keys) -> Json | Non
     return {**_build_base_patch(pod, {}), "spec": patch} if patch else None
 
 
-def build_conditions_patch(
+def build_delegate_conditions_patch(
     pod: Pod, gate_conditions: Sequence[Condition], keys: Keys, *, at: str
 ) -> Json | None:
     """Return a `pods/status` patch that copies readiness gate conditions to a delegate.
@@ -81,7 +81,7 @@ def build_conditions_patch(
     copied = CopiedValueDigests(pod.metadata.annotations, keys)
     conditions: list[Json] = []
     for item in gate_conditions:
-        key, value = make_condition_key(item.type), make_condition_value(item)
+        key, value = make_condition_key(item.type), serialize_condition(item)
         if not copied.was_copied(key, value):
             copied.set(key, value)
             fields = cast(Json, msgspec.to_builtins(item))
@@ -89,18 +89,20 @@ def build_conditions_patch(
     types = {item.type for item in gate_conditions}
     for item in pod.status.conditions or ():
         key = make_condition_key(item.type)
-        if item.type not in types and copied.was_copied(key, make_condition_value(item)):
+        if item.type not in types and copied.was_copied(key, serialize_condition(item)):
             copied.set(key, None)
             conditions.append({"type": item.type, "$patch": "delete"})
     if not conditions:
         return None
     return {
-        **_build_base_patch(pod, {keys.mirrored: copied.text}),
+        **_build_base_patch(pod, {keys.mirrored_digests_annotation: copied.annotation_value}),
         "status": {"conditions": conditions},
     }
 
 
-def build_metadata_patch(pod: Pod, desired_manifest: Json, keys: Keys, *, digest: str) -> Json:
+def build_delegate_metadata_patch(
+    pod: Pod, desired_manifest: Json, keys: Keys, *, digest: str
+) -> Json:
     """Return a strategic merge patch that gives a delegate the desired labels and annotations.
 
     The patch also stores `digest`, the digest of the user's pod. It does not remove values that a
@@ -115,10 +117,16 @@ def build_metadata_patch(pod: Pod, desired_manifest: Json, keys: Keys, *, digest
     labels = _diff_values(current_labels, metadata["labels"], copied, LABEL_PREFIX)
     record = CopiedValueDigests(metadata["annotations"], keys)
     for item in pod.status.conditions or ():
-        if copied.was_copied(make_condition_key(item.type), make_condition_value(item)):
-            record.set(make_condition_key(item.type), make_condition_value(item))
+        if copied.was_copied(make_condition_key(item.type), serialize_condition(item)):
+            record.set(make_condition_key(item.type), serialize_condition(item))
     return _build_base_patch(
-        pod, annotations | {keys.updated: digest, keys.mirrored: record.text}, labels
+        pod,
+        annotations
+        | {
+            keys.manifest_digest_annotation: digest,
+            keys.mirrored_digests_annotation: record.annotation_value,
+        },
+        labels,
     )
 
 

@@ -16,7 +16,15 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import Camel, Kind, Metadata, Namespace, Object, OwnerReference, Pod
+from mcs.kubernetes.kinds import (
+    CamelCaseStruct,
+    Kind,
+    Metadata,
+    Namespace,
+    Object,
+    OwnerReference,
+    Pod,
+)
 from mcs.names import Keys
 
 KINDS_WITHOUT_SCALE: Final = frozenset({"Job", "Workflow"})
@@ -30,7 +38,7 @@ _MAX_NAME: Final = 253
 _DIGEST_LENGTH: Final = 10
 
 
-class DelegateSetSpec(Camel, frozen=True, kw_only=True):
+class DelegateSetSpec(CamelCaseStruct, frozen=True, kw_only=True):
     """The mutable part of a DelegateSet's `spec`."""
 
     replicas: int = 0
@@ -94,7 +102,7 @@ def make_delegate_set_name(source: str, source_workload: SourceWorkload) -> str:
     return f"{name[: _MAX_NAME - _DIGEST_LENGTH - 1].rstrip('-.')}-{digest}"
 
 
-def has_replica_count(name: str) -> bool:
+def delegate_set_has_replica_count(name: str) -> bool:
     """Return whether the named DelegateSet has a replica count, which those for bare pods lack."""
     # The name of a workload's DelegateSet always contains a dot. The DelegateSet for bare pods
     # (pods without a controller) has the name of the source cluster, which contains no dot.
@@ -121,7 +129,7 @@ def build_delegate_set(
     }
 
 
-def build_delegate_owners(
+def build_delegate_owner_references(
     namespace: Namespace, delegate_set: DelegateSet | None, kind: Kind[DelegateSet]
 ) -> list[Json]:
     """Return the owner references of a new delegate: its DelegateSet, if any, and its namespace.

@@ -6,7 +6,7 @@ volumes.
 
 A program that looks up its own pod needs the delegate's name instead. Known programs get that name
 automatically. Other programs can request it with a `fieldRef` to the annotation
-`Keys.delegate_name`, which is rewritten to `metadata.name`.
+`Keys.delegate_name_annotation`, which is rewritten to `metadata.name`.
 """
 
 from __future__ import annotations
@@ -44,16 +44,16 @@ def rewrite_field_refs(spec: Json, labels: Mapping[str, str], keys: Keys) -> dic
         Additional annotations that the delegate needs for the new paths.
     """
     paths = {
-        "metadata.name": f"metadata.annotations['{keys.proxy_name}']",
-        f"metadata.annotations['{keys.delegate_name}']": "metadata.name",
-        "metadata.uid": f"metadata.labels['{keys.proxy_uid}']",
-        _ALL_LABELS: f"metadata.annotations['{keys.proxy_labels}']",
+        "metadata.name": f"metadata.annotations['{keys.proxy_name_annotation}']",
+        f"metadata.annotations['{keys.delegate_name_annotation}']": "metadata.name",
+        "metadata.uid": f"metadata.labels['{keys.proxy_uid_label}']",
+        _ALL_LABELS: f"metadata.annotations['{keys.proxy_labels_annotation}']",
     }
     annotations: dict[str, str] = {}
     for reference in _find_field_refs(spec):
         path = reference.get("fieldPath")
         if path == _ALL_LABELS:
-            annotations[keys.proxy_labels] = _format_labels_file(labels)
+            annotations[keys.proxy_labels_annotation] = _format_labels_file(labels)
         if isinstance(path, str) and path in paths:
             reference["fieldPath"] = paths[path]
     return annotations

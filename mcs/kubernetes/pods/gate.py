@@ -19,7 +19,7 @@ import msgspec
 
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.pods.proxy import add_proxy_tolerations, restore_toleration_limits
+from mcs.kubernetes.pods.proxy import add_proxy_tolerations, restore_toleration_seconds
 from mcs.kubernetes.pods.tolerations import contains_proxy_toleration
 from mcs.names import GATE, PROVIDER, VIRTUAL_NODE_TAINT, Keys, PlacementId
 
@@ -33,8 +33,11 @@ def build_run_local_patch(
     """Return the patch that lets a gated pod run in its source cluster with extra `tolerations`."""
     metadata: Json = {
         "uid": pod.metadata.uid,
-        "annotations": {keys.placement: placement, keys.delegate_name: pod.metadata.name},
-        "$deleteFromPrimitiveList/finalizers": [keys.finalizer],
+        "annotations": {
+            keys.placement_annotation: placement,
+            keys.delegate_name_annotation: pod.metadata.name,
+        },
+        "$deleteFromPrimitiveList/finalizers": [keys.proxy_finalizer],
     }
     if not tolerations:
         return {"metadata": metadata, "spec": _REMOVE_GATE}
@@ -57,33 +60,36 @@ def build_run_remote_patch(pod: Pod, keys: Keys) -> Json:
     }
 
 
-def build_relocation_patch(pod: Pod, keys: Keys) -> Json:
+def build_local_to_remote_patch(pod: Pod, keys: Keys) -> Json:
     """Return the patch that prepares an unbound local pod for binding to a virtual node.
 
     Until the agent binds the pod, kube-scheduler can still bind it to a real node.
     """
     patch = _build_tolerations_patch(pod, keys)
-    return {**patch, "metadata": {**cast(Json, patch["metadata"]), "finalizers": [keys.finalizer]}}
+    return {
+        **patch,
+        "metadata": {**cast(Json, patch["metadata"]), "finalizers": [keys.proxy_finalizer]},
+    }
 
 
-def build_cancel_relocation_patch(pod: Pod, keys: Keys) -> Json | None:
-    """Return the patch that undoes `build_relocation_patch` for a pod that can no longer move.
+def build_undo_local_to_remote_patch(pod: Pod, keys: Keys) -> Json | None:
+    """Return the patch that undoes `build_local_to_remote_patch` for a pod that can no longer move.
 
     A pod cannot move once it has a local node or is being deleted. Return None if the pod can still
     move, or if there is nothing to undo.
     """
     cannot_move = pod.spec.node_name or pod.metadata.deletion_timestamp
-    if not cannot_move or keys.finalizer not in (pod.metadata.finalizers or ()):
+    if not cannot_move or keys.proxy_finalizer not in (pod.metadata.finalizers or ()):
         return None
     metadata: Json = {
         "uid": pod.metadata.uid,
-        "annotations": {keys.set_aside: None},
-        "$deleteFromPrimitiveList/finalizers": [keys.finalizer],
+        "annotations": {keys.removed_fields_annotation: None},
+        "$deleteFromPrimitiveList/finalizers": [keys.proxy_finalizer],
     }
-    aside = (pod.metadata.annotations or {}).get(keys.set_aside, "")
+    aside = (pod.metadata.annotations or {}).get(keys.removed_fields_annotation, "")
     return {
         "metadata": metadata,
-        "spec": {"tolerations": restore_toleration_limits(_get_tolerations(pod), aside)},
+        "spec": {"tolerations": restore_toleration_seconds(_get_tolerations(pod), aside)},
     }
 
 
@@ -95,7 +101,7 @@ def _build_tolerations_patch(pod: Pod, keys: Keys) -> Json:
         return {"metadata": metadata, "spec": {}}
     tolerations, aside = add_proxy_tolerations(current)
     if aside:
-        metadata["annotations"] = {keys.set_aside: _encoder.encode(aside).decode()}
+        metadata["annotations"] = {keys.removed_fields_annotation: _encoder.encode(aside).decode()}
     return {"metadata": metadata, "spec": {"tolerations": tolerations}}
 
 

@@ -23,19 +23,19 @@ from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Pod, PodSpec, TolerationSpec
 
 ADMITTED_TOLERATIONS: Final = "admittedTolerations"
-"""The JSON key of `TransferredUserPod.admitted_tolerations`."""
+"""The JSON key of `UserPodSentToTarget.admitted_tolerations`."""
 
 
-class TransferredUserPod(Pod, frozen=True, kw_only=True):
+class UserPodSentToTarget(Pod, frozen=True, kw_only=True):
     """The user's pod as sent to a target, with the tolerations from admission in the source."""
 
     admitted_tolerations: tuple[TolerationSpec, ...] = ()
 
 
-_sent_pods: Final = msgspec.json.Decoder(TransferredUserPod)
+_sent_pods: Final = msgspec.json.Decoder(UserPodSentToTarget)
 
 
-def decode_transferred_user_pod(text: str) -> TransferredUserPod:
+def decode_user_pod_sent_to_target(text: str) -> UserPodSentToTarget:
     """Decode the pod that a source has sent.
 
     Raises:
@@ -55,7 +55,7 @@ def is_portable_toleration(toleration: Json) -> bool:
     return not str(toleration.get("key")).startswith("node.kubernetes.io/")
 
 
-def find_implied_tolerations(
+def find_admission_tolerations(
     spec: PodSpec, admission_tolerations: Sequence[TolerationSpec] = ()
 ) -> list[TolerationSpec]:
     """Return the tolerations that a pod gets from admission plugins and that `spec` does not list.

@@ -40,11 +40,11 @@ class CopiedValueDigests:
     """
 
     def __init__(self, annotations: Mapping[str, str] | None, keys: Keys) -> None:
-        text = (annotations or {}).get(keys.mirrored, "")
+        text = (annotations or {}).get(keys.mirrored_digests_annotation, "")
         self._values = {word[:_DIGEST_WIDTH]: word[_DIGEST_WIDTH:] for word in text.split()}
 
     @property
-    def text(self) -> str:
+    def annotation_value(self) -> str:
         """The digests of all copied values, encoded as the value of a pod annotation."""
         return " ".join(key + value for key, value in sorted(self._values.items()))
 
@@ -67,7 +67,7 @@ class CopiedValueDigests:
         self._values = {key: self._values[key] for key in self._values if key in kept}
 
 
-def encode_initial_copied_values(delegate: Json, keys: Keys) -> str:
+def encode_initial_value_digests(delegate: Json, keys: Keys) -> str:
     """Return the annotation value that marks all mutable fields of a new delegate as copied."""
     record, spec = CopiedValueDigests({}, keys), cast(Json, delegate["spec"])
     metadata = cast(dict[str, dict[str, str]], delegate["metadata"])
@@ -78,7 +78,7 @@ def encode_initial_copied_values(delegate: Json, keys: Keys) -> str:
     for _, name, image in list_images(spec):
         record.set(IMAGE_PREFIX + name, image)
     record.set(DEADLINE_KEY, str(spec.get("activeDeadlineSeconds")))
-    return record.text
+    return record.annotation_value
 
 
 def list_images(spec: Json) -> Iterator[tuple[str, str, str]]:
@@ -93,20 +93,20 @@ def make_condition_key(type: str) -> str:
     return _CONDITION_PREFIX + type
 
 
-def make_condition_value(condition: Condition) -> str:
+def serialize_condition(condition: Condition) -> str:
     """Join a condition's status, reason and message into one string, to detect changes to them."""
     return "\n".join((condition.status, condition.reason or "", condition.message or ""))
 
 
 def remove_mirrored_conditions(pod: Pod, keys: Keys) -> Pod:
     """Return a proxy or delegate without the conditions that mcs copied from its counterpart."""
-    if keys.mirrored not in (pod.metadata.annotations or {}):
+    if keys.mirrored_digests_annotation not in (pod.metadata.annotations or {}):
         return pod
     record = CopiedValueDigests(pod.metadata.annotations, keys)
     own = tuple(
         item
         for item in pod.status.conditions or ()
-        if not record.was_copied(make_condition_key(item.type), make_condition_value(item))
+        if not record.was_copied(make_condition_key(item.type), serialize_condition(item))
     )
     return replace(pod, status=replace(pod.status, conditions=own))
 

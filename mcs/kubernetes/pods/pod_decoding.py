@@ -10,16 +10,16 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from mcs.kubernetes.kinds import NOTHING, Camel, Origin, Pod, Raw
+from mcs.kubernetes.kinds import NOTHING, CamelCaseStruct, Pod, Raw, RawProxyFields
 from mcs.kubernetes.ownership import is_proxy
 from mcs.names import PLACEMENT
 
 
-class _Metadata(Camel, frozen=True, kw_only=True):
+class _Metadata(CamelCaseStruct, frozen=True, kw_only=True):
     managed_fields: Raw = NOTHING
 
 
-class _RawPod(Camel, frozen=True, kw_only=True):
+class _RawPod(CamelCaseStruct, frozen=True, kw_only=True):
     metadata: _Metadata = _Metadata()
     spec: Raw = NOTHING
 
@@ -50,5 +50,5 @@ def attach_raw_spec(pod: P, data: bytes | Raw) -> P:
     if not needs_raw_spec(pod):
         return pod
     raw = _raw_pods.decode(data)
-    origin = Origin(spec=raw.spec.copy(), managed_fields=raw.metadata.managed_fields.copy())
+    origin = RawProxyFields(spec=raw.spec.copy(), managed_fields=raw.metadata.managed_fields.copy())
     return msgspec.structs.replace(pod, origin=origin)

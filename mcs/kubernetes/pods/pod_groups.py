@@ -41,41 +41,46 @@ _NAME: Final = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,251}[A-Za-z0-9])?\Z")
 _SIZE: Final = re.compile(r"[1-9][0-9]{0,8}\Z")
 
 
-def parse_group(pod: Pod, keys: Keys) -> Group | None:
+def parse_pod_group(pod: Pod, keys: Keys) -> Group | None:
     """Return the group of a pod, or None if the pod has no group or no group size.
 
     Raises:
         BadGroup: A group annotation is invalid. The message names the annotation.
     """
     annotations = pod.metadata.annotations or {}
-    annotated_name, size = annotations.get(keys.group), annotations.get(keys.group_size)
-    placement = annotations.get(keys.group_placement, ONE_CLUSTER)
+    annotated_name, size = (
+        annotations.get(keys.group_annotation),
+        annotations.get(keys.group_size_annotation),
+    )
+    placement = annotations.get(keys.group_placement_annotation, ONE_CLUSTER)
     if annotated_name is not None and not _NAME.match(annotated_name):
         raise BadGroup(
-            f"annotation {keys.group} is {annotated_name!r}: use at most 253 letters, digits, "
+            f"annotation {keys.group_annotation} is {annotated_name!r}: use at most 253 letters, digits, "
             f"'-', '_' and '.', starting and ending with a letter or digit"
         )
     name = annotated_name or find_native_group_name(pod)
-    if size is None and (annotated_name is not None or keys.group_placement in annotations):
+    if size is None and (
+        annotated_name is not None or keys.group_placement_annotation in annotations
+    ):
         raise BadGroup(
-            f"the pod group has no size: add annotation {keys.group_size} with the number of pods "
+            f"the pod group has no size: add annotation {keys.group_size_annotation} with the number of pods "
             "to place together"
         )
     if size is None:
         return None
     if not name:
         raise BadGroup(
-            f"annotation {keys.group_size} needs {keys.group}: add the missing annotation, with "
+            f"annotation {keys.group_size_annotation} needs {keys.group_annotation}: add the missing annotation, with "
             "the name of the pod group as its value"
         )
     if not _SIZE.match(size) or int(size) > MAX_GROUP_SIZE:
         raise BadGroup(
-            f"annotation {keys.group_size} is {size!r}: "
+            f"annotation {keys.group_size_annotation} is {size!r}: "
             f"use a whole number from 1 to {MAX_GROUP_SIZE}"
         )
     if placement not in {ONE_CLUSTER, SPREAD}:
         raise BadGroup(
-            f"annotation {keys.group_placement} is {placement!r}: use {ONE_CLUSTER!r} or {SPREAD!r}"
+            f"annotation {keys.group_placement_annotation} is {placement!r}: use {ONE_CLUSTER!r} or {SPREAD!r}"
         )
     return Group(name=name, size=int(size), spread=placement == SPREAD)
 
@@ -91,13 +96,13 @@ def find_native_group_name(pod: Pod) -> str:
     return (pod.metadata.labels or {}).get(POD_GROUP_LABEL, "")
 
 
-def parse_group_leniently(pod: Pod, keys: Keys) -> Group | None:
+def parse_pod_group_leniently(pod: Pod, keys: Keys) -> Group | None:
     """Return the group of a proxy, or None if it has none or its annotations are invalid.
 
     The webhook rejects invalid annotations, so such a pod has bypassed the webhook. Placing it on
     its own is better than never placing it.
     """
     try:
-        return parse_group(pod, keys)
+        return parse_pod_group(pod, keys)
     except BadGroup:
         return None

@@ -79,7 +79,7 @@ def add_proxy_tolerations(declared: Sequence[Json]) -> tuple[list[Json], Json]:
     } if hidden else {}
 
 
-def restore_toleration_limits(lifted: Sequence[Json], removed_fields_json: str) -> list[Json]:
+def restore_toleration_seconds(lifted: Sequence[Json], removed_fields_json: str) -> list[Json]:
     """Restore the toleration time limits that `add_proxy_tolerations` removed from a pod."""
     try:
         aside = _decode_set_aside(removed_fields_json).tolerations

@@ -22,15 +22,15 @@ from typing import Final
 
 import msgspec
 
-from mcs.kubernetes.kinds import Camel, Container, Pod, PodSpec, ResourceRequirements
-from mcs.quantities import CPU, MEMORY, Resources, add, bounded, maximum, parse
+from mcs.kubernetes.kinds import CamelCaseStruct, Container, Pod, PodSpec, ResourceRequirements
+from mcs.quantities import CPU, MEMORY, Resources, add, clamp_amounts, maximum, parse
 
 _Amounts = Mapping[str, str | int | float]
 _POD_LEVEL: Final = (CPU, MEMORY)
 _HUGE_PAGES: Final = "hugepages-"
 
 
-class _ContainerResources(Camel, frozen=True, kw_only=True):
+class _ContainerResources(CamelCaseStruct, frozen=True, kw_only=True):
     """The resources of one container, as the kubelet reports them in the pod's status."""
 
     name: str = ""
@@ -50,7 +50,7 @@ def compute_pod_requests(spec: PodSpec) -> Resources:
     return _compute_total(spec, _parse_requests)
 
 
-def compute_bound_requests(pod: Pod) -> Resources:
+def compute_bound_pod_requests(pod: Pod) -> Resources:
     """Return the resources that a bound pod takes from its node (`PodInfo.CalculateResource`).
 
     Raises:
@@ -111,7 +111,7 @@ def _compute_total(spec: PodSpec, requests: Callable[[Container], Resources]) ->
                 total[name] = amount
     if spec.overhead:
         total = add(total, _parse_amounts(spec.overhead))
-    return bounded({name: amount for name, amount in total.items() if amount})
+    return clamp_amounts({name: amount for name, amount in total.items() if amount})
 
 
 def _parse_requests(container: Container) -> Resources:

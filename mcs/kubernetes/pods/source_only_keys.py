@@ -33,6 +33,6 @@ _PREFIXES: Final = (
 )
 
 
-def is_source_only_key(key: str) -> bool:
+def is_source_only_metadata_key(key: str) -> bool:
     """Return whether a label or annotation is meant only for controllers in the source cluster."""
     return key.startswith(_PREFIXES)

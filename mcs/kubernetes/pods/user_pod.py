@@ -25,12 +25,12 @@ import msgspec
 
 from mcs.errors import BadManifest
 from mcs.kubernetes.json_data import Json, get_list
-from mcs.kubernetes.kinds import LAST_APPLIED, Origin, OwnerReference, Pod
+from mcs.kubernetes.kinds import LAST_APPLIED, OwnerReference, Pod, RawProxyFields
 from mcs.kubernetes.pods.delegate import compute_manifest_digest
 from mcs.kubernetes.pods.delegate_sets import find_controller
 from mcs.kubernetes.pods.implied_tolerations import (
     ADMITTED_TOLERATIONS,
-    TransferredUserPod,
+    UserPodSentToTarget,
     is_portable_toleration,
 )
 from mcs.kubernetes.pods.mirror_record import get_unmirrored_annotations, remove_mirrored_conditions
@@ -64,7 +64,7 @@ class UserPod(NamedTuple):
     """
 
     text: str
-    pod: TransferredUserPod
+    pod: UserPodSentToTarget
     spec: Json
 
     @property
@@ -81,7 +81,7 @@ class _Managed(msgspec.Struct):
     fields: _Fields = msgspec.field(name="fieldsV1", default_factory=_Fields)
 
 
-_pods: Final = msgspec.json.Decoder(TransferredUserPod)
+_pods: Final = msgspec.json.Decoder(UserPodSentToTarget)
 _specs: Final = msgspec.json.Decoder(Json)
 _managed: Final = msgspec.json.Decoder(list[_Managed] | None)
 _encoder: Final = msgspec.json.Encoder(order="deterministic")
@@ -94,11 +94,11 @@ def reconstruct_user_pod(proxy: Pod, keys: Keys) -> UserPod:
         BadManifest: The proxy or its set-aside annotation cannot be decoded.
     """
     annotations = proxy.metadata.annotations or {}
-    origin = proxy.origin or Origin()
+    origin = proxy.origin or RawProxyFields()
     try:
         spec = _specs.decode(origin.spec)
         managed = _managed.decode(origin.managed_fields) or []
-        spec = restore_user_spec(spec, annotations.get(keys.set_aside, ""))
+        spec = restore_user_spec(spec, annotations.get(keys.removed_fields_annotation, ""))
         for field in _FIELDS_SET_AFTER_CREATION:
             spec.pop(field, None)
         written: Json = {}
@@ -118,7 +118,11 @@ def reconstruct_user_pod(proxy: Pod, keys: Keys) -> UserPod:
         kept = get_unmirrored_annotations(proxy, keys)
         for key in LAST_APPLIED, LIMIT_RANGER_ANNOTATION:
             kept.pop(key, None)
-        kept |= {key: annotations[key] for key in keys.get_creator_keys() if key in annotations}
+        kept |= {
+            key: annotations[key]
+            for key in keys.get_creator_annotation_keys()
+            if key in annotations
+        }
         if kept:
             metadata["annotations"] = kept
         manifest: Json = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}

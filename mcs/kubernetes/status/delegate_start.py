@@ -22,7 +22,7 @@ _DEADLINE_EXCEEDED: Final = "DeadlineExceeded"
 """The only failure reason that the pod itself causes. Other reasons are kubelet rejections."""
 
 
-def has_started(status: DelegateStatus, *, deleting: bool) -> bool:
+def has_delegate_started(status: DelegateStatus, *, deleting: bool) -> bool:
     """Return whether a pod got past startup, as opposed to waiting or being rejected by a kubelet.
 
     A kubelet that rejects a pod (`OutOfcpu`, `NodeAffinity`, `Evicted`) marks it as Failed before
@@ -39,7 +39,7 @@ def has_started(status: DelegateStatus, *, deleting: bool) -> bool:
     return not deleting or not containers
 
 
-def describe_start_problem(status: DelegateStatus) -> str:
+def describe_pod_start_problem(status: DelegateStatus) -> str:
     """Return why a pod cannot start, or an empty string if its status shows no problem.
 
     An image that is still being pulled is not a problem.

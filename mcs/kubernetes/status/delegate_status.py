@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import msgspec
 
-from mcs.kubernetes.kinds import Camel, Condition, Pod, Raw
+from mcs.kubernetes.kinds import CamelCaseStruct, Condition, Pod, Raw
 
 
-class ContainerState(Camel, frozen=True, kw_only=True):
+class ContainerState(CamelCaseStruct, frozen=True, kw_only=True):
     """The state of a container. At most one of the three fields is set."""
 
     waiting: dict[str, object] | None = None
@@ -19,7 +19,7 @@ class ContainerState(Camel, frozen=True, kw_only=True):
     terminated: dict[str, object] | None = None
 
 
-class ContainerStatus(Camel, frozen=True, kw_only=True):
+class ContainerStatus(CamelCaseStruct, frozen=True, kw_only=True):
     """The fields of a container's status that a proxy copies."""
 
     name: str = ""
@@ -33,13 +33,13 @@ class ContainerStatus(Camel, frozen=True, kw_only=True):
     started: bool | None = None
 
 
-class PodIP(Camel, frozen=True, kw_only=True):
+class PodIP(CamelCaseStruct, frozen=True, kw_only=True):
     """An entry of a pod's `status.podIPs`."""
 
     ip: str = ""
 
 
-class DelegateStatus(Camel, frozen=True, kw_only=True):
+class DelegateStatus(CamelCaseStruct, frozen=True, kw_only=True):
     """The part of a delegate's status that is stored in `DelegateObserved.status`."""
 
     phase: str = ""
@@ -58,12 +58,12 @@ _addresses = msgspec.json.Decoder(tuple[PodIP, ...] | None)
 _statuses = msgspec.json.Decoder(DelegateStatus)
 
 
-def encode_status(status: DelegateStatus) -> Raw:
+def encode_delegate_status(status: DelegateStatus) -> Raw:
     """Encode a delegate's status as the JSON for `DelegateObserved.status`."""
     return Raw(msgspec.json.encode(status))
 
 
-def extract_status(pod: Pod) -> DelegateStatus:
+def extract_delegate_status(pod: Pod) -> DelegateStatus:
     """Return the fields of a pod's status that a proxy copies from its delegate."""
     status = pod.status
     addresses = _addresses.decode(status.pod_ips) or ()
@@ -82,7 +82,7 @@ def extract_status(pod: Pod) -> DelegateStatus:
     )
 
 
-def decode_status(raw: Raw) -> DelegateStatus:
+def decode_delegate_status(raw: Raw) -> DelegateStatus:
     """Decode the JSON in `DelegateObserved.status`.
 
     Raises:

@@ -10,9 +10,9 @@ from mcs.kubernetes.pods.mirror_record import (
     RECORD_ENTRY_BYTES,
     CopiedValueDigests,
     make_condition_key,
-    make_condition_value,
+    serialize_condition,
 )
-from mcs.kubernetes.pods.source_only_keys import is_source_only_key
+from mcs.kubernetes.pods.source_only_keys import is_source_only_metadata_key
 from mcs.kubernetes.status.delegate_status import DelegateStatus
 from mcs.names import Keys
 
@@ -32,7 +32,7 @@ def select_mirrored_conditions(
     selected = []
     for item in observed.conditions:
         if item.type in gates:
-            key, value = make_condition_key(item.type), make_condition_value(item)
+            key, value = make_condition_key(item.type), serialize_condition(item)
             if record.was_copied(key, value):
                 continue
             record.set(key, value)
@@ -63,14 +63,17 @@ def build_annotations_patch(
     updates = {
         key: value
         for key, value in sorted(delegate.annotations.items())
-        if not (keys.is_mcs_key(key) or key == LAST_APPLIED or is_source_only_key(key))
+        if not (keys.is_mcs_key(key) or key == LAST_APPLIED or is_source_only_metadata_key(key))
         and not record.was_copied(key, value)
     }
     free_bytes = MAX_ANNOTATION_BYTES - sum(
         _measure_bytes(key, value) for key, value in current.items()
     )
     if observed.pod_ips:
-        updates = {keys.delegate_ips: ",".join(item.ip for item in observed.pod_ips), **updates}
+        updates = {
+            keys.delegate_ips_annotation: ",".join(item.ip for item in observed.pod_ips),
+            **updates,
+        }
     for key, value in updates.items():
         added = _measure_bytes(key, value) - (
             _measure_bytes(key, current[key]) if key in current else 0
@@ -83,8 +86,8 @@ def build_annotations_patch(
     record.retain(
         [*delegate.annotations, *(make_condition_key(item.type) for item in observed.conditions)]
     )
-    if record.text != current.get(keys.mirrored, ""):
-        patch[keys.mirrored] = record.text or None
+    if record.annotation_value != current.get(keys.mirrored_digests_annotation, ""):
+        patch[keys.mirrored_digests_annotation] = record.annotation_value or None
     return patch
 
 

@@ -68,7 +68,7 @@ def build_proxy_status_patch(
     Raises:
         msgspec.DecodeError: The status in the observation is invalid.
     """
-    observed = delegate_status.decode_status(delegate.status)
+    observed = delegate_status.decode_delegate_status(delegate.status)
     record = CopiedValueDigests(proxy.metadata.annotations, keys)
     changes: Json = {}
     if _may_take_phase(proxy, delegate.phase):
@@ -109,7 +109,7 @@ def build_release_patch(
     annotations: dict[str, str | None] = {}
     changes: Json = {}
     if delegate is not None and delegate.phase.ended:
-        observed = delegate_status.decode_status(delegate.status)
+        observed = delegate_status.decode_delegate_status(delegate.status)
         record = CopiedValueDigests(proxy.metadata.annotations, keys)
         annotations = build_annotations_patch(proxy, delegate, observed, record, keys)
         if _may_take_phase(proxy, delegate.phase):
@@ -123,12 +123,12 @@ def build_release_patch(
             message="" if succeeded else message,
             at=at,
         )
-    has_finalizer = keys.finalizer in (proxy.metadata.finalizers or ())
+    has_finalizer = keys.proxy_finalizer in (proxy.metadata.finalizers or ())
     return build_status_patch(
         proxy,
         annotations=annotations,
         changes=changes,
-        let_go=keys.finalizer if has_finalizer else "",
+        let_go=keys.proxy_finalizer if has_finalizer else "",
     )
 
 
@@ -171,7 +171,7 @@ def _diff_status(
     waits: str = "",
 ) -> Json:
     """Return the status fields of a proxy that must change to match the delegate's status."""
-    current = delegate_status.extract_status(proxy)
+    current = delegate_status.extract_delegate_status(proxy)
     changes: Json = {}
     if phase is not Phase.UNKNOWN and current.phase != phase:
         changes["phase"] = phase.value

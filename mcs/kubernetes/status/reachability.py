@@ -24,7 +24,7 @@ CONNECTING_REASON: Final = "Connecting"
 READY: Final = "Ready"
 
 
-def is_network_joined(target: str, joined_networks: Sequence[str]) -> bool:
+def is_target_network_joined(target: str, joined_networks: Sequence[str]) -> bool:
     """Return whether a target's pod network is joined with the pod network of this cluster.
 
     `joined_networks` are the names of the joined targets, and may contain `*` wildcards.
@@ -50,7 +50,7 @@ def routes_traffic_by_readiness(
         return False
     if peers and service.cluster_ip == HEADLESS:
         return False
-    return bool(service.selector) and selects_labels(service.selector or {}, labels)
+    return bool(service.selector) and service_selector_matches(service.selector or {}, labels)
 
 
 def may_be_in_rolling_update(pod: Pod) -> bool:
@@ -64,7 +64,7 @@ def may_be_in_rolling_update(pod: Pod) -> bool:
     return controlled and pod.spec.restart_policy in {None, "Always"}
 
 
-def selects_labels(selector: Mapping[str, str], labels: Mapping[str, str]) -> bool:
+def service_selector_matches(selector: Mapping[str, str], labels: Mapping[str, str]) -> bool:
     """Return whether a Service selector matches a pod with these labels."""
     return selector.items() <= labels.items()
 

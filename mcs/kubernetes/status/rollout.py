@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple, cast
 
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import Camel, Condition, Kind, Metadata, Object, Pod
-from mcs.kubernetes.status.delegate_status import extract_status
+from mcs.kubernetes.kinds import CamelCaseStruct, Condition, Kind, Metadata, Object, Pod
+from mcs.kubernetes.status.delegate_status import extract_delegate_status
 
 _IMAGE_ERRORS: Final = frozenset({"ErrImageNeverPull", "ImagePullBackOff", "InvalidImageName"})
 _CRASH_LOOP: Final = "CrashLoopBackOff"
@@ -27,14 +27,14 @@ class WorkloadTemplate(Object, frozen=True, kw_only=True):
     spec: Json = {}
 
 
-class WorkloadSpec(Camel, frozen=True, kw_only=True):
+class WorkloadSpec(CamelCaseStruct, frozen=True, kw_only=True):
     """The desired replica count and the pod template of a Deployment or StatefulSet."""
 
     replicas: int = 1
     template: WorkloadTemplate = WorkloadTemplate()
 
 
-class WorkloadStatus(Camel, frozen=True, kw_only=True):
+class WorkloadStatus(CamelCaseStruct, frozen=True, kw_only=True):
     """The replica counts and conditions that the controller of a workload reports."""
 
     observed_generation: int = 0
@@ -72,7 +72,7 @@ class PodProblem(NamedTuple):
     is_crash_loop: bool = False
 
 
-def get_environment(workload: ReplicatedWorkload) -> dict[str, str]:
+def get_workload_env_vars(workload: ReplicatedWorkload) -> dict[str, str]:
     """Return the environment variables of all containers in a workload's template, by name."""
     containers = cast(list[Json], workload.spec.template.spec.get("containers") or [])
     variables = [
@@ -116,7 +116,7 @@ def find_pod_problem(pod: Pod) -> PodProblem | None:
     for condition in pod.status.conditions or ():
         if (condition.type, condition.status) == ("PodScheduled", "False"):
             return PodProblem(condition.message or "the pod fits on no node")
-    status = extract_status(pod)
+    status = extract_delegate_status(pod)
     for container in (*status.init_container_statuses, *status.container_statuses):
         waiting = container.state.waiting
         if waiting and waiting.get("reason") not in _STARTING:

@@ -33,7 +33,7 @@ def build_waiting_condition(proxy: Pod, reason: str, message: str) -> Condition:
     return Condition(type=type, status="False", reason=reason, message=message[:_MAX_MESSAGE])
 
 
-def build_waiting_patch(proxy: Pod, *, reason: str, message: str, at: str) -> Json | None:
+def build_waiting_condition_patch(proxy: Pod, *, reason: str, message: str, at: str) -> Json | None:
     """Return the patch that shows why a proxy waits, and clears an earlier attempt's containers.
 
     Return None if the proxy is up to date or has finished. Also return None if another controller
@@ -42,7 +42,7 @@ def build_waiting_patch(proxy: Pod, *, reason: str, message: str, at: str) -> Js
     if list_non_mcs_scheduling_gates(proxy.spec) or get_phase(proxy).ended:
         return None
     changes = diff_container_statuses(
-        proxy, delegate_status.extract_status(proxy), DelegateStatus()
+        proxy, delegate_status.extract_delegate_status(proxy), DelegateStatus()
     )
     if changed := diff_conditions(proxy, [build_waiting_condition(proxy, reason, message)], at=at):
         changes["conditions"] = changed

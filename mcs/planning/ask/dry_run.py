@@ -80,7 +80,7 @@ class DryRunResult(msgspec.Struct, frozen=True, kw_only=True):
     forecast: Forecast | None = None
 
     @property
-    def waiting(self) -> int:
+    def waiting_pod_count(self) -> int:
         """The number of pods that would not start now."""
         return self.template.pods - sum(self.starts.values())
 
@@ -121,7 +121,7 @@ def dry_run_pods(
     ]
 
 
-def create_service_accounts(
+def simulate_service_accounts(
     state: State, documents: Sequence[object], source: str, namespace: str
 ) -> None:
     """Add the ServiceAccounts among the documents to the state of cluster `source`.
@@ -189,7 +189,7 @@ def _build_result(
         # member then do not show which resource is insufficient, so consider every requested
         # resource.
         lacking |= proxy.requests.keys()
-    open_to = selection.list_allowed_clusters(state.backlog.queue.classify(proxy))
+    open_to = selection.list_allowed_clusters(state.backlog.queue.compute_equivalence_class(proxy))
     # The result suggests smaller requests with which all pods of the template would fit. The dry
     # run has already reserved capacity for some of these pods. Cancel those reservations, so that
     # the suggestion can use that capacity too.
@@ -212,7 +212,9 @@ def _find_last_waiting_pod(
     state: State, answer: DryRunResult, pods: Sequence[ProxyObserved]
 ) -> str:
     """Return the uid of the template's last waiting pod, or "" if its start cannot be forecast."""
-    waiting = [proxy for pod in pods if (proxy := state.backlog.proxies[pod.uid]).waits]
+    waiting = [
+        proxy for pod in pods if (proxy := state.backlog.proxies[pod.uid]).is_awaiting_placement
+    ]
     if not waiting or not answer.could_ever_run or answer.group is not None:
         return ""
     return max(waiting, key=lambda proxy: proxy.queue_sort_key).uid
@@ -237,7 +239,9 @@ def _suggest_smaller_requests(
     """Return the largest requests with which `count` pods fit, reducing only one resource."""
 
     def count_fitting(requests: Resources) -> int:
-        pods = state.backlog.queue.classify(msgspec.structs.replace(proxy, requests=requests))
+        pods = state.backlog.queue.compute_equivalence_class(
+            msgspec.structs.replace(proxy, requests=requests)
+        )
         free = [
             selection.count_replicas(pods, name) for name in selection.list_allowed_clusters(pods)
         ]

@@ -65,7 +65,7 @@ def convert_dry_run_to_json(
             "requests": _render_requests(result.requests),
             "text": "\n".join(map(to_plain_text, _build_sentences(result, source, keys))),
             "answer": "starts"
-            if not result.waiting
+            if not result.waiting_pod_count
             else "waits"
             if result.could_ever_run
             else "never",
@@ -75,7 +75,7 @@ def convert_dry_run_to_json(
                 {"cluster": name, "pool": pool, "pods": pods}
                 for (name, pool), pods in sorted(result.scale_ups.items())
             ],
-            "waiting": result.waiting,
+            "waiting": result.waiting_pod_count,
             "verdicts": [
                 {"cluster": row.cluster, "verdict": row.verdict, "text": to_plain_text(row.words)}
                 for row in result.verdicts
@@ -95,13 +95,15 @@ def _build_sentences(result: DryRunResult, source: str, keys: Keys) -> list[Styl
     sentences = [_describe_outcome(result)]
     if result.forecast is not None:
         when = format_forecast(result.forecast) or NO_FORECAST
-        sentences.append(build_text("the last pod " if result.waiting > 1 else "", wait(when)))
+        sentences.append(
+            build_text("the last pod " if result.waiting_pod_count > 1 else "", wait(when))
+        )
     if result.suggested_requests is not None:
         sentences.append(
             build_text(good("all would start now"), _describe_smaller_requests(result))
         )
     if not result.template.is_elected(keys):
-        note = f"this assumes the annotation {keys.elect}; without it, the pod stays in {source}"
+        note = f"this assumes the annotation {keys.elect_annotation}; without it, the pod stays in {source}"
         sentences.append(build_text(quiet(note)))
     return sentences
 
@@ -124,7 +126,7 @@ def _describe_outcome(result: DryRunResult) -> StyledText:
             for (name, pool), pods in sorted(result.scale_ups.items())
         ]
         parts.append(build_text(wait("would wait for new nodes"), ": ", join_texts(new)))
-    if left := result.waiting - sum(result.scale_ups.values()):
+    if left := result.waiting_pod_count - sum(result.scale_ups.values()):
         many = f"{left} " if result.template.pods > 1 else ""
         why = f": {format_group_verdict(result.group)}" if result.group is not None else ""
         words = (

@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Final
 
 from mcs.errors import BadSettings
-from mcs.planning.estimate.csv_table import CsvRow, read_table
+from mcs.planning.estimate.csv_table import CsvRow, read_csv_table
 from mcs.planning.workload import (
     MAX_PODS_PER_NODE,
     ClusterDefinition,
@@ -29,7 +29,7 @@ from mcs.planning.workload import (
     SimulatedWorkload,
     WorkloadPod,
     create_pod_shape,
-    create_random,
+    create_seeded_generator,
 )
 from mcs.quantities import CPU, MEMORY, PODS
 
@@ -49,7 +49,7 @@ _MIB_BITS: Final = 20
 _MILLI_PER_GPU: Final = 1000
 
 
-def read_trace(
+def read_alibaba_trace(
     paths: Sequence[Path], *, clusters: int, seed: int, limit: int | None = None
 ) -> SimulatedWorkload:
     """Read a workload from the CSV files of a trace.
@@ -67,7 +67,7 @@ def read_trace(
     pods: list[_PodRecord] = []
     notes: list[str] = []
     for path in paths:
-        table = read_table(path, _TABLE_KINDS)
+        table = read_csv_table(path, _TABLE_KINDS)
         if table.kind == _NODE_LIST:
             nodes += [_parse_node(row) for row in table.rows]
         else:
@@ -109,7 +109,7 @@ def _build_workload(
             f"{name}: {taken[0].name} was created at {begin_s} s, {taken[-1].name} at "
             f"{taken[-1].created_s} s, more than 50 years later: correct one of them"
         )
-    sources = create_random("alibaba", seed)
+    sources = create_seeded_generator("alibaba", seed)
     pods = tuple(row.to_pod(sources.choice(names), begin_s) for row in taken)
     never_ran = len(rows) - len(ran)
     notes = [

@@ -72,7 +72,7 @@ class SimulatedAutoscaler:
             for name in self._pools:
                 self._resize_pool(cluster, name, 0)
 
-    def provision(
+    def provision_node(
         self, cluster: str, prospective_node: str, on_ready: Callable[[str], None]
     ) -> None:
         """Start booting a real node for a prospective node, unless one is already booting for it.

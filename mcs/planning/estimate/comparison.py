@@ -12,8 +12,8 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn
 
 from mcs.planning.estimate.autoscaler import AutoscalerSettings
-from mcs.planning.estimate.metrics import WorkloadMetrics, compute_metrics
-from mcs.planning.estimate.minimum_nodes import NodeCounts, find_minimum_nodes
+from mcs.planning.estimate.metrics import WorkloadMetrics, compute_workload_metrics
+from mcs.planning.estimate.minimum_nodes import MinimumNodeCounts, find_minimum_nodes
 from mcs.planning.estimate.workload_simulation import WorkloadResult, simulate_workload
 from mcs.planning.workload import SimulatedWorkload
 from mcs.text.decision_text import describe_deferral_reasons
@@ -52,7 +52,7 @@ class NodesNeeded(msgspec.Struct, frozen=True, kw_only=True):
     """The minimum numbers of nodes for the workload under one placement policy."""
 
     policy: str
-    nodes: NodeCounts
+    nodes: MinimumNodeCounts
 
 
 class EstimateReport(msgspec.Struct, frozen=True, kw_only=True):
@@ -111,7 +111,7 @@ def compare_simulations(
             simulation = SimulationSummary(
                 clusters=clusters,
                 policy=policy,
-                measures=compute_metrics(result),
+                measures=compute_workload_metrics(result),
                 reasons=_count_unschedulable_by_reason(result),
                 growing=bool(autoscaling.pools),
             )

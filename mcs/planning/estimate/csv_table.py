@@ -83,7 +83,7 @@ class CsvTable(NamedTuple):
     total_lines: tuple[int, ...]
 
 
-def read_table(path: Path, columns_by_table_kind: Mapping[str, Sequence[str]]) -> CsvTable:
+def read_csv_table(path: Path, columns_by_table_kind: Mapping[str, Sequence[str]]) -> CsvTable:
     """Read a CSV file, and detect from its header which of the expected tables it contains.
 
     Args:

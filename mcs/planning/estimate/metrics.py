@@ -28,7 +28,7 @@ from mcs.planning.estimate.workload_simulation import PodRun, WorkloadResult
 from mcs.planning.statistics import (
     WaitStatistics,
     compute_utilization,
-    integrate_in_slices,
+    integrate_per_time_slice,
     summarize_waits,
 )
 from mcs.planning.workload import Node, PodShape, WorkloadPod
@@ -56,7 +56,7 @@ class Utilization(msgspec.Struct, frozen=True, kw_only=True):
     timeline: tuple[float, ...]
 
 
-class NodeTime(msgspec.Struct, frozen=True, kw_only=True):
+class TotalNodeUptime(msgspec.Struct, frozen=True, kw_only=True):
     """Total running time of all nodes, as a measure of cost.
 
     Attributes:
@@ -86,10 +86,10 @@ class WorkloadMetrics(msgspec.Struct, frozen=True, kw_only=True):
     makespan_s: int
     waits: WaitStatistics
     utilization: dict[str, Utilization]
-    machines: NodeTime
+    machines: TotalNodeUptime
 
 
-def compute_metrics(result: WorkloadResult) -> WorkloadMetrics:
+def compute_workload_metrics(result: WorkloadResult) -> WorkloadMetrics:
     """Compute the waiting times, utilization and node time of a simulated workload."""
     runs = result.runs
     begin_s = min((pod.arrival_s for pod in result.workload.pods), default=0)
@@ -111,7 +111,7 @@ def compute_metrics(result: WorkloadResult) -> WorkloadMetrics:
     )
 
 
-def _measure_node_time(result: WorkloadResult, makespan_s: int) -> NodeTime:
+def _measure_node_time(result: WorkloadResult, makespan_s: int) -> TotalNodeUptime:
     paid_s = result.workload.node_count * makespan_s
     paid_s += sum(node.removed_s - node.requested_s for node in result.provisioned)
     busy_s, busy_until_s = 0, dict[tuple[str, str], int]()
@@ -123,7 +123,7 @@ def _measure_node_time(result: WorkloadResult, makespan_s: int) -> NodeTime:
         if run.end_s > since_s:
             busy_s += run.end_s - since_s
             busy_until_s[key] = run.end_s
-    return NodeTime(bought=len(result.provisioned), paid_s=paid_s, idle_s=paid_s - busy_s)
+    return TotalNodeUptime(bought=len(result.provisioned), paid_s=paid_s, idle_s=paid_s - busy_s)
 
 
 def _measure_utilization(
@@ -143,7 +143,7 @@ def _measure_utilization(
     utilization = {}
     for name in result.workload.resources:
         capacity_slices, used_slices, fragmented_slices = (
-            integrate_in_slices(boundaries, seconds, [totals[name] for totals in series])
+            integrate_per_time_slice(boundaries, seconds, [totals[name] for totals in series])
             for series in (capacities, used, fragmented)
         )
         total_capacity = sum(capacity_slices)

@@ -30,13 +30,13 @@ from mcs.planning.workload import (
     Node,
     SimulatedWorkload,
     WorkloadPod,
-    create_random,
+    create_seeded_generator,
 )
 
 _PERCENTILE: Final = 90
 
 
-class NodeCounts(msgspec.Struct, frozen=True, kw_only=True):
+class MinimumNodeCounts(msgspec.Struct, frozen=True, kw_only=True):
     """The current and the minimum numbers of nodes for a workload.
 
     Attributes:
@@ -67,7 +67,7 @@ def find_minimum_nodes(
     seed: int,
     trials: int,
     progress: Callable[[], None] = lambda: None,
-) -> NodeCounts:
+) -> MinimumNodeCounts:
     """Find how many nodes a federation needs, and how many the clusters need on their own.
 
     Args:
@@ -83,11 +83,13 @@ def find_minimum_nodes(
         # The minimum is searched for each cluster and for the whole federation. If the federation
         # has only one cluster, both searches must give the same number of nodes. Every search
         # therefore shuffles the nodes with the same seed.
-        return _search_minimum(part, policy, create_random("nodes", seed), trials, progress)
+        return _search_minimum(
+            part, policy, create_seeded_generator("nodes", seed), trials, progress
+        )
 
     clusters = [search(fitting.restrict_to_cluster(cluster.name)) for cluster in workload.clusters]
     separate = [sum(trial) for trial in zip(*clusters, strict=True)]
-    return NodeCounts(
+    return MinimumNodeCounts(
         nodes=workload.node_count,
         federation=compute_percentile(sorted(search(fitting)), _PERCENTILE),
         separate=compute_percentile(sorted(separate), _PERCENTILE),
@@ -95,7 +97,7 @@ def find_minimum_nodes(
     )
 
 
-def find_peak_pods(workload: SimulatedWorkload) -> tuple[tuple[WorkloadPod, ...], ...]:
+def find_pods_at_peak_demand(workload: SimulatedWorkload) -> tuple[tuple[WorkloadPod, ...], ...]:
     """Return the pods that would run at the peak demand of each resource, if no pod waited."""
     begins: dict[int, list[WorkloadPod]] = defaultdict(list)
     ends: dict[int, list[WorkloadPod]] = defaultdict(list)
@@ -165,7 +167,7 @@ def _search_minimum(
     trials: int,
     progress: Callable[[], None],
 ) -> list[int]:
-    peaks = find_peak_pods(workload)
+    peaks = find_pods_at_peak_demand(workload)
     if not peaks:
         return [0] * trials
     sources = [cluster.name for cluster in workload.clusters]

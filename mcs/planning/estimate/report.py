@@ -64,7 +64,7 @@ def _build_wait_table(simulations: list[SimulationSummary]) -> Table:
         metrics = simulation.measures
         table.add_row(
             *_format_label(simulation),
-            *metrics.waits.format_cells(),
+            *metrics.waits.format_table_cells(),
             f"{metrics.remote / max(1, metrics.ran):.0%}",
             format_duration(metrics.makespan_s),
             str(metrics.unschedulable),

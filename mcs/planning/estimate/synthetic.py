@@ -20,7 +20,7 @@ from mcs.planning.workload import (
     SimulatedWorkload,
     WorkloadPod,
     create_pod_shape,
-    create_random,
+    create_seeded_generator,
 )
 from mcs.quantities import CPU, MEMORY, PODS
 
@@ -64,7 +64,7 @@ def generate_workload(name: str, size: WorkloadSize, seed: int) -> SimulatedWork
     clusters = tuple(_create_cluster(number, size.nodes) for number in range(1, size.clusters + 1))
     sources = [cluster.name for cluster in clusters]
     arrivals = sorted(
-        generate_arrivals(create_random(name, seed), size), key=lambda arrival: arrival[0]
+        generate_arrivals(create_seeded_generator(name, seed), size), key=lambda arrival: arrival[0]
     )
     width = len(str(size.pods))
     pods = tuple(

@@ -16,13 +16,13 @@ from operator import attrgetter
 
 import msgspec
 
-from mcs.decisions.policies.registry import scoring
+from mcs.decisions.policies.registry import parse_scoring_policy
 from mcs.events import subjects
 from mcs.events.decisions import PodPlaced, Policy, Verdict
 from mcs.names import get_pool_of_prospective_node
 from mcs.planning.engine import (
     ProgressCallback,
-    SimulatedRun,
+    SimulatedPodRun,
     SimulationEngine,
     create_empty_federation,
     fold_simulated_observations,
@@ -82,7 +82,7 @@ def create_simulation_policy(policy_name: str) -> Policy:
     Raises:
         BadSettings: The placement policy is unknown.
     """
-    scoring(policy_name)
+    parse_scoring_policy(policy_name)
     return remove_policy_limits(Policy(score=policy_name))
 
 
@@ -136,7 +136,7 @@ class WorkloadSimulation(SimulationEngine[int]):
         cluster_names = [cluster.name for cluster in workload.clusters]
         self._autoscaler = SimulatedAutoscaler(self, cluster_names, autoscaling)
         by_second = groupby(workload.pods, key=attrgetter("arrival_s"))
-        self.add_inputs(((second, list(pods)) for second, pods in by_second), self._submit)
+        self.add_external_events(((second, list(pods)) for second, pods in by_second), self._submit)
 
     def build_result(self) -> WorkloadResult:
         """Return the result of the finished simulation."""
@@ -156,11 +156,11 @@ class WorkloadSimulation(SimulationEngine[int]):
     def on_placed(self, event: PodPlaced) -> None:
         """Start the pod, or provision its node first if the node is prospective."""
         if get_pool_of_prospective_node(event.node):
-            self._autoscaler.provision(event.target, event.node, partial(self._start, event))
+            self._autoscaler.provision_node(event.target, event.node, partial(self._start, event))
         else:
             self._start(event, event.node)
 
-    def on_finished(self, run: SimulatedRun[int]) -> None:
+    def on_finished(self, run: SimulatedPodRun[int]) -> None:
         """Notify the autoscaler that the pod's node may have become idle."""
         self._autoscaler.schedule_removal_if_idle(run.target, run.node)
 

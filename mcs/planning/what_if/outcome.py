@@ -19,7 +19,7 @@ from mcs.events.decisions import Verdict
 from mcs.planning.statistics import (
     WaitStatistics,
     compute_utilization,
-    sort_resources,
+    sort_resource_names,
     sum_resource_time,
     summarize_waits,
 )
@@ -224,7 +224,7 @@ def _measure_utilization(outcome: SchedulingOutcome) -> dict[str, float]:
     )
     return {
         name: compute_utilization(used[name], capacity[name])
-        for name in sort_resources(used)
+        for name in sort_resource_names(used)
         if capacity.get(name)
     }
 

@@ -27,12 +27,12 @@ from mcs.events.observations import (
     NodePoolGone,
     NodePoolObserved,
     Observation,
+    OperatorAction,
     OperatorCommanded,
     ProxyDeleting,
     ProxyGone,
     ProxyObserved,
     ResyncCompleted,
-    Verb,
     VirtualNodeObserved,
 )
 from mcs.planning.what_if.outcome import NodeLifetime, RecordedPod, RunInterval, SchedulingOutcome
@@ -48,7 +48,7 @@ from mcs.projections.membership import FrameAdmission
 from mcs.projections.proxy import Proxy
 from mcs.projections.run_history import get_workload_key
 from mcs.projections.runs import PlacementRun, RunTracker
-from mcs.projections.serialization import dump
+from mcs.projections.serialization import serialize_state
 from mcs.projections.state import DecodedDecision, DecodedObservation, State
 
 # The real scheduler might not notice capacity that is free only very briefly, and the simulated
@@ -99,7 +99,7 @@ class WhatIfRecorder(PlacementListener):
     def on_attach(self, state: State) -> None:
         """Record the initial state, with the pods and the nodes that it already has."""
         self._state = state
-        self._base, self._begin_ms = dump(state), max(self._begin_ms, self._now_ms)
+        self._base, self._begin_ms = serialize_state(state), max(self._begin_ms, self._now_ms)
         self._runs.on_attach(state)
         running = {run.uid for run in self._runs.running.values()}
         for uid, proxy in self._state.backlog.proxies.items():
@@ -198,7 +198,7 @@ class WhatIfRecorder(PlacementListener):
             self._record_agent_frame(message)
         elif len(state.commands) > self._commands_before:
             for event in message.frame.events:
-                if isinstance(event, OperatorCommanded) and event.verb is not Verb.ERASE:
+                if isinstance(event, OperatorCommanded) and event.verb is not OperatorAction.ERASE:
                     self._record_fact(event)
 
     def _record_agent_frame(self, message: DecodedObservation) -> None:
@@ -227,12 +227,12 @@ class WhatIfRecorder(PlacementListener):
         match event:
             case ProxyObserved():
                 proxy = self._state.backlog.proxies.get(event.uid)
-                if proxy is None or not (proxy.waits or proxy.gated):
+                if proxy is None or not (proxy.is_awaiting_placement or proxy.gated):
                     # A report about a proxy that is no longer waiting results from a scheduling
                     # decision or a deletion. The simulation makes its own decisions and handles
                     # deletions separately, so this report is not recorded.
                     return False
-                if proxy.waits and event.uid not in self._arrivals:
+                if proxy.is_awaiting_placement and event.uid not in self._arrivals:
                     self._arrivals[event.uid] = _Arrival(self._elapsed_ms, proxy)
                 return True
             case ProxyDeleting() | ProxyGone():
@@ -291,7 +291,7 @@ class WhatIfRecorder(PlacementListener):
         if uid in self._deleted_at_ms:
             return
         self._deleted_at_ms[uid] = self._elapsed_ms
-        placement = self._state.ledger.get_live(uid)
+        placement = self._state.ledger.get_live_placement(uid)
         target = self._state.membership.members.get(placement.target) if placement else None
         if target is not None and target.lost:
             self._stranded.add(uid)

@@ -1,7 +1,7 @@
 """Input of a what-if simulation: the external events of a period, and the recorded outcome.
 
 A recording contains only events that would have occurred under any scheduler. It is created from
-a log by `mcs.planning.what_if.recorder`, or from a workload by `create_recording`.
+a log by `mcs.planning.what_if.recorder`, or from a workload by `convert_workload_to_recording`.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from mcs.events.observations import OperatorCommanded
 from mcs.planning.engine import create_empty_federation
 from mcs.planning.what_if.outcome import NodeLifetime, RecordedPod, SchedulingOutcome
 from mcs.planning.workload import SimulatedWorkload
-from mcs.projections.serialization import dump
+from mcs.projections.serialization import serialize_state
 from mcs.quantities import Resources
 
 UNTIL_DONE: Final = 1 << 62
@@ -120,7 +120,7 @@ def speed_up_recording(recording: WhatIfRecording, factor: float) -> WhatIfRecor
     )
 
 
-def create_recording(workload: SimulatedWorkload) -> WhatIfRecording:
+def convert_workload_to_recording(workload: SimulatedWorkload) -> WhatIfRecording:
     """Convert a workload to a recording that lasts until its last pod has finished."""
     facts = []
     for (second, source), pods in groupby(workload.pods, lambda p: (p.arrival_s, p.source)):
@@ -128,7 +128,7 @@ def create_recording(workload: SimulatedWorkload) -> WhatIfRecording:
         frame = ObservationFrame(cluster=source, channel=subjects.PROXY, events=events)
         facts.append(RecordedExternalEvent(second * 1000, 1, frame))
     return WhatIfRecording(
-        initial_state=dump(create_empty_federation(workload.clusters, Policy())),
+        initial_state=serialize_state(create_empty_federation(workload.clusters, Policy())),
         facts=facts,
         deleted_at_ms={},
         scheduler_lags=[],

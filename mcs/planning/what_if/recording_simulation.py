@@ -30,7 +30,7 @@ from mcs.planning.what_if.recording import (
 )
 from mcs.projections.membership import ChannelProgress, ClusterMember
 from mcs.projections.observation_folds import OBSERVATION_FOLDS
-from mcs.projections.serialization import restore
+from mcs.projections.serialization import deserialize_state
 
 _AFTER_ALL_RESYNCS: Final = 1 << 62
 """Resync number for added nodes. It is so high that no recorded resync removes them as stale."""
@@ -96,7 +96,7 @@ class _RecordingSimulation(SimulationEngine[int]):
     reports_delegates = False
 
     def __init__(self, recording: WhatIfRecording, change: WhatIfChange) -> None:
-        super().__init__(restore(recording.initial_state))
+        super().__init__(deserialize_state(recording.initial_state))
         self._recorded = recording.outcome
         self._change = change
         self._lags = deque(recording.scheduler_lags)
@@ -106,7 +106,7 @@ class _RecordingSimulation(SimulationEngine[int]):
         # A pod's recorded binding and its simulated end can fall in the same millisecond, and the
         # binding must be handled first. `first=True` puts recorded events before simulated events
         # that have the same time.
-        self.add_inputs(_list_inputs(recording), self._apply_input, first=True)
+        self.add_external_events(_list_inputs(recording), self._apply_input, first=True)
 
     def build_outcome(self) -> SchedulingOutcome:
         """Return the outcome of the finished simulation."""
@@ -154,7 +154,7 @@ class _RecordingSimulation(SimulationEngine[int]):
             # The simulation has no autoscaler, and adds each node at the time when the real node
             # appeared. Remove the cluster's node pools, so that no pod is placed on a prospective
             # node.
-            state.inventory.prospects.forget(member.name)
+            state.inventory.prospects.remove_cluster(member.name)
             self._set_last_heartbeat(member, lost=member.lost)
         for cluster in self._change.without:
             for node in list(state.inventory.nodes.get(cluster, {})):
@@ -211,7 +211,7 @@ class _RecordingSimulation(SimulationEngine[int]):
         state = self.state
         state.observed = LogPosition(sequence=sequence)
         if isinstance(frame.events[0], ClusterJoined):
-            state.membership.admit(frame, sequence, "", state.elapsed_ms)
+            state.membership.admit_frame(frame, sequence, "", state.elapsed_ms)
         member = state.membership.members[frame.cluster]
         channel = member.channels.setdefault(frame.channel, ChannelProgress())
         for event in frame.events:
@@ -231,7 +231,10 @@ class _RecordingSimulation(SimulationEngine[int]):
 
     def _apply_binding(self, binding: RecordedBinding) -> None:
         """Move a pod to the node where it really ran, if the simulation placed it as recorded."""
-        run, placement = self.running.get(binding.uid), self.state.ledger.get_live(binding.uid)
+        run, placement = (
+            self.running.get(binding.uid),
+            self.state.ledger.get_live_placement(binding.uid),
+        )
         if run is None or placement is None:
             return
         if (run.begin, run.target, run.node) == binding.reservation:

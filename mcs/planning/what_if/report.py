@@ -72,7 +72,7 @@ def _build_statistics_table(columns: Sequence[WhatIfReportColumn]) -> Table:
 
     add_row("ran", [f"{stats.ran:,}" for stats in statistics])
     add_row("still waiting", [f"{stats.waiting:,}" for stats in statistics])
-    wait_columns = (stats.waits.format_cells() for stats in statistics)
+    wait_columns = (stats.waits.format_table_cells() for stats in statistics)
     for title, *cells in zip(_WAIT_TITLES, *wait_columns, strict=True):
         add_row(title, cells)
     add_row("remote", [f"{stats.remote / max(1, stats.ran):.0%}" for stats in statistics])

@@ -24,10 +24,10 @@ from mcs.events import codec, subjects
 from mcs.events.checkpoints import Checkpoint
 from mcs.events.event import LogPosition
 from mcs.events.frames import DecisionFrame, ObservationFrame, digest, running_digest
-from mcs.events.observations import ClusterHeartbeat, Unknown
+from mcs.events.observations import ClusterHeartbeat, UnknownEvent
 from mcs.names import CLOCK, OPERATOR
-from mcs.ports import Stored, Stream
-from mcs.projections.frame_origins import FrameOrigin, FrameOriginChecker
+from mcs.ports import StoredMessage, Stream
+from mcs.projections.frame_origins import FrameSequenceChecker, FrameSequenceStatus
 from mcs.projections.state import DecodedObservation, Listener, State
 from mcs.query.audit.findings import (
     CheckpointComparison,
@@ -99,7 +99,7 @@ class LogAuditor:
         self.findings = VerificationFindings(checkpoint_check=check)
         self.chain = DecisionDigestChain(heads[0])
         self.observed = LogPosition(sequence=heads[1] - 1)
-        self.reported_ahead: dict[int, tuple[str, Stored]] = {}
+        self.reported_ahead: dict[int, tuple[str, StoredMessage]] = {}
         self._heads = heads
         self._end = end
         self._expected = expected or Checkpoint()
@@ -109,7 +109,7 @@ class LogAuditor:
         # was trimmed, the starting value of that digest is unknown. The auditor then takes the
         # value from the first decision frame that it reads.
         self._is_digest_known = heads[1] == 1
-        self._origins = FrameOriginChecker(heads[1])
+        self._origins = FrameSequenceChecker(heads[1])
         # Each decision frame contains the digest of the previous frame. This list collects the
         # messages in DECISIONS that break that chain. The next valid frame shows whether they are
         # harmless writes by another NATS client, or whether the log is damaged.
@@ -124,14 +124,14 @@ class LogAuditor:
         # from the scheduler's state, so later cycles are not recomputed.
         self._has_unknown_events = False
         self._is_state_unreliable = False
-        self._current = Stored(sequence=0, subject="", time_ns=0, data=b"")
+        self._current = StoredMessage(sequence=0, subject="", time_ns=0, data=b"")
 
     @property
     def checkpoint(self) -> Checkpoint:
         """The checkpoint of everything that was verified so far."""
         return Checkpoint(decided=self.chain.decided, observed=self.observed)
 
-    def verify_observation(self, message: Stored) -> None:
+    def verify_observation(self, message: StoredMessage) -> None:
         """Check and fold the next message of OBSERVATIONS.
 
         Raises:
@@ -151,7 +151,7 @@ class LogAuditor:
         if sequence == self._expected.observed.sequence:
             self._compare_checkpoint(Stream.OBSERVATIONS, self.observed, self._expected.observed)
 
-    def read_decision(self, stored: Stored) -> DecisionFrame | None:
+    def read_decision(self, stored: StoredMessage) -> DecisionFrame | None:
         """Decode the next message of DECISIONS, and check its digests of earlier frames.
 
         Afterwards, call `verify_observation` up to the frame's `based_on`, and then call
@@ -167,7 +167,7 @@ class LogAuditor:
         self._current = stored
         sequence = self.chain.decided.sequence + 1
         frame: DecisionFrame | None = None
-        unknown: tuple[Unknown, ...] = ()
+        unknown: tuple[UnknownEvent, ...] = ()
         try:
             if stored.sequence != sequence:
                 raise _build_gap_error(Stream.DECISIONS, sequence, stored)
@@ -199,7 +199,7 @@ class LogAuditor:
         self._has_unknown_events = bool(unknown)
         return frame
 
-    def verify_decision(self, message: Stored, frame: DecisionFrame) -> None:
+    def verify_decision(self, message: StoredMessage, frame: DecisionFrame) -> None:
         """Compare a stored decision frame with the recomputed frame, and then fold it.
 
         `frame` is the result of `read_decision` for `message`.
@@ -216,13 +216,13 @@ class LogAuditor:
         except FrameCheckError as error:
             raise self._build_failure(error) from error
         if self._state is not None:
-            self._state.decide(message.sequence, message.subject, message.data, frame)
+            self._state.fold_decision_frame(message.sequence, message.subject, message.data, frame)
         self._is_state_unreliable = self._is_state_unreliable or self._has_unknown_events
         self.chain.add(message, frame)
         self._check_references(message)
         self._count(frame)
 
-    def finish(self) -> None:
+    def verify_end_of_log(self) -> None:
         """Check that nothing is missing at the end, after both streams were read.
 
         Raises:
@@ -266,15 +266,15 @@ class LogAuditor:
             self.findings.counts,
         )
         match judgement.origin:
-            case FrameOrigin.NEXT:
+            case FrameSequenceStatus.NEXT:
                 pass
-            case FrameOrigin.RETRIED:
+            case FrameSequenceStatus.RETRIED:
                 counts.retried += 1
-            case FrameOrigin.LATE:
+            case FrameSequenceStatus.LATE:
                 counts.late += 1
-            case FrameOrigin.GAP:
+            case FrameSequenceStatus.GAP:
                 counts.gaps += 1
-            case FrameOrigin.FOREIGN:
+            case FrameSequenceStatus.FOREIGN:
                 message = (
                     f"observation {sequence} was not written by an agent: it {judgement.problem}"
                 )
@@ -292,7 +292,7 @@ class LogAuditor:
             self.findings.more += 1
 
     def _add_suspect(
-        self, stored: Stored, frame: DecisionFrame | None, difference: LogDifference
+        self, stored: StoredMessage, frame: DecisionFrame | None, difference: LogDifference
     ) -> None:
         """Skip a message of DECISIONS that breaks the digest chain, and remember it.
 
@@ -310,13 +310,13 @@ class LogAuditor:
         self.chain.skip(stored)
         self._check_references(stored)
 
-    def _check_references(self, stored: Stored) -> None:
+    def _check_references(self, stored: StoredMessage) -> None:
         """Compare a decision's digest with the heartbeats and the checkpoint that refer to it."""
         self._record_digest()
         if stored.sequence == self._expected.decided.sequence:
             self._compare_checkpoint(Stream.DECISIONS, self.chain.decided, self._expected.decided)
 
-    def _advance_without_state(self, stored: Stored) -> None:
+    def _advance_without_state(self, stored: StoredMessage) -> None:
         """Update the position and cumulative digest of OBSERVATIONS without folding.
 
         This is needed in a trimmed log until a snapshot provides a state.
@@ -327,7 +327,7 @@ class LogAuditor:
             seen = running_digest(self.observed.digest, *message)
         self.observed = LogPosition(sequence=stored.sequence, digest=seen)
 
-    def _check_without_state(self, stored: Stored) -> None:
+    def _check_without_state(self, stored: StoredMessage) -> None:
         """Check that an agent wrote an observation, without folding the observation.
 
         This is needed in a trimmed log until a snapshot provides a state.
@@ -377,7 +377,7 @@ class LogAuditor:
             self.observed = LogPosition(sequence=frame.based_on, digest=frame.observations_digest)
             self._is_digest_known = True
         elif frame.observations_digest != self.observed.digest:
-            since = self.chain.based_on
+            since = self.chain.last_observation_sequence
             message = (
                 f"cycle {frame.cycle} was based on different observations than the log contains "
                 f"({_format_range(since, frame.based_on)}): "
@@ -400,7 +400,7 @@ class LogAuditor:
             start.add_listener(_FrameForwarder(self))
 
     def _compare(
-        self, stored: Stored, frame: DecisionFrame, recomputed: tuple[tuple[str, bytes], ...]
+        self, stored: StoredMessage, frame: DecisionFrame, recomputed: tuple[tuple[str, bytes], ...]
     ) -> None:
         """Raise `FrameCheckError` unless a stored frame equals the recomputed one byte for byte."""
         subject, data = recomputed[frame.index] if frame.index < len(recomputed) else ("", None)
@@ -516,7 +516,7 @@ class LogAuditor:
             message=error.message,
             expected=error.expected,
             found=stored.data,
-            since=self.chain.based_on,
+            since=self.chain.last_observation_sequence,
             until=self.observed.sequence,
         )
 
@@ -531,7 +531,7 @@ class LogAuditor:
                 sequence=position.sequence + 1,
                 cycle=self.chain.cycle,
                 message=message,
-                since=self.chain.based_on,
+                since=self.chain.last_observation_sequence,
                 until=self.observed.sequence,
             )
         )
@@ -555,7 +555,7 @@ def _format_range(since: int, until: int) -> str:
             return f"{since + 1} to {until}"
 
 
-def _build_gap_error(stream: Stream, sequence: int, stored: Stored) -> FrameCheckError:
+def _build_gap_error(stream: Stream, sequence: int, stored: StoredMessage) -> FrameCheckError:
     return FrameCheckError(
         LogDifferenceKind.MISSING,
         f"{stream} {sequence} is missing: the next message is {stored.sequence}",

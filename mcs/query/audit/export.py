@@ -21,15 +21,15 @@ from mcs.events.frames import digest
 from mcs.log.snapshots import format_snapshot_name
 from mcs.ports import (
     Archive,
-    Archived,
+    ArchivedStreamSummary,
     EventLog,
-    Mark,
+    MessageFingerprint,
     Snapshots,
-    Stored,
+    StoredMessage,
     Stream,
     StreamInfo,
 )
-from mcs.runtime.timestamps import format_micro_time
+from mcs.runtime.timestamps import format_metav1_micro_time
 
 _logger = logging.getLogger(__name__)
 _PAGE_SIZE = 1000
@@ -153,7 +153,7 @@ async def _copy(
 
 
 async def _check_continuity(
-    log: EventLog, stream: Stream, info: StreamInfo, archived: Archived, place: str
+    log: EventLog, stream: Stream, info: StreamInfo, archived: ArchivedStreamSummary, place: str
 ) -> None:
     """Check that the log continues the archive without a gap or a difference.
 
@@ -191,7 +191,7 @@ async def _check_continuity(
         last_match = mark.sequence
 
 
-def _matches_mark(mark: Mark, stored: Stored | None) -> bool:
+def _matches_mark(mark: MessageFingerprint, stored: StoredMessage | None) -> bool:
     return (
         stored is not None
         and stored.time_ns == mark.time_ns
@@ -199,7 +199,7 @@ def _matches_mark(mark: Mark, stored: Stored | None) -> bool:
     )
 
 
-def _describe_newest(archived: Archived) -> str:
+def _describe_newest(archived: ArchivedStreamSummary) -> str:
     if not archived.marks:
         return ""
-    return f" (the newest is from {format_micro_time(archived.marks[-1].time_ns / 1e9)})"
+    return f" (the newest is from {format_metav1_micro_time(archived.marks[-1].time_ns / 1e9)})"

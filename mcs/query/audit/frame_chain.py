@@ -14,7 +14,7 @@ from mcs.events import codec
 from mcs.events.decisions import SchedulerClaimed
 from mcs.events.event import LogPosition
 from mcs.events.frames import DecisionFrame, digest
-from mcs.ports import Stored
+from mcs.ports import StoredMessage
 from mcs.query.audit.findings import LogDifferenceKind
 
 # All frames of one cycle must have the same values in these fields.
@@ -55,7 +55,7 @@ class DecisionDigestChain:
         self._last_by_subject: dict[str, LogPosition] = {}
 
     @property
-    def based_on(self) -> int:
+    def last_observation_sequence(self) -> int:
         """The sequence of the observation on which the last cycle was based."""
         return self.frame.based_on if self.frame else 0
 
@@ -74,7 +74,7 @@ class DecisionDigestChain:
         """The number of the last cycle whose frames were all added."""
         return self.cycle - self.is_last_cycle_incomplete
 
-    def check(self, message: Stored, frame: DecisionFrame, *, end: int) -> None:
+    def check(self, message: StoredMessage, frame: DecisionFrame, *, end: int) -> None:
         """Check that a decision frame is a valid successor of the frames added so far.
 
         `end` is the last sequence of OBSERVATIONS.
@@ -88,7 +88,7 @@ class DecisionDigestChain:
         else:
             self._check_continuation(frame)
 
-    def add(self, message: Stored, frame: DecisionFrame) -> None:
+    def add(self, message: StoredMessage, frame: DecisionFrame) -> None:
         """Append a frame that has passed `check` to the chain."""
         self.skip(message)
         self.tip = self._last_by_subject[message.subject] = self.decided
@@ -96,7 +96,7 @@ class DecisionDigestChain:
         if frame.index == 0:
             self._first_of_cycle = frame
 
-    def skip(self, message: Stored) -> None:
+    def skip(self, message: StoredMessage) -> None:
         """Move the read position past a message without adding it to the digest chain."""
         found = digest(message.subject, message.data)
         self.decided = LogPosition(sequence=message.sequence, digest=found)
@@ -108,7 +108,7 @@ class DecisionDigestChain:
             return ""
         return f"cycle {frame.cycle} has {frame.index + 1} of its {frame.count} frames"
 
-    def _check_digests(self, stored: Stored, frame: DecisionFrame) -> None:
+    def _check_digests(self, stored: StoredMessage, frame: DecisionFrame) -> None:
         label, tip = f"decision frame {stored.sequence}", self.tip
         # In a trimmed stream, the predecessor of the oldest frame is gone, so the oldest frame's
         # `previous` digest cannot be checked.
@@ -151,8 +151,8 @@ class DecisionDigestChain:
                     LogDifferenceKind.CYCLE, message, _encode_with(frame, cycle=cycle, term=term)
                 )
         based = f"cycle {frame.cycle} is based on observation {frame.based_on}"
-        if frame.based_on < self.based_on:
-            message = f"{based}, but the previous cycle was already based on {self.based_on}"
+        if frame.based_on < self.last_observation_sequence:
+            message = f"{based}, but the previous cycle was already based on {self.last_observation_sequence}"
             raise FrameCheckError(LogDifferenceKind.BASED_ON, message)
         if frame.based_on > end:
             message = f"{based}, but OBSERVATIONS ends at {end}: its end is missing"

@@ -15,10 +15,10 @@ from mcs.errors import BadSnapshot, LogLost, Unavailable
 from mcs.events.checkpoints import Checkpoint
 from mcs.events.frames import digest
 from mcs.log.cluster_status import find_first_compaction
-from mcs.log.ranges import read_range
+from mcs.log.ranges import read_message_range
 from mcs.log.reader import StreamPositions, read_timestamp_ns
 from mcs.log.snapshot_format import decode_snapshot
-from mcs.ports import EventLog, Snapshots, Stored, Stream
+from mcs.ports import EventLog, Snapshots, StoredMessage, Stream
 from mcs.projections.state import RULES, State
 from mcs.query.audit.auditor import LogAuditor, VerificationFailed
 from mcs.query.audit.findings import LogDifference, LogDifferenceKind, VerificationFindings
@@ -120,10 +120,10 @@ class _AuditReader:
             VerificationFailed: The log is damaged.
         """
         before, ends = self._heads, self._ends
-        decisions = read_range(
+        decisions = read_message_range(
             self._log, Stream.DECISIONS, after=before[0] - 1, upto=ends.decisions
         )
-        observations = read_range(
+        observations = read_message_range(
             self._log, Stream.OBSERVATIONS, after=before[1] - 1, upto=ends.observations
         )
         async with aclosing(decisions), aclosing(observations):
@@ -132,10 +132,12 @@ class _AuditReader:
             await self._finish_cycle(observations)
             async for stored in observations:
                 self._observe(stored)
-        self._auditor.finish()
+        self._auditor.verify_end_of_log()
         self._report_progress()
 
-    async def _decide(self, stored: Stored, observations: AsyncGenerator[Stored, None]) -> None:
+    async def _decide(
+        self, stored: StoredMessage, observations: AsyncGenerator[StoredMessage, None]
+    ) -> None:
         self._count()
         frame = self._auditor.read_decision(stored)
         if frame is None:
@@ -144,11 +146,11 @@ class _AuditReader:
             self._observe(await anext(observations))
         self._auditor.verify_decision(stored, frame)
 
-    def _observe(self, stored: Stored) -> None:
+    def _observe(self, stored: StoredMessage) -> None:
         self._auditor.verify_observation(stored)
         self._count()
 
-    async def _finish_cycle(self, observations: AsyncGenerator[Stored, None]) -> None:
+    async def _finish_cycle(self, observations: AsyncGenerator[StoredMessage, None]) -> None:
         """Read the rest of a cycle that was still being appended when verification began."""
         while self._auditor.chain.is_last_cycle_incomplete:
             following = self._auditor.chain.decided.sequence + 1

@@ -21,6 +21,7 @@ from mcs.events.observations import (
     NodeGone,
     NodeObserved,
     Observation,
+    OperatorAction,
     OperatorCommanded,
     PodGone,
     PodObserved,
@@ -28,17 +29,16 @@ from mcs.events.observations import (
     ProxyObserved,
     ResyncCompleted,
     ResyncStarted,
-    Verb,
     VirtualNodeObserved,
 )
 from mcs.log.reader import StreamPositions
 from mcs.ports import Stream
 from mcs.text.log_lines import LogLine
 
-_CORDONS: Final = {Verb.CORDON, Verb.UNCORDON}
+_CORDONS: Final = {OperatorAction.CORDON, OperatorAction.UNCORDON}
 
 
-class MessageRef(NamedTuple):
+class LogMessageRef(NamedTuple):
     """The stream and the sequence that identify one message of the log."""
 
     stream: Stream
@@ -63,7 +63,7 @@ class VerdictEvidenceIndex:
         """Return the sequence of the decision that created a placement, or 0 if it is unknown."""
         return self._placed.get(placement, 0)
 
-    def find_last_change(self, fact: Fact, position: StreamPositions) -> MessageRef | None:
+    def find_last_change(self, fact: Fact, position: StreamPositions) -> LogMessageRef | None:
         """Return the last message up to `position` that changed a fact behind a verdict.
 
         The result is None if no such message was indexed.
@@ -73,7 +73,7 @@ class VerdictEvidenceIndex:
         stream, sequences = self._sequences[fact]
         upto = position.decisions if stream is Stream.DECISIONS else position.observations
         count = bisect_right(sequences, upto)
-        return MessageRef(stream, sequences[count - 1]) if count else None
+        return LogMessageRef(stream, sequences[count - 1]) if count else None
 
 
 def get_facts_changed_by_line(line: LogLine) -> tuple[Fact, ...]:

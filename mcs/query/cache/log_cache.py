@@ -22,11 +22,11 @@ from mcs.log.merged_streams import MergedStreams
 from mcs.log.points_in_time import ResolvedPointInTime
 from mcs.log.reader import StreamPositions, fold, read_timestamp_ns
 from mcs.log.starting_state import load_starting_state
-from mcs.ports import EventLog, Fork, Snapshots, Stream
+from mcs.ports import ChildProcessRunner, EventLog, Snapshots, Stream
 from mcs.projections.state import State
 from mcs.projections.timeline import MAX_MARKS, MAX_SAMPLES, Timeline, downsample
 from mcs.projections.usage import UsageTotals, add_usage_totals
-from mcs.query.cache.fact_sources import MessageRef
+from mcs.query.cache.fact_sources import LogMessageRef
 from mcs.query.cache.message_index import build_index_key_for_fact
 from mcs.query.cache.segment import (
     CachedLogSegment,
@@ -71,7 +71,12 @@ class LogCache:
     """
 
     def __init__(
-        self, log: EventLog, snapshots: Snapshots | None, fork: Fork, *, indexed: int = 0
+        self,
+        log: EventLog,
+        snapshots: Snapshots | None,
+        fork: ChildProcessRunner,
+        *,
+        indexed: int = 0,
     ) -> None:
         """Create an empty cache, which `follow` fills.
 
@@ -106,10 +111,10 @@ class LogCache:
         """The fraction of the log that was read, which is 1 only when reading is complete."""
         if self._is_complete:
             return 1.0
-        read = sum(segment.reached - segment.begin.total for segment in self._segments)
-        return min(0.999, read / max(1, self.state.position - self._head.total))
+        read = sum(segment.reached - segment.begin.total_messages for segment in self._segments)
+        return min(0.999, read / max(1, self.state.position - self._head.total_messages))
 
-    def reopen(self, log: EventLog, snapshots: Snapshots | None) -> None:
+    def switch_log_connection(self, log: EventLog, snapshots: Snapshots | None) -> None:
         """Switch to a new connection to the same log. Call `follow` again afterwards."""
         self._log, self._snapshots = log, snapshots
 
@@ -161,7 +166,7 @@ class LogCache:
             Unavailable: The log cannot be read.
         """
         while not self._is_complete and len(self._segments) > 1:
-            if moment.ends.total >= self._segments[1].begin.total:
+            if moment.ends.total_messages >= self._segments[1].begin.total_messages:
                 # The cache loads the log in segments, and only the oldest segment (index 0) can
                 # still be loading. The requested time lies in a newer segment, so there is no need
                 # to wait.
@@ -170,7 +175,7 @@ class LogCache:
         metered = await self._fold_to(moment.ends)
         sums = metered.usage.get_totals(max(moment.time_ns, metered.state.now_ns) // 1_000_000)
         for segment in self._segments:
-            if segment.begin.total < metered.segment.begin.total:
+            if segment.begin.total_messages < metered.segment.begin.total_messages:
                 sums = add_usage_totals(sums, segment.used)
         return sums
 
@@ -206,7 +211,10 @@ class LogCache:
         """
         from_ms, to_ms = begin.time_ns // 1_000_000, end.time_ns // 1_000_000
         line, kept = self.get_timeline(from_ms, to_ms), self._find_packed_before(begin.ends)
-        if kept is None or end.ends.total - kept[0].ends.total > _MAX_REREAD_MESSAGES:
+        if (
+            kept is None
+            or end.ends.total_messages - kept[0].ends.total_messages > _MAX_REREAD_MESSAGES
+        ):
             return line
         gap_ms = max(1, (to_ms - from_ms) // MAX_SAMPLES)
         segment = CachedLogSegment(
@@ -225,13 +233,14 @@ class LogCache:
         """
         return [message for segment in self._segments for message in segment.index.find(key)]
 
-    def find_last_change(self, fact: Fact, position: StreamPositions) -> MessageRef | None:
+    def find_last_change(self, fact: Fact, position: StreamPositions) -> LogMessageRef | None:
         """Return the last message up to `position` that changed a fact behind a verdict.
 
         The result is None if no such message was indexed.
         """
         places = [
-            MessageRef(*message) for message in self.find_messages(build_index_key_for_fact(fact))
+            LogMessageRef(*message)
+            for message in self.find_messages(build_index_key_for_fact(fact))
         ]
         upto = StreamPositions(*position)
         return max(
@@ -367,7 +376,7 @@ class LogCache:
             raise LogLost("the event log was replaced, or has lost messages that were already read")
         self._identities = identities
         head = StreamPositions(decisions.first - 1, observations.first - 1)
-        if not self._begins_ms or head.total > self._head.total:
+        if not self._begins_ms or head.total_messages > self._head.total_messages:
             self._head, self._recent = head, None
             times = [
                 await read_timestamp_ns(self._log, each, head.get_sequence(each) + 1)
@@ -386,7 +395,7 @@ class LogCache:
         kept, recent = self._find_packed_before(position), self._recent
         if recent is None or not StreamPositions.from_state(recent.state).is_at_or_before(position):
             return kept and StateWithResourceUsage.unpack(*kept)
-        is_near = kept is None or recent.state.position >= kept[0].ends.total
+        is_near = kept is None or recent.state.position >= kept[0].ends.total_messages
         return recent if is_near else kept and StateWithResourceUsage.unpack(*kept)
 
     def _find_packed_before(

@@ -18,9 +18,9 @@ from mcs.errors import Unavailable
 from mcs.events import subjects
 from mcs.log.reader import StreamPositions
 from mcs.names import CLOCK
-from mcs.ports import Fork
+from mcs.ports import ChildProcessRunner
 from mcs.projections.membership import ClusterMember, FrameAdmission
-from mcs.projections.serialization import dump, restore
+from mcs.projections.serialization import deserialize_state, serialize_state
 from mcs.projections.state import DecodedDecision, DecodedObservation, Listener, State
 from mcs.projections.timeline import ClusterTimelineMarker, SampleSeries, TimelineSample
 from mcs.projections.usage import UsageKey, UsageMeter, UsageTotals
@@ -65,7 +65,7 @@ class CachedLogSegment:
         used: The resource usage of pods in the segment. It is set when the segment is complete.
     """
 
-    def __init__(self, spacing: CacheSamplingIntervals, fork: Fork) -> None:
+    def __init__(self, spacing: CacheSamplingIntervals, fork: ChildProcessRunner) -> None:
         """Create the empty cache for one contiguous part of the log.
 
         `fork` packs states in a child process, because a large state would block this process for
@@ -101,7 +101,7 @@ class CachedLogSegment:
 
         The result is False for a position before the beginning of the segment.
         """
-        return self.begin.total <= position.total <= self.reached
+        return self.begin.total_messages <= position.total_messages <= self.reached
 
     def drop_trimmed_data(
         self, last_trimmed_position: StreamPositions, oldest_message_ms: int
@@ -132,12 +132,14 @@ class StateWithResourceUsage:
     def unpack(cls, packed: CompressedState, segment: CachedLogSegment) -> Self:
         """Restore a state and its resource usage totals from the result of `pack`."""
         sums, _, data = zlib.decompress(packed.data).partition(b"\n")
-        return cls(restore(data), segment, dict(_sums.decode(sums)))
+        return cls(deserialize_state(data), segment, dict(_sums.decode(sums)))
 
     def pack(self) -> bytes:
         """Serialize and compress the state and its resource usage totals."""
         sums = self.usage.get_totals(self.state.now_ns // 1_000_000)
-        return zlib.compress(msgspec.json.encode(list(sums.items())) + b"\n" + dump(self.state), 1)
+        return zlib.compress(
+            msgspec.json.encode(list(sums.items())) + b"\n" + serialize_state(self.state), 1
+        )
 
 
 class LogSegmentIndexer(Listener):

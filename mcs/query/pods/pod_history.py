@@ -130,8 +130,8 @@ async def read_pod_histories(
     Raises:
         NotInLog: There is no such pod.
     """
-    moment, formatter = await reader.locate(at), LogFormatter()
-    formatter.names.record_state(await reader.first_state())
+    moment, formatter = await reader.locate_point_in_time(at), LogFormatter()
+    formatter.names.record_state(await reader.load_initial_state())
     lines: list[LogLine] = []
     wanted, done = (key.namespace, key.name), 0
     async with aclosing(read_chronologically(reader.log, moment.ends)) as messages:
@@ -146,7 +146,7 @@ async def read_pod_histories(
             ]
             done += 1
             if done % _MESSAGES_PER_REPORT == 0:
-                reader.on_progress(QueryProgress("reading", done, moment.ends.total))
+                reader.on_progress(QueryProgress("reading", done, moment.ends.total_messages))
     return [
         build_pod_history(uid, formatter.names.proxies[uid], lines, moment.time_ns)
         for uid in find_pod_uids_by_name(formatter.names, key, cluster, at)

@@ -51,7 +51,7 @@ _MAX_DELAY_S: Final = 1.0
 _MAX_EVENTS: Final = 32
 
 
-async def read_spans(
+async def read_pod_trace_spans(
     reader: StateReader, *, pod: str, since: str, follow: bool
 ) -> AsyncGenerator[list[PodSpan], None]:
     """Yield batches of the trace spans that ended at or after the time `since`.
@@ -61,7 +61,10 @@ async def read_spans(
     """
     ends = await StreamPositions.from_log(reader.log)
     wanted = await build_event_filter(reader, ends, pod=pod, since=since, follow=follow)
-    formatter, traces = LogFormatter(), PodSpanBuilder((await reader.first_state()).backlog.proxies)
+    formatter, traces = (
+        LogFormatter(),
+        PodSpanBuilder((await reader.load_initial_state()).backlog.proxies),
+    )
     batch: list[PodSpan] = []
     yielded_s = reader.clock.monotonic()
     async with aclosing(read_chronologically(reader.log, ends, follow=follow)) as messages:

@@ -108,7 +108,7 @@ class FederationChanges(msgspec.Struct, frozen=True, kw_only=True):
     holders: list[AllocationChange]
 
 
-async def read_changes(
+async def read_federation_changes(
     reader: StateReader, begin: ResolvedPointInTime, end: ResolvedPointInTime
 ) -> FederationChanges:
     """Read what has changed between two points in time."""
@@ -116,7 +116,7 @@ async def read_changes(
     before = summarize_state(state, begin.time_ns)
     state.add_listener(runs)
     await reader.fold(state, end.ends)
-    return compare_summaries(
+    return compare_state_summaries(
         before,
         summarize_state(state, end.time_ns),
         (begin.time_ns, end.time_ns),
@@ -147,7 +147,7 @@ def summarize_state(state: State, now_ns: int) -> StateSummary:
     )
 
 
-def compare_summaries(
+def compare_state_summaries(
     before: StateSummary, after: StateSummary, times_ns: tuple[int, int], *, placed: int, ended: int
 ) -> FederationChanges:
     """Compare the summaries of two states, whose Unix times are `times_ns`."""
@@ -187,7 +187,7 @@ def compare_summaries(
     )
 
 
-def format_changes(changes: FederationChanges) -> RenderableType:
+def format_federation_changes(changes: FederationChanges) -> RenderableType:
     """Format the changes in a period for `mcs status --since`."""
     lines = [build_text(f"From {_format_time(changes.begin)} to {_format_time(changes.end)} UTC:")]
     for change in changes.clusters:

@@ -13,7 +13,7 @@ from mcs.projections.placement import Placement, PlacementStage
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.query.status.model import summarize_clusters
-from mcs.query.status.nodes import NodeGroupCpuUsage, find_elected_pod_cpu_usage, read_nodes
+from mcs.query.status.nodes import NodeGroupCpuUsage, find_elected_pod_cpu_usage, read_cluster_nodes
 from mcs.text.styled_text import StyledText
 
 
@@ -80,7 +80,9 @@ def build_cluster_panels(state: State) -> tuple[ClusterPanel, ...]:
     return tuple(
         ClusterPanel(
             cluster=cluster.name,
-            gauges=read_nodes(state, cluster.name).group(elected.get(cluster.name, ())),
+            gauges=read_cluster_nodes(state, cluster.name).sum_cpu_by_node_group(
+                elected.get(cluster.name, ())
+            ),
             note="" if cluster.states == ("ok",) else ", ".join(cluster.states),
         )
         for cluster in summarize_clusters(state)
@@ -97,14 +99,14 @@ def build_pod_rows(state: State) -> tuple[PodRow, ...]:
 
 
 def _is_finished(state: State, proxy: Proxy) -> bool:
-    latest = state.ledger.get_latest(proxy.uid)
+    latest = state.ledger.get_latest_placement(proxy.uid)
     return proxy.ended and (latest is None or latest.stage >= PlacementStage.ENDED)
 
 
 def _build_row(state: State, proxy: Proxy) -> PodRow:
-    latest = state.ledger.get_latest(proxy.uid)
+    latest = state.ledger.get_latest_placement(proxy.uid)
     name = f"{proxy.source} {proxy.namespace}/{proxy.name}"
-    if latest is None or (not latest.live and proxy.waits):
+    if latest is None or (not latest.live and proxy.is_awaiting_placement):
         return PodRow(proxy=name, shows=_describe_proxy(proxy, None))
     seen = latest.seen
     node = seen.node if seen is not None and seen.node else latest.node
@@ -131,7 +133,7 @@ def _describe_proxy(proxy: Proxy, latest: Placement | None) -> str:
         return "ended"
     if latest is not None:
         return "placed"
-    return "gated" if proxy.closed_gates else "waiting"
+    return "gated" if proxy.blocking_scheduling_gates else "waiting"
 
 
 def _describe_delegate(latest: Placement) -> str:

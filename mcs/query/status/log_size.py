@@ -29,6 +29,6 @@ class LogSize(msgspec.Struct, frozen=True, kw_only=True):
 async def read_log_size(reader: StateReader, storage: Storage) -> LogSize:
     """Read the size of both streams, and the time of the oldest decision."""
     used = sum([await storage.used(stream) for stream in Stream])
-    begins_ns = await reader.first_time_ns(Stream.DECISIONS)
+    begins_ns = await reader.read_oldest_message_time_ns(Stream.DECISIONS)
     days = (reader.clock.now() - begins_ns / 1e9) / _DAY_S
     return LogSize(bytes=used, begins_ns=begins_ns, days=days)

@@ -22,10 +22,10 @@ from mcs.events.decisions import Policy, Verdict
 from mcs.events.forecasts import Forecast
 from mcs.projections.membership import ClusterMember
 from mcs.projections.proxy import Proxy
-from mcs.projections.state import SkipStatistics, State
+from mcs.projections.state import SkippedEventStatistics, State
 from mcs.quantities import Resources, add
-from mcs.query.status.nodes import read_nodes
-from mcs.query.status.stuck_pods import StuckItem, find_stuck_items
+from mcs.query.status.nodes import read_cluster_nodes
+from mcs.query.status.stuck_pods import StuckPodOrAgent, find_stuck_pods_and_agents
 from mcs.settings import TARGET
 from mcs.text.cluster_verdicts import explain_verdicts
 from mcs.text.styled_text import to_plain_text
@@ -143,8 +143,8 @@ class FederationStatus(msgspec.Struct, frozen=True, kw_only=True):
     clusters: tuple[MemberClusterStatus, ...]
     waiting: tuple[WaitingPod, ...]
     running: tuple[RunningPods, ...]
-    stuck: tuple[StuckItem, ...]
-    skipped: dict[str, SkipStatistics]
+    stuck: tuple[StuckPodOrAgent, ...]
+    skipped: dict[str, SkippedEventStatistics]
     scheduler: SchedulerStatus
     observation: int
     decision: int
@@ -173,7 +173,7 @@ def build_status(
         clusters=summarize_clusters(state, behind_s=behind_s),
         waiting=_build_waiting_pods(state, forecasts),
         running=count_running_pods(state),
-        stuck=find_stuck_items(state),
+        stuck=find_stuck_pods_and_agents(state),
         skipped=dict(sorted(state.skipped.items())),
         scheduler=SchedulerStatus(
             term=state.term,
@@ -200,13 +200,13 @@ def summarize_clusters(state: State, *, behind_s: float = 0.0) -> tuple[MemberCl
 
 
 def _summarize_cluster(state: State, member: ClusterMember, behind_s: float) -> MemberClusterStatus:
-    nodes = read_nodes(state, member.name)
+    nodes = read_cluster_nodes(state, member.name)
     return MemberClusterStatus(
         name=member.name,
         roles=member.roles,
         states=describe_cluster_states(state, member),
         nodes=len(nodes.names),
-        ready=nodes.ready,
+        ready=nodes.ready_node_count,
         free=dict(nodes.free),
         total=dict(nodes.allocatable),
         heard_s=(state.elapsed_ms - member.last_seen_ms) / 1000 + behind_s,
@@ -273,7 +273,7 @@ def _build_waiting_pods(state: State, forecasts: Mapping[str, Forecast]) -> tupl
     for number, proxy in enumerate(list_waiting_proxies(state)):
         verdicts: dict[str, Verdict] = proxy.deferred or {}
         reasons: dict[str, str] = {}
-        if number < MAX_EXPLAINED and not proxy.closed_gates:
+        if number < MAX_EXPLAINED and not proxy.blocking_scheduling_gates:
             explained = explain_verdicts(state, selector, proxy)
             verdicts = {row.cluster: row.verdict for row in explained}
             reasons = {row.cluster: to_plain_text(row.words) for row in explained}
@@ -293,7 +293,7 @@ def _build_waiting_pod(
         created=proxy.created,
         requests=proxy.requests,
         priority=proxy.priority,
-        gates=proxy.closed_gates,
+        gates=proxy.blocking_scheduling_gates,
         reasons=reasons,
         verdicts=verdicts,
     )

@@ -14,7 +14,7 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
-from mcs.projections.node_usage import Column, NodeRegistry, NodeUsageTable
+from mcs.projections.node_usage import Column, NodeNumberRegistry, NodeUsageTable
 from mcs.projections.nodes import NodeState
 from mcs.projections.state import State
 from mcs.quantities import CPU, MAX_AMOUNT, MEMORY, Resources
@@ -93,7 +93,7 @@ class ClusterNodes:
         }
 
     @cached_property
-    def ready(self) -> int:
+    def ready_node_count(self) -> int:
         """The number of nodes that are ready."""
         return int(self._ready.sum())
 
@@ -107,7 +107,7 @@ class ClusterNodes:
         """The resources that are available to new pods."""
         return {resource: _sum(column) for resource, column in self._free.items()}
 
-    def group(
+    def sum_cpu_by_node_group(
         self, elected_pods: Iterable[ElectedPodUsage], size: int = 1
     ) -> tuple[NodeGroupCpuUsage, ...]:
         """Return the CPU capacity and usage, summed over each `size` consecutive nodes."""
@@ -136,7 +136,7 @@ class ClusterNodes:
         return tuple(groups)
 
 
-def read_nodes(state: State, cluster: str) -> ClusterNodes:
+def read_cluster_nodes(state: State, cluster: str) -> ClusterNodes:
     """Return the nodes of a cluster. The result is valid until the state changes."""
     nodes = state.inventory.nodes.get(cluster)
     if not nodes:
@@ -229,4 +229,4 @@ def _sum(column: Column) -> int:
 
 
 _readers: Final[WeakKeyDictionary[NodeUsageTable, _NodeReader]] = WeakKeyDictionary()
-_NO_NODES: Final = _NodeReader(NodeUsageTable("", NodeRegistry()), {}).result
+_NO_NODES: Final = _NodeReader(NodeUsageTable("", NodeNumberRegistry()), {}).result

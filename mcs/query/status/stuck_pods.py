@@ -13,11 +13,11 @@ from typing import Final
 import msgspec
 
 from mcs.projections.membership import ClusterMember
-from mcs.projections.placement import Placement, PlacementIntent, PlacementStage
+from mcs.projections.placement import Placement, PlacementDesiredState, PlacementStage
 from mcs.projections.state import State
 
 
-class StuckItem(msgspec.Struct, frozen=True, kw_only=True):
+class StuckPodOrAgent(msgspec.Struct, frozen=True, kw_only=True):
     """A pod, a deletion or an agent that is blocked. The field names are JSON keys.
 
     Attributes:
@@ -39,7 +39,7 @@ CHECK_COMMAND: Final = "mcs check"
 """The command that diagnoses an agent and its connection, and prints a fix for each problem."""
 
 
-def find_stuck_items(state: State) -> tuple[StuckItem, ...]:
+def find_stuck_pods_and_agents(state: State) -> tuple[StuckPodOrAgent, ...]:
     """Return the stuck pods, pod deletions and agents, in a deterministic order."""
     items = [
         stuck
@@ -67,23 +67,25 @@ def get_unreachable_reason(member: ClusterMember | None) -> str:
     return "agent stopped" if member.left else ""
 
 
-def _check_placement(state: State, placement: Placement) -> StuckItem | None:
+def _check_placement(state: State, placement: Placement) -> StuckPodOrAgent | None:
     """Report a placement as stuck if its delegate cannot be created, observed or deleted."""
     target = placement.target
     reason = get_unreachable_reason(state.membership.members.get(target))
     pod = f"{placement.source}/{placement.namespace}/{placement.name}"
     if (
         not reason
-        and placement.stuck
+        and placement.is_delegate_stuck
         and placement.stage is PlacementStage.DECIDED
-        and placement.wanted
+        and placement.should_delegate_run
     ):
         waits = f"{target} to create it: {placement.problem}"
-        return StuckItem(what=pod, waits_for=waits, commands=(CHECK_COMMAND,), cluster=target)
+        return StuckPodOrAgent(what=pod, waits_for=waits, commands=(CHECK_COMMAND,), cluster=target)
     if not reason or not placement.live or reason == "removed":
         return None
     proxy = state.backlog.proxies.get(placement.uid)
-    if placement.intent >= PlacementIntent.WITHDRAWN or (proxy is not None and proxy.deleting):
+    if placement.intent >= PlacementDesiredState.WITHDRAWN or (
+        proxy is not None and proxy.deleting
+    ):
         waits = f"{target} ({reason}) to delete its delegate"
         release = shlex.join(["mcs", "release", pod])
         costs = {release: f"the pod may keep running beside its replacement until {target} is back"}
@@ -97,7 +99,7 @@ def _check_placement(state: State, placement: Placement) -> StuckItem | None:
     return _build_item(pod, f"{target} ({reason}) to return; it may be running there", target)
 
 
-def _check_released(state: State, uid: str) -> StuckItem | None:
+def _check_released(state: State, uid: str) -> StuckPodOrAgent | None:
     """Report a released proxy as stuck if its source is unreachable and has not deleted it."""
     proxy = state.backlog.proxies[uid]
     reason = get_unreachable_reason(state.membership.members.get(proxy.source))
@@ -110,19 +112,19 @@ def _check_released(state: State, uid: str) -> StuckItem | None:
 
 def _build_item(
     what: str, waits_for: str, cluster: str, costs: dict[str, str] | None = None
-) -> StuckItem:
-    """Build a `StuckItem` that suggests repairing a cluster or, failing that, removing it."""
+) -> StuckPodOrAgent:
+    """Build a `StuckPodOrAgent` that suggests repairing a cluster or, failing that, removing it."""
     # Quote the name for the shell, because it comes from the log and is not trusted.
     remove = shlex.join(["mcs", "cluster", "remove", cluster])
     warning = f"only if {cluster} is gone for good: pods that still run there would run twice"
     costs = {**(costs or {}), remove: warning}
     commands = (CHECK_COMMAND, *costs)
-    return StuckItem(
+    return StuckPodOrAgent(
         what=what, waits_for=waits_for, commands=commands, costs=costs, cluster=cluster
     )
 
 
-def _build_conflict_item(member: ClusterMember) -> StuckItem:
+def _build_conflict_item(member: ClusterMember) -> StuckPodOrAgent:
     waits = (
         f"the name: its cluster has the kube-system uid {member.conflicting_uid}, "
         f"{member.name} has {member.uid}. Correct the agent's kubeconfig, or its --cluster"

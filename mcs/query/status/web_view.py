@@ -21,7 +21,7 @@ from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import CPU, MEMORY
 from mcs.query.status.model import count_running_pods, list_waiting_proxies, summarize_clusters
-from mcs.query.status.nodes import NodeGroupCpuUsage, find_elected_pod_cpu_usage, read_nodes
+from mcs.query.status.nodes import NodeGroupCpuUsage, find_elected_pod_cpu_usage, read_cluster_nodes
 from mcs.text.decision_text import describe_deferral_reasons
 from mcs.text.styled_text import to_plain_text
 
@@ -46,7 +46,7 @@ class PodIdentity(msgspec.Struct, frozen=True, order=True):
     since: str
 
 
-class ClusterView(msgspec.Struct, frozen=True, kw_only=True):
+class WebUiClusterView(msgspec.Struct, frozen=True, kw_only=True):
     """The parts of a `MemberClusterStatus` that the web UI shows, and the cluster's nodes.
 
     It has no ages, because browsers receive a cluster again whenever one of its fields changes.
@@ -90,7 +90,7 @@ class StartingPod(msgspec.Struct, frozen=True, kw_only=True):
     problem: str
 
 
-class AllocationRow(msgspec.Struct, frozen=True, kw_only=True):
+class UserAllocationRow(msgspec.Struct, frozen=True, kw_only=True):
     """The total requests of one user's pods from one namespace in one target.
 
     `user` is empty if the creator of the pods is unknown.
@@ -105,7 +105,7 @@ class AllocationRow(msgspec.Struct, frozen=True, kw_only=True):
     memory: int
 
 
-class WebView(msgspec.Struct, frozen=True, kw_only=True):
+class WebUiFederationView(msgspec.Struct, frozen=True, kw_only=True):
     """The status of the federation at the Unix time `time_ms`, as the web UI draws it.
 
     Attributes:
@@ -119,11 +119,11 @@ class WebView(msgspec.Struct, frozen=True, kw_only=True):
     time_ms: int
     decision: int
     observation: int
-    clusters: tuple[ClusterView, ...]
+    clusters: tuple[WebUiClusterView, ...]
     waiting: tuple[PodsWaitingForSameReason, ...]
     moving: tuple[StartingPod, ...]
     moving_count: int
-    held: tuple[AllocationRow, ...]
+    held: tuple[UserAllocationRow, ...]
     held_count: int
 
 
@@ -137,12 +137,12 @@ class _CachedReason(NamedTuple):
 _reason_cache: WeakKeyDictionary[State, dict[str, _CachedReason]] = WeakKeyDictionary()
 
 
-def build_web_view(state: State, time_ns: int) -> WebView:
+def build_web_view(state: State, time_ns: int) -> WebUiFederationView:
     """Build the data that the web UI displays for a state at the Unix time `time_ns`."""
     live = [each for each in state.ledger.placements.values() if each.holds_capacity]
     moving = [each for each in live if each.stage < PlacementStage.STARTED]
     held = _sum_allocations(live, state.backlog.users)
-    return WebView(
+    return WebUiFederationView(
         time_ms=time_ns // 1_000_000,
         decision=state.decided.sequence,
         observation=state.observed.sequence,
@@ -155,7 +155,7 @@ def build_web_view(state: State, time_ns: int) -> WebView:
     )
 
 
-def _build_clusters(state: State) -> tuple[ClusterView, ...]:
+def _build_clusters(state: State) -> tuple[WebUiClusterView, ...]:
     clusters = [cluster for cluster in summarize_clusters(state) if not cluster.is_removed]
     pods: dict[str, dict[str, int]] = {}
     for running in count_running_pods(state):
@@ -163,7 +163,7 @@ def _build_clusters(state: State) -> tuple[ClusterView, ...]:
     group_size = math.ceil(sum(cluster.nodes for cluster in clusters) / MAX_NODE_CELLS) or 1
     elected = find_elected_pod_cpu_usage(state)
     return tuple(
-        ClusterView(
+        WebUiClusterView(
             name=cluster.name,
             states=cluster.states,
             nodes=cluster.nodes,
@@ -171,7 +171,9 @@ def _build_clusters(state: State) -> tuple[ClusterView, ...]:
             whole=cluster.total[CPU],
             free=cluster.free[CPU],
             pods=pods.get(cluster.name, {}),
-            cells=read_nodes(state, cluster.name).group(elected.get(cluster.name, ()), group_size),
+            cells=read_cluster_nodes(state, cluster.name).sum_cpu_by_node_group(
+                elected.get(cluster.name, ()), group_size
+            ),
         )
         for cluster in clusters
     )
@@ -181,8 +183,8 @@ def _group_waiting(state: State) -> tuple[PodsWaitingForSameReason, ...]:
     reasons: dict[str, list[Proxy]] = {}
     cached, words = _reason_cache.get(state, {}), dict[str, _CachedReason]()
     for proxy in list_waiting_proxies(state):
-        reason = _GATED_REASON if proxy.closed_gates else _NEW_REASON
-        if proxy.deferred is not None and not proxy.closed_gates:
+        reason = _GATED_REASON if proxy.blocking_scheduling_gates else _NEW_REASON
+        if proxy.deferred is not None and not proxy.blocking_scheduling_gates:
             last = cached.get(proxy.uid)
             if last is None or last.verdicts is not proxy.deferred:
                 last = _CachedReason(proxy.deferred, _summarize_verdicts(proxy.deferred))
@@ -225,7 +227,9 @@ def _identify(proxy: Proxy) -> PodIdentity:
     return PodIdentity(proxy.source, proxy.namespace, proxy.name, proxy.uid, proxy.created)
 
 
-def _sum_allocations(live: list[Placement], users: Mapping[str, str]) -> tuple[AllocationRow, ...]:
+def _sum_allocations(
+    live: list[Placement], users: Mapping[str, str]
+) -> tuple[UserAllocationRow, ...]:
     def group_key(each: Placement) -> tuple[str, str, str, str]:
         return each.source, each.namespace, users.get(each.uid, ""), each.target
 
@@ -236,7 +240,7 @@ def _sum_allocations(live: list[Placement], users: Mapping[str, str]) -> tuple[A
         held = list(group)
         requests = [each.requests for each in held]
         rows.append(
-            AllocationRow(
+            UserAllocationRow(
                 source=source,
                 namespace=namespace,
                 user=user,

@@ -94,7 +94,7 @@ def find_placement_options(state: State, proxy: Proxy) -> PlacementOptions:
     }
     verdicts: Mapping[str, Verdict] = {}
     if proxy.source in state.membership.members:
-        pods = state.backlog.queue.classify(proxy)
+        pods = state.backlog.queue.compute_equivalence_class(proxy)
         verdicts = ClusterSelector(state, apart=True).get_verdicts(pods)
     return PlacementOptions(verdicts, fitting_nodes, frozenset(state.inventory.placed))
 
@@ -157,7 +157,7 @@ def add_decision_times(
     ]
 
 
-def format_comparison(changes: Sequence[ClusterFitChange], time_ns: int) -> RenderableType:
+def format_cluster_fit_changes(changes: Sequence[ClusterFitChange], time_ns: int) -> RenderableType:
     """Format a table of the changes in each cluster since the Unix time `time_ns`."""
     heading = build_text(f"Compared with {format_clock_time(time_ns, date=True)[:-4]} UTC:")
     if not changes:

@@ -11,7 +11,7 @@ from mcs.log.points_in_time import ResolvedPointInTime, read_decision_frame
 from mcs.log.reader import StreamPositions, get_chronological_key, read_timestamp_ns
 from mcs.names import PodKey
 from mcs.planning.forecast import forecast
-from mcs.ports import EventLog, Stored, Stream
+from mcs.ports import EventLog, StoredMessage, Stream
 from mcs.query.cache.fact_sources import VerdictEvidenceIndex, get_facts_changed_by_line
 from mcs.query.cache.log_cache import LogCache
 from mcs.query.pods.lookup import find_pod_uids_by_name
@@ -22,8 +22,8 @@ from mcs.query.why.comparison import (
     find_placement_options,
 )
 from mcs.query.why.explanation import (
-    ExplanationBuilder,
     ProxyExplanation,
+    ProxyExplanationBuilder,
     build_proxy_explanation,
     get_preempted_uids,
 )
@@ -116,14 +116,16 @@ class PodExplainer:
         uids, lines = await self._read_pod_events(key, cluster)
         names = self._formatter.names
         builders = [
-            ExplanationBuilder.from_log_lines(uid, names.proxies[uid], lines) for uid in uids
+            ProxyExplanationBuilder.from_log_lines(uid, names.proxies[uid], lines) for uid in uids
         ]
         for builder in builders:
             if builder.decisions:
                 await self._replay_last_decision(builder)
         state = await self._cache.at(self._moment.ends) if self._at else self._cache.state
         names.record_state(state)
-        waiting = [uid for uid in uids if with_forecast and state.backlog.queue.get_class(uid)]
+        waiting = [
+            uid for uid in uids if with_forecast and state.backlog.queue.get_equivalence_class(uid)
+        ]
         forecasts = forecast(state, waiting)
         return [
             build_proxy_explanation(
@@ -169,7 +171,7 @@ class PodExplainer:
             line for stored in messages for line in self._formatter.format_message(stored)
         ]
 
-    async def _replay_last_decision(self, builder: ExplanationBuilder) -> None:
+    async def _replay_last_decision(self, builder: ProxyExplanationBuilder) -> None:
         """Recompute the clusters' verdicts that led to the last decision about the pod."""
         last = max(builder.decisions)
         frame = await read_decision_frame(self._log, last)
@@ -225,9 +227,9 @@ class PodExplainer:
     def _find_messages(self, uids: Iterable[str]) -> list[tuple[Stream, int]]:
         return [message for uid in uids for message in self._cache.find_messages(uid)]
 
-    async def _read(self, messages: Iterable[tuple[Stream, int]]) -> list[Stored]:
+    async def _read(self, messages: Iterable[tuple[Stream, int]]) -> list[StoredMessage]:
         """Read the given messages in chronological order, up to the time being explained."""
-        by_stream: dict[Stream, list[Stored]] = {stream: [] for stream in Stream}
+        by_stream: dict[Stream, list[StoredMessage]] = {stream: [] for stream in Stream}
         for stream, sequence in sorted(set(messages)):
             if sequence <= self._moment.ends.get_sequence(stream):
                 stored = await self._log.get(stream, sequence)

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 import msgspec
 
 from mcs.decisions.reason_text import format_pool
-from mcs.decisions.verdict_basis import VerdictBasis
+from mcs.decisions.verdict_basis import FactsBehindVerdict
 from mcs.events.decisions import PodDeferred, PodPlaced
 from mcs.events.forecasts import Forecast
 from mcs.events.frames import DecisionFrame
@@ -41,7 +41,7 @@ from mcs.text.styled_text import (
 )
 
 
-class VerdictsAtPosition(msgspec.Struct, frozen=True, kw_only=True):
+class VerdictsAtLogPosition(msgspec.Struct, frozen=True, kw_only=True):
     """The verdicts of all clusters on a pod at one position in the log.
 
     Attributes:
@@ -54,7 +54,7 @@ class VerdictsAtPosition(msgspec.Struct, frozen=True, kw_only=True):
     verdicts: tuple[ClusterVerdict, ...]
 
 
-class ExplanationBuilder:
+class ProxyExplanationBuilder:
     """A collector of one proxy's events and of the verdicts behind its last decision.
 
     Attributes:
@@ -66,7 +66,7 @@ class ExplanationBuilder:
         self.uid = uid
         self.pod = pod
         self.lines = tuple(lines)
-        self.last_decision: VerdictsAtPosition | None = None
+        self.last_decision: VerdictsAtLogPosition | None = None
         self.decisions = {
             line.sequence: line
             for line in lines
@@ -76,7 +76,7 @@ class ExplanationBuilder:
     @classmethod
     def from_log_lines(
         cls, uid: str, pod: ProxyName, lines: Sequence[LogLine]
-    ) -> ExplanationBuilder:
+    ) -> ProxyExplanationBuilder:
         """Create a builder from the events in `lines` that concern or preempt the proxy `uid`."""
         return cls(
             uid, pod, [each for each in lines if uid in {each.uid, *get_preempted_uids(each)}]
@@ -90,7 +90,7 @@ class ExplanationBuilder:
         first = state.decided.sequence + 1
         for sequence in range(first, first + frame.count):
             if line := self.decisions.get(sequence):
-                self.last_decision = VerdictsAtPosition(
+                self.last_decision = VerdictsAtLogPosition(
                     line=line,
                     position=StreamPositions.from_state(state),
                     verdicts=explain_verdicts_in_queue_order(state, self.uid),
@@ -124,16 +124,16 @@ class ProxyExplanation(msgspec.Struct, frozen=True, kw_only=True):
     pod: ProxyName
     uid: str
     lines: tuple[LogLine, ...]
-    last_decision: VerdictsAtPosition | None
+    last_decision: VerdictsAtLogPosition | None
     summary: StyledText
-    now: VerdictsAtPosition
+    now: VerdictsAtLogPosition
     time_ns: int
     past: bool
     forecast: Forecast | None = None
 
 
 def build_proxy_explanation(
-    builder: ExplanationBuilder,
+    builder: ProxyExplanationBuilder,
     state: State,
     time_ns: int,
     evidence_index: VerdictEvidenceIndex,
@@ -142,7 +142,7 @@ def build_proxy_explanation(
     forecast: Forecast | None = None,
 ) -> ProxyExplanation:
     """Build a pod's explanation from its collected events and the state at `time_ns`."""
-    now = VerdictsAtPosition(
+    now = VerdictsAtLogPosition(
         line=None,
         position=StreamPositions.from_state(state),
         verdicts=explain_verdicts_in_queue_order(state, builder.uid),
@@ -163,8 +163,8 @@ def build_proxy_explanation(
 
 
 def _add_reservation_sequences(
-    decision: VerdictsAtPosition, sources: VerdictEvidenceIndex
-) -> VerdictsAtPosition:
+    decision: VerdictsAtLogPosition, sources: VerdictEvidenceIndex
+) -> VerdictsAtLogPosition:
     """Link each reservation made earlier in the same cycle to the decision that made it."""
     replace = msgspec.structs.replace
     rows = []
@@ -175,14 +175,14 @@ def _add_reservation_sequences(
             else each
             for each in row.basis.bookings
         )
-        rows.append(replace(row, basis=VerdictBasis(row.basis.facts, bookings)))
+        rows.append(replace(row, basis=FactsBehindVerdict(row.basis.facts, bookings)))
     return replace(decision, verdicts=tuple(rows))
 
 
 def describe_pod_state(state: State, uid: str) -> StyledText:
     """Describe where a pod runs, what it waits for, or how it has ended."""
     proxy = state.backlog.proxies.get(uid)
-    latest = state.ledger.get_latest(uid)
+    latest = state.ledger.get_latest_placement(uid)
     if proxy is None:
         return build_text(quiet("it is deleted, and no delegate is left"))
     if proxy.released:
@@ -192,9 +192,9 @@ def describe_pod_state(state: State, uid: str) -> StyledText:
         return build_text("it has ended: ", style_phase(latest.phase), *where)
     if latest is not None and latest.live:
         return _describe_placement(state, proxy, latest)
-    if gates := proxy.closed_gates:
+    if gates := proxy.blocking_scheduling_gates:
         return build_text(wait(f"it is gated by {', '.join(gates)}"))
-    if proxy.waits:
+    if proxy.is_awaiting_placement:
         ahead = [entry[2] for entry in state.backlog.queue.waiting].index(uid)
         others = f", behind {ahead} other{'s' if ahead > 1 else ''}" if ahead else ""
         return build_text(wait("it waits to be placed"), others)

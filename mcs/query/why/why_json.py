@@ -8,7 +8,7 @@ import msgspec
 
 from mcs.decisions.verdict_basis import Fact
 from mcs.log.reader import StreamPositions
-from mcs.query.why.explanation import ProxyExplanation, VerdictsAtPosition
+from mcs.query.why.explanation import ProxyExplanation, VerdictsAtLogPosition
 from mcs.text.amounts import format_iso_time
 from mcs.text.cluster_verdicts import ClusterVerdict
 from mcs.text.log_lines import LogLine, log_line_to_dict
@@ -44,7 +44,7 @@ def explanation_to_json(
 
 
 def get_evidence_lines(
-    row: ClusterVerdict, verdicts: VerdictsAtPosition, evidence: VerdictEvidence
+    row: ClusterVerdict, verdicts: VerdictsAtLogPosition, evidence: VerdictEvidence
 ) -> list[LogLine]:
     """Return the events on which one cluster's verdict is based, without duplicates.
 
@@ -57,7 +57,9 @@ def get_evidence_lines(
     )
 
 
-def _decision_to_json(verdicts: VerdictsAtPosition, evidence: VerdictEvidence) -> dict[str, object]:
+def _decision_to_json(
+    verdicts: VerdictsAtLogPosition, evidence: VerdictEvidence
+) -> dict[str, object]:
     assert verdicts.line is not None
     return {
         **log_line_to_dict(verdicts.line),
@@ -67,7 +69,7 @@ def _decision_to_json(verdicts: VerdictsAtPosition, evidence: VerdictEvidence) -
 
 
 def _verdicts_to_json(
-    verdicts: VerdictsAtPosition, evidence: VerdictEvidence
+    verdicts: VerdictsAtLogPosition, evidence: VerdictEvidence
 ) -> list[dict[str, object]]:
     return [
         {

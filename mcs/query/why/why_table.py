@@ -12,7 +12,7 @@ from rich.text import Text
 from mcs.decisions.reason_text import NO_FORECAST, format_forecast
 from mcs.decisions.verdict_basis import Reservation
 from mcs.events.decisions import PodPlaced
-from mcs.query.why.explanation import ProxyExplanation, VerdictsAtPosition
+from mcs.query.why.explanation import ProxyExplanation, VerdictsAtLogPosition
 from mcs.query.why.why_json import VerdictEvidence, get_evidence_lines
 from mcs.text.amounts import format_amounts, format_clock_time
 from mcs.text.cluster_verdicts import ClusterVerdict
@@ -75,7 +75,7 @@ def _format_events(explanation: ProxyExplanation) -> Table:
 
 
 def _format_last_decision(
-    verdicts: VerdictsAtPosition, evidence: VerdictEvidence
+    verdicts: VerdictsAtLogPosition, evidence: VerdictEvidence
 ) -> list[RenderableType]:
     """Format the clusters' verdicts at the last decision about the pod."""
     line = verdicts.line
@@ -92,7 +92,7 @@ def _format_last_decision(
 
 
 def _format_evidence(
-    verdicts: VerdictsAtPosition, evidence: VerdictEvidence
+    verdicts: VerdictsAtLogPosition, evidence: VerdictEvidence
 ) -> list[RenderableType]:
     """Format the events and the reservations on which the verdicts are based."""
     table = _create_grid(2)

@@ -15,7 +15,7 @@ import msgspec
 from mcs.errors import Unavailable
 from mcs.events import subjects
 from mcs.events.forecasts import Forecast
-from mcs.ports import Requests
+from mcs.ports import RequestReplyClient
 from mcs.runtime.control.responder import serve_requests
 
 FORECASTS: Final = "forecasts"
@@ -27,12 +27,12 @@ decode_forecasts: Final = msgspec.json.Decoder(Forecasts).decode
 _logger = logging.getLogger(__name__)
 
 
-async def send_forecasts(requests: Requests, cluster: str, forecasts: Forecasts) -> None:
+async def send_forecasts(requests: RequestReplyClient, cluster: str, forecasts: Forecasts) -> None:
     """Send estimated pod start times to the agent of a source cluster, ignoring failures.
 
     Agents of older versions do not subscribe to forecasts.
     """
-    subject = subjects.control(cluster, subjects.SCHEDULER, FORECASTS)
+    subject = subjects.build_request_subject(cluster, subjects.SCHEDULER, FORECASTS)
     try:
         await requests.ask(subject, msgspec.json.encode(forecasts))
     except Unavailable as error:
@@ -40,7 +40,7 @@ async def send_forecasts(requests: Requests, cluster: str, forecasts: Forecasts)
 
 
 async def receive_forecasts(
-    requests: Requests, cluster: str, on_forecasts: Callable[[Forecasts], None]
+    requests: RequestReplyClient, cluster: str, on_forecasts: Callable[[Forecasts], None]
 ) -> None:
     """Call `on_forecasts` with the pod start times that a scheduler estimates, until cancelled.
 

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 
 from mcs.events import subjects
-from mcs.ports import Requests
+from mcs.ports import RequestReplyClient
 
 RequestHandler = Callable[[str, bytes], Awaitable[bytes]]
 """A request handler that takes the sender's name and the payload, and returns the response.
@@ -16,7 +16,7 @@ The handler must return only data that the sender is allowed to see.
 
 
 async def serve_requests(
-    requests: Requests, cluster: str, topic: str, handler: RequestHandler
+    requests: RequestReplyClient, cluster: str, topic: str, handler: RequestHandler
 ) -> None:
     """Handle a cluster's incoming requests on one topic by calling `handler`, until cancelled.
 
@@ -25,9 +25,9 @@ async def serve_requests(
     """
 
     async def respond(subject: str, data: bytes) -> bytes:
-        return await handler(subjects.asker(subject), data)
+        return await handler(subjects.get_request_sender(subject), data)
 
-    stop = await requests.answer(subjects.control(cluster, "*", topic), respond)
+    stop = await requests.answer(subjects.build_request_subject(cluster, "*", topic), respond)
     try:
         # This future never completes, so the subscription stays open until the task is cancelled.
         await asyncio.get_running_loop().create_future()

@@ -8,7 +8,7 @@ from typing import Final
 
 from mcs.errors import Unavailable
 from mcs.events import subjects
-from mcs.ports import Requests
+from mcs.ports import RequestReplyClient
 from mcs.runtime.control.responder import serve_requests
 
 RESYNC: Final = "resync"
@@ -16,13 +16,15 @@ RESYNC: Final = "resync"
 _logger = logging.getLogger(__name__)
 
 
-async def send_resync_request(requests: Requests, cluster: str, channel: str) -> None:
+async def send_resync_request(requests: RequestReplyClient, cluster: str, channel: str) -> None:
     """Request a full resync of a channel from a cluster's agent.
 
     The agent may decline, so the caller must repeat the request if the gap remains.
     """
     try:
-        await requests.ask(subjects.control(cluster, subjects.SCHEDULER, RESYNC), channel.encode())
+        await requests.ask(
+            subjects.build_request_subject(cluster, subjects.SCHEDULER, RESYNC), channel.encode()
+        )
     except Unavailable as error:
         _logger.warning(
             "cannot request a resync from cluster %s for channel %s: %s", cluster, channel, error
@@ -30,7 +32,7 @@ async def send_resync_request(requests: Requests, cluster: str, channel: str) ->
 
 
 async def serve_resync_requests(
-    requests: Requests, cluster: str, start_resync: Callable[[str], bool]
+    requests: RequestReplyClient, cluster: str, start_resync: Callable[[str], bool]
 ) -> None:
     """Respond to requests for a full resync, until cancelled.
 

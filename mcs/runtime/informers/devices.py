@@ -14,11 +14,11 @@ from mcs.kubernetes.objects.devices import (
     DEVICE_KINDS,
     RESOURCE_CLAIMS,
     RESOURCE_SLICES,
-    ClassifiedDevice,
     DeviceId,
-    classify_devices,
+    DeviceWithClasses,
     count_devices_by_node,
     count_devices_by_pod,
+    match_devices_to_classes,
     parse_device_class,
     parse_resource_claim,
     parse_resource_slice,
@@ -61,7 +61,7 @@ class DeviceInformer:
         self._changed = asyncio.Event()
         # The cached devices that ResourceSlices offer, classified by DeviceClass. None means that
         # they must be recomputed.
-        self._offers: Mapping[DeviceId, ClassifiedDevice] | None = None
+        self._offers: Mapping[DeviceId, DeviceWithClasses] | None = None
         self._classes = self._create_informer(
             DEVICE_CLASSES, parse_device_class, self._invalidate_offers
         )
@@ -112,7 +112,7 @@ class DeviceInformer:
     def _count(self) -> None:
         if self._offers is None:
             current_devices = select_current_devices(_values(self._slices))
-            self._offers = classify_devices(current_devices, [*_values(self._classes)])
+            self._offers = match_devices_to_classes(current_devices, [*_values(self._classes)])
             self._nodes.set_devices(count_devices_by_node(self._offers))
         self._pods.set_devices(count_devices_by_pod(self._offers, _values(self._claims)))
 

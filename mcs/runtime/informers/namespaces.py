@@ -27,7 +27,7 @@ class NamespaceInformer(Informer[Namespace, Namespace]):
         """Return the cached namespace with this name, or None."""
         return self.objects.get("", {}).get(name)
 
-    def list_enabled(self) -> list[str]:
+    def list_accepting_delegates(self) -> list[str]:
         """Return the sorted names of the namespaces that accept delegates."""
         return sorted(
             name

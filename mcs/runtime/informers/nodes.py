@@ -54,7 +54,7 @@ class NodeInformer(Informer[Node, CachedNode]):
         self._handlers: list[VirtualNodeHandler] = []
         self._real_handlers: list[RealNodeHandler] = []
 
-    def add_event_handler(self, handler: VirtualNodeHandler) -> None:
+    def add_virtual_node_handler(self, handler: VirtualNodeHandler) -> None:
         """Call `handler` for every future change of a virtual node."""
         self._handlers.append(handler)
 

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from mcs.events.observations import ObjectObserved
 from mcs.kubernetes.kinds import NAMESPACES, ROLES, Kind
-from mcs.kubernetes.objects.referenced_objects import REPORTED_KINDS, observe_object
+from mcs.kubernetes.objects.referenced_objects import REPORTED_KINDS, observe_referenced_object
 from mcs.kubernetes.objects.task_results import RESULTS_ROLE
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL
 from mcs.ports import Clock, Cluster
@@ -42,7 +42,7 @@ class ReferencedObjectInformer:
                 cluster,
                 kind,
                 clock,
-                keep=functools.partial(observe_object, kind),
+                keep=functools.partial(observe_referenced_object, kind),
                 on_change=self._notify,
                 labels=_OPTED_IN if kind is NAMESPACES else "",
                 fields=f"metadata.name={RESULTS_ROLE}" if kind is ROLES else "",

@@ -21,7 +21,7 @@ import msgspec
 
 from mcs.errors import BadQuantity
 from mcs.events.observations import PodObserved
-from mcs.kubernetes.admission.not_elected import requests_election
+from mcs.kubernetes.admission.not_elected import is_meant_to_be_elected
 from mcs.kubernetes.kinds import PODS, Metadata, Pod, PodSpec
 from mcs.kubernetes.observations import observe_pod
 from mcs.kubernetes.ownership import (
@@ -83,7 +83,7 @@ _UNSEEN_DELETION: Final = "unseen"
 _logger = logging.getLogger(__name__)
 
 
-class ClassifiedPod(NamedTuple):
+class PodWithRole(NamedTuple):
     """A cached pod with its role, such as proxy or delegate, and a delegate's placement."""
 
     role: PodRole
@@ -137,7 +137,7 @@ class PodInformer:
             PodRole.FOREIGN: self.foreign,
         }
         # An index by UID of all pods in `proxies`, `delegates` and `foreign`.
-        self._by_uid: dict[str, ClassifiedPod] = {}
+        self._by_uid: dict[str, PodWithRole] = {}
         self._handlers: list[PodEventHandler] = []
         self._usage_handlers: list[UsageHandler] = []
         self._unelected_handlers: list[UnelectedHandler] = []
@@ -151,7 +151,7 @@ class PodInformer:
         """Call `handler` whenever the resource usage of a pod that mcs does not manage changes."""
         self._usage_handlers.append(handler)
 
-    def add_unelected_handler(self, handler: UnelectedHandler) -> None:
+    def add_missed_webhook_handler(self, handler: UnelectedHandler) -> None:
         """Call `handler` for pods that are annotated for mcs but were not turned into proxies."""
         self._unelected_handlers.append(handler)
 
@@ -169,7 +169,7 @@ class PodInformer:
         cached = self._by_uid.get(uid)
         return cached.owner if cached else None
 
-    def list_as_events(self) -> list[PodEvent]:
+    def list_pods_as_events(self) -> list[PodEvent]:
         """Return a `PodEvent` for each cached proxy, delegate and `PodRole.FOREIGN` pod.
 
         The old and the new state of each event are equal.
@@ -182,21 +182,23 @@ class PodInformer:
         The old and the new state of each event are equal.
         """
         return [
-            event for event in self.list_as_events() if event.owner and event.owner.source == source
+            event
+            for event in self.list_pods_as_events()
+            if event.owner and event.owner.source == source
         ]
 
-    def _transform_or_skip(self, pod: Pod) -> ClassifiedPod | PodObserved | None:
+    def _transform_or_skip(self, pod: Pod) -> PodWithRole | PodObserved | None:
         with skip_object_on_error(PODS, pod.metadata):
             return self.transform(pod)
         return None
 
-    def transform(self, pod: Pod) -> ClassifiedPod | PodObserved | None:
+    def transform(self, pod: Pod) -> PodWithRole | PodObserved | None:
         """Convert a pod to the form in which it is cached, or return None to leave it uncached."""
         pod_owner = find_delegate_owner(pod, self._keys)
         if pod_owner is not None:
-            return ClassifiedPod(PodRole.DELEGATE, pod_owner, pod)
+            return PodWithRole(PodRole.DELEGATE, pod_owner, pod)
         pod_role = classify_pod(pod, self._keys, virtual_nodes=self._virtual_nodes)
-        if pod_role is PodRole.OTHER and requests_election(pod, self._keys):
+        if pod_role is PodRole.OTHER and is_meant_to_be_elected(pod, self._keys):
             for handler in self._unelected_handlers:
                 handler(pod)
         if pod_role is PodRole.LOCAL and (placement := find_local_placement(pod, self._keys)):
@@ -204,12 +206,12 @@ class PodInformer:
         return (
             _compute_usage(pod)
             if pod_role is PodRole.OTHER
-            else ClassifiedPod(pod_role, pod_owner, pod)
+            else PodWithRole(pod_role, pod_owner, pod)
         )
 
     def replace(self, items: Sequence[Any]) -> None:
         """Replace the cache with the result of a list request, already converted by `transform`."""
-        pods: list[ClassifiedPod | PodObserved] = [pod for pod in items if pod is not None]
+        pods: list[PodWithRole | PodObserved] = [pod for pod in items if pod is not None]
         listed = {_uid(pod) for pod in pods}
         for uid in [*self._by_uid, *self.others]:
             if uid not in listed:
@@ -248,7 +250,7 @@ class PodInformer:
             self.update(pod)
         self._remove(uid)
 
-    def reclassify(self) -> None:
+    def recompute_pod_roles(self) -> None:
         """Recompute the roles of the cached pods, after a virtual node was created or deleted.
 
         The set of virtual nodes determines which pods are `PodRole.FOREIGN`.
@@ -281,7 +283,7 @@ class PodInformer:
                     uid, msgspec.structs.replace(usage, requests=interned(other_requests))
                 )
 
-    def _set(self, entry: ClassifiedPod | PodObserved) -> None:
+    def _set(self, entry: PodWithRole | PodObserved) -> None:
         uid = _uid(entry)
         if isinstance(entry, PodObserved):
             self._set_usage(uid, entry)
@@ -290,7 +292,7 @@ class PodInformer:
         else:
             self._set_pod(uid, entry)
 
-    def _is_duplicate_delegate(self, entry: ClassifiedPod) -> bool:
+    def _is_duplicate_delegate(self, entry: PodWithRole) -> bool:
         """Return whether another pod is already the delegate of this pod's placement."""
         if entry.owner is None:
             return False
@@ -304,7 +306,7 @@ class PodInformer:
         )
         return True
 
-    def _set_pod(self, uid: str, entry: ClassifiedPod) -> None:
+    def _set_pod(self, uid: str, entry: PodWithRole) -> None:
         if uid in self.others:
             self._remove(uid)
         cached = self._by_uid.get(uid, entry)
@@ -356,7 +358,7 @@ class PodInformer:
             handler(event)
 
 
-def _uid(entry: ClassifiedPod | PodObserved) -> str:
+def _uid(entry: PodWithRole | PodObserved) -> str:
     return entry.uid if isinstance(entry, PodObserved) else entry.pod.metadata.uid
 
 

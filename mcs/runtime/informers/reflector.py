@@ -18,7 +18,7 @@ from typing import Final, Generic, Protocol, TypeVar
 
 from mcs.errors import Busy, ClusterError, Expired
 from mcs.kubernetes.kinds import Kind, Object
-from mcs.ports import Change, Clock, Cluster
+from mcs.ports import Clock, Cluster, WatchEventType
 from mcs.runtime.informers.isolation import skip_object_on_error
 
 T = TypeVar("T", bound=Object)
@@ -146,9 +146,9 @@ class Reflector(Generic[T]):
         ) as events:
             async for event in events:
                 with skip_object_on_error(self._kind, event.object.metadata):
-                    if event.change is Change.DELETED:
+                    if event.change is WatchEventType.DELETED:
                         self._store.delete(event.object)
-                    elif event.change is not Change.BOOKMARK:
+                    elif event.change is not WatchEventType.BOOKMARK:
                         self._store.update(event.object)
                 self._resource_version = event.object.metadata.resource_version
 

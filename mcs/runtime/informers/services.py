@@ -11,7 +11,7 @@ from mcs.kubernetes.objects.shared_services import make_portable_service_spec
 from mcs.kubernetes.status.reachability import (
     may_be_in_rolling_update,
     routes_traffic_by_readiness,
-    selects_labels,
+    service_selector_matches,
 )
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.informer import Informer
@@ -74,7 +74,7 @@ class ServiceInformer(Informer[Service, CachedService]):
             candidates = min(
                 (pods_by_label.get(item, ()) for item in selector.items()), key=len, default=()
             )
-            if any(selects_labels(selector, labels) for labels in candidates):
+            if any(service_selector_matches(selector, labels) for labels in candidates):
                 yield name, cached.spec
 
 

@@ -29,10 +29,18 @@ import msgspec
 from mcs.adapters.kubernetes.decoding import get_decoder
 from mcs.errors import NotFound, Unreachable
 from mcs.kubernetes.kinds import NAMESPACES, PODS, Kind, Namespace, Object
-from mcs.ports import Clock, Exchange, HttpRequest, Listed, Manifest, Patch, Watched
+from mcs.ports import (
+    Clock,
+    HttpExchange,
+    HttpRequest,
+    Manifest,
+    ObjectListResult,
+    Patch,
+    WatchEvent,
+)
 from mcs.testing.api_server import Json, object_rules, pod_rules
-from mcs.testing.api_server.patches import apply_json, patched
-from mcs.testing.api_server.registry import Registry, Request
+from mcs.testing.api_server.patches import apply_json_patch_in_place, patched
+from mcs.testing.api_server.registry import ApiWriteHandler, Request
 from mcs.testing.api_server.selectors import selector
 from mcs.testing.api_server.store import Store, Watcher
 
@@ -64,7 +72,7 @@ class MemoryCluster:
         self.after: Interference | None = None
         self.requests = 0
         self._store = Store(history)
-        self._registry = Registry(self._store, clock, random or Random(name))  # noqa: S311 (no secrets)
+        self._registry = ApiWriteHandler(self._store, clock, random or Random(name))  # noqa: S311 (no secrets)
         self.validators = self._registry.validators
         self.observers = self._store.observers
         self._stopped = False
@@ -132,7 +140,7 @@ class MemoryCluster:
 
     async def list(
         self, kind: Kind[T], *, namespace: str = "", labels: str = "", fields: str = ""
-    ) -> Listed[T]:
+    ) -> ObjectListResult[T]:
         """List the objects of a kind that match the selectors, sorted by namespace and name."""
         async with self._serve(Request("list", kind.whole, namespace, "")):
             matches = selector(kind.name, namespace, labels, fields)
@@ -140,7 +148,7 @@ class MemoryCluster:
                 entry for _, entry in self._store.all(kind.path()) if matches(entry.manifest)
             ]
             items = kind.kept(_decode(kind, entry.data) for entry in entries)
-            return Listed(items, str(self._store.revision))
+            return ObjectListResult(items, str(self._store.revision))
 
     @asynccontextmanager
     async def watch(
@@ -151,7 +159,7 @@ class MemoryCluster:
         namespace: str = "",
         labels: str = "",
         fields: str = "",
-    ) -> AsyncIterator[AsyncIterator[Watched[T]]]:
+    ) -> AsyncIterator[AsyncIterator[WatchEvent[T]]]:
         """Watch for changes after the resourceVersion `since`."""
         async with self._serve(Request("watch", kind.whole, namespace, "")):
             matches = selector(kind.name, namespace, labels, fields)
@@ -240,7 +248,7 @@ class MemoryCluster:
             self._registry.validate(Request("delete", kind, namespace, name, "", entry.manifest))
             self._registry.delete(kind, entry, grace_s)
 
-    async def exchange(self, request: HttpRequest) -> Exchange:
+    async def exchange(self, request: HttpRequest) -> HttpExchange:
         """Raise `Unreachable`, because there are no containers to serve logs or run commands."""
         raise Unreachable(
             "the in-memory cluster runs no containers, so it cannot serve logs or exec",
@@ -278,13 +286,13 @@ class MemoryCluster:
             operations = await mutator(copy, namespace_object)
             if operations:
                 changed = msgspec.json.decode(msgspec.json.encode(pod))
-                pod = pod_rules.with_defaults(apply_json(changed, operations))
+                pod = pod_rules.with_defaults(apply_json_patch_in_place(changed, operations))
         return pod
 
 
-async def _events(kind: Kind[T], watcher: Watcher) -> AsyncIterator[Watched[T]]:
+async def _events(kind: Kind[T], watcher: Watcher) -> AsyncIterator[WatchEvent[T]]:
     while (event := await watcher.next()) is not None:
-        yield Watched(event.change, _decode(kind, event.data))
+        yield WatchEvent(event.change, _decode(kind, event.data))
 
 
 def _decode(kind: Kind[T], data: bytes) -> T:

@@ -38,22 +38,22 @@ def timestamp(unix_s: float) -> str:
     return datetime.fromtimestamp(int(unix_s), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-def unix(text: str) -> int:
+def parse_timestamp_to_unix_s(text: str) -> int:
     """Parse an RFC 3339 timestamp into Unix seconds."""
     return int(datetime.fromisoformat(text).timestamp())
 
 
-def invalid(kind: Kind[Any], name: str, text: str) -> Invalid:
+def build_invalid_error(kind: Kind[Any], name: str, text: str) -> Invalid:
     """Create an `Invalid` error (HTTP 422) with the wording of a real API server."""
     return Invalid(f'{kind.name} "{name}" is invalid: {text}', code=422, reason="Invalid")
 
 
-def resource(kind: Kind[Any]) -> str:
+def format_resource_name(kind: Kind[Any]) -> str:
     """Return a kind's resource name for messages, such as `leases.coordination.k8s.io`."""
     return f"{kind.plural}.{kind.group}" if kind.group else kind.plural
 
 
-def conflict(word: str, name: str, text: str) -> Conflict:
+def build_conflict_error(word: str, name: str, text: str) -> Conflict:
     """Create a `Conflict` error (HTTP 409) with the wording of a real API server.
 
     `word` is the resource name, optionally with a subresource, such as `pods/binding`.
@@ -73,7 +73,7 @@ def check_preconditions(kind: Kind[Any], metadata: Json, uid: str, resource_vers
         ("ResourceVersion", resource_version, metadata["resourceVersion"]),
     ):
         if wanted and wanted != actual:
-            raise conflict(
+            raise build_conflict_error(
                 kind.name,
                 name,
                 f"the {field} in the precondition ({wanted}) does not match the {field} in record "
@@ -81,7 +81,7 @@ def check_preconditions(kind: Kind[Any], metadata: Json, uid: str, resource_vers
             )
 
 
-def wipe(metadata: Json) -> None:
+def remove_server_set_metadata(metadata: Json) -> None:
     """Remove the metadata fields that only the API server may set, in place."""
     for field in _SYSTEM_FIELDS:
         metadata.pop(field, None)
@@ -91,15 +91,17 @@ def check_metadata(kind: Kind[Any], metadata: Json) -> None:
     """Raise `Invalid` if the name, annotations or finalizers are not valid."""
     name = metadata.get("name") or ""
     if not name:
-        raise invalid(kind, "", "metadata.name: Required value: name or generateName is required")
+        raise build_invalid_error(
+            kind, "", "metadata.name: Required value: name or generateName is required"
+        )
     if len(name) > MAX_NAME or not _SUBDOMAIN.match(name):
-        raise invalid(
+        raise build_invalid_error(
             kind, name, f'metadata.name: Invalid value: "{name}": a lowercase RFC 1123 subdomain'
         )
     annotations = metadata.get("annotations") or {}
     size = sum(len(key.encode()) + len(value.encode()) for key, value in annotations.items())
     if size > MAX_ANNOTATIONS:
-        raise invalid(
+        raise build_invalid_error(
             kind,
             name,
             f"metadata.annotations: Too long: may not be more than {MAX_ANNOTATIONS} bytes",
@@ -107,7 +109,9 @@ def check_metadata(kind: Kind[Any], metadata: Json) -> None:
     for finalizer in metadata.get("finalizers") or ():
         if not _QUALIFIED.match(finalizer):
             text = f'metadata.finalizers: Invalid value: "{finalizer}": name part must consist of'
-            raise invalid(kind, name, f"{text} alphanumeric characters, '-', '_' or '.'")
+            raise build_invalid_error(
+                kind, name, f"{text} alphanumeric characters, '-', '_' or '.'"
+            )
 
 
 def prepare_update(kind: Kind[Any], old: Json, new: Json, subresource: str) -> Json:
@@ -123,8 +127,8 @@ def prepare_update(kind: Kind[Any], old: Json, new: Json, subresource: str) -> J
         metadata.get("resourceVersion", old_metadata["resourceVersion"])
         != old_metadata["resourceVersion"]
     ):
-        raise conflict(
-            resource(kind),
+        raise build_conflict_error(
+            format_resource_name(kind),
             name,
             "the object has been modified; please apply your changes to the latest version and "
             "try again",
@@ -133,7 +137,7 @@ def prepare_update(kind: Kind[Any], old: Json, new: Json, subresource: str) -> J
         # A real API server rejects a changed uid with 422 (immutable field). The Kubernetes client
         # of mcs translates that response to `Conflict`, so raise the same error.
         raise Conflict(
-            str(invalid(kind, name, "metadata.uid: Invalid value: field is immutable")),
+            str(build_invalid_error(kind, name, "metadata.uid: Invalid value: field is immutable")),
             code=422,
             reason="Invalid",
         )
@@ -145,7 +149,7 @@ def prepare_update(kind: Kind[Any], old: Json, new: Json, subresource: str) -> J
                 code=400,
                 reason="BadRequest",
             )
-    wipe(metadata)
+    remove_server_set_metadata(metadata)
     metadata |= {field: old_metadata[field] for field in _SYSTEM_FIELDS if field in old_metadata}
     result = {**new, "metadata": {key: metadata[key] for key in metadata if metadata[key] != []}}
     if kind.name in WITH_STATUS:
@@ -155,7 +159,7 @@ def prepare_update(kind: Kind[Any], old: Json, new: Json, subresource: str) -> J
     check_metadata(kind, result["metadata"])
     added = set(metadata.get("finalizers") or ()) - set(old_metadata.get("finalizers") or ())
     if added and "deletionTimestamp" in old_metadata:
-        raise invalid(
+        raise build_invalid_error(
             kind,
             name,
             "metadata.finalizers: Forbidden: no new finalizers can be added if the object is "
@@ -189,10 +193,10 @@ def _check_content(kind: Kind[Any], old: Json, new: Json) -> None:
     for field in ("type", *fields, *spec):
         if (old.get(field) or None) != (new.get(field) or None):
             text = f"{field}: Forbidden: field is immutable"
-            raise invalid(kind, old["metadata"]["name"], text)
+            raise build_invalid_error(kind, old["metadata"]["name"], text)
 
 
-def ends_with_update(old: Json, new: Json) -> bool:
+def update_completes_deletion(old: Json, new: Json) -> bool:
     """Return whether an update completes a pending deletion by leaving no finalizers.
 
     The object must also have no grace period left.
@@ -203,3 +207,12 @@ def ends_with_update(old: Json, new: Json) -> bool:
         and not metadata.get("deletionGracePeriodSeconds")
         and not new["metadata"].get("finalizers")
     )
+
+
+# Earlier releases used these names, which must stay importable.
+conflict = build_conflict_error
+ends_with_update = update_completes_deletion
+invalid = build_invalid_error
+resource = format_resource_name
+unix = parse_timestamp_to_unix_s
+wipe = remove_server_set_metadata

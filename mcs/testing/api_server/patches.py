@@ -53,7 +53,7 @@ def patched(document: Json, patch: Any, type: Patch) -> Json:
             raise Invalid(
                 "a JSON patch must be a list of operations", code=400, reason="BadRequest"
             )
-        return apply_json(copy, change)
+        return apply_json_patch_in_place(copy, change)
     if not isinstance(change, dict):
         raise Invalid("a merge patch must be a JSON object", code=400, reason="BadRequest")
     if type is Patch.MERGE:
@@ -62,7 +62,7 @@ def patched(document: Json, patch: Any, type: Patch) -> Json:
     return _merge_strategic(copy, change, "")
 
 
-def apply_json(document: Json, operations: Sequence[Mapping[str, Any]]) -> Json:
+def apply_json_patch_in_place(document: Json, operations: Sequence[Mapping[str, Any]]) -> Json:
     """Apply JSON Patch (RFC 6902) operations to `document` in place, and return the result.
 
     Raises:
@@ -195,3 +195,7 @@ def _join(path: str, key: str) -> str:
 
 def _copy(value: Any) -> Any:
     return msgspec.json.decode(msgspec.json.encode(value))
+
+
+# Earlier releases used this name, which must stay importable.
+apply_json = apply_json_patch_in_place

@@ -15,7 +15,7 @@ from mcs.errors import Conflict
 from mcs.kubernetes.kinds import PODS
 from mcs.quantities import parse
 from mcs.testing.api_server import Json
-from mcs.testing.api_server.object_rules import conflict, invalid
+from mcs.testing.api_server.object_rules import build_conflict_error, build_invalid_error
 
 GRACE_S: Final = 30
 # How long the DefaultTolerationSeconds plugin lets a pod stay on a not-ready or unreachable node.
@@ -79,18 +79,20 @@ def new_status(pod: Json) -> Json:
     return {**status, "conditions": [condition]} if gated else status
 
 
-def check_new(pod: Json) -> None:
+def validate_new_pod(pod: Json) -> None:
     """Raise `Invalid` if a real API server would reject the spec of a new pod."""
     name, spec = pod["metadata"].get("name", ""), pod["spec"]
     if not spec.get("containers"):
-        raise invalid(PODS, name, "spec.containers: Required value")
+        raise build_invalid_error(PODS, name, "spec.containers: Required value")
     for field in _CONTAINER_LISTS:
         for number, container in enumerate(spec.get(field) or ()):
             for wanted in ("name", "image"):
                 if not container.get(wanted):
-                    raise invalid(PODS, name, f"spec.{field}[{number}].{wanted}: Required value")
+                    raise build_invalid_error(
+                        PODS, name, f"spec.{field}[{number}].{wanted}: Required value"
+                    )
     if spec.get("schedulingGates") and spec.get("nodeName"):
-        raise invalid(
+        raise build_invalid_error(
             PODS, name, "spec.nodeName: Forbidden: cannot be set until all schedulingGates are gone"
         )
 
@@ -103,7 +105,7 @@ def check_update(old: Json, new: Json) -> None:
     }
     gates, old_gates = new_spec.get("schedulingGates") or [], old_spec.get("schedulingGates") or []
     if any(gate not in old_gates for gate in gates):
-        raise invalid(
+        raise build_invalid_error(
             PODS, name, "spec.schedulingGates: Forbidden: only deletion is allowed, but found new"
         )
     # While a pod has a scheduling gate, Kubernetes allows changes to its node selector and
@@ -119,7 +121,7 @@ def check_update(old: Json, new: Json) -> None:
         - (set(_CONTAINER_LISTS) if only_images_differ else set())
         or removed
     ):
-        raise invalid(
+        raise build_invalid_error(
             PODS,
             name,
             "spec: Forbidden: pod updates may not change fields other than "
@@ -149,9 +151,11 @@ def check_status(old: Json, new: Json) -> None:
         new.get("status") or {},
     )
     if old_status.get("qosClass") and updated_status.get("qosClass") != old_status["qosClass"]:
-        raise invalid(PODS, name, "status.qosClass: Invalid value: field is immutable")
+        raise build_invalid_error(PODS, name, "status.qosClass: Invalid value: field is immutable")
     if updated_status.get("observedGeneration", 0) < 0:
-        raise invalid(PODS, name, "status.observedGeneration: Invalid value: must be non-negative")
+        raise build_invalid_error(
+            PODS, name, "status.observedGeneration: Invalid value: must be non-negative"
+        )
     if updated_status.get("podIP"):
         _check_address(name, "status.podIP", updated_status["podIP"])
     for number, address in enumerate(updated_status.get("podIPs") or ()):
@@ -168,14 +172,14 @@ def check_status(old: Json, new: Json) -> None:
                 continue
             if policy == "OnFailure" and ended.get("exitCode"):
                 continue
-            raise invalid(
+            raise build_invalid_error(
                 PODS,
                 name,
                 f"status.{field}.state: Forbidden: may not be transitioned to non-terminated state",
             )
 
 
-def bound(pod: Json, binding: Json, now: str) -> Json:
+def apply_pod_binding(pod: Json, binding: Json, now: str) -> Json:
     """Return the pod as it is after `binding` has assigned it to a node.
 
     Raises:
@@ -185,7 +189,7 @@ def bound(pod: Json, binding: Json, now: str) -> Json:
     metadata, spec = pod["metadata"], pod["spec"]
     name, target = metadata["name"], binding.get("target") or {}
     if target.get("kind", "Node") not in {"", "Node"} or not target.get("name"):
-        raise invalid(PODS, name, "target.name: Required value")
+        raise build_invalid_error(PODS, name, "target.name: Required value")
     if "deletionTimestamp" in metadata:
         raise _binding_conflict(name, f"pod {name} is being deleted, cannot be assigned to a host")
     if spec.get("nodeName"):
@@ -217,7 +221,7 @@ def grace_s(pod: Json, asked: int | None) -> int:
 
 
 def _binding_conflict(name: str, text: str) -> Conflict:
-    return conflict("pods/binding", name, text)
+    return build_conflict_error("pods/binding", name, text)
 
 
 def _with_container_defaults(container: Json) -> Json:
@@ -255,6 +259,11 @@ def _check_address(name: str, field: str, text: str) -> None:
     try:
         ipaddress.ip_address(text)
     except ValueError:
-        raise invalid(
+        raise build_invalid_error(
             PODS, name, f'{field}: Invalid value: "{text}": must be a valid IP address'
         ) from None
+
+
+# Earlier releases used these names, which must stay importable.
+bound = apply_pod_binding
+check_new = validate_new_pod

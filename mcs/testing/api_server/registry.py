@@ -13,7 +13,7 @@ from mcs.errors import AlreadyExists, Forbidden, Invalid, NotFound
 from mcs.kubernetes.kinds import NAMESPACES, PODS, Kind
 from mcs.ports import Clock
 from mcs.testing.api_server import Json, object_rules, pod_rules
-from mcs.testing.api_server.store import Entry, Key, Store
+from mcs.testing.api_server.store import Key, Store, StoredObject
 
 
 class Request(NamedTuple):
@@ -31,7 +31,7 @@ Validator = Callable[[Request], None]
 """A hook that runs before a write is stored, and may raise `Forbidden` like a quota or policy."""
 
 
-class Registry:
+class ApiWriteHandler:
     """The part of the in-memory API server that validates writes and applies them to a `Store`."""
 
     def __init__(self, store: Store, clock: Clock, random: Random) -> None:
@@ -41,11 +41,11 @@ class Registry:
         self._random = random
         self._kinds: dict[str, Kind[Any]] = {}
 
-    def entry(self, kind: Kind[Any], namespace: str, name: str) -> Entry:
+    def entry(self, kind: Kind[Any], namespace: str, name: str) -> StoredObject:
         """Return a stored object, or raise `NotFound`."""
         entry = self._store.get(key_of(kind, namespace, name))
         if entry is None:
-            resource = object_rules.resource(kind)
+            resource = object_rules.format_resource_name(kind)
             raise NotFound(f'{resource} "{name}" not found', code=404, reason="NotFound")
         return entry
 
@@ -70,7 +70,7 @@ class Registry:
     def admissible(self, kind: Kind[Any], namespace: str, body: Json) -> Json:
         """Return a new object with its defaults, in the form that admission webhooks receive."""
         metadata = dict(body.get("metadata") or {})
-        object_rules.wipe(metadata)
+        object_rules.remove_server_set_metadata(metadata)
         if kind.namespaced:
             if not namespace:
                 raise Invalid("the server does not allow this method on the resource", code=405)
@@ -87,7 +87,7 @@ class Registry:
             body = {"type": "Opaque", **body}
         return pod_rules.with_defaults(body) if kind is PODS else body
 
-    def add(self, kind: Kind[Any], body: Json, *, dry_run: bool = False) -> Entry:
+    def add(self, kind: Kind[Any], body: Json, *, dry_run: bool = False) -> StoredObject:
         """Validate a new object that has passed admission, and store it unless `dry_run` is set.
 
         Raises:
@@ -101,7 +101,7 @@ class Registry:
         object_rules.check_metadata(kind, metadata)
         name, namespace = metadata["name"], metadata.get("namespace", "")
         if kind is PODS:
-            pod_rules.check_new(body)
+            pod_rules.validate_new_pod(body)
             body = {**body, "status": pod_rules.new_status(body)}
         if kind is NAMESPACES:
             metadata.setdefault("labels", {})["kubernetes.io/metadata.name"] = name
@@ -110,13 +110,15 @@ class Registry:
         self._kinds[kind.path()] = kind
         key = key_of(kind, namespace, name)
         if self._store.get(key) is not None:
-            resource = object_rules.resource(kind)
+            resource = object_rules.format_resource_name(kind)
             raise AlreadyExists(
                 f'{resource} "{name}" already exists', code=409, reason="AlreadyExists"
             )
         metadata["uid"] = str(UUID(int=self._random.getrandbits(128), version=4))
         metadata["creationTimestamp"] = object_rules.timestamp(self._clock.now())
-        return Entry(body, msgspec.json.encode(body)) if dry_run else self._store.put(key, body)
+        return (
+            StoredObject(body, msgspec.json.encode(body)) if dry_run else self._store.put(key, body)
+        )
 
     def bind(self, kind: Kind[Any], request: Request, binding: Json) -> None:
         """Bind a pod to a node.
@@ -142,21 +144,21 @@ class Registry:
         )
         self.validate(request)
         now = object_rules.timestamp(self._clock.now())
-        new = pod_rules.bound(entry.manifest, binding, now)
+        new = pod_rules.apply_pod_binding(entry.manifest, binding, now)
         self._store.put(key_of(kind, request.namespace, request.name), new)
 
-    def update(self, kind: Kind[Any], old: Entry, new: Json) -> Entry:
+    def update(self, kind: Kind[Any], old: StoredObject, new: Json) -> StoredObject:
         """Store a modified object, or remove it if the update completes a pending deletion."""
         key = key_of(kind, new["metadata"].get("namespace", ""), new["metadata"]["name"])
         if new == old.manifest:
             # Like a real API server, do not write an update that changes nothing.
             return old
-        if object_rules.ends_with_update(old.manifest, new):
+        if object_rules.update_completes_deletion(old.manifest, new):
             self._remove(key)
-            return Entry(new, msgspec.json.encode(new))
+            return StoredObject(new, msgspec.json.encode(new))
         return self._store.put(key, new)
 
-    def delete(self, kind: Kind[Any], entry: Entry, asked_s: int | None) -> None:
+    def delete(self, kind: Kind[Any], entry: StoredObject, asked_s: int | None) -> None:
         """Delete an object, or mark it as being deleted."""
         metadata = entry.manifest["metadata"]
         key = key_of(kind, metadata.get("namespace", ""), metadata["name"])
@@ -169,7 +171,11 @@ class Registry:
                 return
             grace = asked_s if asked_s >= 0 else 1
             self._mark_deleted(
-                key, entry, object_rules.unix(metadata["deletionTimestamp"]) - current_grace, grace
+                key,
+                entry,
+                object_rules.parse_timestamp_to_unix_s(metadata["deletionTimestamp"])
+                - current_grace,
+                grace,
             )
         elif kind is PODS and current_grace is None:
             grace = pod_rules.grace_s(entry.manifest, asked_s)
@@ -181,7 +187,7 @@ class Registry:
         elif not grace and not metadata.get("finalizers"):
             self._remove(key)
 
-    def _mark_deleted(self, key: Key, entry: Entry, start: int, grace: int) -> None:
+    def _mark_deleted(self, key: Key, entry: StoredObject, start: int, grace: int) -> None:
         marks = {
             "deletionTimestamp": object_rules.timestamp(start + grace),
             "deletionGracePeriodSeconds": grace,
@@ -211,3 +217,7 @@ class Registry:
 def key_of(kind: Kind[Any], namespace: str, name: str) -> Key:
     """Return the key under which an object is stored."""
     return (kind.path(), namespace if kind.namespaced else "", name)
+
+
+# Earlier releases used this name, which must stay importable.
+Registry = ApiWriteHandler

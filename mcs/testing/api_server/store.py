@@ -14,8 +14,8 @@ from collections.abc import Callable, Iterator
 import msgspec
 
 from mcs.errors import ClusterError, Expired, Invalid
-from mcs.kubernetes.kinds import Camel, Metadata
-from mcs.ports import Change
+from mcs.kubernetes.kinds import CamelCaseStruct, Metadata
+from mcs.ports import WatchEventType
 from mcs.testing.api_server import Json
 from mcs.testing.api_server.selectors import Matches
 
@@ -23,7 +23,7 @@ Key = tuple[str, str, str]
 """The storage key of an object: resource (plural and group), namespace and name."""
 
 
-Observer = Callable[[Change, str, Json, Json | None], None]
+Observer = Callable[[WatchEventType, str, Json, Json | None], None]
 """A callback for each write, which must not raise.
 
 It receives the type of change, the resource (`Kind.path()`), the object (its last state if it was
@@ -31,7 +31,7 @@ deleted), and the object before the write.
 """
 
 
-class Entry(msgspec.Struct, frozen=True):
+class StoredObject(msgspec.Struct, frozen=True):
     """A stored object, as a manifest that is never modified in place and as encoded JSON."""
 
     manifest: Json
@@ -41,8 +41,8 @@ class Entry(msgspec.Struct, frozen=True):
 class _Record(msgspec.Struct, frozen=True):
     revision: int
     resource: str
-    before: Entry | None
-    after: Entry | None
+    before: StoredObject | None
+    after: StoredObject | None
     data: bytes
 
 
@@ -61,10 +61,10 @@ def _with_revision(manifest: Json, revision: int) -> tuple[Json, bytes]:
     return manifest, msgspec.json.encode(manifest)
 
 
-class Event(msgspec.Struct, frozen=True):
+class EncodedWatchEvent(msgspec.Struct, frozen=True):
     """A watch event, with the object encoded as JSON."""
 
-    change: Change
+    change: WatchEventType
     data: bytes
 
 
@@ -74,12 +74,12 @@ class Watcher:
     def __init__(self, resource: str, matches: Matches) -> None:
         self._resource = resource
         self._matches = matches
-        self._unread: deque[Event] = deque()
+        self._unread: deque[EncodedWatchEvent] = deque()
         self._wake = asyncio.Event()
         self._end: ClusterError | None = None
         self._ended = False
 
-    async def next(self) -> Event | None:
+    async def next(self) -> EncodedWatchEvent | None:
         """Return the next event, or None once the server has closed the watch."""
         while not self._unread:
             if self._ended:
@@ -97,9 +97,15 @@ class Watcher:
         matched = record.before is not None and self._matches(record.before.manifest)
         matches = record.after is not None and self._matches(record.after.manifest)
         if matched or matches:
-            change = Change.DELETED if not matches else Change.MODIFIED if matched else Change.ADDED
+            change = (
+                WatchEventType.DELETED
+                if not matches
+                else WatchEventType.MODIFIED
+                if matched
+                else WatchEventType.ADDED
+            )
             self._put(
-                Event(
+                EncodedWatchEvent(
                     change,
                     record.data if matches or record.after is None else _encode_previous(record),
                 )
@@ -108,7 +114,7 @@ class Watcher:
     def bookmark(self, revision: int) -> None:
         """Send a BOOKMARK event with the given resourceVersion to the watch's client."""
         mark = _Bookmark(metadata=Metadata(resource_version=str(revision)))
-        self._put(Event(Change.BOOKMARK, msgspec.json.encode(mark)))
+        self._put(EncodedWatchEvent(WatchEventType.BOOKMARK, msgspec.json.encode(mark)))
 
     def end(self, error: ClusterError | None, *, lose: bool = False) -> None:
         """Close the watch, optionally with an error, and drop unread events if `lose` is set."""
@@ -118,7 +124,7 @@ class Watcher:
         self._end = error
         self._wake.set()
 
-    def _put(self, event: Event) -> None:
+    def _put(self, event: EncodedWatchEvent) -> None:
         if not self._ended:
             self._unread.append(event)
             self._wake.set()
@@ -131,16 +137,16 @@ class Store:
         self.revision = 1
         self.watchers: list[Watcher] = []
         self.observers: list[Observer] = []
-        self._objects: dict[Key, Entry] = {}
+        self._objects: dict[Key, StoredObject] = {}
         self._history: deque[_Record] = deque()
         self._window = window
         self._compacted = 0
 
-    def get(self, key: Key) -> Entry | None:
+    def get(self, key: Key) -> StoredObject | None:
         """Return the object with this key, or None."""
         return self._objects.get(key)
 
-    def all(self, resource: str) -> Iterator[tuple[Key, Entry]]:
+    def all(self, resource: str) -> Iterator[tuple[Key, StoredObject]]:
         """Iterate over the objects of a resource, sorted by namespace and name."""
         keys = sorted(key for key in self._objects if key[0] == resource)
         return ((key, self._objects[key]) for key in keys)
@@ -153,10 +159,10 @@ class Store:
         """Return the sorted keys of all objects in a namespace."""
         return sorted(key for key in self._objects if key[1] == namespace)
 
-    def put(self, key: Key, manifest: Json) -> Entry:
+    def put(self, key: Key, manifest: Json) -> StoredObject:
         """Store an object under a new revision."""
         self.revision += 1
-        entry = Entry(*_with_revision(manifest, self.revision))
+        entry = StoredObject(*_with_revision(manifest, self.revision))
         before = self._objects.get(key)
         self._objects[key] = entry
         self._record(_Record(self.revision, key[0], before, entry, entry.data))
@@ -206,14 +212,22 @@ class Store:
 
     def _notify(self, record: _Record) -> None:
         before = record.before.manifest if record.before is not None else None
-        change = Change.ADDED if before is None else Change.MODIFIED
+        change = WatchEventType.ADDED if before is None else WatchEventType.MODIFIED
         current = record.after.manifest if record.after is not None else before
         assert current is not None
         for observer in self.observers:
             observer(
-                Change.DELETED if record.after is None else change, record.resource, current, before
+                WatchEventType.DELETED if record.after is None else change,
+                record.resource,
+                current,
+                before,
             )
 
 
-class _Bookmark(Camel, frozen=True, kw_only=True):
+class _Bookmark(CamelCaseStruct, frozen=True, kw_only=True):
     metadata: Metadata
+
+
+# Earlier releases used these names, which must stay importable.
+Entry = StoredObject
+Event = EncodedWatchEvent

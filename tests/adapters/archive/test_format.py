@@ -19,7 +19,7 @@ from mcs.adapters.archive.format import (
     read_manifest,
 )
 from mcs.errors import BadSettings, LogLost
-from mcs.ports import Stored
+from mcs.ports import StoredMessage
 from tests.log_builder import World, node
 
 VALUES = st.recursive(
@@ -48,7 +48,7 @@ VALUES = st.recursive(
 def test_a_message_is_exported_as_one_line_of_json_and_decodes_unchanged(
     data, sequence, time_ns, subject
 ):
-    message = Stored(sequence, subject, time_ns, data)
+    message = StoredMessage(sequence, subject, time_ns, data)
 
     line = encode_export_line(message)
 
@@ -63,14 +63,14 @@ def test_an_exported_frame_is_written_as_json_with_a_human_readable_timestamp():
     world.join("c1", node("n1"))
     world.cycle()
     for sequence, subject, time_ns, data in world.observations:
-        line = encode_export_line(Stored(sequence, subject, time_ns, data))
+        line = encode_export_line(StoredMessage(sequence, subject, time_ns, data))
         assert json.loads(line)["frame"] == json.loads(data)
         assert data in line
         assert json.loads(line)["time"].startswith("2023-11-14T22:13:2")
 
 
 def test_a_message_that_is_not_json_is_encoded_as_base64():
-    line = encode_export_line(Stored(1, "mcs.obs.c1.cluster", 0, b"\xff\x00"))
+    line = encode_export_line(StoredMessage(1, "mcs.obs.c1.cluster", 0, b"\xff\x00"))
 
     assert json.loads(line)["base64"] == "/wA="
 

@@ -181,7 +181,7 @@ def test_an_export_resumes_after_being_killed_at_any_write(tmp_path, monkeypatch
     """The interrupted write may leave a part of its data, or all, in the temporary file."""
     made = create_broker(8, 4)
     writes = iter(range(100))
-    write = writer.FolderArchive._write
+    write = writer.ExportFolderWriter._write
 
     def dying(self, name, data):
         if next(writes) == at:
@@ -190,7 +190,7 @@ def test_an_export_resumes_after_being_killed_at_any_write(tmp_path, monkeypatch
         write(self, name, data)
 
     with monkeypatch.context() as patched:
-        patched.setattr(writer.FolderArchive, "_write", dying)
+        patched.setattr(writer.ExportFolderWriter, "_write", dying)
         try:
             asyncio.run(export_to_folder(made, tmp_path))
         except Killed:
@@ -201,7 +201,7 @@ def test_an_export_resumes_after_being_killed_at_any_write(tmp_path, monkeypatch
     # manifest.
     assert died == (at < 11)
     if (tmp_path / MANIFEST).exists():
-        assert bool(open_exported_log(tmp_path).manifest.missing_messages) == died
+        assert bool(open_exported_log(tmp_path).manifest.unexported_message_count) == died
         found = asyncio.run(read_all(tmp_path))
         for stream in Stream:
             assert found[stream] == made.streams[stream].messages[: len(found[stream])]
@@ -227,7 +227,7 @@ def test_repeatedly_killed_exports_store_each_message_exactly_once(
 ):
     folder = tmp_path_factory.mktemp("export")
     made = create_broker()
-    write = writer.FolderArchive._write
+    write = writer.ExportFolderWriter._write
     for observations, decisions, kill_at in steps:
         fill(made, observations, decisions)
         writes = iter(range(10**6))
@@ -238,7 +238,7 @@ def test_repeatedly_killed_exports_store_each_message_exactly_once(
             write(self, name, data)
 
         with pytest.MonkeyPatch.context() as patched:
-            patched.setattr(writer.FolderArchive, "_write", dying)
+            patched.setattr(writer.ExportFolderWriter, "_write", dying)
             try:
                 asyncio.run(export_to_folder(made, folder, segment_messages=segment_messages))
             except Killed:

@@ -36,7 +36,7 @@ async def serving(data, answer=lambda body: (200, body), paths=("/mutate",), **o
 
     options = {"host": "127.0.0.1", "port": 0, **options}
     async with WebhookServer({"/mutate": answered}, is_registered, **options) as server:
-        await server.use(data[CERTIFICATE], data[KEY])
+        await server.serve_with_certificate(data[CERTIFICATE], data[KEY])
         yield server, f"https://127.0.0.1:{server.url_port}"
 
 
@@ -87,7 +87,7 @@ async def test_the_certificate_can_be_replaced_while_the_server_runs():
 
     async with serving(old) as (server, url):
         port = server.url_port
-        await server.use(new[CERTIFICATE], new[KEY])
+        await server.serve_with_certificate(new[CERTIFICATE], new[KEY])
 
         assert server.url_port == port
         assert (await post(f"{url}/mutate", b"x", trusting(new)))[0] == 200
@@ -103,9 +103,9 @@ async def test_the_webhook_server_keeps_its_old_certificate_if_the_new_certifica
 
     async with serving(data) as (server, url):
         with pytest.raises(BadSettings):
-            await server.use(certificate, data[KEY])
+            await server.serve_with_certificate(certificate, data[KEY])
         with pytest.raises(BadSettings):
-            await server.use(data[CERTIFICATE], material()[KEY])
+            await server.serve_with_certificate(data[CERTIFICATE], material()[KEY])
 
         assert (await post(f"{url}/mutate", b"x", trusting(data)))[0] == 200
 

@@ -10,7 +10,7 @@ import pytest
 from cryptography.hazmat.primitives import serialization
 from kubernetes_asyncio.config import incluster_config
 
-from mcs.adapters.kubernetes.configuration import list_context_names, open_client
+from mcs.adapters.kubernetes.configuration import list_context_names, open_api_server_client
 from mcs.errors import BadSettings
 from tests.adapters.kubernetes.plugins import Plugin
 from tools.cluster.certificates import Authority
@@ -35,7 +35,7 @@ def written(folder, user=None, *, name="main", current="main", **cluster):
 
 async def opened(file, context=None):
     """Return the server URL and the Authorization header that result from a kubeconfig."""
-    async with await open_client(file, context) as client:
+    async with await open_api_server_client(file, context) as client:
         return client.url, dict(await client.get_auth_headers()).get("Authorization", "")
 
 
@@ -161,7 +161,7 @@ async def test_a_token_file_is_reread_and_the_last_token_is_kept_if_the_file_dis
     token = tmp_path / "token"
     token.write_text("one\n")
     file = written(tmp_path, {"tokenFile": "token", "token": "old"})
-    async with await open_client(file, None) as client:
+    async with await open_api_server_client(file, None) as client:
         assert await client.get_auth_headers() == (("Authorization", "Bearer one"),)
         token.write_text("two\n")
         # The file is not read again for every request.
@@ -183,7 +183,7 @@ async def test_a_token_file_is_reread_and_the_last_token_is_kept_if_the_file_dis
 )
 async def test_a_credential_plugin_runs_again_when_its_token_expires(tmp_path, end, runs):
     plugin = Plugin(tmp_path, token="one", **({"expirationTimestamp": end} if end else {}))
-    async with await open_client(written(tmp_path, plugin.user), None) as client:
+    async with await open_api_server_client(written(tmp_path, plugin.user), None) as client:
         assert await client.get_auth_headers() == (("Authorization", "Bearer one"),)
         plugin.gives(token="two")
         a_minute_later(client)
@@ -207,11 +207,11 @@ async def test_inside_a_pod_the_service_account_is_used_and_proxy_variables_are_
     # Creating the CA writes ca.crt.
     Authority(tmp_path)
     (tmp_path / "token").write_text("one")
-    async with await open_client(None, None) as client:
+    async with await open_api_server_client(None, None) as client:
         assert (client.url, client.route.proxy) == ("https://[fd00::1]:443", None)
         assert await client.get_auth_headers() == (("Authorization", "Bearer one"),)
         monkeypatch.setattr(incluster_config, "TOKEN_REFRESH_PERIOD", dt.timedelta(0))
-    async with await open_client(None, None) as client:
+    async with await open_api_server_client(None, None) as client:
         (tmp_path / "token").write_text("two")
         assert await client.get_auth_headers() == (("Authorization", "Bearer two"),)
         # The file is briefly empty while it is being rewritten.
@@ -237,7 +237,7 @@ async def test_impersonation_settings_are_sent_as_headers(tmp_path):
         "as-groups": ["a", "b"],
         "as-user-extra": {"Scope/X": ["one", "two"]},
     }
-    async with await open_client(written(tmp_path, user), None) as client:
+    async with await open_api_server_client(written(tmp_path, user), None) as client:
         headers = await client.get_auth_headers()
 
     assert headers == (

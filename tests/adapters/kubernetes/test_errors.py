@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from mcs.adapters.kubernetes.errors import error_from_response, from_connection_error
+from mcs.adapters.kubernetes.errors import error_from_response, to_unreachable_error
 from mcs.errors import (
     AlreadyExists,
     Busy,
@@ -93,6 +93,6 @@ def test_a_long_error_body_is_truncated():
 
 
 def test_a_connection_error_names_the_request_and_the_cause():
-    assert str(from_connection_error(TimeoutError(), WHERE)) == f"{WHERE}: the request timed out"
-    assert str(from_connection_error(OSError("refused"), WHERE)) == f"{WHERE}: refused"
-    assert str(from_connection_error(OSError(), WHERE)) == f"{WHERE}: OSError"
+    assert str(to_unreachable_error(TimeoutError(), WHERE)) == f"{WHERE}: the request timed out"
+    assert str(to_unreachable_error(OSError("refused"), WHERE)) == f"{WHERE}: refused"
+    assert str(to_unreachable_error(OSError(), WHERE)) == f"{WHERE}: OSError"

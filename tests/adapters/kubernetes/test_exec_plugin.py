@@ -6,7 +6,7 @@ import pytest
 from kubernetes_asyncio.config.kube_config import ConfigNode
 
 from mcs.adapters.kubernetes import exec_plugin
-from mcs.adapters.kubernetes.configuration import open_client
+from mcs.adapters.kubernetes.configuration import open_api_server_client
 from mcs.adapters.kubernetes.exec_plugin import CredentialPlugin
 from mcs.errors import BadSettings
 from tests.adapters.kubernetes.plugins import API, Plugin
@@ -39,7 +39,7 @@ async def test_a_credential_plugin_receives_cluster_details_if_its_configuration
         "tls-server-name": "other",
         "extensions": [extension],
     }
-    async with await open_client(written(tmp_path, plugin.user, **cluster), None):
+    async with await open_api_server_client(written(tmp_path, plugin.user, **cluster), None):
         pass
 
     word, asked = (tmp_path / "asked").read_text().split(" ", 1)

@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from mcs.adapters.kubernetes.configuration import open_client
+from mcs.adapters.kubernetes.configuration import open_api_server_client
 from mcs.errors import BadSettings
 from tests.adapters.kubernetes.test_configuration import a_minute_later, written
 
@@ -30,7 +30,7 @@ class Issuer:
 @asynccontextmanager
 async def ending(folder, left_s, error=None):
     """Yield a client whose token expires in `left_s` and is due for a check, and its issuer."""
-    async with await open_client(written(folder, {"token": "old"}), None) as client:
+    async with await open_api_server_client(written(folder, {"token": "old"}), None) as client:
         issuer = Issuer(client, error)
         issuer.login._expires_s = time.time() + left_s
         a_minute_later(client)

@@ -10,7 +10,7 @@ import aiohttp
 import pytest
 from aiohttp import web
 
-from mcs.adapters.kubernetes.configuration import open_client
+from mcs.adapters.kubernetes.configuration import open_api_server_client
 from mcs.adapters.kubernetes.oidc import renew_oidc_tokens
 from mcs.errors import BadSettings
 from tools.cluster.certificates import Authority
@@ -136,7 +136,7 @@ async def test_renewed_tokens_are_saved_to_the_kubeconfig(tmp_path):
         headers = []
         # The second iteration uses the tokens that the first one saved.
         for _ in range(2):
-            async with await open_client(str(file), None) as client:
+            async with await open_api_server_client(str(file), None) as client:
                 headers.append(dict(await client.get_auth_headers())["Authorization"])
 
     assert headers[0].startswith("Bearer ey")

@@ -8,8 +8,8 @@ import pytest
 from mcs.adapters.nats.append_limits import (
     HEADER_RESERVE,
     MAX_PAYLOAD,
-    check_append,
     get_stream_for_subject,
+    validate_messages_to_append,
 )
 from mcs.errors import BadSubject, TooLarge
 from mcs.ports import Stream
@@ -25,7 +25,7 @@ from mcs.ports import Stream
 )
 def test_the_subject_of_a_message_determines_its_stream(subject, stream):
     assert get_stream_for_subject(subject) is stream
-    assert check_append([(subject, b"")]) is stream
+    assert validate_messages_to_append([(subject, b"")]) is stream
 
 
 @pytest.mark.parametrize("subject", ["", "mcs.obs", "mcs.obs.", "mcs.observe.c1", "mcs.dec.a.>"])
@@ -36,13 +36,13 @@ def test_a_subject_that_belongs_to_neither_log_stream_is_rejected(subject):
 
 def test_the_size_limit_of_an_append_reserves_space_for_nats_headers():
     frame = b"x" * (MAX_PAYLOAD - HEADER_RESERVE)
-    check_append([("mcs.dec.a.b", frame)])
+    validate_messages_to_append([("mcs.dec.a.b", frame)])
     with pytest.raises(TooLarge):
-        check_append([("mcs.dec.a.b", frame + b"x")])
+        validate_messages_to_append([("mcs.dec.a.b", frame + b"x")])
     with pytest.raises(TooLarge):
-        check_append([("mcs.dec.a.b", frame)], max_payload=MAX_PAYLOAD - 1)
+        validate_messages_to_append([("mcs.dec.a.b", frame)], max_payload=MAX_PAYLOAD - 1)
 
 
 def test_an_empty_append_is_rejected():
     with pytest.raises(ValueError, match="cannot append an empty list"):
-        check_append([])
+        validate_messages_to_append([])

@@ -125,20 +125,20 @@ async def test_a_new_pull_request_is_sent_when_the_previous_request_ends():
     case = Case()
     await case.consumer.pull(0, 0)
     assert [pull["batch"] for pull in case.connection.pulls] == [1000, 1000, 1000]
-    assert case.consumer.pulls.outstanding == WINDOW
+    assert case.consumer.pulls.outstanding_message_count == WINDOW
     await case.message(1, 1)
     for code in (408, 409, 404):
         await case.status(code, Nats_Pending_Messages=333, Nats_Pending_Bytes=0)
-    assert (case.consumer.pulls.outstanding, case.changes, case.consumer.broken) == (
+    assert (case.consumer.pulls.outstanding_message_count, case.changes, case.consumer.broken) == (
         WINDOW - 1000,
         3,
         "",
     )
     await case.consumer.pull(1, 4)
     # The free space is too small for another request.
-    assert case.consumer.pulls.outstanding == WINDOW - 1000
+    assert case.consumer.pulls.outstanding_message_count == WINDOW - 1000
     await case.consumer.pull(0, 0)
-    assert case.consumer.pulls.outstanding == WINDOW
+    assert case.consumer.pulls.outstanding_message_count == WINDOW
 
 
 async def test_a_nats_consumer_sends_no_pull_request_while_its_buffer_is_full():

@@ -7,7 +7,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 from mcs.adapters.nats.credentials import NatsCredentials, build_connect_options, redact_url
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.errors import BadSettings
 from mcs.testing.nats_server import embedded_server
 from tools.cluster.certificates import Authority
@@ -80,7 +80,7 @@ async def test_a_server_certificate_must_be_signed_by_the_given_ca(tmp_path):
         log = await connect(
             url, credentials=NatsCredentials(tls_ca=str(authority.pair.certificate))
         )
-        assert (await apply_streams(log)).has_required_config
+        assert (await create_or_validate_streams(log)).has_required_config
         await log.close()
         with pytest.raises(BadSettings, match="--nats-dir"):
             await connect(url)

@@ -8,11 +8,11 @@ import threading
 import pytest
 from cryptography import x509
 
-from mcs.adapters.certificates import is_issued_by, list_hosts
+from mcs.adapters.certificates import is_issued_by, list_certificate_hosts
 from mcs.adapters.nats.credentials_folder import (
     CERTIFICATE_LIFETIME,
     CredentialsFolder,
-    get_default_folder,
+    get_default_credentials_folder,
 )
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.deployment.nats_server import (
@@ -135,7 +135,7 @@ def test_a_renewed_certificate_is_for_the_same_user(folder):
 def test_changing_the_server_hosts_reissues_the_server_certificate(folder):
     assert folder.url == "tls://127.0.0.1:4222"
     assert {"localhost", "127.0.0.1", "nats.mcs-nats"} <= set(
-        list_hosts(certificate(folder.server))
+        list_certificate_hosts(certificate(folder.server))
     )
 
     change = folder.update(NOW, server_hosts=["nats.example.com", "10.0.0.1"])
@@ -144,7 +144,7 @@ def test_changing_the_server_hosts_reissues_the_server_certificate(folder):
     assert folder.url == "tls://nats.example.com:4222"
     assert folder.get_login(C1).url == folder.url
     assert {"localhost", "nats.example.com", "10.0.0.1"} <= set(
-        list_hosts(certificate(folder.server))
+        list_certificate_hosts(certificate(folder.server))
     )
     assert not folder.update(NOW).server_certificate
 
@@ -231,7 +231,7 @@ def test_the_error_for_an_unwritable_folder_names_the_folder(tmp_path):
 def test_the_default_credentials_folder_is_under_xdg_config_home(monkeypatch, tmp_path):
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
 
-    assert get_default_folder() == tmp_path / "mcs" / "nats"
+    assert get_default_credentials_folder() == tmp_path / "mcs" / "nats"
 
 
 def test_the_nats_url_for_clusters_includes_the_configured_port(folder):

@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from mcs.adapters.nats import consumer_api
 from mcs.adapters.nats.credentials import NatsCredentials, build_connect_options
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.errors import AppendRejected, BadSettings, LogError, Unavailable, Uncertain
 from mcs.ports import Stream
 from mcs.testing.nats_server import embedded_server
@@ -25,7 +25,7 @@ SOON_S = 60.0
 
 async def connected(server, **options):
     log = await connect(server.url, **options)
-    await apply_streams(log)
+    await create_or_validate_streams(log)
     return log
 
 
@@ -200,7 +200,7 @@ async def test_a_client_authenticates_by_nkey_or_password(tmp_path):
             NatsCredentials(user="ann", password="secret"),
         ):
             log = await connect(server.url, credentials=credentials)
-            assert not (await apply_streams(log)).streams[0].differences
+            assert not (await create_or_validate_streams(log)).streams[0].differences
             await log.close()
         for credentials in (NatsCredentials(), NatsCredentials(user="ann", password="wrong")):
             with pytest.raises(BadSettings, match="credentials") as failure:

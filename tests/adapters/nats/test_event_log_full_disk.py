@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.errors import LogFull, Uncertain
 from mcs.ports import Stream
 from mcs.testing.nats_server import embedded_server
@@ -44,7 +44,7 @@ async def test_a_nats_server_with_full_storage_rejects_appends_until_the_log_is_
     config.write_text('jetstream { store_dir: ".", max_file_store: 4MB }')
     async with embedded_server(tmp_path / "store", config=config) as server:
         log = await connect(server.url)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         count = await filled(log)
         with pytest.raises(LogFull):
             await log.append([("mcs.dec._._", b"1"), ("mcs.dec._._", b"2")], expected_last=0)
@@ -61,7 +61,7 @@ async def test_no_acknowledged_message_is_lost_when_another_program_fills_the_di
         log = await connect(server.url)
         # Only the append that is expected to get no response has a short timeout.
         impatient = await connect(server.url, request_timeout_s=1.0)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         for _ in range(3):
             await log.append([MESSAGE])
         other = small_disk / "other"

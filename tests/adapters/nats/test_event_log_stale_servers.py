@@ -11,7 +11,7 @@ from mcs.adapters.nats.connection import get_status_code
 from mcs.adapters.nats.consumer_api import create_consumer, generate_consumer_name
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.jetstream_api import MESSAGE_NOT_FOUND, StreamInfoResponse, fetch_stream_info
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.errors import AppendRejected, BadSettings, Unavailable, Uncertain
 from mcs.ports import Stream
 from mcs.testing.nats_server import embedded_server
@@ -86,7 +86,7 @@ async def connect_to(server):
 @contextlib.asynccontextmanager
 async def open_log():
     async with embedded_server() as server, connect_to(server) as log:
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         yield log
 
 
@@ -95,14 +95,14 @@ async def test_a_stored_message_is_found_even_while_a_replica_is_catching_up(tmp
         NatsCluster(tmp_path, configuration=SLOW_CATCH_UP) as cluster,
         connect_to(cluster) as log,
     ):
-        await retry(lambda: apply_streams(log))
+        await retry(lambda: create_or_validate_streams(log))
         for number in range(8_000):
             await log.connection.publish("mcs.obs.c2.cluster", b"x")
             if number % 1000 == 999:
                 await log.connection.flush()
         known = await log.get(OBS, await log.append([(SUBJECT, b"known")]))
         await log.append([(SUBJECT, b"later")])
-        await retry(lambda: apply_streams(log, replicas=3, change=True))
+        await retry(lambda: create_or_validate_streams(log, replicas=3, change=True))
         wait_for_reply, empty_replies = log.connection.wait_for_reply, []
 
         async def delay_empty_reply(future, subject, timeout_s=None):
@@ -151,7 +151,7 @@ async def test_a_message_on_the_stream_leader_is_found_even_if_another_replica_l
     tmp_path, caplog
 ):
     async with NatsCluster(tmp_path, configuration=ALWAYS) as cluster, connect_to(cluster) as log:
-        await retry(lambda: apply_streams(log, replicas=3))
+        await retry(lambda: create_or_validate_streams(log, replicas=3))
         await wait_for_replicas(log)
         stored = [await store(log, b"%d" % number * 50) for number in range(10)]
         await damage_follower(cluster, log, stored[-3:])

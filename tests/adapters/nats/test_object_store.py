@@ -5,7 +5,7 @@ import pytest
 from mcs.adapters.nats import object_store
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.object_store import BUCKET, CHUNK_PREFIX, STREAM, JetStreamSnapshots
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.errors import BadSnapshot, Unavailable
 from mcs.testing.nats_server import embedded_server
 
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.live
 async def test_nats_py_can_read_the_objects_that_mcs_writes(tmp_path):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         snapshots = JetStreamSnapshots(log.connection)
         await snapshots.save("a", b"state")
         store = await log.connection.client.jetstream().object_store(BUCKET)
@@ -40,7 +40,7 @@ async def test_the_error_for_a_missing_snapshot_bucket_names_the_command_that_cr
 async def test_a_modified_chunk_of_a_snapshot_is_detected(tmp_path):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         snapshots = JetStreamSnapshots(log.connection)
         await snapshots.save("a", b"state")
         (chunks,) = await chunk_subjects(log)
@@ -57,7 +57,7 @@ async def test_saving_a_snapshot_purges_old_chunks_left_by_interrupted_uploads(
 ):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         snapshots = JetStreamSnapshots(log.connection)
         await log.connection.client.jetstream().publish(CHUNK_PREFIX + "dead", b"x")
         await snapshots.save("a", b"1")

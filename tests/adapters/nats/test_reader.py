@@ -6,8 +6,8 @@ import pytest
 
 from mcs.adapters.nats.consumer import WINDOW, PullConsumer
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.jetstream_api import ApiResponse, call_api
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.jetstream_api import ApiResponse, call_jetstream_api
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.errors import LogError, LogLost
 from mcs.ports import Stream
 from mcs.testing.nats_server import embedded_server
@@ -22,7 +22,7 @@ SOON_S = 30.0
 
 async def connected(server):
     log = await connect(server.url)
-    await apply_streams(log)
+    await create_or_validate_streams(log)
     return log
 
 
@@ -114,7 +114,7 @@ async def test_a_log_reader_replaces_its_nats_consumer_if_the_consumer_is_delete
         reader = await log.read(DEC, subject=subject)
         await fill(log, 10)
         await read_to(reader, 10)
-        await call_api(
+        await call_jetstream_api(
             log.connection, f"CONSUMER.DELETE.DECISIONS.{reader._consumer._name}", ApiResponse
         )
         await log.append(batch(11, 5))
@@ -172,7 +172,9 @@ async def test_a_log_reader_with_a_subject_filter_detects_that_unread_messages_w
         await eventually(lambda: len(reader._buffer) == WINDOW)
         request = {"seq": WINDOW + 150}
         assert (
-            await call_api(log.connection, "STREAM.PURGE.OBSERVATIONS", ApiResponse, request)
+            await call_jetstream_api(
+                log.connection, "STREAM.PURGE.OBSERVATIONS", ApiResponse, request
+            )
         ).error is None
         with pytest.raises(LogLost):
             await read_to(reader, total)
@@ -190,7 +192,9 @@ async def test_the_position_of_a_reader_with_a_subject_filter_advances_past_othe
         for _ in range(5):
             await log.append([("mcs.obs.c2.cluster", b"")])
         await eventually(lambda: reader._consumer is not None and reader._consumer.position == 6)
-        await call_api(log.connection, "STREAM.PURGE.OBSERVATIONS", ApiResponse, {"seq": 6})
+        await call_jetstream_api(
+            log.connection, "STREAM.PURGE.OBSERVATIONS", ApiResponse, {"seq": 6}
+        )
         await server.kill()
         await server.start()
         async with asyncio.timeout(SOON_S):
@@ -210,7 +214,7 @@ async def test_the_read_buffer_holds_a_limited_number_of_messages(tmp_path):
         await fill(log, WINDOW + 2_000)
         await eventually(lambda: len(reader._buffer) == WINDOW)
         assert reader._consumer is not None
-        assert reader._consumer.pulls.outstanding == 0
+        assert reader._consumer.pulls.outstanding_message_count == 0
         assert len(await read_to(reader, WINDOW + 2_000)) == WINDOW + 2_000
         await log.close()
 
@@ -223,7 +227,7 @@ async def test_the_read_buffer_holds_a_limited_number_of_bytes(tmp_path):
         reader = await log.read(DEC)
         await eventually(lambda: reader._buffer)
         # Wait until the reader stops requesting messages.
-        await eventually(lambda: reader._consumer.pulls.outstanding == 0)
+        await eventually(lambda: reader._consumer.pulls.outstanding_message_count == 0)
         assert 8 * 2**20 < reader._buffer_bytes < 21 * 2**20
         assert [m.sequence for m in await read_to(reader, 60)] == list(range(1, 61))
         await log.close()

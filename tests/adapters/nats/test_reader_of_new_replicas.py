@@ -6,11 +6,11 @@ import pytest
 
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.jetstream_api import fetch_stream_info
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.adapters.process.clock import SystemClock
 from mcs.errors import Unavailable
 from mcs.events.frames import digest
-from mcs.log.checked_log import CheckedLog, StreamFingerprint
+from mcs.log.checked_log import IntegrityCheckedLog, StreamFingerprint
 from mcs.ports import Stream
 from tools.polling import retry
 from tools.servers.nats_cluster import NatsCluster
@@ -37,10 +37,13 @@ async def fill(log):
 async def test_scaling_a_stream_from_one_replica_to_three_is_not_reported_as_data_loss(tmp_path):
     async with NatsCluster(tmp_path, configuration=SLOW) as cluster:
         log = await connect(cluster.url)
-        await retry(lambda: apply_streams(log), ignoring=(Unavailable,))
+        await retry(lambda: create_or_validate_streams(log), ignoring=(Unavailable,))
         known = await log.get(OBS, await fill(log))
         identity = (await log.info(OBS)).identity
-        await retry(lambda: apply_streams(log, replicas=3, change=True), ignoring=(Unavailable,))
+        await retry(
+            lambda: create_or_validate_streams(log, replicas=3, change=True),
+            ignoring=(Unavailable,),
+        )
         incomplete = 0
         for number in range(12):
             copies = (
@@ -50,9 +53,11 @@ async def test_scaling_a_stream_from_one_replica_to_three_is_not_reported_as_dat
             subject = known.subject if number % 2 else ""
             mark = digest(known.subject, known.data)
             before = StreamFingerprint(identity, known.sequence, mark, known.time_ns, known.subject)
-            agent = CheckedLog(log, SystemClock(), reset="", partial=True, known={OBS: before})
+            agent = IntegrityCheckedLog(
+                log, SystemClock(), reset="", partial=True, known={OBS: before}
+            )
             # The check must never raise LogLost.
-            await retry(agent.check, ignoring=(Unavailable,))
+            await retry(agent.check_integrity, ignoring=(Unavailable,))
             reader = await log.read(OBS, after=known.sequence - 1, subject=subject)
             async with asyncio.timeout(30):
                 assert await reader.next(limit=1) == [known]

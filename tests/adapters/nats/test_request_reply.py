@@ -16,7 +16,7 @@ from tools.process.free_ports import reserve_port
 
 pytestmark = pytest.mark.live
 
-SUBJECT = subjects.control("c1", "c2", "topic")
+SUBJECT = subjects.build_request_subject("c1", "c2", "topic")
 
 
 class Term:

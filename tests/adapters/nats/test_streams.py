@@ -8,8 +8,8 @@ from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import (
     JetStreamSetupReport,
     StreamSetupResult,
-    apply_streams,
-    build_required_config,
+    build_required_stream_config,
+    create_or_validate_streams,
     find_config_differences,
 )
 from mcs.errors import BadSettings, LogError
@@ -25,8 +25,8 @@ OBS, DEC = Stream.OBSERVATIONS, Stream.DECISIONS
 async def test_missing_streams_are_created_correctly(tmp_path):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
-        made = await apply_streams(log)
-        found = await apply_streams(log, change=True)
+        made = await create_or_validate_streams(log)
+        found = await create_or_validate_streams(log, change=True)
         assert [s.created for s in made.streams] == [True, True]
         assert [s.created for s in found.streams] == [False, False]
         assert made.has_required_config
@@ -43,12 +43,12 @@ async def test_applying_the_stream_configuration_creates_or_corrects_the_snapsho
 ):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
-        made = (await apply_streams(log)).snapshots
+        made = (await create_or_validate_streams(log)).snapshots
         config = (await log.connection.client.jsm().stream_info("OBJ_mcs-snapshots")).config
         await log.connection.client.jsm().update_stream(config.evolve(max_age=3600))
-        found = (await apply_streams(log)).snapshots
-        corrected = await apply_streams(log, change=True)
-        again = (await apply_streams(log)).snapshots
+        found = (await create_or_validate_streams(log)).snapshots
+        corrected = await create_or_validate_streams(log, change=True)
+        again = (await create_or_validate_streams(log)).snapshots
 
         assert (made.stream, made.created) == ("mcs-snapshots", True)
         assert [(d.field, d.safe) for d in found.differences] == [("max_age", True)]
@@ -61,13 +61,13 @@ async def test_idle_consumers_are_deleted_after_an_hour(tmp_path):
     """This includes durable consumers. Streams from earlier versions get the limit on request."""
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         manager = log.connection.client.jsm()
         made = await manager.add_consumer("OBSERVATIONS", durable_name="debug")
         config = (await manager.stream_info("DECISIONS")).config
         await manager.update_stream(config.evolve(consumer_limits=None))
-        earlier = await apply_streams(log)
-        corrected = await apply_streams(log, change=True)
+        earlier = await create_or_validate_streams(log)
+        corrected = await create_or_validate_streams(log, change=True)
         later = await manager.add_consumer("DECISIONS", durable_name="debug")
 
         assert made.config.inactive_threshold == later.config.inactive_threshold == 3600
@@ -80,7 +80,7 @@ async def test_idle_consumers_are_deleted_after_an_hour(tmp_path):
 async def test_concurrent_processes_create_each_stream_once(tmp_path):
     async with embedded_server(tmp_path) as server:
         logs = [await connect(server.url) for _ in range(4)]
-        results = await asyncio.gather(*map(apply_streams, logs))
+        results = await asyncio.gather(*map(create_or_validate_streams, logs))
         for stream in range(2):
             assert len({result.streams[stream].identity for result in results}) == 1
         for log in logs:
@@ -90,7 +90,7 @@ async def test_concurrent_processes_create_each_stream_once(tmp_path):
 async def test_messages_are_deleted_only_from_the_beginning_of_a_stream(tmp_path):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         manager = log.connection.client.jsm()
         for number in range(3):
             await log.append([("mcs.dec.a.b", b"%d" % number)])
@@ -123,7 +123,7 @@ async def test_stream_configuration_differences_are_reported_but_not_corrected_b
         log = await connect(server.url)
         await foreign_stream(log)
         before = (await log.connection.client.jsm().stream_info("DECISIONS")).config
-        decisions = (await apply_streams(log)).streams[1]
+        decisions = (await create_or_validate_streams(log)).streams[1]
         reported = {d.field: (d.wanted, d.found, d.safe, d.applied) for d in decisions.differences}
         assert reported["storage"] == ("file", "memory", False, False)
         assert reported["deny_delete"] == (True, False, True, False)
@@ -142,10 +142,10 @@ async def test_applying_the_stream_configuration_corrects_only_settings_that_are
         log = await connect(server.url)
         await foreign_stream(log)
         await log.append([("mcs.dec.a.b", b"kept")])
-        decisions = (await apply_streams(log, change=True)).streams[1]
+        decisions = (await create_or_validate_streams(log, change=True)).streams[1]
         assert {d.field for d in decisions.differences if not d.applied} == {"storage"}
         assert decisions.identity == (await log.info(DEC)).identity != ""
-        again = (await apply_streams(log, change=True)).streams[1]
+        again = (await create_or_validate_streams(log, change=True)).streams[1]
         assert {d.field for d in again.differences} == {"storage"}
         assert again.identity == decisions.identity
         config = (await log.connection.client.jsm().stream_info("DECISIONS")).config
@@ -160,7 +160,7 @@ async def test_a_stream_replica_count_above_the_number_of_nats_servers_is_reject
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
         with pytest.raises(BadSettings, match="replicas"):
-            await apply_streams(log, replicas=3)
+            await create_or_validate_streams(log, replicas=3)
         await log.close()
 
 
@@ -170,7 +170,7 @@ async def test_the_error_for_a_nats_server_without_jetstream_says_how_to_fix_it(
     async with embedded_server(tmp_path, config=conf) as server:
         log = await connect(server.url)
         with pytest.raises(BadSettings, match="JetStream is not enabled at nats://"):
-            await apply_streams(log)
+            await create_or_validate_streams(log)
         await log.close()
 
 
@@ -188,7 +188,7 @@ async def test_an_outdated_nats_server_version_is_rejected():
     async with await asyncio.start_server(old_server, "127.0.0.1", port):
         log = await connect(f"nats://127.0.0.1:{port}")
         with pytest.raises(BadSettings, match=r"2\.11\.9; mcs needs 2\.12"):
-            await apply_streams(log)
+            await create_or_validate_streams(log)
         await log.close()
 
 
@@ -197,25 +197,25 @@ async def test_applying_the_stream_configuration_fails_if_the_nats_server_is_unr
         log = await connect(server.url, request_timeout_s=0.2)
         server.pause()
         with pytest.raises(LogError):
-            await apply_streams(log)
+            await create_or_validate_streams(log)
         server.resume()
         await log.close()
 
 
 @pytest.mark.parametrize(("found", "safe"), [(1, True), (5, False)])
 def test_adding_stream_replicas_is_a_safe_change_and_removing_replicas_is_not(found, safe):
-    config = build_required_config(DEC, 3) | {"metadata": {"mcs.identity": "x"}}
+    config = build_required_stream_config(DEC, 3) | {"metadata": {"mcs.identity": "x"}}
     (difference,) = find_config_differences(config, config | {"num_replicas": found})
     assert (difference.field, difference.safe) == ("num_replicas", safe)
 
 
 @pytest.mark.parametrize(("replicas", "compression"), [(1, "s2"), (3, "none")])
 def test_streams_with_replicas_are_not_compressed(replicas, compression):
-    assert build_required_config(DEC, replicas)["compression"] == compression
+    assert build_required_stream_config(DEC, replicas)["compression"] == compression
 
 
 def test_a_stream_setting_that_the_server_omits_counts_as_false():
-    config = build_required_config(OBS, 1) | {"metadata": {"mcs.identity": "x"}}
+    config = build_required_stream_config(OBS, 1) | {"metadata": {"mcs.identity": "x"}}
     without = {field: value for field, value in config.items() if field != "allow_atomic"}
     assert find_config_differences(config, without) == ()
     store = StreamSetupResult(stream="mcs-snapshots", identity="y")

@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.adapters.nats.tolerant_client import ResilientNatsClient
 from mcs.errors import LogError, TooLarge
 from mcs.ports import Stream
@@ -31,7 +31,7 @@ LINES = {
 async def test_a_malformed_nats_message_does_not_stop_the_client_from_reading(tmp_path, line):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         parts = urlsplit(server.url)
         with socket.create_connection((parts.hostname, parts.port)) as intruder:
             intruder.sendall(b'CONNECT {"verbose":false,"pedantic":false,"headers":true}\r\n')
@@ -70,7 +70,7 @@ async def test_a_client_reconnects_after_a_server_error(tmp_path):
     conf.write_text("max_payload: 100000\njetstream { store_dir: js }\n")
     async with embedded_server(tmp_path / "store", config=conf) as server:
         log = await connect(server.url)
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         conf.write_text("max_payload: 50000\njetstream { store_dir: js }\n")
         os.kill(server.pid, signal.SIGHUP)
         large, small = ([("mcs.obs.c1.proxy", bytes(size))] for size in (80_000, 10))

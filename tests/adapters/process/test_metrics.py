@@ -7,8 +7,8 @@ from prometheus_client import CollectorRegistry, generate_latest
 
 from mcs.adapters.process.clock import SystemClock
 from mcs.adapters.process.metrics import (
-    instrument_cluster,
-    instrument_log,
+    instrument_api_client,
+    instrument_event_log,
     register_controller_metrics,
     register_state_metrics,
 )
@@ -18,14 +18,14 @@ from mcs.ports import Stream
 from mcs.runtime.counters import CounterName
 from mcs.runtime.workqueue import WorkQueue
 from mcs.testing.api_server.cluster import MemoryCluster
-from mcs.testing.event_log import Fate, MemoryBroker
+from mcs.testing.event_log import AppendOutcome, MemoryBroker
 from tests.log_builder import World, node, proxy
 
 
 def metered():
     registry = CollectorRegistry()
     connection = MemoryBroker(SystemClock()).connect()
-    return connection, instrument_log(connection, SystemClock(), registry), registry
+    return connection, instrument_event_log(connection, SystemClock(), registry), registry
 
 
 def messages():
@@ -58,7 +58,7 @@ async def test_the_event_metric_counts_events_after_they_are_stored_in_the_log()
 
 async def test_events_of_an_unacknowledged_append_are_not_counted():
     connection, log, registry = metered()
-    connection.fate = lambda _: Fate.LOST
+    connection.fate = lambda _: AppendOutcome.LOST
     (message, *_), _ = messages()
 
     with pytest.raises(Uncertain):
@@ -97,7 +97,7 @@ async def test_a_heartbeat_of_an_idle_scheduler_does_not_count_as_a_cycle():
 
 async def test_api_writes_are_counted_by_result():
     registry = CollectorRegistry()
-    cluster = instrument_cluster(MemoryCluster("c1", SystemClock()), registry)
+    cluster = instrument_api_client(MemoryCluster("c1", SystemClock()), registry)
     await cluster.create(NAMESPACES, {"metadata": {"name": "a"}})
     await cluster.patch(NAMESPACES, "a", {"metadata": {"labels": {"x": "y"}}})
     await cluster.get(NAMESPACES, "a")

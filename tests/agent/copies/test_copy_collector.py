@@ -1,5 +1,5 @@
 from mcs.agent.copies.copy_collector import CopyGarbageCollector
-from mcs.agent.copies.copy_table import CopyTable
+from mcs.agent.copies.copy_table import CopyUsageTable
 from mcs.agent.copies.copy_writer import CopyWriter
 from mcs.errors import Forbidden
 from tests.support.members import KEYS, Log, Member, running
@@ -18,7 +18,7 @@ async def test_the_copy_collector_logs_a_forbidden_namespace_only_once(caplog):
             raise Forbidden("no access", code=403, reason="Forbidden")
 
     member.cluster.before = refuse
-    table = CopyTable()
+    table = CopyUsageTable()
     table.namespaces_to_collect.add("default")
     writer = CopyWriter(member.cluster, KEYS)
     collector = CopyGarbageCollector(member.context(), writer, table, lambda _: None)

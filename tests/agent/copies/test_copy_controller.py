@@ -12,7 +12,7 @@ from mcs.agent.copies.originals import CopyRequestHandler
 from mcs.agent.peers.manifests import MANIFESTS_TOPIC, ManifestResponder
 from mcs.agent.sealed.requests import SealedRequests
 from mcs.errors import Busy, Forbidden, NotFound
-from mcs.events.decisions import Cause, PlacementWithdrawn, PodPlaced
+from mcs.events.decisions import PlacementWithdrawn, PodPlaced, TerminationCause
 from mcs.events.observations import ClusterJoined, DelegateRejected
 from mcs.kubernetes.kinds import PODS
 from mcs.kubernetes.objects.copies import COPY_KINDS_BY_NAME, extract_copy_content, make_copy_name
@@ -82,7 +82,7 @@ class Source(Member):
 
     async def place(self, spec, *, name="a", target="c2", attempt=1, notes=None, labels=None):
         """Create an elected pod, place it in `target`, and return the decision."""
-        notes = {KEYS.elect: "", **(notes or {})}
+        notes = {KEYS.elect_annotation: "", **(notes or {})}
         metadata = {"name": name, "namespace": "default", "annotations": notes, "labels": labels}
         pod = await self.cluster.create(
             PODS, {**USER_POD, "metadata": metadata, "spec": spec}, namespace="default"
@@ -145,7 +145,7 @@ class Pair:
                 source=placed.source,
                 target="c2",
                 delegate=placed.delegate,
-                reason=Cause.PROXY_DELETED,
+                reason=TerminationCause.PROXY_DELETED,
                 namespace="default",
                 name=placed.name,
                 grace_s=0,
@@ -183,7 +183,7 @@ async def test_a_delegate_starts_with_copies_of_the_objects_it_references(kind, 
         assert reference == {"name": make_copy_name("c1", "app")}
 
 
-@pytest.mark.parametrize("notes", [{}, {KEYS.clustername: "c2"}])
+@pytest.mark.parametrize("notes", [{}, {KEYS.clustername_annotation: "c2"}])
 async def test_a_resource_claim_template_is_copied_to_the_target(notes):
     devices = {"requests": [{"name": "gpu", "exactly": {"deviceClassName": "gpu"}}]}
     template = {"spec": {"metadata": {"labels": {"a": "b"}}, "spec": {"devices": devices}}}
@@ -288,8 +288,10 @@ async def test_copies_are_kept_while_a_delegates_annotation_is_unparsable(caplog
         pod = await eventually(lambda: pair.target.pod(first.delegate))
         newer = await pair.target.cluster.read(PODS, pod.metadata.name, namespace="default")
         metadata = newer["metadata"] | {"name": "newer"}
-        metadata["labels"] = metadata["labels"] | {KEYS.proxy_uid: "u-newer"}
-        metadata["annotations"] = metadata["annotations"] | {KEYS.copies: '{"of": "tomorrow"}'}
+        metadata["labels"] = metadata["labels"] | {KEYS.proxy_uid_label: "u-newer"}
+        metadata["annotations"] = metadata["annotations"] | {
+            KEYS.copies_annotation: '{"of": "tomorrow"}'
+        }
         await pair.target.cluster.create(PODS, newer | {"metadata": metadata}, namespace="default")
         await eventually(lambda: "of pod default/newer: keeping" in caplog.text)
 
@@ -373,8 +375,8 @@ async def data(pair, kind, name):
 @pytest.mark.parametrize(
     ("kind", "name", "metadata"),
     [
-        (CONFIG, "mesh-ca", {"labels": {KEYS.own: ""}}),
-        (SECRET, "mesh-ca", {"labels": {KEYS.own: ""}}),
+        (CONFIG, "mesh-ca", {"labels": {KEYS.no_overwrite_label: ""}}),
+        (SECRET, "mesh-ca", {"labels": {KEYS.no_overwrite_label: ""}}),
         (CONFIG, "istio-ca-root-cert", {}),
         (CONFIG, "istio-ca-crl", {}),
         (CONFIG, "openshift-service-ca.crt", {}),
@@ -539,15 +541,15 @@ async def test_a_target_can_fetch_only_objects_that_its_placed_pods_reference(wa
         ok = {"proxy": placed.uid, "namespace": "default", "kind": SECRET, "name": "app"}
 
         async def ask(asker, **fields):
-            question = messages.encode([messages.ObjectRequest(**fields)])
+            question = messages.encode([messages.CopyContentRequest(**fields)])
             (answer,) = messages.response_decoder.decode(
                 await pair.source.originals.handle_request(asker, question)
             )
             return answer.state
 
-        assert await ask("c2", **ok) is messages.ObjectStatus.FOUND
-        assert await ask("c3", **ok) is messages.ObjectStatus.UNKNOWN
-        assert await ask("c2", **ok | wanted) is messages.ObjectStatus.UNKNOWN
+        assert await ask("c2", **ok) is messages.CopyContentStatus.FOUND
+        assert await ask("c3", **ok) is messages.CopyContentStatus.UNKNOWN
+        assert await ask("c2", **ok | wanted) is messages.CopyContentStatus.UNKNOWN
 
 
 async def _equals(found, expected):

@@ -87,7 +87,7 @@ async def _same(found, wanted):
 
 def narrowed(source="c1", **spec):
     """Return the spec of a Service copy, which selects only the pods of one source."""
-    return HEADLESS | spec | {"selector": {"job": "train", KEYS.source: source}}
+    return HEADLESS | spec | {"selector": {"job": "train", KEYS.source_label: source}}
 
 
 async def test_a_service_is_copied_to_the_target_until_its_last_pod_there_ends():
@@ -123,7 +123,7 @@ async def test_a_service_created_or_changed_after_its_pods_is_copied():
         labels = {"metadata": {"labels": {"app": "web"}}}
         await pair.source.cluster.patch(PODS, "a", labels, namespace="default")
         await pair.source.cluster.patch(SERVICES, "train", change, namespace="default")
-        await pair.shows({"selector": {"app": "web", KEYS.source: "c1"}})
+        await pair.shows({"selector": {"app": "web", KEYS.source_label: "c1"}})
 
         await pair.source.cluster.delete(SERVICES, "train", namespace="default")
         await pair.source.serve()
@@ -137,11 +137,11 @@ async def test_a_service_created_or_changed_after_its_pods_is_copied():
     "metadata",
     [
         {},
-        {"labels": {KEYS.source: "c1"}},
-        {"labels": {KEYS.source: "c1"}, "annotations": {KEYS.copy_of: "another"}},
+        {"labels": {KEYS.source_label: "c1"}},
+        {"labels": {KEYS.source_label: "c1"}, "annotations": {KEYS.copy_of_annotation: "another"}},
         {
-            "labels": {KEYS.source: "c1"},
-            "annotations": {KEYS.copy_of: "train", LAST_APPLIED: "{}"},
+            "labels": {KEYS.source_label: "c1"},
+            "annotations": {KEYS.copy_of_annotation: "train", LAST_APPLIED: "{}"},
         },
     ],
 )
@@ -283,7 +283,7 @@ def managed_by(manager, fields, **entry):
 
 
 TAKEOVERS = {
-    "new selector": {"spec": {"selector": {"job": None, KEYS.source: None, "app": "own"}}},
+    "new selector": {"spec": {"selector": {"job": None, KEYS.source_label: None, "app": "own"}}},
     "removed selector": {"spec": {"selector": None}},
     "server-side apply": {
         "metadata": managed_by("argocd", {"f:spec": {"f:selector": {}}}, operation="Apply")
@@ -356,7 +356,7 @@ async def test_a_service_copy_stays_managed_by_mcs_after_its_metadata_and_status
 
 async def test_the_last_applied_annotation_is_added_to_a_service_copy_from_an_older_mcs_version():
     pair = Clusters()
-    marks = {"labels": {KEYS.source: "c1"}, "annotations": {KEYS.copy_of: "train"}}
+    marks = {"labels": {KEYS.source_label: "c1"}, "annotations": {KEYS.copy_of_annotation: "train"}}
     async with pair.running():
         await copy_services(pair, "witness")
         earlier = {"metadata": {"name": "train", **marks}, "spec": narrowed()}

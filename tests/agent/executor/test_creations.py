@@ -3,7 +3,7 @@
 import pytest
 
 from mcs.agent.executor.creations import CreateRequestTracker
-from mcs.decisions.delegate_reconciler import CreationState
+from mcs.decisions.delegate_reconciler import DelegateCreationState
 
 
 @pytest.fixture
@@ -29,15 +29,15 @@ def sent():
 def test_a_delegate_create_request_is_tracked_as_in_flight_once_it_is_sent():
     requests, _ = sent()
 
-    assert requests.get_state("p") is CreationState.OPEN
-    assert requests.get_state("q") is CreationState.NONE
+    assert requests.get_state("p") is DelegateCreationState.OPEN
+    assert requests.get_state("q") is DelegateCreationState.NONE
 
 
 def test_a_rejected_delegate_create_request_is_no_longer_tracked_as_in_flight():
     requests, _ = sent()
     requests.mark_refused("p")
 
-    assert requests.get_state("p") is CreationState.NONE
+    assert requests.get_state("p") is DelegateCreationState.NONE
 
 
 def test_an_unanswered_delegate_create_request_stays_in_flight_even_if_its_retry_is_rejected():
@@ -47,7 +47,7 @@ def test_an_unanswered_delegate_create_request_stays_in_flight_even_if_its_retry
     requests.mark_sent("p")
     requests.mark_refused("p")
 
-    assert requests.get_state("p") is CreationState.OPEN
+    assert requests.get_state("p") is DelegateCreationState.OPEN
     assert requests.is_unanswered("p")
     assert requests.get_remaining_timeout_s("p") == 60.0
 
@@ -58,7 +58,7 @@ def test_a_delegate_that_the_watch_reported_counts_as_created_even_if_the_reques
     requests.mark_unanswered("p")
     requests.mark_refused("p")
 
-    assert requests.get_state("p") is CreationState.MADE
+    assert requests.get_state("p") is DelegateCreationState.MADE
     assert not requests.is_unanswered("p")
 
 
@@ -73,8 +73,8 @@ def test_the_remaining_timeout_of_an_unanswered_delegate_create_request_drops_to
 
 def test_an_unanswered_create_request_is_resolved_when_the_delegate_is_known_to_have_been_created():
     for settle, state in (
-        ("mark_created", CreationState.MADE),
-        ("mark_vanished", CreationState.LOST),
+        ("mark_created", DelegateCreationState.MADE),
+        ("mark_vanished", DelegateCreationState.LOST),
     ):
         requests, _ = sent()
         requests.mark_unanswered("p")

@@ -127,7 +127,7 @@ async def test_the_delegate_set_replica_count_drops_if_an_evicted_delegate_is_no
 
         async def touched():
             pod = await target.pod(delegate(1))
-            return pod.metadata.annotations.get(KEYS.replicas) == "1"
+            return pod.metadata.annotations.get(KEYS.replicas_annotation) == "1"
 
         await eventually(touched)
 
@@ -143,7 +143,7 @@ async def test_a_delegate_is_annotated_with_the_replica_count_after_the_crd_disc
         await eventually(lambda: target.pods.delegates)
 
         async def touched():
-            return KEYS.replicas in (await target.pod(delegate(0))).metadata.annotations
+            return KEYS.replicas_annotation in (await target.pod(delegate(0))).metadata.annotations
 
         await eventually(touched)
 

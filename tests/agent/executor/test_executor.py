@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from mcs.agent.executor import creations
-from mcs.agent.executor.executor import WAITING_FOR_API_SERVER, Executor
+from mcs.agent.executor.executor import WAITING_FOR_API_SERVER, PlacementExecutor
 from mcs.agent.peers.manifests import MANIFESTS_TOPIC
 from mcs.errors import Busy, ClusterError, Forbidden, NoAnswer, Unreachable
 from mcs.events.decisions import ClusterRemoved
@@ -23,7 +23,7 @@ from mcs.kubernetes.kinds import NAMESPACES, PODS
 from mcs.log.placement_ledger import PlacementLedger
 from mcs.names import OPEN_NAMESPACE
 from mcs.ports import Stream
-from mcs.testing.event_log import Fate
+from mcs.testing.event_log import AppendOutcome
 from tests.decisions import placements
 from tests.decisions.placements import DELEGATE, ID, UID, observed, released, withdrawn
 from tests.support.members import KEYS, Home, Log, Member, SlowLog, manifest, settled
@@ -45,7 +45,7 @@ class Target(Member):
         asker = asker or self.home
         self.placements = PlacementLedger.for_target(self.connection, "c2")
         context = self.context(placements=self.placements, sealed=asker)
-        self.executor = Executor(context)
+        self.executor = PlacementExecutor(context)
         self.creates = self.deletes = 0
         self.cluster.before = self._count
 
@@ -73,8 +73,8 @@ async def test_the_executor_creates_a_delegate_for_a_placement():
 
         pod = await eventually(lambda: target.pod(DELEGATE))
 
-        assert pod.metadata.labels[KEYS.proxy_uid] == UID
-        assert pod.metadata.labels[KEYS.attempt] == "1"
+        assert pod.metadata.labels[KEYS.proxy_uid_label] == UID
+        assert pod.metadata.labels[KEYS.attempt_label] == "1"
 
 
 async def test_log_lines_name_the_delegate_that_was_created_and_deleted(caplog):
@@ -169,7 +169,9 @@ async def test_the_executor_publishes_the_end_of_a_delegate_only_once_while_appe
     target.decide(placed())
     target.decide(withdrawn())
     on_its_way = True
-    target.connection.fate = lambda _: Fate.UNSENT if on_its_way else Fate.DELIVERED
+    target.connection.fate = lambda _: (
+        AppendOutcome.UNSENT if on_its_way else AppendOutcome.DELIVERED
+    )
     async with target.acting():
         await eventually(target.executor.ready.is_set)
         for _ in range(3):
@@ -343,7 +345,7 @@ async def test_a_new_delegate_is_created_only_after_an_older_delegate_with_the_s
             return pod and pod.metadata.uid != first.metadata.uid and pod
 
         pod = await eventually(replaced)
-        assert pod.metadata.labels[KEYS.attempt] == "2"
+        assert pod.metadata.labels[KEYS.attempt_label] == "2"
 
 
 async def test_exactly_one_delegate_exists_after_the_response_to_its_create_request_is_lost():

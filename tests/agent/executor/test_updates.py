@@ -39,7 +39,11 @@ async def shows(target, **annotations):
         pod = await target.pod(DELEGATE)
         if pod is None or notes(pod) != annotations:
             return None
-        return pod if pod.metadata.annotations.get(KEYS.updated) == target.home.digest else None
+        return (
+            pod
+            if pod.metadata.annotations.get(KEYS.manifest_digest_annotation) == target.home.digest
+            else None
+        )
 
     return await eventually(check)
 

@@ -5,10 +5,9 @@ import contextlib
 import msgspec
 
 from mcs.agent.feedback import feedback
-from mcs.agent.feedback.feedback import FeedbackController
+from mcs.agent.feedback.feedback import ProxyFeedbackController
 from mcs.errors import Unreachable
 from mcs.events.decisions import (
-    Cause,
     ClusterLost,
     ClusterRecovered,
     Insufficient,
@@ -17,6 +16,7 @@ from mcs.events.decisions import (
     PodPlaced,
     ProxyEvicted,
     ProxyReleased,
+    TerminationCause,
 )
 from mcs.events.forecasts import Forecast
 from mcs.events.observations import (
@@ -44,7 +44,7 @@ class Source(Member):
     def __init__(self, log=None, cluster=None, *, joined=(), **context):
         super().__init__(log or Log(), "c1", cluster)
         settings = AgentSettings(cluster="c1", joined_networks=joined)
-        self.feedback = FeedbackController(self.context(settings=settings, **context))
+        self.feedback = ProxyFeedbackController(self.context(settings=settings, **context))
         self.writes = []
         self.cluster.after = self._count
 
@@ -60,7 +60,7 @@ class Source(Member):
 
     async def proxy(self, name="a", **spec):
         """Create a proxy, and return a helper that appends log events about it."""
-        pod = await self.create_pod(spec, name=name, annotations={KEYS.elect: ""})
+        pod = await self.create_pod(spec, name=name, annotations={KEYS.elect_annotation: ""})
         await eventually(lambda: pod.metadata.uid in self.pods.proxies)
         self.writes.clear()
         return Proxied(self, pod)
@@ -96,14 +96,16 @@ class Proxied:
         self._decide(PlacementWithdrawn, target=target, **fields)
 
     def release(self):
-        self._decide(ProxyReleased, target="c2", placement=self.id, reason=Cause.PROXY_DELETED)
+        self._decide(
+            ProxyReleased, target="c2", placement=self.id, reason=TerminationCause.PROXY_DELETED
+        )
 
     def evict(self):
         event = ProxyEvicted(
             uid=self.uid,
             source="c1",
             placement=self.id,
-            reason=Cause.DELEGATE_DELETED,
+            reason=TerminationCause.DELEGATE_DELETED,
             **self.names,
         )
         self.log.decide(event, target="c2", source="c1")
@@ -336,7 +338,7 @@ async def test_a_deleted_proxy_stays_until_its_delegate_has_ended():
         await settled()
         pod = await proxy.pod()
         assert pod.metadata.deletion_grace_period_seconds == 7
-        assert KEYS.finalizer in pod.metadata.finalizers
+        assert KEYS.proxy_finalizer in pod.metadata.finalizers
 
         proxy.gone(End.DELETED)
         proxy.release()
@@ -362,7 +364,7 @@ async def test_releasing_a_running_proxy_takes_two_api_requests_and_records_no_e
         await proxy.shows("Running")
         await source.cluster.delete(PODS, "a", namespace="default")
         source.writes.clear()
-        proxy.withdraw(reason=Cause.PROXY_DELETED)
+        proxy.withdraw(reason=TerminationCause.PROXY_DELETED)
         proxy.observe(Phase.FAILED)
         proxy.gone(End.FAILED)
         proxy.release()

@@ -36,7 +36,7 @@ async def test_an_unelected_pod_with_the_mcs_scheduler_name_gets_a_condition_tha
 
 async def test_a_pod_in_a_namespace_that_did_not_opt_in_gets_a_warning():
     async with Source().acting() as source:
-        await create(source, annotations={KEYS.elect: ""})
+        await create(source, annotations={KEYS.elect_annotation: ""})
 
         assert "label the namespace" in await told(source)
 
@@ -48,7 +48,7 @@ async def test_a_pod_that_gets_the_elect_annotation_after_its_creation_gets_a_wa
         await settled()
         assert await source.events() == {}
 
-        change = {"metadata": {"annotations": {KEYS.elect: ""}}}
+        change = {"metadata": {"annotations": {KEYS.elect_annotation: ""}}}
         await source.cluster.patch(PODS, "a", change, namespace="default")
 
         assert "when they are created" in await told(source)
@@ -65,7 +65,7 @@ async def test_pods_without_mcs_annotations_get_no_event(annotations):
 
 async def test_each_unelected_pod_gets_only_one_warning_event():
     async with Source().acting() as source:
-        await create(source, annotations={KEYS.elect: ""})
+        await create(source, annotations={KEYS.elect_annotation: ""})
         await told(source)
         created = source.cluster.requests
         for number in range(5):
@@ -79,8 +79,8 @@ async def test_each_unelected_pod_gets_only_one_warning_event():
 async def test_the_finalizer_is_removed_from_a_pod_whose_scheduling_gate_was_removed_manually():
     """With the mcs finalizer still in place, the pod could never be deleted."""
     source = Source()
-    await create(source, annotations={KEYS.elect: ""}, nodeName="n1")
-    held = {"metadata": {"finalizers": [KEYS.finalizer]}}
+    await create(source, annotations={KEYS.elect_annotation: ""}, nodeName="n1")
+    held = {"metadata": {"finalizers": [KEYS.proxy_finalizer]}}
     await source.cluster.patch(PODS, "a", held, namespace="default")
     await source.set_status("a", phase="Succeeded")
     await source.cluster.delete(PODS, "a", namespace="default")

@@ -13,8 +13,8 @@ from mcs.errors import BadSettings, Forbidden, NoAnswer, Refused, Unavailable
 from mcs.kubernetes.kinds import NETWORK_POLICIES, PODS, SERVICES, ServicePort
 from mcs.kubernetes.objects.gateway_slices import (
     ENDPOINT_SLICES,
-    build_slice_manifest,
-    build_slice_spec,
+    build_endpoint_slice_manifest,
+    build_endpoint_slice_spec,
 )
 from mcs.ports import HttpResponse
 from mcs.runtime.counters import COUNTERS
@@ -486,7 +486,7 @@ async def test_the_gateway_does_not_reuse_ports_listed_in_endpoint_slices_of_a_p
     other = service(ports=[HTTP]) | {"metadata": {"name": "z"}}
     uid = (await first.cluster.create(SERVICES, other, namespace="default")).metadata.uid
     ports = {ServicePort(port=80): 11249, ServicePort(port=443): 11248}
-    left = build_slice_manifest("z", uid, build_slice_spec(ADDRESS, ports))
+    left = build_endpoint_slice_manifest("z", uid, build_endpoint_slice_spec(ADDRESS, ports))
     await first.cluster.create(ENDPOINT_SLICES, left, namespace="default")
     async with Home(log=first.log, cluster=first.cluster).acting() as second:
         found = await eventually(second.slice)

@@ -26,7 +26,7 @@ async def preferring(text):
         return NamespacePreferences(*parts, KEYS)
 
     source = Target(preferences=preferences)
-    stated = {"metadata": {"annotations": {KEYS.prefer: text}}}
+    stated = {"metadata": {"annotations": {KEYS.preferred_targets_annotation: text}}}
     await source.cluster.patch(NAMESPACES, "default", stated)
     async with running(*parts), source.running():
         yield source
@@ -38,7 +38,9 @@ def weights(proxy):
 
 
 async def test_pods_without_a_placement_preference_inherit_the_preference_of_their_namespace():
-    (example,) = re.findall(rf"annotate namespace ml {KEYS.prefer}=(\S+)", PAGE.read_text())
+    (example,) = re.findall(
+        rf"annotate namespace ml {KEYS.preferred_targets_annotation}=(\S+)", PAGE.read_text()
+    )
     terms = [{"weight": 5, "preference": FAST}]
     stated = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": terms}}
     async with preferring(example) as source:
@@ -61,6 +63,6 @@ async def test_a_malformed_preference_is_ignored_with_a_warning_on_each_pod():
     (event,) = events
     assert event.reason == "InvalidPreference"
     assert event.message.startswith(
-        f"annotation {KEYS.prefer} of namespace default is ignored: "
+        f"annotation {KEYS.preferred_targets_annotation} of namespace default is ignored: "
         "'On Prem' is not a valid cluster name"
     )

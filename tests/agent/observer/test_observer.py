@@ -5,8 +5,8 @@ import contextlib
 
 import msgspec
 
-from mcs.agent.observer.observer import Observer
-from mcs.agent.observer.publisher import Publisher
+from mcs.agent.observer.observer import ClusterObserver
+from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.events import codec
 from mcs.events.constraints import Group
 from mcs.events.decisions import PodPlaced
@@ -42,7 +42,7 @@ from mcs.runtime.informers.nodes import NodeInformer
 from mcs.runtime.informers.objects import ReferencedObjectInformer
 from mcs.runtime.informers.pods import PodInformer
 from mcs.testing.api_server.cluster import MemoryCluster
-from mcs.testing.event_log import Fate
+from mcs.testing.event_log import AppendOutcome
 from tests.kubernetes.proxies import admitted as as_proxy
 from tests.support.clocks import HandClock, turns
 from tests.support.members import KEYS, Log
@@ -70,7 +70,7 @@ class Target:
         self.clock = HandClock()
         self.cluster = cluster or MemoryCluster("c2", self.clock)
         self.connection = self.log.broker.connect()
-        self.publisher = Publisher(self.connection.append, self.clock, "c2", epoch)
+        self.publisher = ObservationPublisher(self.connection.append, self.clock, "c2", epoch)
         self.nodes = NodeInformer(self.cluster, KEYS, self.clock)
         self.pods = PodInformer(
             self.cluster, KEYS, self.clock, home="c1", virtual_nodes=self.nodes.virtual.keys()
@@ -81,7 +81,7 @@ class Target:
         if "target" in roles:
             self.objects = ReferencedObjectInformer(self.cluster, self.clock)
             self.ledger = PlacementLedger.for_target(self.connection, "c2")
-        self.observer = Observer(
+        self.observer = ClusterObserver(
             self.publisher,
             self.clock,
             KEYS,
@@ -140,12 +140,14 @@ class Target:
         return await self.cluster.create(PODS, manifest, namespace="default")
 
     async def proxy(self, name, spec=None, **metadata):
-        manifest = {"metadata": {"name": name, "annotations": {KEYS.elect: ""}} | metadata}
+        manifest = {
+            "metadata": {"name": name, "annotations": {KEYS.elect_annotation: ""}} | metadata
+        }
         made = as_proxy(manifest | {"spec": {"containers": CONTAINERS, **(spec or {})}})
         return await self.cluster.create(PODS, made, namespace="default")
 
     async def delegate(self, name, uid, *, source="c1", **spec):
-        labels = {KEYS.proxy_uid: uid, KEYS.attempt: "1", KEYS.source: source}
+        labels = {KEYS.proxy_uid_label: uid, KEYS.attempt_label: "1", KEYS.source_label: source}
         return await self.pod(name, labels=labels, **spec)
 
     async def status(self, name, **status):
@@ -215,7 +217,9 @@ async def test_an_epoch_begins_with_a_resync_of_each_channel():
 async def test_objects_are_listed_only_after_the_resync_started_event_is_in_the_log():
     target = Target()
     reachable = asyncio.Event()
-    target.connection.fate = lambda _: Fate.DELIVERED if reachable.is_set() else Fate.UNSENT
+    target.connection.fate = lambda _: (
+        AppendOutcome.DELIVERED if reachable.is_set() else AppendOutcome.UNSENT
+    )
     async with target.running(complete=False):
         for _ in range(10):
             await target.clock.advance(1)
@@ -365,7 +369,7 @@ async def test_a_pod_deleted_during_a_resync_is_published_as_existing_and_then_a
 
 async def test_proxies_and_virtual_nodes_do_not_count_as_capacity():
     target = Target()
-    await target.node("mcs-c3", **{VIRTUAL_NODE_TAINT: PROVIDER, KEYS.target: "c3"})
+    await target.node("mcs-c3", **{VIRTUAL_NODE_TAINT: PROVIDER, KEYS.target_label: "c3"})
     await target.pod("foreign", nodeName="mcs-c3")
     await target.proxy("proxy")
     async with target.running():
@@ -386,7 +390,7 @@ async def test_proxies_and_virtual_nodes_do_not_count_as_capacity():
 async def test_a_proxy_is_published_when_its_deletion_starts_and_again_when_it_is_gone():
     target = Target()
     async with target.running():
-        pod = await target.proxy("proxy", finalizers=[KEYS.finalizer])
+        pod = await target.proxy("proxy", finalizers=[KEYS.proxy_finalizer])
         await target.delete("proxy", grace_s=30)
         await eventually(lambda: target.published("proxy", ProxyDeleting))
         await target.patch("proxy", {"finalizers": None})
@@ -400,7 +404,7 @@ async def test_a_proxy_is_published_when_its_deletion_starts_and_again_when_it_i
 async def test_a_proxy_with_an_invalid_annotation_is_published_with_an_error_message():
     target = Target()
     await target.proxy("bad")
-    await target.patch("bad", {"annotations": {KEYS.set_aside: "{not json"}})
+    await target.patch("bad", {"annotations": {KEYS.removed_fields_annotation: "{not json"}})
     await target.proxy("good")
     async with target.running():
         pass
@@ -610,13 +614,13 @@ async def test_a_change_of_the_event_schema_version_publishes_all_objects_again(
         monkeypatch.setattr(f"mcs.{module}.SCHEMA", 2)
     monkeypatch.setitem(DOWNGRADES, 2, without_group)
     target = Target()
-    annotations = KEYS.group, KEYS.group_size
+    annotations = KEYS.group_annotation, KEYS.group_size_annotation
     grouped_by = dict(zip(annotations, ("g", "2"), strict=True))
-    await target.proxy("p", annotations={KEYS.elect: "", **grouped_by})
+    await target.proxy("p", annotations={KEYS.elect_annotation: "", **grouped_by})
     async with target.running():
         for schema in (1, 2):
             before = dict(target.observer.resyncs)
-            target.observer.set_schema(schema)
+            target.observer.set_schema_version(schema)
             await eventually(
                 lambda before=before: all(
                     target.observer.resyncs[name] > started for name, started in before.items()
@@ -624,7 +628,7 @@ async def test_a_change_of_the_event_schema_version_publishes_all_objects_again(
             )
         await target.settled()
         last = dict(target.observer.resyncs)
-        target.observer.set_schema(2)
+        target.observer.set_schema_version(2)
         await target.settled()
 
     grouped = Group(name="g", size=2)
@@ -643,7 +647,9 @@ async def test_every_frame_is_stored_even_if_the_first_acknowledgement_of_each_a
 
     def lose_first_answers(messages):
         sent.append(messages[0])
-        return Fate.ANSWER_LOST if sent.count(messages[0]) == 1 else Fate.DELIVERED
+        return (
+            AppendOutcome.ANSWER_LOST if sent.count(messages[0]) == 1 else AppendOutcome.DELIVERED
+        )
 
     target.connection.fate = lose_first_answers
     async with target.running(complete=False):
@@ -666,7 +672,9 @@ def admitted(log):
     for message in log.broker.streams[Stream.OBSERVATIONS].messages:
         frame, _ = codec.decode_observation(message.subject, message.data)
         found.append(
-            membership.admit(frame, message.sequence, digest(message.subject, message.data), 0)
+            membership.admit_frame(
+                frame, message.sequence, digest(message.subject, message.data), 0
+            )
         )
     return found
 

@@ -4,7 +4,7 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from mcs.agent.observer.pod_columns import MAX_PODS, PodColumnBuffer
+from mcs.agent.observer.pod_columns import MAX_PODS, PodsObservedEventBuilder
 from mcs.events.frames import FRAME_BYTES
 from mcs.events.observations import PodObserved
 
@@ -22,7 +22,7 @@ PODS = st.builds(
 
 @given(st.lists(PODS, max_size=20))
 def test_the_pod_column_buffer_returns_pods_in_the_order_in_which_they_were_added(pods):
-    columns = PodColumnBuffer()
+    columns = PodsObservedEventBuilder()
     for pod in pods:
         columns.add(pod)
     event = columns.take_event()
@@ -33,7 +33,7 @@ def test_the_pod_column_buffer_returns_pods_in_the_order_in_which_they_were_adde
 
 
 def test_the_pod_column_buffer_stores_a_value_that_several_pods_share_only_once():
-    columns = PodColumnBuffer()
+    columns = PodsObservedEventBuilder()
     for uid in "xyz":
         columns.add(PodObserved(uid=uid, namespace="n", name=uid, node="m", requests={"cpu": 1}))
     event = columns.take_event()
@@ -42,7 +42,7 @@ def test_the_pod_column_buffer_stores_a_value_that_several_pods_share_only_once(
 
 
 def test_the_pod_column_buffer_reports_that_it_is_full_before_it_exceeds_the_frame_size():
-    columns = PodColumnBuffer()
+    columns = PodsObservedEventBuilder()
     while not columns.is_full:
         uid = f"{len(columns):036d}"
         requests = {f"example.com/{each}-{uid}": 2**63 - 1 for each in range(9)}
@@ -55,7 +55,7 @@ def test_the_pod_column_buffer_reports_that_it_is_full_before_it_exceeds_the_fra
 
 
 def test_one_columnar_event_can_hold_a_thousand_typical_pods():
-    columns = PodColumnBuffer()
+    columns = PodsObservedEventBuilder()
     while not columns.is_full:
         uid = f"{len(columns):036d}"
         columns.add(PodObserved(uid=uid, namespace="n", name="service-7c9d8b6f5-abcde", node="m"))

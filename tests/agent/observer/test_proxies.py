@@ -62,7 +62,7 @@ async def test_annotations_written_by_mcs_do_not_change_the_proxy_digest():
     target = Target()
     await target.proxy("a")
     async with target.running():
-        await annotate(target, **{KEYS.delegate_ips: "10.0.0.1"})
+        await annotate(target, **{KEYS.delegate_ips_annotation: "10.0.0.1"})
 
     assert changes(target) == 0
 

@@ -6,7 +6,7 @@ import contextlib
 import msgspec
 import pytest
 
-from mcs.agent.observer.publisher import Publisher
+from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.errors import TooLarge, Unavailable
 from mcs.events import codec, downgrades
 from mcs.events.constraints import Group
@@ -20,7 +20,7 @@ from mcs.events.observations import (
 )
 from mcs.ports import Stream
 from mcs.runtime.counters import COUNTERS
-from mcs.testing.event_log import Fate, MemoryBroker
+from mcs.testing.event_log import AppendOutcome, MemoryBroker
 from tests.log_builder import proxy
 from tests.support.clocks import LeapingClock, turns
 
@@ -30,7 +30,9 @@ class Bench:
         self.clock = LeapingClock()
         self.broker = MemoryBroker(self.clock, max_payload=max_payload)
         self.log = self.broker.connect()
-        self.publisher = Publisher(self.log.append, self.clock, "c1", 7, joined="joined", **limits)
+        self.publisher = ObservationPublisher(
+            self.log.append, self.clock, "c1", 7, joined="joined", **limits
+        )
 
     @contextlib.asynccontextmanager
     async def running(self):
@@ -107,7 +109,9 @@ async def test_each_frame_of_a_channel_has_a_number_and_the_digest_of_the_previo
     assert {frame.epoch for frame in bench.frames} == {7}
 
 
-@pytest.mark.parametrize("fate", [Fate.LOST, Fate.UNSENT, Fate.ANSWER_LOST])
+@pytest.mark.parametrize(
+    "fate", [AppendOutcome.LOST, AppendOutcome.UNSENT, AppendOutcome.ANSWER_LOST]
+)
 async def test_an_unacknowledged_frame_is_resent_byte_for_byte(fate):
     bench = Bench()
     COUNTERS.clear()
@@ -115,7 +119,7 @@ async def test_an_unacknowledged_frame_is_resent_byte_for_byte(fate):
 
     def twice_in_vain(messages):
         sent.append(messages[0])
-        return fate if len(sent) <= 2 else Fate.DELIVERED
+        return fate if len(sent) <= 2 else AppendOutcome.DELIVERED
 
     bench.log.fate = twice_in_vain
     async with bench.running():
@@ -126,12 +130,14 @@ async def test_an_unacknowledged_frame_is_resent_byte_for_byte(fate):
     assert COUNTERS == {("append_retries", "mcs.obs.c1.capacity"): 2}
     numbers = [frame.number for frame in bench.frames]
     assert sorted(set(numbers)) == [0, 1]
-    assert numbers == ([0, 0, 0, 1] if fate is Fate.ANSWER_LOST else [0, 1])
+    assert numbers == ([0, 0, 0, 1] if fate is AppendOutcome.ANSWER_LOST else [0, 1])
 
 
 async def test_the_retry_delay_of_the_publisher_grows_up_to_a_maximum():
     bench = Bench()
-    bench.log.fate = lambda _: Fate.UNSENT if len(bench.clock.slept) < 12 else Fate.DELIVERED
+    bench.log.fate = lambda _: (
+        AppendOutcome.UNSENT if len(bench.clock.slept) < 12 else AppendOutcome.DELIVERED
+    )
     async with bench.running():
         await bench.publisher.publish("capacity", ResyncStarted())
 
@@ -213,7 +219,9 @@ async def test_the_publisher_fails_when_its_queue_of_events_exceeds_the_size_lim
 
 async def test_a_publisher_that_dropped_events_fails_even_if_the_log_becomes_available_again():
     bench = Bench(backlog_bytes=1000)
-    bench.log.fate = lambda _: Fate.DELIVERED if bench.clock.slept else Fate.UNSENT
+    bench.log.fate = lambda _: (
+        AppendOutcome.DELIVERED if bench.clock.slept else AppendOutcome.UNSENT
+    )
     bench.publisher.offer("capacity", ResyncStarted())
     bench.clock.sleep = lambda _: overflow()
 
@@ -260,11 +268,11 @@ async def test_the_publisher_converts_events_to_the_older_schema_version_that_th
     monkeypatch.setitem(downgrades.DOWNGRADES, 2, without_group)
     bench = Bench()
     grouped = proxy(group=Group(name="g", size=2))
-    bench.publisher.set_schema(2)
+    bench.publisher.set_schema_version(2)
     bench.publisher.offer("proxy", ResyncStarted(), grouped)
-    assert bench.publisher.set_schema(1)
+    assert bench.publisher.set_schema_version(1)
     bench.publisher.offer("proxy", grouped)
-    assert not bench.publisher.set_schema(1)
+    assert not bench.publisher.set_schema_version(1)
     async with bench.running():
         await bench.publisher.flush()
 

@@ -5,7 +5,7 @@ import asyncio
 import msgspec
 
 from mcs.agent.peers import manifests
-from mcs.agent.peers.manifests import FETCH_TIMEOUT_S, ManifestReader
+from mcs.agent.peers.manifests import FETCH_TIMEOUT_S, SourcePodManifestFetcher
 from mcs.errors import NoAnswer, Unavailable
 from mcs.kubernetes.pods.delegate import compute_manifest_digest
 from mcs.projections.placement import Placement
@@ -21,7 +21,7 @@ class Sources:
         self.errors = {}
         self.questions = []
         self.clock, self.notified = HandClock(), []
-        self.reader = ManifestReader(self, self.clock)
+        self.reader = SourcePodManifestFetcher(self, self.clock)
         self.reader.subscribe(self.notified.append)
 
     async def ask(self, cluster, _topic, question):
@@ -58,11 +58,11 @@ async def test_an_unresponsive_source_delays_only_its_own_pods_i8():
         assert sources.reader.get(silent) is sources.reader.get(other) is None
         await sources.clock.advance(FETCH_TIMEOUT_S - 1)
         assert sources.notified == [other.id]
-        assert sources.reader.get_overdue_message(silent) == ""
+        assert sources.reader.describe_fetch_timeout(silent) == ""
 
         await sources.clock.advance(2)
         assert silent.id in sources.notified
-        assert sources.reader.get_overdue_message(silent) == (
+        assert sources.reader.describe_fetch_timeout(silent) == (
             "cannot fetch the pod manifest from cluster c1: no responders"
         )
 
@@ -74,7 +74,7 @@ async def test_fetching_a_pod_manifest_is_not_reported_as_overdue_during_a_log_o
     async with running(sources.reader):
         sources.reader.get(placement)
         await sources.clock.advance(3 * FETCH_TIMEOUT_S)
-        assert sources.reader.get_overdue_message(placement) == ""
+        assert sources.reader.describe_fetch_timeout(placement) == ""
 
         sources.errors.clear()
         await sources.clock.advance(2)

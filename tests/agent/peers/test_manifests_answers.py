@@ -5,7 +5,7 @@ import asyncio
 import msgspec
 
 from mcs.agent.peers.manifests import ManifestResponder
-from mcs.events.decisions import Cause, PodPlaced, ProxyReleased
+from mcs.events.decisions import PodPlaced, ProxyReleased, TerminationCause
 from mcs.kubernetes.kinds import PODS
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.projections.ledger import Ledger
@@ -25,7 +25,7 @@ class Source(Member):
 
         With `read=False`, the source's ledger does not have the placement yet.
         """
-        annotations = {KEYS.elect: "", **metadata.pop("annotations", {})}
+        annotations = {KEYS.elect_annotation: "", **metadata.pop("annotations", {})}
         pod = await self.create_pod(name=name, annotations=annotations, **metadata)
         uid = pod.metadata.uid
         names = {"uid": uid, "source": "c1", "target": "c2", "namespace": "default", "name": name}
@@ -60,7 +60,7 @@ async def test_a_manifest_is_sent_only_to_the_cluster_where_the_pod_is_currently
     source = Source()
     async with source.running():
         uid = await source.place()
-        plain = await source.create_pod(name="plain", labels={KEYS.proxy_uid: uid})
+        plain = await source.create_pod(name="plain", labels={KEYS.proxy_uid_label: uid})
         waits = await source.create_proxy("waits")
         await eventually(lambda: waits.metadata.uid in source.pods.proxies)
 
@@ -74,7 +74,7 @@ async def test_a_manifest_is_sent_only_to_the_cluster_where_the_pod_is_currently
             source="c1",
             namespace="default",
             name="a",
-            reason=Cause.OPERATOR,
+            reason=TerminationCause.OPERATOR,
         )
         source.ledger.apply(released)
         assert await source.ask(uid) == [None]
@@ -104,7 +104,7 @@ async def test_a_source_answers_a_manifest_request_only_after_it_has_read_the_pl
         assert not asking.done()
 
         source.ledger.apply(source.placed, sequence=1)
-        source.manifests.on_event()
+        source.manifests.on_ledger_changed()
         (pod,) = await asking
 
     assert pod["metadata"]["name"] == "a"

@@ -9,7 +9,7 @@ from mcs.agent.peers.pod_streams import PodStreamRequest, PodStreamServer, TextR
 from mcs.errors import Unreachable
 from mcs.events.observations import DelegateConnected
 from mcs.kubernetes.kinds import Metadata, Pod
-from mcs.kubernetes.nodes.kubelet_api import PodRequest, Subresource
+from mcs.kubernetes.nodes.kubelet_api import PodStreamSubresource, PodSubresourceRequest
 from mcs.names import Keys
 from mcs.ports import HttpResponse
 
@@ -17,7 +17,11 @@ KEYS = Keys()
 
 
 def delegate(source, proxy, attempt):
-    labels = {KEYS.source: source, KEYS.proxy_uid: proxy, KEYS.attempt: str(attempt)}
+    labels = {
+        KEYS.source_label: source,
+        KEYS.proxy_uid_label: proxy,
+        KEYS.attempt_label: str(attempt),
+    }
     created = f"2026-01-01T00:00:{attempt:02}Z"
     metadata = Metadata(
         name=f"{source}-web-{attempt}", namespace="ns", labels=labels, creation_timestamp=created
@@ -50,8 +54,10 @@ class Target:
     def offer(self, channel, event):
         self.published.append((channel, event))
 
-    async def ask(self, source, proxy, subresource=Subresource.EXEC):
-        request = PodRequest(subresource, "ns", "web", "main", (), "POST", (("cookie", "x"),))
+    async def ask(self, source, proxy, subresource=PodStreamSubresource.EXEC):
+        request = PodSubresourceRequest(
+            subresource, "ns", "web", "main", (), "POST", (("cookie", "x"),)
+        )
         question = msgspec.msgpack.encode(PodStreamRequest(proxy, request))
         if self.streams is None:
             shared = dict.fromkeys(("cluster", "pods", "publisher", "clock"), self)
@@ -80,7 +86,7 @@ async def test_exec_reaches_the_newest_delegate_and_is_recorded_in_the_log():
 async def test_reading_pod_logs_is_not_recorded_in_the_event_log():
     target = Target(TextResponse(200, "line"))
 
-    assert await target.ask("c1", "u1", Subresource.LOG) == (200, "line")
+    assert await target.ask("c1", "u1", PodStreamSubresource.LOG) == (200, "line")
     assert target.published == []
 
 
@@ -89,8 +95,8 @@ async def test_port_forwarding_is_recorded_in_the_log_at_most_once_a_minute_per_
 
     for now_s in 1.0, 30.0, 60.0, 61.0, 100.0:
         target.now_s = now_s
-        assert await target.ask("c1", "u1", Subresource.PORT_FORWARD) == (101, "")
-    await target.ask("c3", "u3", Subresource.PORT_FORWARD)
+        assert await target.ask("c1", "u1", PodStreamSubresource.PORT_FORWARD) == (101, "")
+    await target.ask("c3", "u3", PodStreamSubresource.PORT_FORWARD)
 
     event = DelegateConnected(placement="u1.2", subresource="portforward")
     assert target.published[:2] == [("delegate.c1", event)] * 2

@@ -10,13 +10,13 @@ from mcs.events.observations import (
     PodObserved,
 )
 from mcs.kubernetes.kinds import PODS
-from mcs.kubernetes.nodes.node_pools import KARPENTER_POOLS, parse_pool
+from mcs.kubernetes.nodes.node_pools import KARPENTER_POOLS, parse_node_pool_option
 from mcs.ports import Stream
 from tests.agent.observer.test_observer import TO_C1, Target
 from tests.support.clocks import turns
 from tests.support.members import running
 
-A100 = parse_pool("a100=4cpu,max=2")
+A100 = parse_node_pool_option("a100=4cpu,max=2")
 UNSCHEDULABLE = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
 
 
@@ -45,7 +45,9 @@ async def test_a_configured_node_pool_is_published_even_before_it_has_a_node():
 
 
 async def test_nodes_and_node_pools_get_the_labels_of_their_cluster():
-    target = Target(pools=[parse_pool("a100=4cpu,max=2,disk=ssd")], labels={"price": "3"})
+    target = Target(
+        pools=[parse_node_pool_option("a100=4cpu,max=2,disk=ssd")], labels={"price": "3"}
+    )
     async with target.running():
         await target.node("n1", agentpool="a100", price="own")
         await target.settled()

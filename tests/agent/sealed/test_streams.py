@@ -7,9 +7,9 @@ import msgspec
 import pytest
 
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.adapters.process.clock import SystemClock
-from mcs.adapters.process.sealing import HpkeSealing
+from mcs.adapters.process.sealing import HpkeEncryption
 from mcs.agent.sealed import streams as sealed_streams
 from mcs.agent.sealed.streams import ABANDON_AFTER_S, IDLE_S, MAX_STREAMS, PART_BYTES, SealedStreams
 from mcs.errors import NoAnswer, Refused, Unavailable
@@ -79,7 +79,7 @@ class Pair:
         agents = Agents(self.broker)
         self.streams = {}
         for name in ("c1", "c2"):
-            sealing = HpkeSealing()
+            sealing = HpkeEncryption()
             joined = ClusterJoined(id=name, uid=name, key=sealing.renew(), roles=("source",))
             agents.observe(name, "cluster", joined, epoch=0, number=0)
             connection = self.broker.connect()
@@ -311,10 +311,10 @@ async def test_a_gigabyte_of_pod_logs_delays_no_heartbeat(tmp_path):
     """Streams use a separate NATS connection, so appends do not queue behind them."""
     async with NatsServer(tmp_path) as server:
         log = await connect(server.url, name="heartbeats")
-        await apply_streams(log)
+        await create_or_validate_streams(log)
         streams, connections = {}, [log]
         for name in ("c1", "c2"):
-            sealing, own = HpkeSealing(), await connect(server.url, name=f"{name} streams")
+            sealing, own = HpkeEncryption(), await connect(server.url, name=f"{name} streams")
             connections.append(own)
             joined = ClusterJoined(id=name, uid=name, key=sealing.renew(), roles=("source",))
             frame = ObservationFrame(cluster=name, channel="cluster", events=(joined,))

@@ -30,7 +30,7 @@ class Source(Member):
         self.pods = PodInformer(
             self.cluster, KEYS, self.clock, home="c1", virtual_nodes=self.nodes.virtual.keys()
         )
-        self.nodes.add_event_handler(lambda _before, _after: self.pods.reclassify())
+        self.nodes.add_virtual_node_handler(lambda _before, _after: self.pods.recompute_pod_roles())
         context = self.context(nodes=self.nodes)
         targets = TargetHeartbeats(self.connection)
         self.virtual = VirtualNodeController(context, targets, endpoint_of=endpoint_of)

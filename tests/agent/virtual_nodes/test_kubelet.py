@@ -18,7 +18,7 @@ class Source(Member):
         super().__init__(Log(), "c1")
         self.nodes = NodeInformer(self.cluster, KEYS, self.clock)
         self.pods._virtual_nodes = self.nodes.virtual.keys()
-        self.nodes.add_event_handler(lambda _before, _after: self.pods.reclassify())
+        self.nodes.add_virtual_node_handler(lambda _before, _after: self.pods.recompute_pod_roles())
         self.kubelet = VirtualKubelet(self.context(nodes=self.nodes))
 
     def acting(self):

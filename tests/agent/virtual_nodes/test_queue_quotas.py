@@ -47,7 +47,10 @@ class Source(Member):
     async def queue(self, name, share, cpu="1"):
         quota = {"name": "any", "resources": [{"name": "cpu", "nominalQuota": cpu}]}
         spec = {"resourceGroups": [{"coveredResources": ["cpu"], "flavors": [quota]}]}
-        metadata = {"name": name, "annotations": {KEYS.quota: share} if share else {}}
+        metadata = {
+            "name": name,
+            "annotations": {KEYS.queue_quota_annotation: share} if share else {},
+        }
         await self.cluster.create(CLUSTER_QUEUES, {"metadata": metadata, "spec": spec})
 
     async def cpu(self, name):

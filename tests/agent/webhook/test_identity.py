@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.agent.webhook.identity import SELF_SUBJECT_REVIEWS, SelfSubjectReview, whoami
+from mcs.agent.webhook.identity import SELF_SUBJECT_REVIEWS, SelfSubjectReview, fetch_own_username
 from mcs.errors import Forbidden, Unreachable
 from tests.support.clocks import LeapingClock
 
@@ -27,7 +27,7 @@ NAMED = b'{"status":{"userInfo":{"username":"system:serviceaccount:mcs-system:mc
 
 
 async def test_an_agent_gets_its_own_user_name_from_the_api_server():
-    assert await whoami(Server(NAMED), LeapingClock()) == (
+    assert await fetch_own_username(Server(NAMED), LeapingClock()) == (
         "system:serviceaccount:mcs-system:mcs-agent"
     )
 
@@ -35,10 +35,10 @@ async def test_an_agent_gets_its_own_user_name_from_the_api_server():
 async def test_the_user_name_lookup_is_retried_while_the_api_server_is_down():
     clock = LeapingClock()
 
-    assert await whoami(Server(Unreachable("down"), Unreachable("down"), NAMED), clock)
+    assert await fetch_own_username(Server(Unreachable("down"), Unreachable("down"), NAMED), clock)
     assert len(clock.slept) == 2
 
 
 async def test_the_user_name_lookup_is_not_retried_if_the_api_server_forbids_it():
     with pytest.raises(Forbidden):
-        await whoami(Server(Forbidden("no")), LeapingClock())
+        await fetch_own_username(Server(Forbidden("no")), LeapingClock())

@@ -14,11 +14,13 @@ MIB = 1 << 20
 def create(budget, namespace, *, operation="CREATE", **fields):
     """Review a new elected pod, and return the denial status or None if it is admitted."""
     pod = {
-        "metadata": {"name": "a", "annotations": {KEYS.elect: ""}},
+        "metadata": {"name": "a", "annotations": {KEYS.elect_annotation: ""}},
         "spec": {"containers": [{"name": "main"}]},
     }
     request = {"uid": "r", "namespace": namespace, "operation": operation, "object": pod, **fields}
-    _, body = review_pod(json.dumps({"request": request}).encode(), KEYS, budget.charge)
+    _, body = review_pod(
+        json.dumps({"request": request}).encode(), KEYS, budget.charge_or_get_denial
+    )
     return json.loads(body)["response"].get("status")
 
 

@@ -10,7 +10,7 @@ from mcs.kubernetes.admission.registration import (
     WEBHOOK,
     WebhookUrl,
     find_webhook_path_secret,
-    list_registered_paths,
+    list_registered_webhook_paths,
 )
 from mcs.kubernetes.kinds import WEBHOOKS
 from mcs.kubernetes.status.rollout import DEPLOYMENTS
@@ -149,7 +149,7 @@ async def test_webhooks_are_served_only_on_unguessable_paths():
     served = registration(at)
     await served.ensure_webhook(b"PEM")
 
-    paths = list_registered_paths(await registered(at))
+    paths = list_registered_webhook_paths(await registered(at))
 
     assert {path.rpartition("/")[0] for path in paths} == {
         *("/mutate", "/workloads", "/hints", "/evict", "/results")
@@ -163,26 +163,26 @@ async def test_webhooks_are_served_only_on_unguessable_paths():
 async def test_all_agent_replicas_use_the_same_webhook_url_suffix_even_after_a_restart():
     at = cluster()
     await registration(at).ensure_webhook(b"PEM")
-    paths = list_registered_paths(await registered(at))
+    paths = list_registered_webhook_paths(await registered(at))
 
     for each in (registration(at), registration(at, writes=False)):
         assert all([await each.is_registered(path) for path in paths])
         await each.ensure_webhook(b"PEM")
-        assert list_registered_paths(await registered(at)) == paths
+        assert list_registered_webhook_paths(await registered(at)) == paths
 
 
 async def test_a_reapplied_webhook_configuration_works_at_once_and_then_gets_a_new_url_suffix():
     at = cluster()
     agent, keeper = registration(at, writes=False), registration(at)
     await keeper.ensure_webhook(b"PEM")
-    old = list_registered_paths(await registered(at))
+    old = list_registered_webhook_paths(await registered(at))
     await agent.ensure_webhook(b"PEM")
 
     await reset(at)
 
     assert await agent.is_registered("/evict")
     await keeper.ensure_webhook(b"PEM")
-    new = list_registered_paths(await registered(at))
+    new = list_registered_webhook_paths(await registered(at))
     assert not new & (old | {"/evict"})
     assert all([await agent.is_registered(path) for path in new])
     await agent.ensure_webhook(b"PEM")

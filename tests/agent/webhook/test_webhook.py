@@ -13,7 +13,7 @@ class Deeds(list):
 
     failing = None
 
-    async def use(self, certificate, key):
+    async def serve_with_certificate(self, certificate, key):
         self.append(("serve", certificate, key))
 
     async def ensure_webhook(self, ca_bundle):

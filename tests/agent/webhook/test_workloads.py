@@ -9,7 +9,7 @@ from mcs.testing.api_server.cluster import MemoryCluster
 from tests.support.clocks import HandClock
 from tests.support.members import KEYS
 
-POD = {"metadata": {"labels": {"app": "web"}, "annotations": {KEYS.elect: ""}}}
+POD = {"metadata": {"labels": {"app": "web"}, "annotations": {KEYS.elect_annotation: ""}}}
 REQUEST = {"uid": "u", "namespace": "default", "object": {"spec": {"template": POD}}}
 
 

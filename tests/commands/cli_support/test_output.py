@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from mcs.commands.cli_support.output import SafeConsole, echo_json
+from mcs.commands.cli_support.output import SanitizingConsole, echo_json
 from mcs.query.status.model import build_status
 from mcs.query.status.status_table import format_status
 from mcs.text.rich_text import to_rich_text
@@ -16,7 +16,7 @@ NASTY = "\x1b]0;owned\x07\x1b[2J\x9b31m\u202e\r\x00"
 
 
 def printed(renderable):
-    console = SafeConsole(file=io.StringIO(), width=200, force_terminal=True)
+    console = SanitizingConsole(file=io.StringIO(), width=200, force_terminal=True)
     console.print(renderable)
     return console.file.getvalue()
 

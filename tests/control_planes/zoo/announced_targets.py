@@ -4,7 +4,7 @@ import asyncio
 
 from mcs.adapters.process.clock import SystemClock
 from mcs.agent.membership import join_federation
-from mcs.agent.observer.publisher import Publisher
+from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.events import subjects
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined
 
@@ -16,7 +16,7 @@ async def announce(federation, names):
     for name in names:
         event = ClusterJoined(id=f"id-{name}", uid=f"uid-{name}")
         epoch = await join_federation(log, clock, name, event)
-        words = Publisher(log.append, clock, name, epoch.number, joined=epoch.digest)
+        words = ObservationPublisher(log.append, clock, name, epoch.number, joined=epoch.digest)
         run = asyncio.create_task(words.run())
         await words.publish(subjects.CLUSTER, ClusterHeartbeat(kubernetes="v1.36.3"))
         run.cancel()

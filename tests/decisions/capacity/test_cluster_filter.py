@@ -2,7 +2,7 @@
 
 from mcs.decisions.capacity.cluster_filter import ClusterFilter
 from mcs.events.decisions import Fits, Insufficient
-from mcs.events.observations import ClusterLeft, Verb
+from mcs.events.observations import ClusterLeft, OperatorAction
 from mcs.projections.equivalence import EquivalenceKey
 from tests.log_builder import World, excluded, node
 
@@ -90,7 +90,7 @@ def test_a_cordoned_virtual_node_excludes_its_cluster_for_one_source():
 
 def test_a_cluster_that_is_removed_in_this_cycle_is_excluded():
     made = world()
-    made.command(id="r1", verb=Verb.REMOVE, cluster="c2")
+    made.command(id="r1", verb=OperatorAction.REMOVE, cluster="c2")
     assert made.state.membership.members["c2"].removing
     filter = ClusterFilter(made.state)
 
@@ -106,7 +106,11 @@ def test_the_cluster_filter_reports_a_lost_or_unknown_cluster_as_unreachable():
     made.state.membership.members["c2"].lost = True
     filter = ClusterFilter(made.state)
 
-    assert [filter.is_reachable(name) for name in ("c1", "c2", "stranger")] == [True, False, False]
+    assert [filter.is_source_alive(name) for name in ("c1", "c2", "stranger")] == [
+        True,
+        False,
+        False,
+    ]
 
 
 def test_two_cluster_filters_built_from_the_same_state_have_the_same_cache_key():

@@ -12,7 +12,7 @@ import pytest
 
 from mcs.decisions.capacity import kernel
 from mcs.decisions.policies.most_replicas import MostReplicas
-from mcs.decisions.policies.sums import Sum
+from mcs.decisions.policies.sums import ReplicaScoreFormula
 from mcs.quantities import MAX_AMOUNT
 from tests.decisions.kernels import KERNELS, NEEDS_COMPILER, compiled, use
 
@@ -36,7 +36,7 @@ def choice(rooms, points, among=None, owed=None, **worth):
     """Return the index of the chosen cluster, where each cluster has one node."""
     nodes = np.arange(len(rooms))
     one, none, free = np.ones(1, np.int64), np.zeros(0, np.int64), np.array([rooms])
-    table = kernel.KernelTable(
+    table = kernel.ReplicaCounterArrays(
         changes=none,
         previous=none,
         before=np.zeros((0, 1), np.int64),
@@ -49,9 +49,9 @@ def choice(rooms, points, among=None, owed=None, **worth):
         passes=np.ones(len(rooms), np.bool_),
         rooms=free[0].copy(),
     )
-    score = Sum(np.array(points).tobytes(), **worth)
+    score = ReplicaScoreFormula(np.array(points).tobytes(), **worth)
     among, owed = bytes(among or [1] * len(rooms)), owed and np.array(owed).tobytes()
-    return kernel.create_replica_counter(table).choose(0, 0, among, owed, score)
+    return kernel.create_replica_counter(table).choose_cluster_and_node(0, 0, among, owed, score)
 
 
 @pytest.mark.parametrize("name", KERNELS)
@@ -98,7 +98,7 @@ def extreme(chance):
         each = [chance.choice((-1, 1)) * chance.choice(AMOUNTS) for _ in range(np.prod(shape))]
         return np.array(each, np.int64).reshape(shape)
 
-    return kernel.KernelTable(
+    return kernel.ReplicaCounterArrays(
         changes=changes,
         previous=np.array(previous, np.int64),
         before=amounts(len(changes), kinds),
@@ -120,7 +120,7 @@ def test_the_c_and_numpy_replica_counters_agree_for_extreme_resource_amounts(see
     for _ in range(50):
         table = extreme(chance)
         nodes, points = slice(0, len(table.rank)), np.array(chance.choices(AMOUNTS[:8], k=3)) >> 1
-        score = Sum(points.tobytes(), scaled=chance.random() < 0.5)
+        score = ReplicaScoreFormula(points.tobytes(), scaled=chance.random() < 0.5)
         found = []
         for kind, *library in (
             (kernel.ReplicaCounter,),
@@ -132,10 +132,14 @@ def test_the_c_and_numpy_replica_counters_agree_for_extreme_resource_amounts(see
             counter.apply_node_changes(0, len(table.changes))
             followed = copied.rooms.tolist()
             copied.rooms[:] = [
-                kernel.extract_replicas(keys[slice(*each)]).sum() for each in table.ranges
+                kernel.decode_replica_counts(keys[slice(*each)]).sum() for each in table.ranges
             ]
             end = len(table.changes)
             found.append(
-                (keys.tolist(), followed, counter.choose(end, end, b"\1" * 3, None, score))
+                (
+                    keys.tolist(),
+                    followed,
+                    counter.choose_cluster_and_node(end, end, b"\1" * 3, None, score),
+                )
             )
         assert found[0] == found[1]

@@ -76,11 +76,11 @@ def test_a_change_in_a_nodes_resources_updates_only_that_nodes_row():
 
 def test_reservations_whose_sum_exceeds_64_bits_can_be_undone_without_error():
     subject = columns(node(cpu=MAX_AMOUNT))
-    before = subject.get_used("c1", "n1")
+    before = subject.get_used_resources("c1", "n1")
     for sign in (1, 1, 1, -1, -1, -1):
         subject.reserve("c1", "n1", {"cpu": MAX_AMOUNT}, sign)
 
-    assert subject.get_used("c1", "n1") == before == {}
+    assert subject.get_used_resources("c1", "n1") == before == {}
 
 
 def test_capacity_arrays_are_rebuilt_if_the_inventory_discarded_changes_before_they_were_read():
@@ -93,7 +93,7 @@ def test_capacity_arrays_are_rebuilt_if_the_inventory_discarded_changes_before_t
     assert loads.since > 0
     subject.refresh()
 
-    assert subject.get_used("c1", "n7")["odd"] == 7
+    assert subject.get_used_resources("c1", "n7")["odd"] == 7
 
 
 def test_nodes_are_ranked_by_name_regardless_of_their_row_order():
@@ -113,10 +113,10 @@ def test_a_reservation_counts_as_used_capacity_until_the_capacity_arrays_are_ref
     before = sums(subject)
     subject.reserve("c1", "n5", {"cpu": 300})
 
-    assert subject.get_used("c1", "n5") == {"cpu": 300, PODS: 1}
+    assert subject.get_used_resources("c1", "n5") == {"cpu": 300, PODS: 1}
     assert sums(subject) != before
     subject.refresh()
-    assert subject.get_used("c1", "n5") == {}
+    assert subject.get_used_resources("c1", "n5") == {}
     assert sums(subject) == before
 
 
@@ -125,7 +125,7 @@ def test_undoing_a_reservation_restores_the_free_capacity():
     for sign in (1, -1):
         subject.reserve("c1", "n1", {"cpu": 300, "odd": 0}, sign)
 
-    assert subject.get_used("c1", "n1") == {}
+    assert subject.get_used_resources("c1", "n1") == {}
 
 
 def test_refreshing_the_capacity_arrays_keeps_only_reservations_that_the_inventory_contains():
@@ -138,7 +138,7 @@ def test_refreshing_the_capacity_arrays_keeps_only_reservations_that_the_invento
     subject.refresh()
 
     assert subject.changes[end : subject.end].tolist() == [inventory.usage["c1"].rows["n2"]]
-    used = [subject.get_used("c1", name) for name in ("n1", "n2")]
+    used = [subject.get_used_resources("c1", name) for name in ("n1", "n2")]
     assert used == [{"cpu": 300, PODS: 1}, {}]
 
 

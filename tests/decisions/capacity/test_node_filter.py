@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from mcs.decisions.capacity.node_filter import NO_NODE, NodeFilter, NodeKinds
+from mcs.decisions.capacity.node_filter import NO_NODE, NodeFilter, NodeKindRegistry
 from mcs.decisions.node_fit import find_node_exclusion
 from tests.decisions.inventories import CLUSTERS, CONSTRAINTS, RandomInventory
 from tests.log_builder import excluded
@@ -21,47 +21,52 @@ def nodes(seed):
 def test_filtering_nodes_in_groups_of_similar_nodes_gives_the_same_result_as_filtering_each_node(
     constraints,
 ):
-    kinds, node_filter, each = NodeKinds(), None, [None, *nodes(1)]
-    numbers = np.array([kinds.get_number(node) for node in each[:40]], np.int64)
+    kinds, node_filter, each = NodeKindRegistry(), None, [None, *nodes(1)]
+    numbers = np.array([kinds.get_kind_number(node) for node in each[:40]], np.int64)
     node_filter = NodeFilter(constraints, kinds)
-    node_filter.passes(each[:40], numbers, ALL)  # some kinds are known before the others exist
-    numbers = np.array([kinds.get_number(node) for node in each], np.int64)
+    node_filter.compute_pass_flags(
+        each[:40], numbers, ALL
+    )  # some kinds are known before the others exist
+    numbers = np.array([kinds.get_kind_number(node) for node in each], np.int64)
     bars = [NO_NODES if node is None else find_node_exclusion(constraints, node) for node in each]
 
     assert [
         node_filter.find_exclusion(*pair) for pair in zip(each, numbers.tolist(), strict=True)
     ] == bars
-    assert node_filter.passes(each, numbers, ALL).tolist() == [not bar for bar in bars]
-    if node_filter.by_kind is not None:
-        assert node_filter.by_kind[numbers].tolist() == [not bar for bar in bars]
+    assert node_filter.compute_pass_flags(each, numbers, ALL).tolist() == [not bar for bar in bars]
+    if node_filter.pass_flags_by_node_kind is not None:
+        assert node_filter.pass_flags_by_node_kind[numbers].tolist() == [not bar for bar in bars]
 
 
 def test_constraints_on_node_names_are_evaluated_for_each_node():
-    by_kind = [NodeFilter(each, NodeKinds()).by_kind is not None for each in CONSTRAINTS]
+    by_kind = [
+        NodeFilter(each, NodeKindRegistry()).pass_flags_by_node_kind is not None
+        for each in CONSTRAINTS
+    ]
 
     assert by_kind == [True, True, True, False, False, False]
 
 
 def test_the_node_filter_groups_nodes_that_differ_only_in_their_name():
-    kinds, each = NodeKinds(), nodes(2)
-    numbers = {kinds.get_number(node) for node in each}
+    kinds, each = NodeKindRegistry(), nodes(2)
+    numbers = {kinds.get_kind_number(node) for node in each}
 
     assert len(numbers) == len(kinds.examples) - 1 < len(each) / 5
 
 
 def test_a_node_is_filtered_in_a_separate_group_if_its_hostname_label_differs_from_its_name():
-    kinds, node = NodeKinds(), nodes(2)[0]
-    before = kinds.get_number(node)
+    kinds, node = NodeKindRegistry(), nodes(2)[0]
+    before = kinds.get_kind_number(node)
     node.labels = {**node.labels, "kubernetes.io/hostname": "elsewhere"}
 
-    assert kinds.get_number(node) != before
+    assert kinds.get_kind_number(node) != before
 
 
 def test_the_node_filter_rejects_an_array_row_that_holds_no_node():
-    kinds = NodeKinds()
+    kinds = NodeKindRegistry()
     node_filter = NodeFilter(CONSTRAINTS[0], kinds)
 
-    assert kinds.get_number(None) == NO_NODE
+    assert kinds.get_kind_number(None) == NO_NODE
     assert node_filter.find_exclusion(None, NO_NODE) == NO_NODES
-    assert node_filter.passes([None], np.array([NO_NODE]), ALL).tolist() == [False]
-    assert node_filter.passes([], np.zeros(0, np.int64), ALL).tolist() == []
+    assert node_filter.compute_pass_flags([None], np.array([NO_NODE]), ALL).tolist() == [False]
+    assert node_filter.compute_pass_flags([], np.zeros(0, np.int64), ALL).tolist() == []

@@ -3,7 +3,7 @@
 import pytest
 
 from mcs.decisions.capacity.selection import ClusterSelector, NodeChoice
-from mcs.events.constraints import Constraints, Preference, Requirement, Term
+from mcs.events.constraints import Constraints, NodeSelectorTerm, Preference, Requirement
 from mcs.events.decisions import Fits, Insufficient, Policy
 from mcs.quantities import MAX_AMOUNT
 from tests.decisions.kernels import KERNELS, use
@@ -67,7 +67,7 @@ def test_undone_reservations_free_their_capacity():
 @pytest.mark.parametrize("score", ["most-replicas", "cheapest"])
 def test_a_full_preferred_cluster_is_chosen_again_after_a_reservation_in_it_is_canceled(score):
     there = Requirement(key="zone", operator="In", values=("a",))
-    preferred = (Preference(weight=100, term=Term(labels=(there,))),)
+    preferred = (Preference(weight=100, term=NodeSelectorTerm(labels=(there,))),)
     made = world(proxy(requests=BIG, constraints=Constraints(preferred=preferred)), score=score)
     made.join("c3", node(cpu=300, labels={"zone": "a"}))
     choosing, full = ClusterSelector(made.state), NodeChoice("c3", "n1")
@@ -83,7 +83,7 @@ def test_a_preferred_node_affinity_with_the_maximum_weight_selects_the_matching_
     kernel, monkeypatch
 ):
     use(monkeypatch, kernel)
-    there = Term(labels=(Requirement(key="zone", operator="In", values=("a",)),))
+    there = NodeSelectorTerm(labels=(Requirement(key="zone", operator="In", values=("a",)),))
     preferred = (Preference(weight=MAX_AMOUNT, term=there),) * 2
     made = world(proxy(requests=BIG, constraints=Constraints(preferred=preferred)))
     made.join("c3", node(cpu=600, labels={"zone": "a"}))
@@ -157,7 +157,7 @@ def test_the_cluster_selectors_version_changes_when_capacity_pods_cordons_or_the
     made = world()
 
     def stands():
-        return ClusterSelector(made.state).version(made.state)
+        return ClusterSelector(made.state).get_cache_key(made.state)
 
     seen = [stands()]
     assert stands() == seen[0]

@@ -7,7 +7,7 @@ import pytest
 from mcs.decisions.capacity import node_columns
 from mcs.decisions.capacity.node_columns import CapacityColumns
 from mcs.decisions.capacity.node_filter import NodeFilter
-from mcs.decisions.capacity.shapes import EligibleNodes, ShapeCapacity
+from mcs.decisions.capacity.shapes import EligibleNodes, PodShapeCapacity
 from mcs.decisions.node_fit import MAX_REPLICAS, count_replicas, find_node_exclusion
 from mcs.events.constraints import Constraints
 from mcs.events.decisions import Fits, Insufficient
@@ -36,12 +36,12 @@ class Counted:
 
     def shape(self, requests, constraints):
         node_filter = NodeFilter(constraints, self.columns.kinds)
-        return ShapeCapacity(self.columns, requests, EligibleNodes(self.columns, node_filter))
+        return PodShapeCapacity(self.columns, requests, EligibleNodes(self.columns, node_filter))
 
     def plain(self, requests, constraints, cluster):
         """Return the replicas of each node, counted one node at a time."""
         return {
-            name: count_replicas(requests, node, self.columns.get_used(cluster, name))[0]
+            name: count_replicas(requests, node, self.columns.get_used_resources(cluster, name))[0]
             for name, node in self.inventory.nodes.get(cluster, {}).items()
             if not find_node_exclusion(constraints, node)
         }

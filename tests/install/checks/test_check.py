@@ -1,9 +1,9 @@
 """Tests that checks run in order and are skipped if a prerequisite fails."""
 
 from mcs.install.checks.check import (
-    Check,
     CheckSeverity,
-    Problem,
+    HealthCheckDefinition,
+    HealthProblem,
     format_kubectl_command,
     run_checks,
 )
@@ -13,12 +13,12 @@ def found(*problems):
     return lambda _facts: problems
 
 
-BROKEN = Problem("it is broken", "mend it")
-UNTIDY = Problem("it is untidy", "tidy up", warning=True)
+BROKEN = HealthProblem("it is broken", "mend it")
+UNTIDY = HealthProblem("it is untidy", "tidy up", warning=True)
 
 
 def test_a_check_without_a_problem_is_ok():
-    (result,) = run_checks([Check("a", "a works", found())], None, "c1")
+    (result,) = run_checks([HealthCheckDefinition("a", "a works", found())], None, "c1")
 
     assert (result.subject, result.check, result.title) == ("c1", "a", "a works")
     assert result.level is CheckSeverity.OK
@@ -26,7 +26,12 @@ def test_a_check_without_a_problem_is_ok():
 
 def test_a_check_result_has_the_severity_of_its_worst_problem():
     both, mild = run_checks(
-        [Check("a", "", found(UNTIDY, BROKEN)), Check("b", "", found(UNTIDY))], None, ""
+        [
+            HealthCheckDefinition("a", "", found(UNTIDY, BROKEN)),
+            HealthCheckDefinition("b", "", found(UNTIDY)),
+        ],
+        None,
+        "",
     )
 
     assert (both.level, mild.level) == (CheckSeverity.ERROR, CheckSeverity.WARNING)
@@ -34,10 +39,10 @@ def test_a_check_result_has_the_severity_of_its_worst_problem():
 
 def test_a_check_is_skipped_if_a_prerequisite_failed():
     checks = [
-        Check("a", "", found(BROKEN)),
-        Check("b", "", found(BROKEN), after=("a",)),
-        Check("c", "", found(BROKEN), after=("b",)),
-        Check("d", "", found()),
+        HealthCheckDefinition("a", "", found(BROKEN)),
+        HealthCheckDefinition("b", "", found(BROKEN), after=("a",)),
+        HealthCheckDefinition("c", "", found(BROKEN), after=("b",)),
+        HealthCheckDefinition("d", "", found()),
     ]
 
     assert [result.check for result in run_checks(checks, None, "")] == ["a", "d"]

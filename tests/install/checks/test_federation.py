@@ -2,12 +2,12 @@
 
 from mcs.events.observations import DelegateRejected, Phase
 from mcs.install.checks.check import CheckSeverity, run_checks
-from mcs.install.checks.federation import FEDERATION_CHECKS, LogFacts
+from mcs.install.checks.federation import FEDERATION_CHECKS, EventLogHealthData
 from tests.log_builder import World, delegate, node, proxy
 
 
 def problems(world, **facts):
-    found = LogFacts(**{"state": world.state, "last_decision_age_s": 1.0, **facts})
+    found = EventLogHealthData(**{"state": world.state, "last_decision_age_s": 1.0, **facts})
     results = run_checks(FEDERATION_CHECKS, found, "federation")
     return {each.check: each.problems[0] for each in results if each.level is not CheckSeverity.OK}
 

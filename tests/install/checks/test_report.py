@@ -1,15 +1,18 @@
 """Tests for the text and JSON output of `mcs check`."""
 
-from mcs.install.checks.check import CheckResult, Problem
+from mcs.install.checks.check import CheckResult, HealthProblem
 from mcs.install.checks.report import check_results_to_json, format_check_report
 from mcs.text.styled_text import to_plain_text
 
 FINE = CheckResult(subject="NATS", check="a", title="it answers")
 SOON = CheckResult(
-    subject="c1", check="b", title="it lasts", problems=(Problem("it\nends", "renew it", True),)
+    subject="c1",
+    check="b",
+    title="it lasts",
+    problems=(HealthProblem("it\nends", "renew it", True),),
 )
 BROKEN = CheckResult(
-    subject="c1", check="c", title="it runs", problems=(Problem("no", "start"),) * 7
+    subject="c1", check="c", title="it runs", problems=(HealthProblem("no", "start"),) * 7
 )
 
 

@@ -65,14 +65,19 @@ def test_a_pod_with_restart_policy_rules_and_container_statuses_is_admitted():
 def test_finalizers_of_other_controllers_are_kept():
     proxy = admitted(pod(metadata={"finalizers": ["a.io/b"]}))
 
-    assert proxy["metadata"]["finalizers"] == ["a.io/b", KEYS.finalizer]
+    assert proxy["metadata"]["finalizers"] == ["a.io/b", KEYS.proxy_finalizer]
 
 
 def test_the_webhook_saves_the_original_scheduler_name_in_an_annotation_that_users_cannot_forge():
     proxy = admitted(pod(schedulerName="volcano"))
 
-    assert proxy["metadata"]["annotations"][KEYS.set_aside] == '{"schedulerName":"volcano"}'
-    assert admitted(pod(annotations=ELECTED | {KEYS.set_aside: "forged"})) == admitted(pod())
+    assert (
+        proxy["metadata"]["annotations"][KEYS.removed_fields_annotation]
+        == '{"schedulerName":"volcano"}'
+    )
+    assert admitted(
+        pod(annotations=ELECTED | {KEYS.removed_fields_annotation: "forged"})
+    ) == admitted(pod())
 
 
 @pytest.mark.parametrize(
@@ -128,11 +133,13 @@ def test_a_pod_cloned_from_a_proxy_is_elected_again():
 
 
 def test_a_pod_cloned_from_a_local_pod_loses_the_delegate_name_annotation():
-    assert admitted(pod(annotations=ELECTED | {KEYS.delegate_name: "other"})) == admitted(pod())
+    assert admitted(
+        pod(annotations=ELECTED | {KEYS.delegate_name_annotation: "other"})
+    ) == admitted(pod())
 
 
 def test_a_bound_pod_cloned_from_a_local_pod_loses_its_placement_annotations():
-    there = {KEYS.delegate_name: "other", KEYS.placement: "u.1"}
+    there = {KEYS.delegate_name_annotation: "other", KEYS.placement_annotation: "u.1"}
 
     copy = admitted(pod(annotations=ELECTED | there, nodeName="n1"), home="c1")
 
@@ -144,7 +151,7 @@ def test_a_pod_cloned_from_a_proxy_is_rejected_if_the_saved_original_fields_are_
 
     assert isinstance(answer, PodRefusal)
     assert "default/a" in answer.message
-    assert KEYS.set_aside in answer.message
+    assert KEYS.removed_fields_annotation in answer.message
     assert "--keep-annotations" in answer.message
 
 
@@ -182,7 +189,9 @@ def test_removing_only_the_mcs_scheduling_gate_is_undone_with_a_warning():
     assert "default/a keeps the scheduling gate" in warning
 
 
-@pytest.mark.parametrize("added", [{KEYS.placement: "u.1"}, {KEYS.force_local: "true"}])
+@pytest.mark.parametrize(
+    "added", [{KEYS.placement_annotation: "u.1"}, {KEYS.force_local_annotation: "true"}]
+)
 def test_the_webhook_lets_the_agent_or_a_forced_update_remove_the_scheduling_gate(added):
     waits = admitted(pod(), home="c1", creator=ANN)
     opened = pod(annotations=waits["metadata"]["annotations"] | added)
@@ -192,7 +201,7 @@ def test_the_webhook_lets_the_agent_or_a_forced_update_remove_the_scheduling_gat
 
 def test_the_webhook_keeps_an_empty_placement_annotation_when_a_pod_is_updated():
     left = copied(admitted(pod(), creator=ANN))
-    left["metadata"]["annotations"][KEYS.placement] = ""
+    left["metadata"]["annotations"][KEYS.placement_annotation] = ""
     changed = {**left, "spec": {**left["spec"], "activeDeadlineSeconds": 5}}
 
     assert admitted(changed, old=left) == changed
@@ -246,7 +255,7 @@ def test_a_custom_domain_changes_the_annotation_keys():
     keys = Keys(domain="mcs.example.org")
 
     assert admit_pod(pod(), keys) == PodAdmission()
-    proxy = admit_pod(pod(annotations={keys.elect: ""}), keys).operations
+    proxy = admit_pod(pod(annotations={keys.elect_annotation: ""}), keys).operations
     assert proxy[0]["value"] == ["mcs.example.org/delegate"]
 
 
@@ -318,7 +327,7 @@ def test_the_user_spec_can_be_restored_from_the_proxy_and_admission_is_idempoten
     assert admit_pod(proxy, KEYS) == PodAdmission()
     assert admit_pod(proxy, KEYS, old=proxy) == PodAdmission()
     found = restore_user_spec(
-        proxy["spec"], proxy["metadata"]["annotations"].get(KEYS.set_aside, "")
+        proxy["spec"], proxy["metadata"]["annotations"].get(KEYS.removed_fields_annotation, "")
     )
     tolerations = found.pop("tolerations", [])
     for item in spec.get("tolerations", ()):
@@ -331,8 +340,11 @@ def test_the_user_spec_can_be_restored_from_the_proxy_and_admission_is_idempoten
 @pytest.mark.parametrize(
     ("stated", "words"),
     [
-        ({KEYS.group: "g", KEYS.group_size: "0"}, "use a whole number from 1 to 10000"),
-        ({KEYS.group: "g"}, f"add annotation {KEYS.group_size}"),
+        (
+            {KEYS.group_annotation: "g", KEYS.group_size_annotation: "0"},
+            "use a whole number from 1 to 10000",
+        ),
+        ({KEYS.group_annotation: "g"}, f"add annotation {KEYS.group_size_annotation}"),
     ],
 )
 def test_the_webhook_rejects_a_pod_with_invalid_group_annotations_and_names_the_pod(stated, words):
@@ -345,11 +357,11 @@ def test_the_webhook_rejects_a_pod_with_invalid_group_annotations_and_names_the_
 
 
 def test_group_annotations_are_checked_only_on_elected_pods():
-    assert admit_pod(pod(annotations={KEYS.group_size: "0"}), KEYS) == PodAdmission()
+    assert admit_pod(pod(annotations={KEYS.group_size_annotation: "0"}), KEYS) == PodAdmission()
 
 
 def test_a_pod_of_a_group_is_admitted():
-    stated = {KEYS.group: "g", KEYS.group_size: "3"}
+    stated = {KEYS.group_annotation: "g", KEYS.group_size_annotation: "3"}
     answer = admit_pod(pod(annotations=ELECTED | stated), KEYS)
 
     assert answer.warnings == ()
@@ -362,15 +374,18 @@ def test_the_webhook_warns_about_a_pod_with_a_scheduling_group_but_no_group_size
 
     assert "default/a" in warning
     assert "'workers-0'" in warning
-    assert KEYS.group_size in warning
+    assert KEYS.group_size_annotation in warning
     assert (
-        admit_pod(pod(annotations=ELECTED | {KEYS.group_size: "2"}, **group), KEYS).warnings == ()
+        admit_pod(
+            pod(annotations=ELECTED | {KEYS.group_size_annotation: "2"}, **group), KEYS
+        ).warnings
+        == ()
     )
 
 
 @pytest.mark.parametrize("value", ["false", "False", " no ", "off", "0"])
 def test_a_false_value_of_the_elect_annotation_opts_out(value):
-    declined = {KEYS.elect: value}
+    declined = {KEYS.elect_annotation: value}
 
     assert admit_pod(pod(annotations=declined), KEYS) == PodAdmission()
     proxy = admitted(pod(nodeSelector={"a": "b"}))
@@ -380,4 +395,6 @@ def test_a_false_value_of_the_elect_annotation_opts_out(value):
 
 @pytest.mark.parametrize("value", ["", "true", "yes", "1", "c2"])
 def test_any_other_value_of_the_elect_annotation_elects_the_pod(value):
-    assert admitted(pod(annotations={KEYS.elect: value}))["spec"]["schedulerName"] == "mcs"
+    assert (
+        admitted(pod(annotations={KEYS.elect_annotation: value}))["spec"]["schedulerName"] == "mcs"
+    )

@@ -13,7 +13,7 @@ from mcs.kubernetes.admission.hints import (
 from mcs.names import Keys
 
 KEYS = Keys()
-ELECT, CLUSTER = KEYS.elect, KEYS.clustername
+ELECT, CLUSTER = KEYS.elect_annotation, KEYS.clustername_annotation
 
 
 def pod(annotations=None, labels=None, **more):
@@ -74,11 +74,21 @@ def test_a_misspelled_or_misplaced_annotation_gets_a_warning_with_advice(kind, m
 @pytest.mark.parametrize(
     ("kind", "manifest"),
     [
-        ("Pod", pod({ELECT: "", CLUSTER: "c2", KEYS.group: "g", KEYS.group_size: "2"})),
+        (
+            "Pod",
+            pod(
+                {
+                    ELECT: "",
+                    CLUSTER: "c2",
+                    KEYS.group_annotation: "g",
+                    KEYS.group_size_annotation: "2",
+                }
+            ),
+        ),
         ("Deployment", deployment(pod({ELECT: ""}), annotations={ELECT: ""})),
         ("CronJob", cron_job(pod({ELECT: ""}))),
         ("Workflow", workflow(pod({ELECT: ""}))),
-        ("Pod", pod({KEYS.creator: "me", KEYS.set_aside: "{}"})),
+        ("Pod", pod({KEYS.creator_annotation: "me", KEYS.removed_fields_annotation: "{}"})),
         ("Pod", pod({"multicluster.admiralty.io/no-reservation": ""})),
         ("Pod", pod({"note": "select"}, labels={"clustername": "x", "app": "elect"})),
         ("Pod", {}),

@@ -11,7 +11,10 @@ from mcs.ports import Patch
 from mcs.testing.api_server.patches import patched
 
 KEYS = Keys()
-ELECTED = {"metadata": {"name": "a", "annotations": {KEYS.elect: ""}}, "spec": {"containers": []}}
+ELECTED = {
+    "metadata": {"name": "a", "annotations": {KEYS.elect_annotation: ""}},
+    "spec": {"containers": []},
+}
 
 
 def send_review(pod, **fields):
@@ -39,15 +42,21 @@ def test_the_response_for_an_elected_pod_contains_a_patch():
 
 
 def test_the_creator_annotation_names_the_authenticated_user():
-    forged = {KEYS.creator: "admin", KEYS.creator_groups: "system:masters"}
-    pod = {**ELECTED, "metadata": {"name": "a", "annotations": {KEYS.elect: "", **forged}}}
+    forged = {KEYS.creator_annotation: "admin", KEYS.creator_groups_annotation: "system:masters"}
+    pod = {
+        **ELECTED,
+        "metadata": {"name": "a", "annotations": {KEYS.elect_annotation: "", **forged}},
+    }
     groups = ["team-a", "x\nsystem:masters", "system:authenticated"]
 
     response = send_review(pod, userInfo={"username": "eve", "uid": "1", "groups": groups})
 
     patch = jsonpatch(pod, response)
-    assert patch["metadata"]["annotations"][KEYS.creator] == "eve"
-    assert patch["metadata"]["annotations"][KEYS.creator_groups] == "team-a\nsystem:authenticated"
+    assert patch["metadata"]["annotations"][KEYS.creator_annotation] == "eve"
+    assert (
+        patch["metadata"]["annotations"][KEYS.creator_groups_annotation]
+        == "team-a\nsystem:authenticated"
+    )
 
 
 def test_an_update_cannot_change_the_creator_annotations():
@@ -55,8 +64,8 @@ def test_an_update_cannot_change_the_creator_annotations():
         ELECTED, send_review(ELECTED, userInfo={"username": "ann", "groups": ["a"]})
     )
     forged = json.loads(json.dumps(created))
-    forged["metadata"]["annotations"] |= {KEYS.creator: "admin"}
-    del forged["metadata"]["annotations"][KEYS.creator_groups]
+    forged["metadata"]["annotations"] |= {KEYS.creator_annotation: "admin"}
+    del forged["metadata"]["annotations"][KEYS.creator_groups_annotation]
 
     response = send_review(
         forged, oldObject=created, operation="UPDATE", userInfo={"username": "eve"}
@@ -66,9 +75,14 @@ def test_an_update_cannot_change_the_creator_annotations():
 
 
 def test_a_forged_creator_annotation_is_removed_if_the_admission_request_has_no_user():
-    pod = {**ELECTED, "metadata": {"annotations": {KEYS.elect: "", KEYS.creator: "admin"}}}
+    pod = {
+        **ELECTED,
+        "metadata": {"annotations": {KEYS.elect_annotation: "", KEYS.creator_annotation: "admin"}},
+    }
 
-    assert KEYS.creator not in jsonpatch(pod, send_review(pod))["metadata"]["annotations"]
+    assert (
+        KEYS.creator_annotation not in jsonpatch(pod, send_review(pod))["metadata"]["annotations"]
+    )
 
 
 def test_pods_that_are_not_elected_are_admitted_unchanged():
@@ -84,7 +98,9 @@ def test_the_admission_response_includes_the_warnings_of_the_webhook():
 
 
 def test_the_admission_response_for_a_rejected_pod_has_a_status_code_and_a_message():
-    response = send_review({"metadata": {"annotations": {KEYS.elect: "", KEYS.group: "g"}}})
+    response = send_review(
+        {"metadata": {"annotations": {KEYS.elect_annotation: "", KEYS.group_annotation: "g"}}}
+    )
 
     assert response["allowed"] is False
     assert response["status"]["code"] == 422
@@ -142,7 +158,7 @@ JSON = st.recursive(
     st.fixed_dictionaries({}, optional={"labels": JSON, "ownerReferences": JSON, "name": JSON}),
 )
 def test_a_malformed_pod_never_crashes_the_webhook(spec, metadata):
-    pod = {"metadata": {"annotations": {KEYS.elect: ""}, **metadata}, "spec": spec}
+    pod = {"metadata": {"annotations": {KEYS.elect_annotation: ""}, **metadata}, "spec": spec}
     body = json.dumps({"request": {"uid": "r", "operation": "CREATE", "object": pod}}).encode()
 
     assert review_pod(body, KEYS)[0] in {200, 400}

@@ -5,14 +5,14 @@ import json
 
 import pytest
 
-from mcs.kubernetes.admission.result_review import review_task_result
+from mcs.kubernetes.admission.result_review import review_argo_task_result
 
 POD = "authentication.kubernetes.io/pod-"
 
 
 def reviewed(extra):
     request = {"uid": "u", "userInfo": {"username": "a", "extra": extra}, "object": {}}
-    status, body = review_task_result(json.dumps({"request": request}).encode())
+    status, body = review_argo_task_result(json.dumps({"request": request}).encode())
     assert status == 200
     return json.loads(body)["response"]
 
@@ -37,4 +37,4 @@ def test_a_task_result_that_was_not_written_by_a_pod_is_left_unchanged(extra):
 
 @pytest.mark.parametrize("body", [b"", b"[]", b"{}", b"\xff", b'{"request": {}}'])
 def test_an_invalid_review_body_gets_status_400(body):
-    assert review_task_result(body)[0] == 400
+    assert review_argo_task_result(body)[0] == 400

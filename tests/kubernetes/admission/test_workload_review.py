@@ -22,7 +22,9 @@ PEERS = Service(
 
 
 def warned(patterns=(), target="", **fields):
-    annotations = {KEYS.elect: ""} | ({KEYS.clustername: target} if target else {})
+    annotations = {KEYS.elect_annotation: ""} | (
+        {KEYS.clustername_annotation: target} if target else {}
+    )
     pods = Metadata(labels={"app": "web", "tier": "a"}, annotations=annotations)
     review = WorkloadReview(uid="u", namespace="n", pods=pods, **fields)
     return list_service_warnings(review, [OTHER, WEB, PEERS], "c1", patterns, KEYS)

@@ -3,7 +3,7 @@
 import pytest
 
 from mcs.kubernetes.nodes.kubelet_api import (
-    Subresource,
+    PodStreamSubresource,
     find_required_node_subresource,
     parse_kubelet_request,
     select_upgrade_headers,
@@ -69,4 +69,4 @@ def test_each_kubelet_api_path_requires_the_same_rbac_permission_as_on_a_real_ku
     paths |= {"/exec/a/b/c": "proxy", "/metricsx": "proxy", "/": "proxy"}
 
     assert {path: find_required_node_subresource(path) for path in paths} == paths
-    assert Subresource("exec") is Subresource.EXEC
+    assert PodStreamSubresource("exec") is PodStreamSubresource.EXEC

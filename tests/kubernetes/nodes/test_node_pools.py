@@ -11,8 +11,8 @@ from mcs.events.constraints import Taint
 from mcs.events.observations import NodePoolObserved
 from mcs.kubernetes.nodes.node_pools import (
     KarpenterPool,
-    observe_karpenter_pool,
-    parse_pool,
+    build_karpenter_pool_observation,
+    parse_node_pool_option,
     sum_scale_up_capacity,
 )
 from mcs.quantities import MAX_AMOUNT
@@ -24,13 +24,13 @@ GPU = "nvidia.com/gpu"
 
 
 def test_the_node_pool_option_is_parsed_into_node_resources_and_a_maximum_node_count():
-    assert parse_pool("a100=8xnvidia.com/gpu,96cpu,1Ti,max=8") == NodePoolObserved(
+    assert parse_node_pool_option("a100=8xnvidia.com/gpu,96cpu,1Ti,max=8") == NodePoolObserved(
         name="a100", nodes=0, limit=8, allocatable={"cpu": 96_000, "memory": 1 << 40, GPU: 8}
     )
 
 
 def test_a_pool_option_can_have_node_labels_and_taints():
-    found = parse_pool(
+    found = parse_node_pool_option(
         "spot=500mcpu,max=1,cloud.google.com/gke-spot=true,gpu=yes:NoSchedule,old:NoExecute"
     )
 
@@ -43,7 +43,7 @@ def test_a_pool_option_can_have_node_labels_and_taints():
 
 
 def test_a_huge_cpu_amount_in_the_node_pool_option_is_capped_at_the_largest_supported_value():
-    assert parse_pool(f"a100={'9' * 30}cpu,max=1").allocatable == {"cpu": MAX_AMOUNT}
+    assert parse_node_pool_option(f"a100={'9' * 30}cpu,max=1").allocatable == {"cpu": MAX_AMOUNT}
 
 
 @pytest.mark.parametrize(
@@ -67,7 +67,7 @@ def test_a_huge_cpu_amount_in_the_node_pool_option_is_capped_at_the_largest_supp
 )
 def test_an_invalid_pool_option_is_refused_with_an_example(text, words):
     with pytest.raises(BadSettings) as caught:
-        parse_pool(text)
+        parse_node_pool_option(text)
 
     assert words in str(caught.value)
     assert str(caught.value).endswith("Example: a100=8xnvidia.com/gpu,96cpu,1Ti,max=8")
@@ -78,7 +78,7 @@ def test_the_documented_pool_example_makes_a_gpu_pod_wait_for_a_new_node():
     (text,) = re.findall(r"mcs agent .*--pool (\S+)", page)
     world = World()
     world.join("onprem", node(cpu=1000))
-    world.join("gpu-west", msgspec.structs.replace(parse_pool(text), nodes=2))
+    world.join("gpu-west", msgspec.structs.replace(parse_node_pool_option(text), nodes=2))
     world.proxies("onprem", proxy("train-7", requests={GPU: 8}))
     world.cycle()
     world.delegates("gpu-west", "onprem", delegate("train-7.1", problem="no node has a GPU"))
@@ -104,7 +104,7 @@ def karpenter(spec=None, status=None, **metadata):
         "spec": {"template": template, **(spec or {})},
         "status": status or {},
     }
-    return observe_karpenter_pool(msgspec.convert(manifest, KarpenterPool))
+    return build_karpenter_pool_observation(msgspec.convert(manifest, KarpenterPool))
 
 
 def test_the_scale_up_capacity_of_a_karpenter_pool_is_its_limits_minus_its_current_resources():
@@ -144,10 +144,10 @@ def test_a_karpenter_pool_that_cannot_scale_up_is_not_reported(fields):
 def test_only_pools_with_a_cpu_limit_count_as_scale_up_capacity():
     def karpenter(**limits):
         stated = {"metadata": {"name": "any"}, "spec": {"limits": limits}}
-        return observe_karpenter_pool(msgspec.convert(stated, KarpenterPool))
+        return build_karpenter_pool_observation(msgspec.convert(stated, KarpenterPool))
 
-    a100 = msgspec.structs.replace(parse_pool(f"a100=8x{GPU},96cpu,max=3"), nodes=1)
-    full = msgspec.structs.replace(parse_pool("old=4cpu,max=1"), nodes=2)
+    a100 = msgspec.structs.replace(parse_node_pool_option(f"a100=8x{GPU},96cpu,max=3"), nodes=1)
+    full = msgspec.structs.replace(parse_node_pool_option("old=4cpu,max=1"), nodes=2)
 
     assert sum_scale_up_capacity([a100, full]) == {"cpu": 192_000, GPU: 16}
     assert sum_scale_up_capacity([karpenter(cpu="16")])["cpu"] == 16_000

@@ -6,8 +6,8 @@ from mcs.errors import BadQuantity
 from mcs.kubernetes.kinds import Metadata
 from mcs.kubernetes.nodes.resource_metrics import (
     ContainerMetrics,
+    ContainerUsageCounters,
     PodMetrics,
-    UsageCounters,
     format_resource_metrics,
 )
 
@@ -25,7 +25,7 @@ def metrics(second, cpu, memory="64Mi", window="15.5s"):
 
 
 def test_cpu_rates_are_accumulated_into_counters():
-    meters = UsageCounters()
+    meters = ContainerUsageCounters()
     (first,) = meters.add("u", *metrics(10, "500m"))
     (second,) = meters.add("u", *metrics(30, "1500000000n"))
     (again,) = meters.add("u", *metrics(30, "1500000000n"))
@@ -36,9 +36,9 @@ def test_cpu_rates_are_accumulated_into_counters():
 
 
 def test_the_cpu_usage_counter_of_a_pod_restarts_after_the_pod_is_no_longer_tracked():
-    meters = UsageCounters()
+    meters = ContainerUsageCounters()
     meters.add("u", *metrics(10, "1"))
-    meters.retain([])
+    meters.retain_pods([])
 
     assert meters.add("u", *metrics(20, "1"))[0].cpu_s == 15.5
 
@@ -46,11 +46,11 @@ def test_the_cpu_usage_counter_of_a_pod_restarts_after_the_pod_is_no_longer_trac
 @pytest.mark.parametrize("bad", [metrics(10, "much"), metrics(10, "1Zi")])
 def test_unreadable_metrics_are_refused(bad):
     with pytest.raises(BadQuantity):
-        UsageCounters().add("u", *bad)
+        ContainerUsageCounters().add("u", *bad)
 
 
 def test_the_metrics_text_has_the_format_of_a_kubelet():
-    usage = UsageCounters().add("u", *metrics(10, "2", window="1m0s"))
+    usage = ContainerUsageCounters().add("u", *metrics(10, "2", window="1m0s"))
 
     labels = '{container="main",namespace="default",pod="web"}'
     assert format_resource_metrics({("default", "web"): usage}).splitlines() == [

@@ -11,10 +11,10 @@ from mcs.kubernetes.objects.copies import (
     decode_copies_annotation,
     encode_copies_annotation,
     make_copy_name,
-    redirect_to_copies,
-    restore_original_names,
+    redirect_spec_to_copied_objects,
+    restore_names_of_copied_objects,
 )
-from mcs.kubernetes.objects.dependencies import list_dependencies
+from mcs.kubernetes.objects.dependencies import list_pod_dependencies
 from mcs.names import Keys
 
 KEYS = Keys()
@@ -60,11 +60,11 @@ def test_references_to_config_maps_and_secrets_are_rewritten_to_the_names_of_the
     spec = reference("app")
     before = json.dumps(spec)
 
-    copied, (named,) = redirect_to_copies(spec, "c1")
+    copied, (named,) = redirect_spec_to_copied_objects(spec, "c1")
 
     assert copied == reference(make_copy_name("c1", "app"))
     assert json.dumps(spec) == before, "manifests are shared"
-    (known,) = list_dependencies(spec)
+    (known,) = list_pod_dependencies(spec)
     assert (named.kind, named.name) == (known.kind, known.name)
 
 
@@ -84,7 +84,7 @@ def test_references_to_config_maps_and_secrets_are_rewritten_to_the_names_of_the
     ],
 )
 def test_a_copied_object_is_optional_only_if_all_references_to_it_are_optional(spec, optional):
-    _, (named,) = redirect_to_copies(spec, "c1")
+    _, (named,) = redirect_spec_to_copied_objects(spec, "c1")
 
     assert named.optional is optional
 
@@ -94,7 +94,9 @@ def test_the_root_ca_config_map_is_not_copied():
         {"configMap": {"name": "kube-root-ca.crt"}},
         {"secret": {"name": "kube-root-ca.crt"}},
     ]
-    copied, named = redirect_to_copies({"volumes": [{"projected": {"sources": sources}}]}, "c1")
+    copied, named = redirect_spec_to_copied_objects(
+        {"volumes": [{"projected": {"sources": sources}}]}, "c1"
+    )
 
     assert named == (Dependency(kind="Secret", name="kube-root-ca.crt"),)
     assert copied["volumes"][0]["projected"]["sources"][0] == sources[0]
@@ -129,7 +131,9 @@ def test_the_root_ca_config_map_is_not_copied():
     )
 )
 def test_rewriting_references_to_copies_raises_no_error_for_a_malformed_pod_spec(value):
-    redirect_to_copies({"containers": value, "volumes": value, "imagePullSecrets": value}, "c1")
+    redirect_spec_to_copied_objects(
+        {"containers": value, "volumes": value, "imagePullSecrets": value}, "c1"
+    )
 
 
 @given(st.text(min_size=1), st.sampled_from(["c1", "a" * 59]))
@@ -168,6 +172,8 @@ def test_delegate_status_messages_show_the_original_names_of_copied_secrets():
         [f"no key x in Secret {make_copy_name('c1', name)}" for name in ("login", 'a"b')]
     )
 
-    shown = restore_original_names(text, {KEYS.copies: named}, {KEYS.source: "c1"}, KEYS)
+    shown = restore_names_of_copied_objects(
+        text, {KEYS.copies_annotation: named}, {KEYS.source_label: "c1"}, KEYS
+    )
 
     assert json.loads(shown) == ["no key x in Secret login", 'no key x in Secret a"b']

@@ -2,7 +2,7 @@ import pytest
 
 from mcs.events.constraints import Dependency
 from mcs.kubernetes.objects.dependencies import (
-    list_dependencies,
+    list_pod_dependencies,
     select_dependencies_required_in_target,
 )
 
@@ -10,7 +10,7 @@ CA = "kube-root-ca.crt"
 
 
 def found(**spec):
-    return [(item.kind, item.name) for item in list_dependencies(spec)]
+    return [(item.kind, item.name) for item in list_pod_dependencies(spec)]
 
 
 def env(ref, **named):
@@ -101,7 +101,7 @@ def test_a_dependency_is_optional_only_if_every_reference_to_it_is():
         "volumes": [{"name": "v", "secret": {"secretName": "s"}}],
     }
 
-    seen = {item.name: item.optional for item in list_dependencies(spec)}
+    seen = {item.name: item.optional for item in list_pod_dependencies(spec)}
 
     assert seen == {"s": False, "m": True}
 
@@ -125,7 +125,7 @@ def test_dependencies_contain_only_names_and_are_unique_and_sorted():
         ],
     }
 
-    assert list_dependencies(spec) == (
+    assert list_pod_dependencies(spec) == (
         Dependency(kind="ConfigMap", name="z"),
         Dependency(kind="Secret", name="a", optional=True),
         Dependency(kind="Secret", name="z"),

@@ -7,9 +7,9 @@ from mcs.kubernetes.objects.devices import (
     DeviceClass,
     ResourceClaim,
     ResourceSlice,
-    classify_devices,
     count_devices_by_node,
     count_devices_by_pod,
+    match_devices_to_classes,
     parse_device_class,
     parse_resource_claim,
     parse_resource_slice,
@@ -56,7 +56,7 @@ def counted(found, *classes):
     """Return the device counts of each node, by class name."""
     return {
         node: {name.removeprefix(PREFIX): count for name, count in amounts.items()}
-        for node, amounts in count_devices_by_node(classify_devices(found, classes)).items()
+        for node, amounts in count_devices_by_node(match_devices_to_classes(found, classes)).items()
     }
 
 
@@ -138,7 +138,9 @@ def test_a_tainted_device_is_not_counted():
 
 def used(*claims):
     classes = [device_class("gpu", NVIDIA.format("gpu")), device_class("all")]
-    found = count_devices_by_pod(classify_devices(GPUS, classes), [each for each in claims if each])
+    found = count_devices_by_pod(
+        match_devices_to_classes(GPUS, classes), [each for each in claims if each]
+    )
     return {
         uid: {name.removeprefix(PREFIX): count for name, count in amounts.items()}
         for uid, amounts in found.items()

@@ -5,8 +5,8 @@ import pytest
 
 from mcs.kubernetes.kinds import ServicePort, ServiceSpec
 from mcs.kubernetes.objects.gateway_slices import (
-    build_slice_manifest,
-    build_slice_spec,
+    build_endpoint_slice_manifest,
+    build_endpoint_slice_spec,
     get_named_ports,
     list_forwardable_ports,
 )
@@ -19,8 +19,8 @@ DNS = ServicePort(name="dns", port=53, protocol="UDP")
 def test_the_gateway_endpoint_slice_lists_all_ports_and_is_owned_by_the_service():
     plain = ServicePort(port=8888, app_protocol="kubernetes.io/ws")
 
-    manifest = build_slice_manifest(
-        "lab", "u1", build_slice_spec("10.0.0.9", {HTTP: 11249, plain: 11248})
+    manifest = build_endpoint_slice_manifest(
+        "lab", "u1", build_endpoint_slice_spec("10.0.0.9", {HTTP: 11249, plain: 11248})
     )
 
     assert msgspec.json.decode(msgspec.json.encode(manifest)) == {
@@ -41,7 +41,7 @@ def test_the_gateway_endpoint_slice_lists_all_ports_and_is_owned_by_the_service(
             {"name": "", "protocol": "TCP", "port": 11248, "appProtocol": "kubernetes.io/ws"},
         ],
     }
-    assert build_slice_spec("fd00::9", {HTTP: 1}).address_type == "IPv6"
+    assert build_endpoint_slice_spec("fd00::9", {HTTP: 1}).address_type == "IPv6"
 
 
 @pytest.mark.parametrize(

@@ -21,7 +21,11 @@ def queue(share, *flavors):
         for number, quotas in enumerate(flavors)
     ]
     return {
-        "metadata": {"name": "q", "annotations": {KEYS.quota: share}, "resourceVersion": "7"},
+        "metadata": {
+            "name": "q",
+            "annotations": {KEYS.queue_quota_annotation: share},
+            "resourceVersion": "7",
+        },
         "spec": {
             "cohortName": "all",
             "resourceGroups": [{"coveredResources": list(flavors[0]), "flavors": made}],
@@ -73,5 +77,7 @@ def test_a_cluster_queue_with_several_flavors_is_not_patched():
 
 @pytest.mark.parametrize("share", ["", "half", "101%", "-1%", "50"])
 def test_an_invalid_quota_annotation_is_refused_with_the_valid_range(share):
-    with pytest.raises(BadSettings, match=rf"^annotation {KEYS.quota} is .* from 0% to 100%"):
+    with pytest.raises(
+        BadSettings, match=rf"^annotation {KEYS.queue_quota_annotation} is .* from 0% to 100%"
+    ):
         build_quota_patch(queue(share, {"cpu": "1"}), CAPACITY, KEYS)

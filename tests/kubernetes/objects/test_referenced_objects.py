@@ -14,8 +14,8 @@ from mcs.kubernetes.kinds import (
 )
 from mcs.kubernetes.objects.referenced_objects import (
     format_grant_access_command,
-    may_use_object,
-    observe_object,
+    observe_referenced_object,
+    source_may_use_object,
 )
 
 ENABLED = {"multicluster-scheduler": "enabled"}
@@ -23,7 +23,7 @@ ENABLED = {"multicluster-scheduler": "enabled"}
 
 def reported(kind, name="x", **metadata):
     item = kind.type(metadata=Metadata(name=name, **metadata))
-    return observe_object(kind, item)
+    return observe_referenced_object(kind, item)
 
 
 def opened(*clusters, value="enabled"):
@@ -50,7 +50,7 @@ def test_a_quota_is_reported_again_when_its_limits_change():
     def value(spec, **status):
         data = {"metadata": {"name": "q", "namespace": "ci"}, "spec": spec, "status": status}
         item = msgspec.json.decode(msgspec.json.encode(data), type=QUOTAS.type)
-        return observe_object(QUOTAS, item).value
+        return observe_referenced_object(QUOTAS, item).value
 
     few, many = ({"hard": {"pods": number}} for number in "59")
     assert value(few) == value(few, used={"pods": "3"}) != value(many)
@@ -84,7 +84,7 @@ def test_a_persistent_volume_claim_is_reported_only_if_another_cluster_may_use_i
 def test_a_source_may_use_an_object_only_if_the_observation_of_the_object_allows_that_source(
     value, source, expected
 ):
-    assert may_use_object(source, value) is expected
+    assert source_may_use_object(source, value) is expected
 
 
 def test_the_suggested_kubectl_label_command_gives_a_source_cluster_access_to_an_object():

@@ -7,9 +7,9 @@ import pytest
 
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.objects.task_results import (
-    TaskResult,
-    build_source_task_result,
-    extract_task_result,
+    ArgoTaskResult,
+    build_argo_result_for_source,
+    extract_argo_task_result,
     get_task_result_name,
     list_task_result_dependencies,
 )
@@ -123,7 +123,7 @@ def test_an_argo_task_result_in_the_source_gets_its_name_owner_and_instance_id_f
         "outputs": {"result": "42"},
     }
 
-    assert build_source_task_result(extract_task_result(written), proxy) == {
+    assert build_argo_result_for_source(extract_argo_task_result(written), proxy) == {
         "apiVersion": "argoproj.io/v1alpha1",
         "kind": "WorkflowTaskResult",
         "metadata": {
@@ -138,11 +138,11 @@ def test_an_argo_task_result_in_the_source_gets_its_name_owner_and_instance_id_f
 
 def test_a_forged_argo_task_result_from_a_target_cannot_affect_another_workflow():
     proxy = msgspec.convert(step(), Pod)
-    forged = TaskResult(
+    forged = ArgoTaskResult(
         labels={WORKFLOW: "other"}, fields={"kind": "Secret", "metadata": {"name": "x"}}
     )
 
-    made = build_source_task_result(forged, proxy)
+    made = build_argo_result_for_source(forged, proxy)
 
     assert (made["kind"], made["metadata"]["name"]) == ("WorkflowTaskResult", "w-1")
     assert made["metadata"]["labels"] == {WORKFLOW: "w"}

@@ -39,8 +39,8 @@ def test_the_labels_of_a_new_delegate_identify_its_source_and_placement():
 
     assert find_delegate_owner(msgspec.convert(made, Pod), KEYS) == ("c1", "u-1.2")
     del (
-        made["metadata"]["annotations"][KEYS.mirrored],
-        made["metadata"]["annotations"][KEYS.updated],
+        made["metadata"]["annotations"][KEYS.mirrored_digests_annotation],
+        made["metadata"]["annotations"][KEYS.manifest_digest_annotation],
     )
     assert made["metadata"] == {
         "name": "c1-default-a-x1",
@@ -87,7 +87,7 @@ def test_source_only_labels_and_annotations_are_not_copied_to_a_delegate(key):
 
 
 def test_users_cannot_override_the_ownership_labels_of_a_delegate():
-    stated = {KEYS.proxy_uid: "u-9", KEYS.source: "s"}
+    stated = {KEYS.proxy_uid_label: "u-9", KEYS.source_label: "s"}
 
     assert find_delegate_owner(msgspec.convert(delegate({"labels": stated}), Pod), KEYS) == (
         "c1",
@@ -128,15 +128,15 @@ def test_the_generate_name_finalizers_and_uid_of_a_proxy_are_not_copied_to_its_d
 def test_annotations_are_copied_except_those_of_mcs():
     annotations = {
         "a.io/b": "c",
-        KEYS.elect: "",
-        KEYS.clustername: "c2",
+        KEYS.elect_annotation: "",
+        KEYS.clustername_annotation: "c2",
         "kubectl.kubernetes.io/last-applied-configuration": "{}",
     }
 
     made = delegate({"annotations": annotations})["metadata"]["annotations"]
 
     assert {key for key in made if not key.startswith(DOMAIN)} == {"a.io/b"}
-    assert KEYS.elect not in made
+    assert KEYS.elect_annotation not in made
 
 
 def test_a_delegate_keeps_the_containers_and_scheduling_constraints_of_the_original_pod():
@@ -253,7 +253,11 @@ def test_the_users_labels_never_replace_those_of_mcs():
 
     labels = made["metadata"]["labels"]
     assert len(labels) == 6
-    assert (labels[KEYS.proxy_uid], labels[KEYS.source], labels[KEYS.attempt]) == ("u-1", "c1", "2")
+    assert (
+        labels[KEYS.proxy_uid_label],
+        labels[KEYS.source_label],
+        labels[KEYS.attempt_label],
+    ) == ("u-1", "c1", "2")
 
 
 @pytest.mark.parametrize(

@@ -40,7 +40,9 @@ def test_a_downward_api_variable_in_a_delegate_has_the_same_value_as_in_the_prox
 def test_a_github_runner_gets_the_name_of_its_delegate():
     name = "ACTIONS_RUNNER_POD_NAME"
     assert path_of("metadata.name", name) == "metadata.name"
-    assert path_of(f"metadata.annotations['{KEYS.delegate_name}']", name) == "metadata.name"
+    assert (
+        path_of(f"metadata.annotations['{KEYS.delegate_name_annotation}']", name) == "metadata.name"
+    )
 
 
 def test_a_spark_driver_gets_the_name_of_its_delegate():
@@ -74,6 +76,8 @@ def test_downward_api_and_projected_volumes_read_the_values_of_the_proxy():
 
     needed = rewrite_field_refs(spec, LABELS, KEYS)
 
-    assert needed == {KEYS.proxy_labels: 'app="web"\nteam="blue"'}
-    assert item["fieldRef"]["fieldPath"] == f"metadata.annotations['{KEYS.proxy_name}']"
-    assert whole["fieldRef"]["fieldPath"] == f"metadata.annotations['{KEYS.proxy_labels}']"
+    assert needed == {KEYS.proxy_labels_annotation: 'app="web"\nteam="blue"'}
+    assert item["fieldRef"]["fieldPath"] == f"metadata.annotations['{KEYS.proxy_name_annotation}']"
+    assert (
+        whole["fieldRef"]["fieldPath"] == f"metadata.annotations['{KEYS.proxy_labels_annotation}']"
+    )

@@ -7,10 +7,10 @@ import pytest
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.ownership import PodRole, classify_pod, find_local_placement, is_proxy
 from mcs.kubernetes.pods.gate import (
-    build_cancel_relocation_patch,
-    build_relocation_patch,
+    build_local_to_remote_patch,
     build_run_local_patch,
     build_run_remote_patch,
+    build_undo_local_to_remote_patch,
 )
 from mcs.kubernetes.pods.proxy import add_gate, restore_user_spec
 from mcs.names import Keys, format_placement_id
@@ -31,7 +31,7 @@ SOON = {"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 60}
 def waiting(**spec):
     """Build a gated elected pod, as the API server stores it."""
     spec = add_gate({"containers": [{"name": "c", "image": "i"}], **spec})
-    metadata = {"name": "a", "uid": "u", "finalizers": ["x/y", KEYS.finalizer]}
+    metadata = {"name": "a", "uid": "u", "finalizers": ["x/y", KEYS.proxy_finalizer]}
     return pod_rules.with_defaults({"metadata": metadata, "spec": spec})
 
 
@@ -65,7 +65,9 @@ def test_a_local_pod_has_its_own_name_in_the_delegate_name_annotation():
         waiting(), build_run_local_patch(read(waiting()), format_placement_id("u", 1), KEYS)
     )
 
-    assert after["metadata"]["annotations"][KEYS.delegate_name] == after["metadata"]["name"]
+    assert (
+        after["metadata"]["annotations"][KEYS.delegate_name_annotation] == after["metadata"]["name"]
+    )
 
 
 def test_a_pod_cloned_from_a_local_pod_is_not_treated_as_a_local_pod():
@@ -109,7 +111,7 @@ def test_a_remote_pod_fits_only_virtual_nodes_and_its_user_spec_can_be_restored(
         if item.get("key") in {None, UNREACHABLE["key"]} and "tolerationSeconds" in item
     ]
     assert not limits, "an unavailable agent would cause the pod's eviction"
-    aside = (after["metadata"].get("annotations") or {}).get(KEYS.set_aside, "")
+    aside = (after["metadata"].get("annotations") or {}).get(KEYS.removed_fields_annotation, "")
     assert restore_user_spec(after["spec"], aside) == restore_user_spec(before["spec"], "")
     assert restore_user_spec(after["spec"], aside).get("tolerations", []) == stated.get(
         "tolerations", []
@@ -131,11 +133,11 @@ def test_canceling_the_move_of_a_local_pod_to_another_cluster_removes_the_mcs_fi
     here = changed(
         waiting(), build_run_local_patch(read(waiting()), format_placement_id("u", 1), KEYS)
     )
-    leaving = changed(here, build_relocation_patch(read(here), KEYS))
-    assert KEYS.finalizer in leaving["metadata"]["finalizers"]
+    leaving = changed(here, build_local_to_remote_patch(read(here), KEYS))
+    assert KEYS.proxy_finalizer in leaving["metadata"]["finalizers"]
 
     leaving[field] = {**leaving[field], **change}
-    patch = build_cancel_relocation_patch(read(leaving), KEYS)
+    patch = build_undo_local_to_remote_patch(read(leaving), KEYS)
 
     assert (patch is not None) == free
     if patch is not None:
@@ -159,10 +161,10 @@ def test_canceling_the_move_of_a_local_pod_restores_its_toleration_seconds_for_u
     here = changed(
         waiting(**stated), build_run_local_patch(read(waiting()), format_placement_id("u", 1), KEYS)
     )
-    leaving = changed(here, build_relocation_patch(read(here), KEYS))
+    leaving = changed(here, build_local_to_remote_patch(read(here), KEYS))
     leaving["spec"]["nodeName"] = "n1"
 
-    stays = changed(leaving, build_cancel_relocation_patch(read(leaving), KEYS))
+    stays = changed(leaving, build_undo_local_to_remote_patch(read(leaving), KEYS))
 
     assert compute_toleration_seconds(stays) == compute_toleration_seconds(here)
 

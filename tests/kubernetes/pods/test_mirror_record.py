@@ -7,7 +7,10 @@ from hypothesis import strategies as st
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.observations import observe_delegate
 from mcs.kubernetes.pods.delegate import build_delegate_manifest
-from mcs.kubernetes.pods.delegate_patches import build_conditions_patch, build_metadata_patch
+from mcs.kubernetes.pods.delegate_patches import (
+    build_delegate_conditions_patch,
+    build_delegate_metadata_patch,
+)
 from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.kubernetes.status import proxy_status
@@ -67,7 +70,7 @@ class Pair:
 
     def _wanted(self):
         return build_delegate_manifest(
-            self._user().text,
+            self._user().annotation_value,
             keys=KEYS,
             source="c1",
             target="c2",
@@ -79,12 +82,14 @@ class Pair:
 
     def _forward(self):
         user = self._user()
-        if self.delegate["metadata"]["annotations"][KEYS.updated] == user.digest:
+        if self.delegate["metadata"]["annotations"][KEYS.manifest_digest_annotation] == user.digest:
             return 0
         conditions = user.pod.status.conditions or ()
-        if status := build_conditions_patch(_pod(self.delegate), conditions, KEYS, at=AT):
+        if status := build_delegate_conditions_patch(_pod(self.delegate), conditions, KEYS, at=AT):
             self._patch(status)
-        patch = build_metadata_patch(_pod(self.delegate), self._wanted(), KEYS, digest=user.digest)
+        patch = build_delegate_metadata_patch(
+            _pod(self.delegate), self._wanted(), KEYS, digest=user.digest
+        )
         self._patch(patch)
         return 1
 

@@ -8,8 +8,8 @@ from mcs.events.constraints import Group
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.pods.pod_groups import (
     find_native_group_name,
-    parse_group,
-    parse_group_leniently,
+    parse_pod_group,
+    parse_pod_group_leniently,
 )
 from mcs.names import Keys
 
@@ -17,13 +17,17 @@ KEYS = Keys()
 
 
 def pod(*, name=None, size=None, placement=None, labels=None, **spec):
-    annotations = {KEYS.group: name, KEYS.group_size: size, KEYS.group_placement: placement}
+    annotations = {
+        KEYS.group_annotation: name,
+        KEYS.group_size_annotation: size,
+        KEYS.group_placement_annotation: placement,
+    }
     annotations = {key: value for key, value in annotations.items() if value is not None}
     return {"metadata": {"annotations": annotations, "labels": labels}, "spec": spec}
 
 
 def group(document):
-    return parse_group(msgspec.convert(document, Pod), KEYS)
+    return parse_pod_group(msgspec.convert(document, Pod), KEYS)
 
 
 def test_the_name_and_size_of_a_pod_group_are_read_from_annotations():
@@ -64,19 +68,25 @@ def test_a_kubernetes_scheduling_group_is_used_only_if_the_pod_has_a_group_size_
 @pytest.mark.parametrize(
     ("fields", "message"),
     [
-        ({"name": "g"}, f"add annotation {KEYS.group_size}"),
-        ({"placement": "spread"}, f"add annotation {KEYS.group_size}"),
-        ({"size": "3"}, f"{KEYS.group_size} needs {KEYS.group}"),
-        ({"name": "", "size": "3"}, f"{KEYS.group} is ''"),
-        ({"name": "a/b", "size": "3"}, f"{KEYS.group} is 'a/b'"),
+        ({"name": "g"}, f"add annotation {KEYS.group_size_annotation}"),
+        ({"placement": "spread"}, f"add annotation {KEYS.group_size_annotation}"),
+        ({"size": "3"}, f"{KEYS.group_size_annotation} needs {KEYS.group_annotation}"),
+        ({"name": "", "size": "3"}, f"{KEYS.group_annotation} is ''"),
+        ({"name": "a/b", "size": "3"}, f"{KEYS.group_annotation} is 'a/b'"),
         ({"name": "x" * 254, "size": "3"}, "at most 253"),
-        ({"name": "g\n", "size": "3"}, f"{KEYS.group} is 'g\\n'"),
-        ({"name": "g", "size": "0"}, f"{KEYS.group_size} is '0': use a whole number from 1 to"),
-        ({"name": "g", "size": "-1"}, f"{KEYS.group_size} is '-1'"),
-        ({"name": "g", "size": "three"}, f"{KEYS.group_size} is 'three'"),
-        ({"name": "g", "size": "3.5"}, f"{KEYS.group_size} is '3.5'"),
-        ({"name": "g", "size": "٣"}, f"{KEYS.group_size} is '٣'"),
-        ({"name": "g", "size": "10001"}, f"{KEYS.group_size} is '10001': use a whole number"),
+        ({"name": "g\n", "size": "3"}, f"{KEYS.group_annotation} is 'g\\n'"),
+        (
+            {"name": "g", "size": "0"},
+            f"{KEYS.group_size_annotation} is '0': use a whole number from 1 to",
+        ),
+        ({"name": "g", "size": "-1"}, f"{KEYS.group_size_annotation} is '-1'"),
+        ({"name": "g", "size": "three"}, f"{KEYS.group_size_annotation} is 'three'"),
+        ({"name": "g", "size": "3.5"}, f"{KEYS.group_size_annotation} is '3.5'"),
+        ({"name": "g", "size": "٣"}, f"{KEYS.group_size_annotation} is '٣'"),
+        (
+            {"name": "g", "size": "10001"},
+            f"{KEYS.group_size_annotation} is '10001': use a whole number",
+        ),
         ({"name": "g", "size": "9" * 5000}, "use a whole number from 1 to 10000"),
         ({"name": "g", "size": "3", "placement": "two"}, "use 'one-cluster' or 'spread'"),
     ],
@@ -91,5 +101,5 @@ def test_the_error_for_an_invalid_group_annotation_names_the_annotation(fields, 
 def test_lenient_parsing_ignores_invalid_group_annotations():
     valid, invalid = (msgspec.convert(pod(name="g", size=size), Pod) for size in ("2", "two"))
 
-    assert parse_group_leniently(valid, KEYS) == Group(name="g", size=2)
-    assert parse_group_leniently(invalid, KEYS) is None
+    assert parse_pod_group_leniently(valid, KEYS) == Group(name="g", size=2)
+    assert parse_pod_group_leniently(invalid, KEYS) is None

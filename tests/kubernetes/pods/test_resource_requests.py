@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from mcs.errors import BadQuantity
 from mcs.kubernetes.kinds import Pod, PodSpec
-from mcs.kubernetes.pods.resource_requests import compute_bound_requests, compute_pod_requests
+from mcs.kubernetes.pods.resource_requests import compute_bound_pod_requests, compute_pod_requests
 from mcs.quantities import MAX_AMOUNT
 
 MI = 1024 * 1024
@@ -200,7 +200,7 @@ BOUND = {
 def test_a_bound_pod_uses_the_maximum_of_requested_and_allocated_resources(case):
     pod, cpu = BOUND[case]
 
-    assert compute_bound_requests(pod) == {"cpu": cpu}
+    assert compute_bound_pod_requests(pod) == {"cpu": cpu}
 
 
 def test_requests_beyond_64_bits_are_capped():

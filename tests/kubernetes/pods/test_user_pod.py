@@ -54,7 +54,7 @@ def test_the_pod_reconstructed_from_a_proxy_equals_the_pod_that_the_user_wrote()
 def test_the_reconstructed_user_pod_omits_annotations_added_by_mcs_kubectl_or_admission():
     notes = {
         "note": "x",
-        KEYS.delegate_ips: "10.0.0.1",
+        KEYS.delegate_ips_annotation: "10.0.0.1",
         "kubectl.kubernetes.io/last-applied-configuration": "{}",
         "kubernetes.io/limit-ranger": "x",
     }
@@ -97,7 +97,7 @@ def test_reconstructing_the_user_pod_from_an_invalid_proxy_raises_bad_manifest()
     lost = admitted(
         {"metadata": {"annotations": ELECTED}, "spec": {"resourceClaims": [{"name": "x"}]}}
     )
-    del lost["metadata"]["annotations"][KEYS.set_aside]
+    del lost["metadata"]["annotations"][KEYS.removed_fields_annotation]
 
     with pytest.raises(BadManifest):
         reconstruct_user_pod(as_read(lost), KEYS)

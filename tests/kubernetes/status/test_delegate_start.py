@@ -5,8 +5,8 @@ import pytest
 
 from mcs.kubernetes.status.delegate_start import (
     MAX_PROBLEM_LENGTH,
-    describe_start_problem,
-    has_started,
+    describe_pod_start_problem,
+    has_delegate_started,
 )
 from mcs.kubernetes.status.delegate_status import DelegateStatus
 
@@ -51,13 +51,13 @@ def config_error(message="x"):
     ],
 )
 def test_a_pod_counts_as_started_once_any_of_its_containers_has_run(seen, deleting, started):
-    assert has_started(seen, deleting=deleting) is started
+    assert has_delegate_started(seen, deleting=deleting) is started
 
 
 def test_a_pod_counts_as_started_even_if_its_container_crashed():
     crashed = {"name": "c", "state": config_error(), "lastState": EXITED}
 
-    assert has_started(status(containerStatuses=[crashed]), deleting=False)
+    assert has_delegate_started(status(containerStatuses=[crashed]), deleting=False)
 
 
 @pytest.mark.parametrize(
@@ -72,7 +72,7 @@ def test_a_pod_counts_as_started_even_if_its_container_crashed():
     ],
 )
 def test_any_waiting_reason_except_container_creation_is_a_start_problem(seen, problem):
-    assert describe_start_problem(seen) == problem
+    assert describe_pod_start_problem(seen) == problem
 
 
 def test_the_kube_scheduler_message_is_reported_as_the_reason_why_an_unbound_pod_cannot_start():
@@ -80,8 +80,8 @@ def test_the_kube_scheduler_message_is_reported_as_the_reason_why_an_unbound_pod
 
     seen = status(conditions=[condition | {"message": "0/3 nodes are available"}])
 
-    assert describe_start_problem(seen) == "0/3 nodes are available"
+    assert describe_pod_start_problem(seen) == "0/3 nodes are available"
 
 
 def test_a_long_message_about_why_a_pod_cannot_start_is_truncated():
-    assert len(describe_start_problem(status(config_error("x" * 1000)))) == MAX_PROBLEM_LENGTH
+    assert len(describe_pod_start_problem(status(config_error("x" * 1000)))) == MAX_PROBLEM_LENGTH

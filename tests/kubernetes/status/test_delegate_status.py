@@ -4,7 +4,11 @@ import msgspec
 import pytest
 
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.status.delegate_status import decode_status, encode_status, extract_status
+from mcs.kubernetes.status.delegate_status import (
+    decode_delegate_status,
+    encode_delegate_status,
+    extract_delegate_status,
+)
 
 STATUS = {
     "phase": "Running",
@@ -46,7 +50,7 @@ def as_read(status):
 
 
 def test_the_encoded_status_contains_the_fields_that_a_proxy_mirrors():
-    found = json.loads(bytes(encode_status(extract_status(as_read(STATUS)))))
+    found = json.loads(bytes(encode_delegate_status(extract_delegate_status(as_read(STATUS)))))
 
     assert found == {
         **STATUS,
@@ -55,16 +59,16 @@ def test_the_encoded_status_contains_the_fields_that_a_proxy_mirrors():
 
 
 def test_cluster_specific_status_fields_are_omitted_from_the_delegate_observation():
-    assert encode_status(extract_status(as_read(STATUS | FOREIGN))) == encode_status(
-        extract_status(as_read(STATUS))
-    )
+    assert encode_delegate_status(
+        extract_delegate_status(as_read(STATUS | FOREIGN))
+    ) == encode_delegate_status(extract_delegate_status(as_read(STATUS)))
 
 
 def test_resource_allocations_of_containers_are_omitted_from_the_delegate_observation():
     extra = {"allocatedResources": {"cpu": "1"}, "resources": {}, "volumeMounts": []}
     status = {"containerStatuses": [{"name": "c", **extra}]}
 
-    assert json.loads(bytes(encode_status(extract_status(as_read(status))))) == {
+    assert json.loads(bytes(encode_delegate_status(extract_delegate_status(as_read(status))))) == {
         "containerStatuses": [{"name": "c"}]
     }
 
@@ -72,16 +76,18 @@ def test_resource_allocations_of_containers_are_omitted_from_the_delegate_observ
 def test_a_delegate_status_is_unchanged_by_encoding_and_decoding():
     pod = as_read(STATUS)
 
-    assert decode_status(encode_status(extract_status(pod))) == extract_status(pod)
-    assert decode_status(msgspec.Raw(b"{}")) == extract_status(Pod())
+    assert decode_delegate_status(
+        encode_delegate_status(extract_delegate_status(pod))
+    ) == extract_delegate_status(pod)
+    assert decode_delegate_status(msgspec.Raw(b"{}")) == extract_delegate_status(Pod())
 
 
 def test_decoding_an_invalid_delegate_status_raises_a_decode_error():
     with pytest.raises(msgspec.DecodeError):
-        decode_status(msgspec.Raw(b'{"phase": 1}'))
+        decode_delegate_status(msgspec.Raw(b'{"phase": 1}'))
 
 
 def test_pod_ip_is_used_if_pod_ips_is_missing():
-    assert [item.ip for item in extract_status(as_read({"podIP": "10.0.0.9"})).pod_ips] == [
-        "10.0.0.9"
-    ]
+    assert [
+        item.ip for item in extract_delegate_status(as_read({"podIP": "10.0.0.9"})).pod_ips
+    ] == ["10.0.0.9"]

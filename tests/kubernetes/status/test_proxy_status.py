@@ -14,7 +14,7 @@ from mcs.testing.api_server.patches import patched
 KEYS = Keys()
 AT = "2026-01-01T00:01:00Z"
 EARLIER = "2026-01-01T00:00:00Z"
-DELEGATE = {KEYS.proxy_uid: "u-1", KEYS.attempt: "1", KEYS.source: "c1"}
+DELEGATE = {KEYS.proxy_uid_label: "u-1", KEYS.attempt_label: "1", KEYS.source_label: "c1"}
 
 
 def as_pod(document):
@@ -26,8 +26,8 @@ def proxy(*, node="mcs-c2", status=None, annotations=None, finalizers=True, **sp
         "metadata": {
             "name": "a",
             "uid": "u-1",
-            "finalizers": ["other/one", KEYS.finalizer] if finalizers else ["other/one"],
-            "annotations": {KEYS.elect: "", **(annotations or {})},
+            "finalizers": ["other/one", KEYS.proxy_finalizer] if finalizers else ["other/one"],
+            "annotations": {KEYS.elect_annotation: "", **(annotations or {})},
         },
         "spec": {
             "containers": [{"name": "c"}],
@@ -94,7 +94,7 @@ def test_a_bound_proxy_shows_the_status_of_its_running_delegate():
     assert not {"podIP", "podIPs", "hostIP", "observedGeneration"} & status.keys()
     assert by_type(after)["Ready"] == condition("Ready", "True")
     assert status["containerStatuses"][0]["state"] == {"running": running}
-    assert after["metadata"]["annotations"][KEYS.delegate_ips] == "10.0.0.1"
+    assert after["metadata"]["annotations"][KEYS.delegate_ips_annotation] == "10.0.0.1"
 
 
 def test_a_bound_proxy_gets_a_true_pod_scheduled_condition():
@@ -227,16 +227,21 @@ def test_a_proxy_shows_the_ip_addresses_of_its_delegate_if_they_are_reachable():
 def test_both_addresses_of_a_dual_stack_pod_are_annotated():
     seen = delegate(podIPs=[{"ip": "10.0.0.2"}, {"ip": "fd00::2"}])
 
-    assert show(proxy(), seen)["metadata"]["annotations"][KEYS.delegate_ips] == "10.0.0.2,fd00::2"
+    assert (
+        show(proxy(), seen)["metadata"]["annotations"][KEYS.delegate_ips_annotation]
+        == "10.0.0.2,fd00::2"
+    )
 
 
 def test_annotations_added_to_the_delegate_are_copied_to_the_proxy():
-    seen = delegate(annotations={"workflows.argoproj.io/outputs": "{}", KEYS.proxy_name: "x"})
+    seen = delegate(
+        annotations={"workflows.argoproj.io/outputs": "{}", KEYS.proxy_name_annotation: "x"}
+    )
 
     annotations = show(proxy(), seen)["metadata"]["annotations"]
 
-    del annotations[KEYS.mirrored]
-    assert annotations == {KEYS.elect: "", "workflows.argoproj.io/outputs": "{}"}
+    del annotations[KEYS.mirrored_digests_annotation]
+    assert annotations == {KEYS.elect_annotation: "", "workflows.argoproj.io/outputs": "{}"}
 
 
 def test_kueue_annotations_of_the_delegate_are_not_copied_to_the_proxy():
@@ -256,10 +261,14 @@ def test_delegate_annotations_never_overwrite_the_mcs_and_kubectl_annotations_of
         namespace="n",
         name="d",
         uid="u-2",
-        annotations={KEYS.set_aside: "forged", KEYS.elect: "x", applied: "{}"},
+        annotations={
+            KEYS.removed_fields_annotation: "forged",
+            KEYS.elect_annotation: "x",
+            applied: "{}",
+        },
     )
 
-    assert show(proxy(), forged)["metadata"]["annotations"] == {KEYS.elect: ""}
+    assert show(proxy(), forged)["metadata"]["annotations"] == {KEYS.elect_annotation: ""}
 
 
 def test_annotations_beyond_the_size_limit_are_omitted():
@@ -268,7 +277,7 @@ def test_annotations_beyond_the_size_limit_are_omitted():
 
     annotations = show(proxy(), seen)["metadata"]["annotations"]
 
-    assert set(annotations) == {KEYS.elect, KEYS.mirrored, "a", "c"}
+    assert set(annotations) == {KEYS.elect_annotation, KEYS.mirrored_digests_annotation, "a", "c"}
 
 
 @pytest.mark.parametrize(
@@ -383,7 +392,7 @@ def test_marking_a_proxy_as_failed_does_not_remove_its_finalizer():
     )
 
     after = patched(document, patch, Patch.STRATEGIC)
-    assert after["metadata"]["finalizers"] == ["other/one", KEYS.finalizer]
+    assert after["metadata"]["finalizers"] == ["other/one", KEYS.proxy_finalizer]
     assert (after["status"]["phase"], after["status"]["reason"]) == ("Failed", "NodeMismatch")
     assert (
         proxy_status.build_terminal_phase_patch(

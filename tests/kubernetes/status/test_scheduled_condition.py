@@ -2,7 +2,10 @@ import msgspec
 import pytest
 
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.status.scheduled_condition import WAITING_FOR_CLUSTER, build_waiting_patch
+from mcs.kubernetes.status.scheduled_condition import (
+    WAITING_FOR_CLUSTER,
+    build_waiting_condition_patch,
+)
 from mcs.ports import Patch
 from mcs.testing.api_server.patches import patched
 
@@ -18,7 +21,9 @@ def proxy(*, status=None, **spec):
 
 
 def waiting(document, message="no room", at=AT):
-    return build_waiting_patch(as_pod(document), reason=WAITING_FOR_CLUSTER, message=message, at=at)
+    return build_waiting_condition_patch(
+        as_pod(document), reason=WAITING_FOR_CLUSTER, message=message, at=at
+    )
 
 
 def scheduled(document, patch):

@@ -7,16 +7,16 @@ import pytest
 import yaml
 
 from mcs.errors import BadSettings
-from mcs.events.decisions import Incomplete, Policy
+from mcs.events.decisions import GroupIncomplete, Policy
 from mcs.events.observations import NodeObserved, NodePoolObserved, ObjectObserved
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.kubernetes.pod_templates import find_pod_templates
 from mcs.names import Keys
 from mcs.planning.ask.dry_run import (
     DryRunResult,
-    create_service_accounts,
     dry_run_pods,
     resolve_source_cluster,
+    simulate_service_accounts,
 )
 from mcs.planning.ask.report import convert_dry_run_to_json
 from mcs.planning.engine import create_empty_federation
@@ -67,13 +67,13 @@ def test_a_dry_run_starts_as_many_pods_in_each_cluster_as_fit_there():
     state = federation(a=[node("n", cpu=2)], b=[node("n", cpu=3)])
     answer = ask(state, job(5, cpu=1))
     assert answer.starts == {"a": 2, "b": 3}
-    assert not answer.waiting
+    assert not answer.waiting_pod_count
 
 
 def test_a_dry_run_suggests_smaller_resource_requests_for_a_pod_that_does_not_fit():
     state = federation(a=[node("n", cpu=8, gpu=2)], b=[node("n", cpu=8, gpu=4)])
     answer = ask(state, job(1, cpu=1, gpu=8))
-    assert (answer.waiting, answer.could_ever_run) == (1, False)
+    assert (answer.waiting_pod_count, answer.could_ever_run) == (1, False)
     assert answer.suggested_requests == {"cpu": 1000, "nvidia.com/gpu": 4}
     again = ask(state, job(1, cpu=1, gpu=4))
     assert again.starts == {"b": 1}
@@ -82,42 +82,46 @@ def test_a_dry_run_suggests_smaller_resource_requests_for_a_pod_that_does_not_fi
 def test_suggested_requests_let_all_pods_of_the_template_start():
     state = federation(a=[node("n", cpu=64, gpu=8)])
     answer = ask(state, job(4, cpu=1, gpu=8))
-    assert (dict(answer.starts), answer.waiting, answer.could_ever_run) == ({"a": 1}, 3, True)
+    assert (dict(answer.starts), answer.waiting_pod_count, answer.could_ever_run) == (
+        {"a": 1},
+        3,
+        True,
+    )
     assert answer.suggested_requests == {"cpu": 1000, "nvidia.com/gpu": 2}
 
 
 def test_a_pinned_pod_is_considered_only_for_its_cluster():
     state = federation(a=[node("n", cpu=1)], b=[node("n", cpu=9)])
-    pinned = {KEYS.elect: "", KEYS.clustername: "a"}
+    pinned = {KEYS.elect_annotation: "", KEYS.clustername_annotation: "a"}
     answer = ask(state, job(1, pinned, cpu=2))
-    assert answer.waiting
+    assert answer.waiting_pod_count
     assert not answer.could_ever_run
     texts = {row.cluster: row.verdict for row in answer.verdicts}
     assert texts["b"].reason == "pinned-elsewhere"
 
 
 def test_a_pod_group_starts_completely_or_not_at_all():
-    group = {KEYS.elect: "", KEYS.group: "g", KEYS.group_size: "3"}
+    group = {KEYS.elect_annotation: "", KEYS.group_annotation: "g", KEYS.group_size_annotation: "3"}
     state = federation(a=[node("n", cpu=2)], b=[node("n", cpu=2)])
     answer = ask(state, job(3, group, cpu=1))
-    assert (answer.starts, answer.waiting) == ({}, 3)
+    assert (answer.starts, answer.waiting_pod_count) == ({}, 3)
     assert answer.suggested_requests == {"cpu": 600}
 
 
 def test_no_smaller_requests_are_suggested_for_an_incomplete_group():
-    group = {KEYS.elect: "", KEYS.group: "g", KEYS.group_size: "3"}
+    group = {KEYS.elect_annotation: "", KEYS.group_annotation: "g", KEYS.group_size_annotation: "3"}
     answer = ask(federation(a=[node("n", cpu=9)]), job(2, group, cpu=3))
-    assert (answer.waiting, answer.group, answer.suggested_requests) == (
+    assert (answer.waiting_pod_count, answer.group, answer.suggested_requests) == (
         2,
-        Incomplete(size=3),
+        GroupIncomplete(size=3),
         None,
     )
 
 
 def test_a_dry_run_starts_all_pods_of_a_group_even_if_they_exceed_its_declared_size():
-    group = {KEYS.elect: "", KEYS.group: "g", KEYS.group_size: "3"}
+    group = {KEYS.elect_annotation: "", KEYS.group_annotation: "g", KEYS.group_size_annotation: "3"}
     answer = ask(federation(a=[node("n", cpu=9)]), job(5, group, cpu=1))
-    assert (answer.starts, answer.waiting) == ({"a": 5}, 0)
+    assert (answer.starts, answer.waiting_pod_count) == ({"a": 5}, 0)
 
 
 def test_a_high_priority_pod_would_start_by_preempting_others():
@@ -129,7 +133,11 @@ def test_a_high_priority_pod_would_start_by_preempting_others():
 
     answer = ask(state, [template])
 
-    assert (answer.starts, answer.preempts, answer.waiting) == ({"a": 2, "b": 1}, {"a": 2}, 0)
+    assert (answer.starts, answer.preempts, answer.waiting_pod_count) == (
+        {"a": 2, "b": 1},
+        {"a": 2},
+        0,
+    )
     (data,) = convert_dry_run_to_json([answer], "a", KEYS)
     assert data["preempts"] == {"a": 2}
     assert data["text"].startswith(
@@ -140,7 +148,7 @@ def test_a_high_priority_pod_would_start_by_preempting_others():
 def test_capacity_reserved_for_earlier_pods_is_not_available():
     state = federation(a=[node("n", cpu=2)])
     assert ask(state, job(1, cpu=2)).starts == {"a": 1}
-    assert ask(state, job(2, cpu=1)).waiting == 2
+    assert ask(state, job(2, cpu=1)).waiting_pod_count == 2
 
 
 def test_a_dry_run_places_thousands_of_pods():
@@ -160,7 +168,7 @@ def test_a_pod_that_needs_a_new_node_counts_as_waiting():
 
     answer = ask(state, job(2, cpu=3))
 
-    assert (answer.starts, answer.scale_ups, answer.waiting) == ({}, {("a", "big"): 2}, 2)
+    assert (answer.starts, answer.scale_ups, answer.waiting_pod_count) == ({}, {("a", "big"): 2}, 2)
     assert not answer.verdicts
 
 
@@ -177,10 +185,14 @@ def test_a_dry_run_reports_that_a_pod_could_run_later_if_its_node_pool_cannot_sc
     joined = [ClusterDefinition(name="a", nodes=(POOL,))]
     later = create_empty_federation(joined, Policy(grow_after_s=60))
     answer = ask(later, job(1, cpu=3))
-    assert (answer.waiting, answer.scale_ups, answer.could_ever_run) == (1, {}, True)
+    assert (answer.waiting_pod_count, answer.scale_ups, answer.could_ever_run) == (1, {}, True)
 
     answer = ask(federation(a=[POOL]), job(5, cpu=3))
-    assert (answer.waiting, answer.scale_ups, answer.could_ever_run) == (5, {("a", "big"): 2}, True)
+    assert (answer.waiting_pod_count, answer.scale_ups, answer.could_ever_run) == (
+        5,
+        {("a", "big"): 2},
+        True,
+    )
     assert not ask(federation(a=[POOL]), job(1, cpu=9)).could_ever_run
 
 
@@ -194,7 +206,7 @@ def test_pods_can_use_a_service_account_from_the_same_manifests():
 
     for documents in [account], [None, {"items": 3}, {"kind": "List", "items": ["", account]}]:
         state = federation(a=[node("n", cpu=2)], b=[node("n", cpu=9)])
-        create_service_accounts(state, documents, "a", "default")
+        simulate_service_accounts(state, documents, "a", "default")
         assert ask(state, [template]).starts == {"a": 1}
 
 
@@ -240,7 +252,7 @@ def test_the_documented_affinity_example_prefers_a_cluster_and_limits_the_price(
 
     assert ask(priced(), [template], "gcp").starts == {"gcp": 7}
     answer = ask(priced(), [chosen], "gcp")
-    assert (answer.starts, answer.waiting) == ({"onprem": 2, "aws": 4}, 1)
+    assert (answer.starts, answer.waiting_pod_count) == ({"onprem": 2, "aws": 4}, 1)
 
 
 def test_the_cheapest_policy_fills_clusters_in_order_of_price():

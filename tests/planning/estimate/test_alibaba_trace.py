@@ -3,7 +3,7 @@
 import pytest
 
 from mcs.errors import BadSettings
-from mcs.planning.estimate.alibaba_trace import GPU_MODEL_LABEL, GPU_RESOURCE, read_trace
+from mcs.planning.estimate.alibaba_trace import GPU_MODEL_LABEL, GPU_RESOURCE, read_alibaba_trace
 from mcs.planning.estimate.workload_simulation import simulate_workload
 
 NODES = """\
@@ -35,7 +35,7 @@ def files(tmp_path):
 
 
 def load(paths, **options):
-    return read_trace(paths, **{"clusters": 2, "seed": 0, **options})
+    return read_alibaba_trace(paths, **{"clusters": 2, "seed": 0, **options})
 
 
 def test_nodes_from_the_trace_have_gpus_in_milli_units_and_a_gpu_model_label(files):

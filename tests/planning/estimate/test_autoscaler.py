@@ -5,14 +5,16 @@ from dataclasses import replace
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from mcs.kubernetes.nodes.node_pools import parse_pool
+from mcs.kubernetes.nodes.node_pools import parse_node_pool_option
 from mcs.planning.estimate.autoscaler import AutoscalerSettings
-from mcs.planning.estimate.metrics import compute_metrics
+from mcs.planning.estimate.metrics import compute_workload_metrics
 from mcs.planning.estimate.workload_simulation import simulate_workload
 from tests.planning.workloads import cluster, node, pod, workload, workloads
 
 POLICY = "most-replicas"
-BIG = AutoscalerSettings(pools=(parse_pool("big=8cpu,1Gi,max=2"),), boot_s=60, idle_s=100)
+BIG = AutoscalerSettings(
+    pools=(parse_node_pool_option("big=8cpu,1Gi,max=2"),), boot_s=60, idle_s=100
+)
 
 
 def list_runs(result):
@@ -85,7 +87,7 @@ def test_a_cluster_does_not_scale_up_if_another_cluster_of_the_federation_has_ro
 def test_metrics_report_the_paid_time_and_the_idle_time_of_autoscaled_nodes():
     pods = [pod("a", lasts=100), pod("b", at=20, cpu=8000, lasts=50), pod("c", at=90, cpu=1000)]
 
-    found = compute_metrics(simulate_workload(workload(*pods), POLICY, autoscaling=BIG))
+    found = compute_workload_metrics(simulate_workload(workload(*pods), POLICY, autoscaling=BIG))
 
     # Node n1 counts from 0 s until the last pod ends at 130 s, and big/1 from 20 s to 230 s.
     assert (found.machines.bought, found.machines.paid_s) == (1, 130 + 210)
@@ -94,7 +96,9 @@ def test_metrics_report_the_paid_time_and_the_idle_time_of_autoscaled_nodes():
 
 
 POOLS = st.builds(
-    lambda cpu, most: parse_pool(f"p={cpu}cpu,1Gi,max={most}"), st.integers(1, 9), st.integers(1, 3)
+    lambda cpu, most: parse_node_pool_option(f"p={cpu}cpu,1Gi,max={most}"),
+    st.integers(1, 9),
+    st.integers(1, 3),
 )
 GROWTH = st.builds(
     lambda pool, boot_s, idle_s: AutoscalerSettings(pools=(pool,), boot_s=boot_s, idle_s=idle_s),
@@ -129,6 +133,6 @@ def test_provisioned_nodes_exist_while_pods_run_and_are_removed_when_idle(
             if other.cluster == each.cluster and other.ready_s <= each.ready_s < other.removed_s
         ]
         assert len(there) <= autoscaling.pools[0].limit
-    for level in compute_metrics(result).utilization.values():
+    for level in compute_workload_metrics(result).utilization.values():
         assert -1e-9 <= level.fragmented <= 1 - level.used + 1e-9
         assert level.used <= level.peak + 1e-9 <= 1 + 2e-9

@@ -3,7 +3,7 @@
 import pytest
 
 from mcs.errors import BadSettings
-from mcs.planning.estimate.csv_table import parse_whole_number, read_table
+from mcs.planning.estimate.csv_table import parse_whole_number, read_csv_table
 
 KINDS = {"a list of nodes": ("sn", "cpu_milli", "model"), "one of pods": ("name", "qos")}
 PLAIN = 'sn,cpu_milli,model\nn1,32000,"G2, new"\nzwölf,96000,\n'
@@ -13,7 +13,7 @@ READ = [("n1", 32000, "G2, new"), ("zwölf", 96000, "")]
 def rows(tmp_path, data):
     path = tmp_path / "nodes.csv"
     path.write_bytes(data if isinstance(data, bytes) else data.encode())
-    table = read_table(path, KINDS)
+    table = read_csv_table(path, KINDS)
     assert table.kind == "a list of nodes"
     return [
         (row.get_text("sn"), row.get_number("cpu_milli"), row.cells["model"]) for row in table.rows
@@ -51,7 +51,7 @@ def test_the_same_table_is_read_from_every_encoding_and_layout(form, tmp_path):
 def test_rows_of_totals_are_skipped_and_their_lines_reported(tmp_path):
     (tmp_path / "nodes.csv").write_text(PLAIN + "\n,,\nTOTAL:,128000,\n")
 
-    assert read_table(tmp_path / "nodes.csv", KINDS).total_lines == (6,)
+    assert read_csv_table(tmp_path / "nodes.csv", KINDS).total_lines == (6,)
 
 
 REFUSED = {

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from mcs.planning.estimate.metrics import compute_metrics
+from mcs.planning.estimate.metrics import compute_workload_metrics
 from mcs.planning.estimate.workload_simulation import PodRun, WorkloadResult, simulate_workload
 from mcs.planning.statistics import compute_percentile, summarize_waits
 from tests.planning.workloads import GPU, cluster, node, pod, workload, workloads
@@ -22,7 +22,7 @@ def build_result(simulated, *runs, separate=False):
 def test_average_utilization_covers_the_period_until_the_last_pod_is_placed():
     simulated = workload(pod("a", lasts=30, cpu=1000), pod("b", at=10, lasts=5, cpu=3000))
 
-    level = compute_metrics(
+    level = compute_workload_metrics(
         build_result(simulated, ("a", "c1", "n1", 0), ("b", "c1", "n1", 20))
     ).utilization["cpu"]
 
@@ -35,7 +35,9 @@ def test_average_utilization_covers_the_period_until_the_last_pod_is_placed():
 def test_average_utilization_covers_the_whole_run_if_no_pod_had_to_wait():
     simulated = workload(pod("a", lasts=10, cpu=4000), pod("b", lasts=20, cpu=0, memory=1))
 
-    measures = compute_metrics(build_result(simulated, ("a", "c1", "n1", 0), ("b", "c1", "n1", 0)))
+    measures = compute_workload_metrics(
+        build_result(simulated, ("a", "c1", "n1", 0), ("b", "c1", "n1", 0))
+    )
 
     assert measures.utilization["cpu"].used == pytest.approx(0.5)
     assert measures.utilization["cpu"].peak == 1.0
@@ -50,7 +52,9 @@ def test_fragmentation_is_proportional_to_the_share_of_pods_that_do_not_fit():
         small, large, *runs, clusters=[cluster("c1", node()), cluster("c2", node())]
     )
 
-    level = compute_metrics(build_result(simulated, ("r", "c1", "n1", 0))).utilization["cpu"]
+    level = compute_workload_metrics(build_result(simulated, ("r", "c1", "n1", 0))).utilization[
+        "cpu"
+    ]
 
     # In c1, 3 of 4 cpu are free and half of the pods do not fit. In c2, all pods fit.
     assert level.fragmented == pytest.approx(3 / 8 * 0.5)
@@ -61,7 +65,7 @@ def test_free_gpus_count_as_fragmented_if_their_node_has_too_little_cpu_for_gpu_
     clusters = [cluster("c1", node(cpu=1000, **{GPU: 4}))]
     simulated = workload(pod("a", cpu=1000), pod("g", cpu=500, **{GPU: 1}), clusters=clusters)
 
-    levels = compute_metrics(build_result(simulated, ("a", "c1", "n1", 0))).utilization
+    levels = compute_workload_metrics(build_result(simulated, ("a", "c1", "n1", 0))).utilization
 
     # No cpu is free, so no pod can use the GPUs.
     assert levels[GPU].fragmented == 1.0
@@ -74,7 +78,7 @@ def test_pods_that_do_not_request_a_resource_do_not_fragment_it():
         pod("a", cpu=500), pod("b", cpu=1000), pod("g", cpu=500, **{GPU: 1}), clusters=clusters
     )
 
-    levels = compute_metrics(build_result(simulated, ("a", "c1", "n1", 0))).utilization
+    levels = compute_workload_metrics(build_result(simulated, ("a", "c1", "n1", 0))).utilization
 
     # Pod b does not fit, but it requests no GPU.
     assert levels[GPU].fragmented == 0.0
@@ -87,7 +91,9 @@ def test_the_capacity_of_a_node_that_matches_no_pods_selector_counts_as_fragment
         pod("a", selector={"zone": ("a",)}, cpu=2000), clusters=[cluster("c1", *nodes)]
     )
 
-    level = compute_metrics(build_result(simulated, ("a", "c1", "n2", 0))).utilization["cpu"]
+    level = compute_workload_metrics(build_result(simulated, ("a", "c1", "n2", 0))).utilization[
+        "cpu"
+    ]
 
     # All of n1 is fragmented, because it lacks the label.
     assert level.fragmented == 0.5
@@ -100,8 +106,10 @@ def test_fragmentation_of_a_separate_cluster_considers_only_its_own_pods():
     )
     runs = [("a", "c1", "n1", 0), ("b", "c2", "n1", 0)]
 
-    together = compute_metrics(build_result(simulated, *runs)).utilization["cpu"]
-    apart = compute_metrics(build_result(simulated, *runs, separate=True)).utilization["cpu"]
+    together = compute_workload_metrics(build_result(simulated, *runs)).utilization["cpu"]
+    apart = compute_workload_metrics(build_result(simulated, *runs, separate=True)).utilization[
+        "cpu"
+    ]
 
     # Pod b does not fit into the one free cpu of c1, which matters only in a federation.
     assert together.fragmented == pytest.approx(0.25 * 0.5)
@@ -112,7 +120,9 @@ def test_rare_pod_sizes_are_ignored_when_measuring_fragmentation():
     many = [pod(f"s{number}", cpu=40) for number in range(99)]
     simulated = workload(pod("huge", cpu=4000), *many)
 
-    level = compute_metrics(build_result(simulated, ("s0", "c1", "n1", 0))).utilization["cpu"]
+    level = compute_workload_metrics(build_result(simulated, ("s0", "c1", "n1", 0))).utilization[
+        "cpu"
+    ]
 
     assert level.fragmented == 0.0
 
@@ -120,7 +130,9 @@ def test_rare_pod_sizes_are_ignored_when_measuring_fragmentation():
 def test_wait_time_statistics_include_only_the_pods_that_ran():
     simulated = workload(pod("a"), pod("b", at=5), pod("c", at=6))
 
-    measures = compute_metrics(build_result(simulated, ("a", "c1", "n1", 0), ("b", "c1", "n1", 15)))
+    measures = compute_workload_metrics(
+        build_result(simulated, ("a", "c1", "n1", 0), ("b", "c1", "n1", 15))
+    )
 
     assert measures.waits.no_wait == 0.5
     assert measures.waits.mean_s == 5
@@ -129,7 +141,7 @@ def test_wait_time_statistics_include_only_the_pods_that_ran():
 
 
 def test_an_empty_workload_has_zero_metrics():
-    measures = compute_metrics(build_result(workload()))
+    measures = compute_workload_metrics(build_result(workload()))
 
     assert (measures.pods, measures.ran, measures.unschedulable, measures.makespan_s) == (
         0,
@@ -177,7 +189,7 @@ def test_wait_percentiles_are_in_ascending_order(values):
 @settings(max_examples=60, deadline=None)
 @given(workloads(), st.booleans())
 def test_used_capacity_plus_fragmented_capacity_never_exceeds_total_capacity(simulated, separate):
-    for level in compute_metrics(
+    for level in compute_workload_metrics(
         simulate_workload(simulated, "most-replicas", separate=separate)
     ).utilization.values():
         assert level.used >= 0 and level.fragmented >= -1e-9

@@ -7,9 +7,9 @@ from mcs.planning.estimate.minimum_nodes import (
     ClusterNode,
     bisect_node_count,
     find_minimum_nodes,
-    find_peak_pods,
+    find_pods_at_peak_demand,
 )
-from mcs.planning.workload import create_random
+from mcs.planning.workload import create_seeded_generator
 from tests.planning.workloads import GPU, cluster, node, pod, workload
 
 POLICY = "most-replicas"
@@ -82,8 +82,10 @@ def test_peak_demand_is_found_for_each_resource():
     cpu, memory = pod("cpu", at=0, cpu=4000), pod("memory", at=50, cpu=100, memory=8)
     short = pod("between", at=20, cpu=100)
 
-    assert find_peak_pods(workload(cpu, short, memory)) == ((cpu,), (memory,))
-    assert find_peak_pods(workload(cpu, pod("same", memory=1))) == ((cpu, pod("same", memory=1)),)
+    assert find_pods_at_peak_demand(workload(cpu, short, memory)) == ((cpu,), (memory,))
+    assert find_pods_at_peak_demand(workload(cpu, pod("same", memory=1))) == (
+        (cpu, pod("same", memory=1)),
+    )
 
 
 def test_the_nodes_must_suffice_for_both_the_cpu_and_the_memory_peak():
@@ -94,7 +96,9 @@ def test_the_nodes_must_suffice_for_both_the_cpu_and_the_memory_peak():
 
 
 def test_a_pod_may_start_in_the_second_in_which_another_ends():
-    assert find_peak_pods(workload(pod("a", lasts=10), pod("b", at=10, lasts=10))) == ((pod("a"),),)
+    assert find_pods_at_peak_demand(workload(pod("a", lasts=10), pod("b", at=10, lasts=10))) == (
+        (pod("a"),),
+    )
 
 
 def test_an_empty_workload_needs_no_node():
@@ -118,7 +122,7 @@ def test_bisection_finds_the_smallest_sufficient_number_of_nodes(count, needed, 
     counts = bisect_node_count(
         places,
         lambda some: len(some) >= needed,
-        create_random("x", seed),
+        create_seeded_generator("x", seed),
         trials=3,
         max_copies=needed,
     )
@@ -134,7 +138,7 @@ def test_each_trial_of_the_minimum_node_search_shuffles_the_nodes(needed, seed):
     counts = bisect_node_count(
         places,
         lambda some: names <= {place.node.name for place in some},
-        create_random("x", seed),
+        create_seeded_generator("x", seed),
         trials=5,
         max_copies=1,
     )

@@ -16,12 +16,16 @@ from mcs.events.observations import (
 )
 from mcs.log.points_in_time import parse_point_in_time, resolve_point_in_time
 from mcs.log.reader import StreamPositions, fold
-from mcs.planning.estimate.metrics import compute_metrics
+from mcs.planning.estimate.metrics import compute_workload_metrics
 from mcs.planning.estimate.synthetic import MODELS, WorkloadSize, generate_workload
 from mcs.planning.estimate.workload_simulation import simulate_workload
 from mcs.planning.what_if.outcome import compare_outcomes, compute_statistics
 from mcs.planning.what_if.recorder import WhatIfRecorder
-from mcs.planning.what_if.recording import WhatIfRecording, create_recording, speed_up_recording
+from mcs.planning.what_if.recording import (
+    WhatIfRecording,
+    convert_workload_to_recording,
+    speed_up_recording,
+)
 from mcs.planning.what_if.recording_simulation import WhatIfChange, simulate_recording
 from mcs.projections.state import State
 from tests.log_builder import World, delegate, deleted, node, proxy
@@ -228,11 +232,13 @@ async def test_autoscaled_nodes_appear_at_their_recorded_time():
 @pytest.mark.parametrize("policy", ["most-replicas", "binpack"])
 @pytest.mark.parametrize("model", MODELS)
 def test_what_if_and_estimate_report_the_same_waits(model, policy):
-    workload = generate_workload(model, WorkloadSize(clusters=2, nodes=1, pods=80), 1).speed_up(3)
+    workload = generate_workload(
+        model, WorkloadSize(clusters=2, nodes=1, pods=80), 1
+    ).speed_up_arrivals(3)
 
-    estimated = compute_metrics(simulate_workload(workload, policy))
+    estimated = compute_workload_metrics(simulate_workload(workload, policy))
     simulated = compute_statistics(
-        simulate_recording(create_recording(workload), WhatIfChange(policy=policy))
+        simulate_recording(convert_workload_to_recording(workload), WhatIfChange(policy=policy))
     )
 
     assert estimated.waits.max_s > 0
@@ -241,18 +247,20 @@ def test_what_if_and_estimate_report_the_same_waits(model, policy):
 
 
 def test_what_if_and_estimate_start_each_pod_at_the_same_time_and_node():
-    workload = generate_workload("bursts", WorkloadSize(clusters=3, nodes=2, pods=200), 1).speed_up(
-        2
-    )
+    workload = generate_workload(
+        "bursts", WorkloadSize(clusters=3, nodes=2, pods=200), 1
+    ).speed_up_arrivals(2)
     estimate = simulate_workload(workload, Policy().score)
-    outcome = simulate_recording(create_recording(workload), WhatIfChange())
+    outcome = simulate_recording(convert_workload_to_recording(workload), WhatIfChange())
     starts = {stay.uid: (stay.target, stay.node, stay.begin_ms) for stay in outcome.runs}
     assert starts == {
         run.pod.name: (run.target, run.node, run.begin_s * 1000) for run in estimate.runs
     }
     assert (
         compute_statistics(
-            simulate_recording(speed_up_recording(create_recording(workload), 4), WhatIfChange())
+            simulate_recording(
+                speed_up_recording(convert_workload_to_recording(workload), 4), WhatIfChange()
+            )
         ).waits.mean_s
         > compute_statistics(outcome).waits.mean_s
     )

@@ -3,7 +3,7 @@
 import pytest
 
 from mcs.events.checkpoints import Checkpoint
-from mcs.ports import Stored
+from mcs.ports import StoredMessage
 from mcs.query.audit.auditor import LogAuditor, VerificationFailed
 from mcs.query.audit.findings import LogDifferenceKind
 from tests.log_builder import World, node
@@ -16,16 +16,16 @@ def world():
     return made
 
 
-def audited(made) -> tuple[LogAuditor, Stored]:
+def audited(made) -> tuple[LogAuditor, StoredMessage]:
     """Return an auditor that has checked everything except the last decision."""
     auditor = LogAuditor(end=len(made.observations))
     *before, last = [
-        Stored(sequence, subject, 0, data) for sequence, subject, data, _ in made.decisions
+        StoredMessage(sequence, subject, 0, data) for sequence, subject, data, _ in made.decisions
     ]
     for stored in before:
         auditor.verify_decision(stored, auditor.read_decision(stored))
     for message in made.observations:
-        auditor.verify_observation(Stored(*message))
+        auditor.verify_observation(StoredMessage(*message))
     return auditor, last
 
 
@@ -51,7 +51,7 @@ def test_a_cycle_fails_verification_if_an_extra_observation_was_folded_before_it
     made = world()
     auditor, stored = audited(made)
     message = (len(made.observations) + 1, "mcs.obs._clock", made.now_ns, b"{}")
-    auditor.verify_observation(Stored(*message))
+    auditor.verify_observation(StoredMessage(*message))
 
     with pytest.raises(VerificationFailed) as caught:
         auditor.verify_decision(stored, auditor.read_decision(stored))
@@ -66,7 +66,7 @@ def test_the_auditor_lists_the_first_20_differences_and_counts_the_rest():
         made.store(subject, data.replace(b'"events"', b'"at":"%d","events"' % number))
     auditor = LogAuditor(end=len(made.observations))
     for message in made.observations:
-        auditor.verify_observation(Stored(*message))
+        auditor.verify_observation(StoredMessage(*message))
 
     found = auditor.collect_findings()
 

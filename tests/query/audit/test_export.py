@@ -214,5 +214,5 @@ async def test_a_second_export_adds_a_missing_base_snapshot(tmp_path, caplog, pr
 
     log = open_exported_log(tmp_path)
     assert await log.snapshots.load("base-000000000004") == b"the state there"
-    assert log.manifest.missing_messages == 0
+    assert log.manifest.unexported_message_count == 0
     assert len((await read_all(tmp_path))[DEC]) == 5

@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from mcs.events.event import LogPosition
-from mcs.ports import Stored
+from mcs.ports import StoredMessage
 from mcs.query.audit.findings import LogDifferenceKind
 from mcs.query.audit.frame_chain import DecisionDigestChain, FrameCheckError
 from tests.log_builder import World, node, proxy
@@ -18,7 +18,7 @@ def frames():
     world.cycle()
     world.mark()
     return [
-        (Stored(sequence, subject, 0, data), frame)
+        (StoredMessage(sequence, subject, 0, data), frame)
         for sequence, subject, data, frame in world.decisions
     ]
 
@@ -47,7 +47,11 @@ def test_an_unmodified_digest_chain_is_valid():
     chain = chain_after(len(GOOD))
 
     assert chain.decided.sequence == len(GOOD) == 4
-    assert (chain.cycle, chain.based_on, chain.describe_incomplete_cycle()) == (3, END, "")
+    assert (chain.cycle, chain.last_observation_sequence, chain.describe_incomplete_cycle()) == (
+        3,
+        END,
+        "",
+    )
 
 
 def test_a_digest_chain_stays_valid_after_a_trim_at_any_position():

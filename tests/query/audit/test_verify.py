@@ -11,9 +11,9 @@ from mcs.events import codec
 from mcs.events.checkpoints import Checkpoint
 from mcs.events.event import LogPosition
 from mcs.events.frames import digest
-from mcs.events.observations import Phase, Verb
+from mcs.events.observations import OperatorAction, Phase
 from mcs.log.snapshot_format import encode_snapshot
-from mcs.ports import Stored, Stream
+from mcs.ports import StoredMessage, Stream
 from mcs.projections.state import RULES
 from mcs.query.audit.findings import CheckpointComparison, LogDifferenceKind
 from mcs.query.audit.verify import load_earliest_snapshot, verify_streams
@@ -50,7 +50,7 @@ def eventful():
     world.proxies("c1", deleted("u1"))
     step(world)
     world.delegates("c2", "c1", delegate("u2.1", node="n1", phase=Phase.RUNNING))
-    world.command(id="o1", verb=Verb.CORDON, cluster="c2")
+    world.command(id="o1", verb=OperatorAction.CORDON, cluster="c2")
     step(world)
     world.tick()
     return world
@@ -472,14 +472,14 @@ def test_an_observation_frame_that_no_agent_wrote_fails_verification():
 
 def other_rules(world):
     """The world's log, continued by a scheduler with newer rules."""
-    from mcs.decisions.cycle_frames import frame_cycle
+    from mcs.decisions.cycle_frames import build_cycle_frames
     from mcs.events.decisions import (
-        Cause,
         Policy,
         PolicyActivated,
         ProxyReleased,
         SchedulerClaimed,
         SchedulerHeartbeat,
+        TerminationCause,
     )
 
     claim = SchedulerClaimed(term=2, id="newer")
@@ -489,17 +489,17 @@ def other_rules(world):
         source="c1",
         namespace="default",
         name="pod-u3",
-        reason=Cause.PROXY_DELETED,
+        reason=TerminationCause.PROXY_DELETED,
     )
     for events in (claim, activation), (SchedulerHeartbeat(),), (release,):
         world.tick()
-        cycle = frame_cycle(world.state, 2, events)
+        cycle = build_cycle_frames(world.state, 2, events)
         for number, (frame, (subject, written)) in enumerate(
             zip(cycle.frames, cycle.messages, strict=True), cycle.after + 1
         ):
             data = written.replace(frame.state_digest.encode(), b"f" * 32)  # by other rules
             world.decisions.append((number, subject, data, frame))
-            world.state.decide(number, subject, data, frame)
+            world.state.fold_decision_frame(number, subject, data, frame)
     return world
 
 
@@ -650,7 +650,9 @@ def test_an_extra_frame_after_a_complete_cycle_is_reported():
         previous=CHECKPOINT.decided.digest,
         previous_on_subject=CHECKPOINT.decided,
     )
-    messages.append(Stored(messages[-1].sequence + 1, messages[-1].subject, 0, codec.encode(more)))
+    messages.append(
+        StoredMessage(messages[-1].sequence + 1, messages[-1].subject, 0, codec.encode(more))
+    )
 
     found = first(log)
 

@@ -1,10 +1,14 @@
 """`VerdictEvidenceIndex` finds the last message that changed a fact before any position."""
 
 from mcs.events.decisions import ClusterLost, ClusterRecovered
-from mcs.events.observations import NodeGone, Verb
+from mcs.events.observations import NodeGone, OperatorAction
 from mcs.log.reader import StreamPositions
 from mcs.ports import Stream
-from mcs.query.cache.fact_sources import MessageRef, VerdictEvidenceIndex, get_facts_changed_by_line
+from mcs.query.cache.fact_sources import (
+    LogMessageRef,
+    VerdictEvidenceIndex,
+    get_facts_changed_by_line,
+)
 from mcs.text.log_lines import LogFormatter
 from tests.log_builder import World, delegate, node, pod, proxy
 from tests.query.why.test_explanation import lines_of
@@ -27,7 +31,7 @@ def test_the_evidence_index_finds_the_last_event_that_changed_a_node():
     second = world.capacity("c1", NodeGone(name="n1"))
     sources, fact = sources_of(world), ("node", "c1", "n1")
 
-    assert sources.find_last_change(fact, EVERYTHING) == MessageRef(Stream.OBSERVATIONS, second)
+    assert sources.find_last_change(fact, EVERYTHING) == LogMessageRef(Stream.OBSERVATIONS, second)
     assert sources.find_last_change(fact, StreamPositions(10**6, second - 1)).sequence == first
     assert sources.find_last_change(fact, StreamPositions(0, first)).sequence == first
     assert sources.find_last_change(fact, StreamPositions(10**6, 1)) is None
@@ -41,7 +45,7 @@ def test_the_evidence_index_finds_the_decision_that_marked_a_cluster_lost_or_rec
     world._append((ClusterRecovered(cluster="c1"),))
     sources = sources_of(world)
 
-    assert sources.find_last_change(("lost", "c1"), StreamPositions(2, 0)) == MessageRef(
+    assert sources.find_last_change(("lost", "c1"), StreamPositions(2, 0)) == LogMessageRef(
         Stream.DECISIONS, 2
     )
     assert sources.find_last_change(("lost", "c1"), EVERYTHING).sequence == 3
@@ -53,8 +57,8 @@ def test_every_event_that_can_affect_a_verdict_is_indexed_as_evidence():
     world.proxies("c1", proxy("u1"))
     world.cycle()
     world.delegates("c1", "c1", delegate("u1.1"))
-    world.command(id="1", verb=Verb.CORDON, cluster="c1")
-    world.command(id="2", verb=Verb.RELEASE, cluster="c1", namespace="default", name="x")
+    world.command(id="1", verb=OperatorAction.CORDON, cluster="c1")
+    world.command(id="2", verb=OperatorAction.RELEASE, cluster="c1", namespace="default", name="x")
 
     found = dict.fromkeys(
         fact for line in lines_of(world, LogFormatter()) for fact in get_facts_changed_by_line(line)

@@ -88,7 +88,7 @@ async def test_the_cache_reads_the_newest_part_of_the_log_first_and_the_oldest_l
     while past.fraction_read < 1.0:
         await past.changed.wait()
         if past.is_current:
-            assert past.state.position == (await StreamPositions.from_log(log)).total
+            assert past.state.position == (await StreamPositions.from_log(log)).total_messages
             seen.append(past._segments[0].begin.decisions)
     assert list(dict.fromkeys(seen)) == [cycles[20].decisions, cycles[8].decisions, 0]
 
@@ -114,7 +114,7 @@ async def test_a_query_waits_until_the_cache_has_read_the_requested_part_of_the_
     past = LogCache(log, await snapshots_at(log, cycles[20]), InlineFork())
     asked = asyncio.create_task(past.at(cycles[3]))
     await past.follow(live=False)
-    assert (await asked).position == cycles[3].total
+    assert (await asked).position == cycles[3].total_messages
 
 
 async def test_the_timeline_shows_counts_of_running_and_waiting_pods_and_marks_cluster_joins():
@@ -150,7 +150,7 @@ async def test_the_cache_continues_after_a_reconnect():
     await past.follow(live=False)
     before = past.state.position
     await log.append([log_frame(world)])
-    past.reopen(half.broker.connect(), None)
+    past.switch_log_connection(half.broker.connect(), None)
     await past.follow(live=False)
     assert past.state.position == before + 1
     assert len(past._segments) == 1
@@ -167,7 +167,7 @@ async def test_the_cache_detects_that_the_log_was_replaced():
     await past.follow(live=False)
     world = World()
     world.mark()
-    past.reopen(WorldLog(world).connection, None)
+    past.switch_log_connection(WorldLog(world).connection, None)
     with pytest.raises(LogLost, match="replaced, or has lost messages"):
         await past.follow(live=False)
 
@@ -193,7 +193,7 @@ def kept_of(past):
 
 async def check_late_moments(past, cycles):
     for ends in cycles[21::3]:
-        assert (await past.at(ends)).position == ends.total
+        assert (await past.at(ends)).position == ends.total_messages
 
 
 async def test_the_cache_loses_no_data_when_the_clock_goes_backward():

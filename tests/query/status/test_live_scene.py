@@ -1,6 +1,6 @@
 """Scenes of a state: use of each cluster, proxies beside their delegates."""
 
-from mcs.events.observations import DelegateGone, DelegateRejected, End, Phase, Verb
+from mcs.events.observations import DelegateGone, DelegateRejected, End, OperatorAction, Phase
 from mcs.query.status.live_scene import build_cluster_panels, build_pod_rows
 from tests.log_builder import World, delegate, deleted, node, pod, proxy
 
@@ -40,7 +40,7 @@ def test_a_reservation_becomes_usage_when_its_delegate_is_observed_as_bound():
 
 def test_the_panel_of_a_cordoned_cluster_says_cordoned():
     world = world_with()
-    world.command(id="1", verb=Verb.CORDON, cluster="c1")
+    world.command(id="1", verb=OperatorAction.CORDON, cluster="c1")
 
     assert [place.note for place in build_cluster_panels(world.state)] == ["cordoned"]
 

@@ -4,8 +4,8 @@ import msgspec
 import pytest
 
 from mcs.events.checkpoints import Checkpoint
-from mcs.events.observations import Phase, Verb
-from mcs.projections.state import SkipStatistics
+from mcs.events.observations import OperatorAction, Phase
+from mcs.projections.state import SkippedEventStatistics
 from mcs.query.status.model import build_status
 from tests.log_builder import GIB, World, delegate, node, pod, proxy
 
@@ -36,7 +36,7 @@ def test_a_clusters_status_lists_the_conditions_that_prevent_placement():
     world = World()
     world.join("c1", node("n1"))
     world.join("c2", node("n1"))
-    world.command(id="1", verb=Verb.CORDON, cluster="c1")
+    world.command(id="1", verb=OperatorAction.CORDON, cluster="c1")
     world.observe("c2", "capacity", number=99)
 
     states = {row.name: row.states for row in seen(world).clusters}
@@ -45,7 +45,8 @@ def test_a_clusters_status_lists_the_conditions_that_prevent_placement():
 
 
 @pytest.mark.parametrize(
-    ("verb", "state"), [(Verb.REMOVE, "being removed"), (Verb.CORDON, "cordoned")]
+    ("verb", "state"),
+    [(OperatorAction.REMOVE, "being removed"), (OperatorAction.CORDON, "cordoned")],
 )
 def test_an_operator_command_appears_in_the_status_immediately(verb, state):
     world = World()
@@ -114,7 +115,7 @@ def test_the_status_shows_the_number_of_skipped_frames_and_the_position_of_the_l
     world.store("mcs.obs.c2.proxy", b"garbage")
 
     assert seen(world).skipped == {
-        "unreadable frame": SkipStatistics(2, 2, "mcs.obs.c2.proxy", {"c1": 1, "c2": 1})
+        "unreadable frame": SkippedEventStatistics(2, 2, "mcs.obs.c2.proxy", {"c1": 1, "c2": 1})
     }
 
 

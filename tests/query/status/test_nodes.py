@@ -4,7 +4,7 @@ import pytest
 
 from mcs.quantities import CPU, MAX_AMOUNT, MEMORY
 from mcs.query.status import web_view as module
-from mcs.query.status.nodes import read_nodes
+from mcs.query.status.nodes import read_cluster_nodes
 from mcs.query.status.web_view import build_web_view
 from tests.log_builder import World, node
 from tests.random_histories import RandomWorld
@@ -63,6 +63,6 @@ def test_resource_totals_of_a_cluster_are_exact_even_if_they_exceed_64_bits():
     world = World()
     world.join("c1", *(node(f"n{number}", memory=MAX_AMOUNT) for number in range(3)))
 
-    nodes = read_nodes(world.state, "c1")
+    nodes = read_cluster_nodes(world.state, "c1")
 
     assert nodes.allocatable[MEMORY] == nodes.free[MEMORY] == 3 * MAX_AMOUNT

@@ -5,7 +5,7 @@ import re
 
 from rich.console import Console
 
-from mcs.events.observations import Phase, Verb
+from mcs.events.observations import OperatorAction, Phase
 from mcs.query.status.model import build_status
 from mcs.query.status.status_table import format_checkpoint_line, format_status
 from tests.log_builder import World, delegate, deleted, node, proxy
@@ -91,7 +91,7 @@ def test_a_long_list_of_waiting_pods_is_shortened():
     world = World()
     world.join("c1", node("n1", cpu=100))
     world.proxies("c1", *[proxy(f"u{number:02}") for number in range(30)])
-    world.command(id="1", verb=Verb.CORDON, cluster="c1")
+    world.command(id="1", verb=OperatorAction.CORDON, cluster="c1")
 
     text = shown(world)
 

@@ -16,7 +16,7 @@ from mcs.query.cache.fact_sources import VerdictEvidenceIndex, get_facts_changed
 from mcs.query.cache.log_cache import LogCache
 from mcs.query.errors import NotInLog
 from mcs.query.why.explainer import PodExplainer
-from mcs.query.why.explanation import ExplanationBuilder, build_proxy_explanation
+from mcs.query.why.explanation import ProxyExplanationBuilder, build_proxy_explanation
 from mcs.query.why.why_json import explanation_to_json
 from mcs.testing.fork import InlineFork
 from mcs.text.log_lines import LogFormatter
@@ -37,7 +37,7 @@ async def explain_from_whole_log(log, moment, key, at):
         sources.add(line)
         by_message.setdefault((line.stream, line.sequence), []).append(line)
     builders = [
-        ExplanationBuilder.from_log_lines(uid, named, lines)
+        ProxyExplanationBuilder.from_log_lines(uid, named, lines)
         for uid, named in formatter.names.proxies.items()
         if named[1:] == (key.namespace, key.name)
     ]

@@ -8,12 +8,12 @@ import pytest
 from mcs.events.constraints import Dependency
 from mcs.events.observations import DelegateDelayed, NodePoolObserved, ObjectObserved, Phase
 from mcs.log.reader import StreamPositions
-from mcs.ports import Stored
+from mcs.ports import StoredMessage
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
 from mcs.query.cache.fact_sources import VerdictEvidenceIndex, get_facts_changed_by_line
 from mcs.query.why.explanation import (
-    ExplanationBuilder,
+    ProxyExplanationBuilder,
     build_proxy_explanation,
     describe_pod_state,
 )
@@ -45,9 +45,9 @@ def world_with(*proxies, cpu=1000):
 def lines_of(world, formatter):
     """Every line of a log, observations first."""
     for message in world.observations:
-        yield from formatter.format_message(Stored(*message))
+        yield from formatter.format_message(StoredMessage(*message))
     for sequence, subject, data, _ in world.decisions:
-        yield from formatter.format_message(Stored(sequence, subject, 0, data))
+        yield from formatter.format_message(StoredMessage(sequence, subject, 0, data))
 
 
 def explanation_of(world, uid):
@@ -56,12 +56,12 @@ def explanation_of(world, uid):
     lines = list(lines_of(world, formatter))
     for line in lines:
         sources.add(line)
-    explanation = ExplanationBuilder.from_log_lines(uid, *_named(uid, formatter, lines))
+    explanation = ProxyExplanationBuilder.from_log_lines(uid, *_named(uid, formatter, lines))
     state = State(CycleListener(explanation.record_verdicts))
     for sequence, subject, data, frame in world.decisions:
         while state.observed.sequence < frame.based_on:
             state.observe(*world.observations[state.observed.sequence])
-        state.decide(sequence, subject, data, frame)
+        state.fold_decision_frame(sequence, subject, data, frame)
     while state.observed.sequence < len(world.observations):
         state.observe(*world.observations[state.observed.sequence])
     return build_proxy_explanation(explanation, state, world.now_ns, sources)

@@ -21,7 +21,7 @@ class Bench:
         self.cluster = MemoryCluster("c1", clock)
         self.nodes = NodeInformer(self.cluster, KEYS, clock)
         self.changes = []
-        self.nodes.add_event_handler(self._record)
+        self.nodes.add_virtual_node_handler(self._record)
         self.nodes.add_real_node_handler(self._record)
 
     def _record(self, before, after):

@@ -31,7 +31,7 @@ def proxy_manifest(name):
 
 
 def delegate_manifest(name, *, attempt="1", **spec):
-    labels = {KEYS.proxy_uid: "proxy", KEYS.attempt: attempt, KEYS.source: "c1"}
+    labels = {KEYS.proxy_uid_label: "proxy", KEYS.attempt_label: attempt, KEYS.source_label: "c1"}
     return pod_manifest(name, labels=labels, **spec)
 
 
@@ -189,7 +189,7 @@ async def test_a_pod_whose_role_changes_moves_to_the_cache_for_its_new_role():
     bench = Bench()
     await bench.create(pod_manifest("a", nodeName="n1"))
     async with bench.running() as pods:
-        labels = {KEYS.proxy_uid: "proxy", KEYS.attempt: "1", KEYS.source: "c1"}
+        labels = {KEYS.proxy_uid_label: "proxy", KEYS.attempt_label: "1", KEYS.source_label: "c1"}
         await bench.label("a", **labels)
         await eventually(lambda: "proxy.1" in pods.delegates)
 
@@ -219,12 +219,12 @@ async def test_pods_are_reclassified_when_a_virtual_node_appears_or_goes():
         assert pods.foreign == {}
 
         bench.virtual.add("mcs-c3")
-        pods.reclassify()
+        pods.recompute_pod_roles()
         assert [pod.metadata.name for pod in pods.foreign.values()] == ["a"]
         assert pods.others == {}
 
         bench.virtual.clear()
-        pods.reclassify()
+        pods.recompute_pod_roles()
         assert pods.foreign == {}
         assert len(pods.others) == 1
 

@@ -2,7 +2,7 @@
 
 import contextlib
 
-from mcs.decisions.cycle_frames import frame_cycle
+from mcs.decisions.cycle_frames import build_cycle_frames
 from mcs.kubernetes.kinds import NODES, PODS
 from mcs.names import Keys
 from mcs.ports import Patch, Stream
@@ -76,13 +76,13 @@ class CheckedWorld(World):
 
     def _append(self, events):
         term = max(1, self.state.term + (type(events[0]).__name__ == "SchedulerClaimed"))
-        cycle = frame_cycle(self.state, term, tuple(events))
+        cycle = build_cycle_frames(self.state, term, tuple(events))
         self.broker.store(cycle.messages, cycle.after)
         for number, (frame, (subject, data)) in enumerate(
             zip(cycle.frames, cycle.messages, strict=True), cycle.after + 1
         ):
             self.decisions.append((number, subject, data, frame))
-            self.state.decide(number, subject, data, frame)
+            self.state.fold_decision_frame(number, subject, data, frame)
 
     # -- clusters ------------------------------------------------------------------------------
 
@@ -98,7 +98,7 @@ class CheckedWorld(World):
     async def proxy(self, name="p", *, spec=None, cluster="c1", **annotations):
         """Create a proxy as the webhook admits it, and return its UID."""
         manifest = {
-            "metadata": {"name": name, "annotations": {KEYS.elect: "", **annotations}},
+            "metadata": {"name": name, "annotations": {KEYS.elect_annotation: "", **annotations}},
             "spec": spec or {"containers": [container("200m")]},
         }
         pod = await self.clusters[cluster].create(PODS, admitted(manifest), namespace="default")
@@ -106,7 +106,11 @@ class CheckedWorld(World):
 
     async def delegate(self, uid, *, attempt=1, name="d", cluster="c1", node="n1"):
         """Create a delegate as the executor does, bind it to `node`, and return its placement."""
-        labels = {KEYS.proxy_uid: uid, KEYS.attempt: str(attempt), KEYS.source: "c1"}
+        labels = {
+            KEYS.proxy_uid_label: uid,
+            KEYS.attempt_label: str(attempt),
+            KEYS.source_label: "c1",
+        }
         manifest = {
             "metadata": {"name": name, "labels": labels},
             "spec": {"containers": [container("200m")]},

@@ -4,21 +4,21 @@ import pytest
 
 from mcs.events import subjects
 from mcs.events.decisions import (
-    Cause,
     ClusterLost,
     ClusterRemoved,
     PlacementWithdrawn,
     PodPlaced,
     ProxyEvicted,
     ProxyReleased,
+    TerminationCause,
 )
 from mcs.events.observations import (
     DelegateGone,
     DelegateRejected,
     End,
+    OperatorAction,
     ResyncCompleted,
     ResyncStarted,
-    Verb,
 )
 from tests.log_builder import delegate, deleted, node, proxy
 from tests.simulator.checkers.checked_world import CheckedWorld
@@ -49,17 +49,17 @@ class PlacedWorld(CheckedWorld):
 
 def withdrawn(**fields):
     names = {"placement": "u1.1", "target": "c1", "delegate": "d"}
-    return PlacementWithdrawn(**PLACE, **names, reason=Cause.PROXY_DELETED, **fields)
+    return PlacementWithdrawn(**PLACE, **names, reason=TerminationCause.PROXY_DELETED, **fields)
 
 
 def released(**fields):
     return ProxyReleased(
-        **PLACE, placement="u1.1", target="c1", reason=Cause.PROXY_DELETED, **fields
+        **PLACE, placement="u1.1", target="c1", reason=TerminationCause.PROXY_DELETED, **fields
     )
 
 
 def evicted():
-    return ProxyEvicted(**PLACE, placement="u1.1", reason=Cause.DELEGATE_DELETED)
+    return ProxyEvicted(**PLACE, placement="u1.1", reason=TerminationCause.DELEGATE_DELETED)
 
 
 def placed_again():
@@ -140,7 +140,7 @@ def test_i7_releasing_a_proxy_requires_that_its_delegate_ended_or_an_operator_re
     if how in {"over", "kept"}:
         world.observe_gone(End.SUCCEEDED)
     if how in {"commanded", "dead"}:
-        verb = Verb.RELEASE if how == "commanded" else Verb.REMOVE
+        verb = OperatorAction.RELEASE if how == "commanded" else OperatorAction.REMOVE
         names = {"namespace": "default", "name": "pod-u1"} if how == "commanded" else {}
         world.command(id="x", verb=verb, cluster="c1", **names)
     if how == "dead":

@@ -3,7 +3,7 @@
 import pytest
 
 from mcs.events import subjects
-from mcs.events.decisions import Cause, PodPlaced, ProxyReleased
+from mcs.events.decisions import PodPlaced, ProxyReleased, TerminationCause
 from mcs.events.observations import DelegateRejected, Phase, ResyncStarted
 from mcs.kubernetes.kinds import NODES, PODS
 from simulator.checkers import Violation
@@ -85,7 +85,9 @@ async def test_i2_a_proxy_with_a_different_phase_than_its_delegate_is_detected()
 async def test_a_proxy_released_before_its_delegate_ends_is_allowed_to_show_another_result():
     world, uid = await placed()
     world.decide(
-        ProxyReleased(uid=uid, placement=f"{uid}.1", reason=Cause.CLUSTER_REMOVED, **PLACE)
+        ProxyReleased(
+            uid=uid, placement=f"{uid}.1", reason=TerminationCause.CLUSTER_REMOVED, **PLACE
+        )
     )
     await world.status("p", "Failed")
     await world.status("d", "Succeeded", **codes(0))
@@ -127,7 +129,9 @@ async def test_i2_unfinished_and_terminating_proxies_are_detected():
 async def test_i2_a_delegate_that_outlives_its_proxy_is_detected():
     world, uid = await ended()
     await world.status("p", "Succeeded", **codes(0))
-    world.decide(ProxyReleased(uid=uid, placement=f"{uid}.1", reason=Cause.PROXY_DELETED, **PLACE))
+    world.decide(
+        ProxyReleased(uid=uid, placement=f"{uid}.1", reason=TerminationCause.PROXY_DELETED, **PLACE)
+    )
     await world.release("p")
     await world.delete("p")
 
@@ -177,7 +181,7 @@ async def test_i2_a_waiting_message_that_gives_a_wrong_reason_for_a_cluster_is_d
 
 
 async def test_i2_a_waiting_message_that_ignores_that_the_pod_is_pinned_is_detected():
-    world, _ = await federation(**{KEYS.clustername: "c2"})
+    world, _ = await federation(**{KEYS.clustername_annotation: "c2"})
     await world.set_waiting_reason(f"{DOES_NOT_FIT}; c2: no such target cluster")
 
     (text,) = world.ends()

@@ -23,7 +23,11 @@ async def group(*names, cpu="600m", where=ONE_CLUSTER, clusters=("c1",), **field
 
 
 async def join(world, *names, cpu="600m", where=ONE_CLUSTER, **fields):
-    annotations = {KEYS.group: "g", KEYS.group_size: "2", KEYS.group_placement: where}
+    annotations = {
+        KEYS.group_annotation: "g",
+        KEYS.group_size_annotation: "2",
+        KEYS.group_placement_annotation: where,
+    }
     spec = {"containers": [container(cpu)]}
     return [await world.proxy(name, spec=spec, **annotations, **fields) for name in names]
 

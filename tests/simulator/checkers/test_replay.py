@@ -3,11 +3,18 @@
 import msgspec
 import pytest
 
-from mcs.decisions.cycle_frames import frame_cycle
+from mcs.decisions.cycle_frames import build_cycle_frames
 from mcs.events import codec, subjects
 from mcs.events.decisions import PodPlaced, SchedulerClaimed, SchedulerHeartbeat
 from mcs.events.frames import ObservationFrame
-from mcs.events.observations import DelegateGone, End, NodeObserved, Phase, ResyncStarted, Verb
+from mcs.events.observations import (
+    DelegateGone,
+    End,
+    NodeObserved,
+    OperatorAction,
+    Phase,
+    ResyncStarted,
+)
 from mcs.ports import Stream
 from mcs.projections.membership import FrameAdmission, Membership
 from simulator.checkers import Violation
@@ -71,7 +78,7 @@ def test_i3_a_cycle_whose_state_digest_differs_from_the_replayed_state_is_detect
     world = CheckedWorld()
     placed(world)
     world.state.backlog.proxies["u1"].attempts += 1
-    world.state.backlog.refresh("u1")
+    world.state.backlog.refresh_phase_and_indexes("u1")
     world.mark()
 
     assert any(text.startswith("I3: ") and "state" in text for text in world.found())
@@ -80,7 +87,7 @@ def test_i3_a_cycle_whose_state_digest_differs_from_the_replayed_state_is_detect
 def test_i4_a_broken_digest_chain_is_detected_and_stops_the_replay():
     world = CheckedWorld()
     placed(world)
-    cycle = frame_cycle(world.state, 1, (SchedulerHeartbeat(),))
+    cycle = build_cycle_frames(world.state, 1, (SchedulerHeartbeat(),))
     frame = msgspec.structs.replace(cycle.frames[0], previous="0" * 32)
     world.broker.store([(cycle.messages[0][0], codec.encode(frame))])
 
@@ -91,7 +98,7 @@ def test_i4_a_broken_digest_chain_is_detected_and_stops_the_replay():
 def test_i3_a_decision_frame_with_a_wrong_digest_of_the_observations_is_detected():
     world = CheckedWorld()
     placed(world)
-    cycle = frame_cycle(world.state, 1, (SchedulerHeartbeat(),))
+    cycle = build_cycle_frames(world.state, 1, (SchedulerHeartbeat(),))
     frame = msgspec.structs.replace(cycle.frames[0], observations_digest="0" * 32)
     world.broker.store([(cycle.messages[0][0], codec.encode(frame))])
 
@@ -108,7 +115,7 @@ def test_i4_a_cycle_that_differs_from_the_recomputed_one_is_detected():
 
 def test_i4_a_missing_frame_of_a_cycle_is_detected():
     world = CheckedWorld()
-    cycle = frame_cycle(world.state, 1, (SchedulerHeartbeat(),))
+    cycle = build_cycle_frames(world.state, 1, (SchedulerHeartbeat(),))
     frame = msgspec.structs.replace(cycle.frames[0], index=1, count=2)
     world.broker.store([(cycle.messages[0][0], codec.encode(frame))])
 
@@ -117,7 +124,7 @@ def test_i4_a_missing_frame_of_a_cycle_is_detected():
 
 def test_i4_a_scheduler_that_skips_terms_when_it_takes_over_is_detected():
     world = CheckedWorld()
-    cycle = frame_cycle(world.state, 7, (SchedulerClaimed(term=7, id="x"),))
+    cycle = build_cycle_frames(world.state, 7, (SchedulerClaimed(term=7, id="x"),))
     world.broker.store(cycle.messages)
 
     assert any("I4: " in text and "term 7 follows term 1" in text for text in world.found())
@@ -126,7 +133,7 @@ def test_i4_a_scheduler_that_skips_terms_when_it_takes_over_is_detected():
 def test_i4_a_decision_of_an_old_term_is_detected():
     world = CheckedWorld()
     world.decide(SchedulerClaimed(term=2, id="x"))
-    cycle = frame_cycle(world.state, 1, (SchedulerHeartbeat(),))
+    cycle = build_cycle_frames(world.state, 1, (SchedulerHeartbeat(),))
     world.broker.store(cycle.messages)
 
     assert any("I4: " in text and "has term 1, but 2 is active" in text for text in world.found())
@@ -153,7 +160,7 @@ def test_releasing_a_proxy_frees_its_reservation_but_not_the_capacity_of_a_bound
     for uid in ("u1", "u2"):
         named = {"namespace": "default", "name": f"pod-{uid}"}
         world.proxies("c1", deleted(uid))
-        world.command(id=uid, verb=Verb.RELEASE, cluster="c1", **named)
+        world.command(id=uid, verb=OperatorAction.RELEASE, cluster="c1", **named)
     world.cycle()
     world.found()
 
@@ -175,7 +182,7 @@ def test_i5_a_reservation_on_an_unknown_or_cordoned_node_is_detected(where, why)
 def test_i6_a_frame_that_is_folded_twice_is_detected(monkeypatch):
     world = CheckedWorld()
     placed(world)
-    honest = Membership.admit
+    honest = Membership.admit_frame
 
     def trusting(self, frame, sequence, digest, elapsed_ms):
         verdict = honest(self, frame, sequence, digest, elapsed_ms)

@@ -128,7 +128,7 @@ def test_i3_wrong_or_corrupt_snapshot_is_a_violation():
     world = populated_world()
     good = encode_snapshot(world.state, {}, 0.0)
     world.state.backlog.proxies["u2"].attempts = 4
-    world.state.backlog.refresh("u2")
+    world.state.backlog.refresh_phase_and_indexes("u2")
     bad = encode_snapshot(world.state, {}, 0.0)
     world.checkers.record_snapshot("scheduler-1", good)
     world.checkers.journal.replay_cycles()

@@ -5,13 +5,13 @@ import pytest
 
 from mcs.events import subjects
 from mcs.events.decisions import (
-    Cause,
     ClusterLost,
     ClusterRemoved,
     PlacementWithdrawn,
     PodPlaced,
     ProxyEvicted,
     ProxyReleased,
+    TerminationCause,
 )
 from mcs.events.observations import Phase, ResyncStarted
 from mcs.kubernetes.kinds import NODES, PODS, SECRETS
@@ -42,18 +42,22 @@ def withdrawn(uid, *, unstarted_only=False):
         uid=uid,
         target="c1",
         delegate="d",
-        reason=Cause.DELEGATE_DELETED,
+        reason=TerminationCause.DELEGATE_DELETED,
         unstarted_only=unstarted_only,
         **PLACE,
     )
 
 
 def released(uid, placement=""):
-    return ProxyReleased(uid=uid, placement=placement, reason=Cause.PROXY_DELETED, **PLACE)
+    return ProxyReleased(
+        uid=uid, placement=placement, reason=TerminationCause.PROXY_DELETED, **PLACE
+    )
 
 
 def evicted(uid):
-    return ProxyEvicted(uid=uid, placement=f"{uid}.1", reason=Cause.DELEGATE_DELETED, **PLACE)
+    return ProxyEvicted(
+        uid=uid, placement=f"{uid}.1", reason=TerminationCause.DELEGATE_DELETED, **PLACE
+    )
 
 
 class WritesWorld(CheckedWorld):

@@ -12,7 +12,7 @@ from mcs.deployment.permissions import WEBHOOK_SECRET
 from mcs.deployment.workloads import RESTRICTED_CONTAINER_CONTEXT, RESTRICTED_POD_CONTEXT
 from mcs.errors import ClusterError, Forbidden, Invalid, NotFound
 from mcs.install.checks.cluster_facts import PodRejection, WebhookFacts
-from mcs.kubernetes.admission.registration import WEBHOOK, build_drift_patch
+from mcs.kubernetes.admission.registration import WEBHOOK, build_webhook_drift_patch
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import CA, CERTIFICATE, PODS, SECRETS, WEBHOOKS, Pod
 from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES, SERVICE_NAME_LABEL
@@ -41,7 +41,7 @@ async def read_webhook_configuration(cluster: Cluster) -> Json | None:
         return None
 
 
-def get_webhook_domain(configuration: Json | None) -> str:
+def get_webhook_annotation_domain(configuration: Json | None) -> str:
     """Return the annotation domain of the registered webhooks, or "" if there are none."""
     hooks = _get_webhooks(configuration)
     return str(hooks[0].get("name", "")).partition(".")[2] if hooks else ""
@@ -72,7 +72,8 @@ async def read_webhook_facts(
     bundles = [_decode_base64(each.get("caBundle")) for each in clients]
     ca = data.get(CA, b"")
     return WebhookFacts(
-        differs=build_drift_patch(_get_expected_rules(expected_objects), configuration) is not None,
+        differs=build_webhook_drift_patch(_get_expected_rules(expected_objects), configuration)
+        is not None,
         trusted=all(bundle and ca in bundle for bundle in bundles),
         days_until_expiry=days_until_expiry(data[CERTIFICATE]) if data.get(CERTIFICATE) else None,
         service=service.get("name", ""),
@@ -149,7 +150,9 @@ async def find_elected_pod_admission_problem(cluster: Cluster, namespace: str, k
         namespace rejects the pod for a reason that is unrelated to mcs.
     """
     try:
-        pod = await _dry_run_pod(cluster, namespace, {keys.elect: "", keys.clustername: NO_CLUSTER})
+        pod = await _dry_run_pod(
+            cluster, namespace, {keys.elect_annotation: "", keys.clustername_annotation: NO_CLUSTER}
+        )
     except ClusterError as error:
         # The API server's error quotes the name of the failing webhook. The names of the mcs
         # webhooks end with the annotation domain.

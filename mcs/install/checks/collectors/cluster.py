@@ -11,7 +11,7 @@ import msgspec
 
 from mcs.deployment.manifests import build_agent_objects
 from mcs.deployment.rbac import SOURCE_AND_TARGET
-from mcs.deployment.task_results import build_task_result_objects
+from mcs.deployment.task_results import build_argo_task_result_objects
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.errors import ClusterError
 from mcs.install.checks.cluster_facts import ClusterFacts
@@ -20,11 +20,11 @@ from mcs.install.checks.collectors.preflight import fetch_caller_identity
 from mcs.install.checks.collectors.virtual_nodes import read_virtual_nodes
 from mcs.kubernetes.admission.registration import find_fallback_cluster
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import NAMESPACES, Kind, Unread
+from mcs.kubernetes.kinds import NAMESPACES, Kind, MetadataOnlyObject
 from mcs.names import DEFAULT_DOMAIN, NAMESPACE_ENABLED, NAMESPACE_LABEL, Keys
 from mcs.ports import Clock, Cluster
 
-WORKFLOWS: Final = Kind(Unread, "Workflow", "workflows", api="argoproj.io/v1alpha1")
+WORKFLOWS: Final = Kind(MetadataOnlyObject, "Workflow", "workflows", api="argoproj.io/v1alpha1")
 
 DaysLeft = Callable[[bytes], float]
 """A function that returns the number of days until a PEM certificate expires."""
@@ -48,7 +48,7 @@ async def collect_cluster_facts(
             base_facts,
             version=version,
             ahead_s=identity.ahead_s,
-            domain=admission.get_webhook_domain(registered),
+            domain=admission.get_webhook_annotation_domain(registered),
         )
         fallback_cluster = find_fallback_cluster(registered or {})
         wanted = build_agent_objects(
@@ -58,10 +58,12 @@ async def collect_cluster_facts(
                 nats="",
                 domain=base_facts.domain or DEFAULT_DOMAIN,
             ),
-            cluster=base_facts.name if base_facts.member else fallback_cluster,
+            cluster=base_facts.name if base_facts.federation_member else fallback_cluster,
             own_certificate=False,
             refuse_while_away=not fallback_cluster,
-            roles=base_facts.member.roles if base_facts.member else SOURCE_AND_TARGET,
+            roles=base_facts.federation_member.roles
+            if base_facts.federation_member
+            else SOURCE_AND_TARGET,
         )
         parts = await asyncio.gather(
             _read_installation(cluster, base_facts, wanted, clock.now() + identity.ahead_s),
@@ -73,7 +75,7 @@ async def collect_cluster_facts(
     return msgspec.structs.replace(base_facts, **{key: part[key] for part in parts for key in part})
 
 
-async def list_workflow_namespaces(cluster: Cluster) -> frozenset[str]:
+async def list_argo_workflow_namespaces(cluster: Cluster) -> frozenset[str]:
     """Return the namespaces that contain Argo Workflows."""
     try:
         workflows = await cluster.list(WORKFLOWS)
@@ -133,7 +135,7 @@ async def _read_admission(
 async def _read_placement(cluster: Cluster, known: ClusterFacts) -> dict[str, Any]:
     nodes, missing = await asyncio.gather(
         read_virtual_nodes(cluster, Keys(known.domain or DEFAULT_DOMAIN)),
-        installation.find_missing_or_modified_objects(cluster, build_task_result_objects([])),
+        installation.find_missing_or_modified_objects(cluster, build_argo_task_result_objects([])),
     )
     # Report only the Argo objects that are missing. An object that differs from the manifest of mcs
     # is not a problem, because Argo Workflows installs its own version of the CRDs.

@@ -6,15 +6,15 @@ import asyncio
 from collections.abc import Sequence
 from typing import Final, cast
 
-from mcs.deployment.kinds import derive_kind
+from mcs.deployment.kinds import get_kind_of_manifest
 from mcs.errors import NotFound
 from mcs.install.checks.cluster_facts import InstalledDeployment, ObjectDifference
-from mcs.kubernetes.admission.registration import build_drift_patch
+from mcs.kubernetes.admission.registration import build_webhook_drift_patch
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import LEASES, PODS
 from mcs.kubernetes.status import rollout
-from mcs.kubernetes.status.delegate_start import describe_start_problem, has_started
-from mcs.kubernetes.status.delegate_status import extract_status
+from mcs.kubernetes.status.delegate_start import describe_pod_start_problem, has_delegate_started
+from mcs.kubernetes.status.delegate_status import extract_delegate_status
 from mcs.ports import Cluster
 from mcs.settings import LeaseSettings
 
@@ -35,12 +35,12 @@ async def find_missing_or_modified_objects(
 async def _compare_object(cluster: Cluster, wanted: Json) -> ObjectDifference | None:
     metadata = cast(dict[str, str], wanted["metadata"])
     name, namespace = metadata["name"], metadata.get("namespace", "")
-    kind = derive_kind(wanted)
+    kind = get_kind_of_manifest(wanted)
     try:
         actual = await cluster.read(kind, name, namespace=namespace)
     except NotFound:
         return ObjectDifference(kind.name, name, missing=True)
-    return ObjectDifference(kind.name, name) if build_drift_patch(wanted, actual) else None
+    return ObjectDifference(kind.name, name) if build_webhook_drift_patch(wanted, actual) else None
 
 
 async def read_mcs_deployments(
@@ -53,10 +53,10 @@ async def read_mcs_deployments(
     )
     problems: dict[str, str] = {}
     for pod in pods.items:
-        status = extract_status(pod)
+        status = extract_delegate_status(pod)
         process = (pod.metadata.labels or {}).get("app.kubernetes.io/name", "")
-        if not has_started(status, deleting=pod.metadata.deletion_timestamp is not None):
-            problems[process] = describe_start_problem(status) or problems.get(process, "")
+        if not has_delegate_started(status, deleting=pod.metadata.deletion_timestamp is not None):
+            problems[process] = describe_pod_start_problem(status) or problems.get(process, "")
     statuses = tuple(
         InstalledDeployment(
             name=deployment.metadata.name,
@@ -67,7 +67,8 @@ async def read_mcs_deployments(
         for deployment in deployments.items
     )
     names = (
-        rollout.get_environment(deployment).get("MCS_CLUSTER") for deployment in deployments.items
+        rollout.get_workload_env_vars(deployment).get("MCS_CLUSTER")
+        for deployment in deployments.items
     )
     return statuses, next(filter(None, names), "")
 

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from mcs.errors import LogLost
-from mcs.install.checks.federation import LogFacts
+from mcs.install.checks.federation import EventLogHealthData
 from mcs.query.history import History
 
 
-async def collect_log_facts(history: History, now_s: float) -> LogFacts:
+async def collect_event_log_health_data(history: History, now_s: float) -> EventLogHealthData:
     """Read the current state of the federation, and the age of the last decision.
 
     Args:
@@ -21,6 +21,6 @@ async def collect_log_facts(history: History, now_s: float) -> LogFacts:
         present = await history.locate()
         state = await history.at(present)
     except LogLost as error:
-        return LogFacts(error=str(error))
+        return EventLogHealthData(error=str(error))
     last_decision_age_s = now_s - present.decided_ns / 1e9 if present.decided_ns else None
-    return LogFacts(state=state, last_decision_age_s=last_decision_age_s)
+    return EventLogHealthData(state=state, last_decision_age_s=last_decision_age_s)

@@ -8,18 +8,18 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple, cast
 
 from mcs.agent.webhook.identity import SELF_SUBJECT_REVIEWS
-from mcs.deployment.kinds import derive_kind
+from mcs.deployment.kinds import get_kind_of_manifest
 from mcs.errors import ClusterError, Forbidden, NotFound
 from mcs.install.checks.check import CheckResult, run_checks
 from mcs.install.checks.preflight import PREFLIGHT_CHECKS, PreflightFacts
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import NAMESPACES, Camel, Kind, Object
+from mcs.kubernetes.kinds import NAMESPACES, CamelCaseStruct, Kind, Object
 from mcs.ports import Clock, Cluster
 
 _ROLES: Final = ("ClusterRole", "Role")
 
 
-class _AccessStatus(Camel, frozen=True, kw_only=True):
+class _AccessStatus(CamelCaseStruct, frozen=True, kw_only=True):
     allowed: bool = False
 
 
@@ -100,7 +100,7 @@ async def _find_denied_permissions(cluster: Cluster, objects: Sequence[Json]) ->
     """Return the permissions that the caller lacks for applying `objects`."""
     needed: dict[tuple[str, str, str, str], None] = {}
     for manifest in objects:
-        kind = derive_kind(manifest)
+        kind = get_kind_of_manifest(manifest)
         namespace = str(cast(Json, manifest["metadata"]).get("namespace", ""))
         # Creating a role with permissions that the caller lacks requires `escalate`, and binding
         # that role requires `bind`.

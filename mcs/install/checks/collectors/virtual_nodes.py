@@ -24,7 +24,7 @@ async def read_virtual_nodes(cluster: Cluster, keys: Keys) -> dict[str, VirtualN
     """
     selector = ",".join(f"{key}={value}" for key, value in VIRTUAL_NODE_LABELS.items())
     nodes = (await cluster.list(NODES, labels=selector)).items
-    targets = [(node.metadata.labels or {}).get(keys.target, "") for node in nodes]
+    targets = [(node.metadata.labels or {}).get(keys.target_label, "") for node in nodes]
     facts = await asyncio.gather(*(_read_virtual_node(cluster, node) for node in nodes))
     return {target: node for target, node in zip(targets, facts, strict=True) if target}
 

@@ -31,7 +31,9 @@ class Namespace:
     async def create(self, kind, manifest, *, namespace, dry_run):
         assert (kind.name, dry_run) == ("Pod", True)
         self._judge(manifest["spec"]["containers"][0]["resources"]["requests"])
-        elected = manifest["metadata"]["annotations"].get(Keys().clustername) and self._webhook
+        elected = (
+            manifest["metadata"]["annotations"].get(Keys().clustername_annotation) and self._webhook
+        )
         return Pod(spec=PROXY if elected else PodSpec())
 
 
