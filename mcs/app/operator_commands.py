@@ -99,7 +99,8 @@ async def erase_log(
     Args:
         source: The log in NATS.
         by: The operator's name in the log.
-        on_sent: A function that receives the result of `send_operator_command` before the wait begins.
+        on_sent: A function that receives the result of `send_operator_command` before the
+            wait begins.
 
     Returns:
         The first sequence of each stream afterwards.

@@ -48,7 +48,8 @@ def _create_sender() -> SpanSender:
         from mcs.adapters.otlp import SpanSender
     except ImportError as error:
         raise BadSettings(
-            f"mcs trace needs the OpenTelemetry exporter ({error}). {format_extra_install_hint('otel')}"
+            f"mcs trace needs the OpenTelemetry exporter ({error}). "
+            f"{format_extra_install_hint('otel')}"
         ) from error
     return SpanSender()
 

@@ -52,7 +52,10 @@ class PlainScreen:
 
     def end(self, result: ScenarioResult) -> None:
         """Print how long a scenario took."""
-        took = f"{result.scenario.title}: took {result.duration_s:.1f} s, at best {result.fastest_s:.0f} s"
+        took = (
+            f"{result.scenario.title}: took {result.duration_s:.1f} s, at best "
+            f"{result.fastest_s:.0f} s"
+        )
         self._console.print(f"\n{took}", highlight=False)
 
     def _print(self, line: LogLine) -> None:

@@ -1,7 +1,7 @@
 """Encodes frames as JSON and decodes them.
 
-An event with an unknown tag or invalid fields is returned as `UnknownEvent`, and the other events of its
-frame are still decoded. A frame whose header cannot be decoded raises `BadFrame`.
+An event with an unknown tag or invalid fields is returned as `UnknownEvent`, and the other events
+of its frame are still decoded. A frame whose header cannot be decoded raises `BadFrame`.
 """
 
 from __future__ import annotations

@@ -2,8 +2,8 @@
 
 Unreadable frames are skipped and counted. In OBSERVATIONS, a writer resends a frame if its append
 got no response, so the consumer also skips duplicates and frames of an earlier epoch. In DECISIONS,
-each frame refers to its predecessor on the same subject. `DecisionHashChainVerifier` uses these references to
-skip foreign frames and to detect missing ones.
+each frame refers to its predecessor on the same subject. `DecisionHashChainVerifier` uses these
+references to skip foreign frames and to detect missing ones.
 """
 
 from __future__ import annotations

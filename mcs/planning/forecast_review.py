@@ -1,7 +1,8 @@
 """Measures the accuracy of wait forecasts by recomputing them for past states of the log.
 
 A forecast depends only on the state, so the log determines every forecast that could have been
-made. Fold the log with a `ForecastAccuracyTracker`, and compare its forecasts with the actual waits.
+made. Fold the log with a `ForecastAccuracyTracker`, and compare its forecasts with the actual
+waits.
 """
 
 from __future__ import annotations

@@ -6,8 +6,8 @@ therefore enters the digest only while its value differs from that default.
 
 There are two exceptions:
 
-- The digests in existing logs include some fields even at their default. `mark_fields_always_hashed` lists
-  those fields.
+- The digests in existing logs include some fields even at their default.
+  `mark_fields_always_hashed` lists those fields.
 - Events and their parts are hashed as they are written to the log, which omits their defaults.
 """
 

@@ -1,8 +1,8 @@
 """The pods that mcs does not manage, stored in columns so that millions fit into memory.
 
 The row of a pod holds its node (a `NodeNumberRegistry` number), its requests and priority (a
-`ResourceRequestTable` number), and the resync that last listed it. The digest is the sum of one hash for
-each pod. It is updated at the end of a cycle, for the rows that changed.
+`ResourceRequestTable` number), and the resync that last listed it. The digest is the sum of one
+hash for each pod. It is updated at the end of a cycle, for the rows that changed.
 """
 
 from __future__ import annotations

@@ -27,12 +27,12 @@ OF_CLUSTERS = (
             ),
             Edit(
                 delegate_reconciler._reconcile_absent,
-                "if view.creation is CreationState.MADE:",
+                "if view.creation is DelegateCreationState.MADE:",
                 "if False:",
             ),
             Edit(
                 DelegateCreator._send,
-                "if self.requests.get_state(placement.id) is CreationState.MADE:",
+                "if self.requests.get_state(placement.id) is DelegateCreationState.MADE:",
                 "if False:",
             ),
         ),
@@ -45,7 +45,7 @@ OF_CLUSTERS = (
                 proxy_status.build_proxy_status_patch,
                 "build_status_patch(proxy, annotations=annotations, changes=changes)",
                 "build_status_patch(\n        proxy, annotations=annotations, changes=changes, "
-                "let_go=keys.finalizer\n    )",
+                "let_go=keys.proxy_finalizer\n    )",
             ),
         ),
     ),
@@ -83,7 +83,7 @@ OF_CLUSTERS = (
         (
             Edit(
                 ProxyStateTracker.build_view,
-                "latest = self._ledger.get_latest(uid)",
+                "latest = self._ledger.get_latest_placement(uid)",
                 "latest = next(iter(self._ledger.list_attempts(uid)), None)",
             ),
         ),

@@ -93,7 +93,7 @@ OF_THE_CORE = (
         (
             Edit(
                 gang_scheduling.place_group,
-                "grows=False), spread=members.spread",
+                "grows=False), spread=members.may_span_clusters",
                 "grows=False), spread=True",
             ),
         ),
@@ -104,7 +104,8 @@ OF_THE_CORE = (
         (
             Edit(
                 gang_scheduling.place_group,
-                'group_cluster = "" if members.spread else _find_group_cluster(state, members)',
+                'group_cluster = "" if members.may_span_clusters '
+                "else _find_group_cluster(state, members)",
                 'group_cluster = ""',
             ),
         ),
@@ -259,8 +260,8 @@ OF_THE_CORE = (
         (
             Edit(
                 withdrawals._decide_placement_end,
-                "if placement.stuck and placement.refused",
-                "if False and placement.refused",
+                "and placement.is_rejected_by_kubelet",
+                "and False",
             ),
         ),
     ),
@@ -292,7 +293,7 @@ OF_THE_CORE = (
         (
             Edit(
                 withdrawals._decide_proxy_end,
-                "live = state.ledger.get_live(proxy.uid)",
+                "live = state.ledger.get_live_placement(proxy.uid)",
                 "live = None",
             ),
         ),
@@ -312,6 +313,10 @@ OF_THE_CORE = (
     Defect(
         "placements of a removed cluster are never released",
         ("I2",),
-        (Edit(withdrawals._decide_placement_end, "if placement.releasable:", "if False:"),),
+        (
+            Edit(
+                withdrawals._decide_placement_end, "if placement.needs_proxy_release:", "if False:"
+            ),
+        ),
     ),
 )

@@ -32,8 +32,8 @@ _RESOLVED_TAGS: Final = {
     "tag:yaml.org,2002:bool",
     "tag:yaml.org,2002:merge",
 }
-# Suppress the warning of kubernetes_asyncio about a missing kubeconfig, because `open_api_server_client`
-# raises a more helpful error.
+# Suppress the warning of kubernetes_asyncio about a missing kubeconfig, because
+# `open_api_server_client` raises a more helpful error.
 kube_config.logger.addFilter(lambda record: "Config not found" not in record.msg)
 
 

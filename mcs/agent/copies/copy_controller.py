@@ -217,7 +217,8 @@ class CopyController:
     ) -> list[CopyContentResponse]:
         """Return the desired state of each copy, in the order of `copies`.
 
-        It comes from the source, unless an object of this cluster overrides it (`CopyOverrideFinder`).
+        It comes from the source, unless an object of this cluster overrides it
+        (`CopyOverrideFinder`).
 
         Raises:
             Unavailable: The source does not respond.

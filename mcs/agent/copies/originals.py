@@ -48,7 +48,7 @@ class CopyRequestHandler:
         self._references: dict[str, frozenset[tuple[str, str]]] = {}
 
     async def handle_request(self, requester: str, payload: bytes) -> bytes:
-        """Return an encoded list with one `CopyContentResponse` for each encoded `CopyContentRequest`.
+        """Return an encoded list with one response for each encoded `CopyContentRequest`.
 
         Raises:
             ClusterError: A request to the API server failed.

@@ -335,7 +335,7 @@ class _ServerStream:
 
 
 class _ClientStream:
-    """The client side of an encrypted byte stream between agents, which implements `HttpExchange`."""
+    """The client side of an encrypted byte stream between agents, as an `HttpExchange`."""
 
     response: HttpResponse
 

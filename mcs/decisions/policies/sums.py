@@ -30,7 +30,7 @@ class ReplicaScoreFormula(NamedTuple):
 
 
 def to_replica_score_formula(policy: Scoring, empty: Candidates) -> ReplicaScoreFormula | None:
-    """Convert a policy to the `ReplicaScoreFormula` form that the C code evaluates, or return None if impossible.
+    """Express a policy as a formula for the compiled scoring code, or return None.
 
     Args:
         policy: The policy to convert.

@@ -202,8 +202,9 @@ CONTEXT_CHECK: Final = HealthCheckDefinition(
 INSTALLED_CHECK: Final = HealthCheckDefinition(
     "installed", "mcs is installed", _check_installed, (REACHABILITY_CHECK.name,)
 )
-# Each of the following tuples lists the prerequisites of a check, and is passed as `HealthCheckDefinition.after`. A
-# check runs only if its prerequisites have passed. Each tuple extends the tuple above it.
+# Each of the following tuples lists the prerequisites of a check, and is passed as
+# `HealthCheckDefinition.after`. A check runs only if its prerequisites have passed. Each tuple
+# extends the tuple above it.
 NEEDS_INSTALLATION: Final = (REACHABILITY_CHECK.name, INSTALLED_CHECK.name)
 NEEDS_LEADER: Final = (*NEEDS_INSTALLATION, "agent-rights", "deployments", "lease")
 NEEDS_MEMBERSHIP: Final = (*NEEDS_LEADER, "joined")

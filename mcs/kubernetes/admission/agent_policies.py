@@ -73,8 +73,8 @@ def build_agent_policies(namespace: str, user: str, keys: Keys) -> list[Json]:
             "mcs-agent-bindings",
             user,
             [build_resource_rule(["CREATE"], ["pods/binding"])],
-            f"object.target.name.startsWith({_PREFIX}) && "
-            f"({_OPTED_IN} || {build_cel_label_value('object', VIRTUAL_NODE_TAINT)} == {quote_cel(PROVIDER)})",
+            f"object.target.name.startsWith({_PREFIX}) && ({_OPTED_IN} || "
+            f"{build_cel_label_value('object', VIRTUAL_NODE_TAINT)} == {quote_cel(PROVIDER)})",
             "bind pods only to virtual nodes, in namespaces that opted in",
         ),
         *_build_daemon_pod_policy(user),
@@ -169,7 +169,8 @@ def _cel_allows_pod_write(namespace: str, keys: Keys) -> str:
         return f"{build_cel_label_value(variable, keys.proxy_uid_label)} != ''"
 
     was_gated = build_cel_is_gated("oldObject")
-    was_local = f"oldObject.metadata.?annotations[?{quote_cel(keys.placement_annotation)}].orValue('') != ''"
+    placement_key = quote_cel(keys.placement_annotation)
+    was_local = f"oldObject.metadata.?annotations[?{placement_key}].orValue('') != ''"
     same_workload = " && ".join(
         f"object.spec.?{kind}.orValue([]) == oldObject.spec.?{kind}.orValue([])"
         for kind in ("containers", "initContainers", "volumes")

@@ -286,9 +286,9 @@ def _format_pod_name(metadata: Json, namespace: str) -> str:
 
 def _describe_incomplete_copy(name: str, error: BadManifest, keys: Keys) -> str:
     return (
-        f"pod {name} is a copy of an elected pod, but lacks a valid annotation {keys.removed_fields_annotation} "
-        f"({error}). Copy that annotation too (kubectl debug --keep-annotations), or create the "
-        f"pod from its original manifest"
+        f"pod {name} is a copy of an elected pod, but lacks a valid annotation "
+        f"{keys.removed_fields_annotation} ({error}). Copy that annotation too (kubectl debug "
+        "--keep-annotations), or create the pod from its original manifest"
     )
 
 
@@ -300,7 +300,10 @@ def _explain_not_elected(metadata: Json, node_name: object, keys: Keys) -> str:
     if node_name:
         return f"it is bound to node {node_name} by hand. To let mcs place it, remove spec.nodeName"
     if _is_controlled_by("DaemonSet", metadata):
-        return f"a DaemonSet pod must run on its node. Remove {keys.elect_annotation} from the pod template"
+        return (
+            f"a DaemonSet pod must run on its node. Remove {keys.elect_annotation} from the pod "
+            "template"
+        )
     return ""
 
 

@@ -38,7 +38,8 @@ def build_fallback_policy(keys: Keys) -> list[Json]:
     )
     falls_back = (
         f"{build_cel_is_elected('object.metadata', keys)} && !{build_cel_is_gated('object')} && "
-        f"!({build_cel_is_ungated_proxy('object')}) && !has(object.spec.nodeName) && !{of_daemon_set}"
+        f"!({build_cel_is_ungated_proxy('object')}) && !has(object.spec.nodeName) && "
+        f"!{of_daemon_set}"
     )
     labels = f"(',' + {build_cel_annotation_value('params', keys.cluster_labels_annotation)} + ',')"
     fallback = build_admission_policy(

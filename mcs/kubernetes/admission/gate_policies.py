@@ -4,8 +4,8 @@ The delegate of a gated pod may already be running in another cluster, so the po
 without its gate. Without its finalizer, a deleted pod would disappear at once, and a StatefulSet
 would start the replacement while the delegate still runs.
 
-While an agent is running, the webhook restores both (`build_cel_drops_gate_or_finalizer` selects these
-updates). The policies refuse the updates that the webhook did not correct.
+While an agent is running, the webhook restores both (`build_cel_drops_gate_or_finalizer` selects
+these updates). The policies refuse the updates that the webhook did not correct.
 """
 
 from __future__ import annotations
@@ -43,8 +43,8 @@ _IS_ADMINISTRATOR: Final = (
 def build_gate_policy(agent_user: str, keys: Keys) -> Json:
     """Build the policy that lets only the user `agent_user` remove the gate and the finalizer.
 
-    An administrator overrides the policy by adding the annotation `Keys.force_local_annotation` in the same
-    request. The policy does not apply to a pod that is being deleted.
+    An administrator overrides the policy by adding the annotation `Keys.force_local_annotation` in
+    the same request. The policy does not apply to a pod that is being deleted.
     """
     finalizer_removed = _cel_removes_finalizer(keys)
     return build_admission_policy(
@@ -59,11 +59,11 @@ def build_gate_policy(agent_user: str, keys: Keys) -> Json:
         variables={"forced": f"{_cel_forces_local(keys)} && {_IS_ADMINISTRATOR}"},
         validations=[
             build_refusing_validation(
-                f"this update removes the scheduling gate {GATE}, so the pod could run twice: here "
-                f"and in another cluster. Remove only your own gates and keep this gate, or try "
-                f"again when the mcs agent is running. To start the pod here without mcs, a "
-                f"cluster administrator can add the annotation {keys.force_local_annotation}=true in the "
-                f"same update",
+                f"this update removes the scheduling gate {GATE}, so the pod could run twice: "
+                "here and in another cluster. Remove only your own gates and keep this gate, or "
+                "try again when the mcs agent is running. To start the pod here without mcs, a "
+                f"cluster administrator can add the annotation {keys.force_local_annotation}=true "
+                "in the same update",
                 unless=f"!({_GATE_REMOVED}) || variables.forced",
             ),
             build_refusing_validation(

@@ -74,7 +74,10 @@ def find_annotation_warnings(
             keys.elect_annotation in _get_mapping(candidate, "annotations")
             for candidate in (metadata, *pod_metadata)
         ):
-            yield f"pods of a DaemonSet belong to nodes and are not elected: remove {keys.elect_annotation}"
+            yield (
+                "pods of a DaemonSet belong to nodes and are not elected: remove "
+                f"{keys.elect_annotation}"
+            )
         return
     for candidate in pod_metadata:
         yield from _check_pod_metadata(candidate, keys)

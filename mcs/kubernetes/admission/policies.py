@@ -51,7 +51,9 @@ def build_proxy_namespace_policy() -> Json:
         PROXIES_POLICY,
         rules=[build_resource_rule(["CREATE"], ["pods"])],
         conditions={
-            "is-a-proxy": f"{build_cel_is_gated('object')} || ({build_cel_is_ungated_proxy('object')})"
+            "is-a-proxy": (
+                f"{build_cel_is_gated('object')} || ({build_cel_is_ungated_proxy('object')})"
+            )
         },
         validations=[
             build_refusing_validation(

@@ -322,7 +322,10 @@ def _cel_needs_election(keys: Keys) -> str:
         build_cel_is_ungated_proxy("oldObject"),
         build_cel_is_gated("oldObject"),
     )
-    is_elected = f"({build_cel_is_elected('object.metadata', keys)}) || {build_cel_is_gated('object')} || ({is_proxy})"
+    is_elected = (
+        f"({build_cel_is_elected('object.metadata', keys)}) || {build_cel_is_gated('object')} || "
+        f"({is_proxy})"
+    )
     return (
         f"request.operation == 'CREATE' ? {is_elected} "
         f": ({was_gated} ? ({changed}) "
@@ -351,7 +354,8 @@ def _cel_may_run_locally(home: str, keys: Keys) -> str:
     other labels.
     """
     is_elected = build_cel_is_elected("object.metadata", keys)
-    pinned = f"object.metadata.?annotations[?{quote_cel(keys.clustername_annotation)}].orValue('').trim()"
+    clustername_key = quote_cel(keys.clustername_annotation)
+    pinned = f"object.metadata.?annotations[?{clustername_key}].orValue('').trim()"
     is_copy = f"{build_cel_is_gated('object')} || ({build_cel_is_ungated_proxy('object')})"
     has_rule = build_cel_pod_uses_cluster_labels(quote_cel(f",{CLUSTER_NAME_LABEL}={home},"))
     # `find_fallback_cluster` parses the cluster's name out of this expression, so keep the two in

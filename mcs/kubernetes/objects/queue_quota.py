@@ -41,7 +41,8 @@ def build_quota_patch(queue: Json, capacity: Mapping[str, int], keys: Keys) -> J
     share = str(get_dict(metadata, "annotations").get(keys.queue_quota_annotation, ""))
     if not _SHARE.match(share):
         raise BadSettings(
-            f"annotation {keys.queue_quota_annotation} is {share!r}: use a percentage from 0% to 100%"
+            f"annotation {keys.queue_quota_annotation} is {share!r}: use a percentage from 0% to "
+            "100%"
         )
     groups = copy.deepcopy(get_list(get_dict(queue, "spec"), "resourceGroups"))
     changed = False

@@ -55,23 +55,23 @@ def parse_pod_group(pod: Pod, keys: Keys) -> Group | None:
     placement = annotations.get(keys.group_placement_annotation, ONE_CLUSTER)
     if annotated_name is not None and not _NAME.match(annotated_name):
         raise BadGroup(
-            f"annotation {keys.group_annotation} is {annotated_name!r}: use at most 253 letters, digits, "
-            f"'-', '_' and '.', starting and ending with a letter or digit"
+            f"annotation {keys.group_annotation} is {annotated_name!r}: use at most 253 letters, "
+            "digits, '-', '_' and '.', starting and ending with a letter or digit"
         )
     name = annotated_name or find_native_group_name(pod)
     if size is None and (
         annotated_name is not None or keys.group_placement_annotation in annotations
     ):
         raise BadGroup(
-            f"the pod group has no size: add annotation {keys.group_size_annotation} with the number of pods "
-            "to place together"
+            f"the pod group has no size: add annotation {keys.group_size_annotation} with the "
+            "number of pods to place together"
         )
     if size is None:
         return None
     if not name:
         raise BadGroup(
-            f"annotation {keys.group_size_annotation} needs {keys.group_annotation}: add the missing annotation, with "
-            "the name of the pod group as its value"
+            f"annotation {keys.group_size_annotation} needs {keys.group_annotation}: add the "
+            "missing annotation, with the name of the pod group as its value"
         )
     if not _SIZE.match(size) or int(size) > MAX_GROUP_SIZE:
         raise BadGroup(
@@ -80,7 +80,8 @@ def parse_pod_group(pod: Pod, keys: Keys) -> Group | None:
         )
     if placement not in {ONE_CLUSTER, SPREAD}:
         raise BadGroup(
-            f"annotation {keys.group_placement_annotation} is {placement!r}: use {ONE_CLUSTER!r} or {SPREAD!r}"
+            f"annotation {keys.group_placement_annotation} is {placement!r}: use {ONE_CLUSTER!r} "
+            f"or {SPREAD!r}"
         )
     return Group(name=name, size=int(size), spread=placement == SPREAD)
 

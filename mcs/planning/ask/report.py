@@ -103,7 +103,10 @@ def _build_sentences(result: DryRunResult, source: str, keys: Keys) -> list[Styl
             build_text(good("all would start now"), _describe_smaller_requests(result))
         )
     if not result.template.is_elected(keys):
-        note = f"this assumes the annotation {keys.elect_annotation}; without it, the pod stays in {source}"
+        note = (
+            f"this assumes the annotation {keys.elect_annotation}; without it, the pod stays in "
+            f"{source}"
+        )
         sentences.append(build_text(quiet(note)))
     return sentences
 

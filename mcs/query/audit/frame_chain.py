@@ -152,7 +152,10 @@ class DecisionDigestChain:
                 )
         based = f"cycle {frame.cycle} is based on observation {frame.based_on}"
         if frame.based_on < self.last_observation_sequence:
-            message = f"{based}, but the previous cycle was already based on {self.last_observation_sequence}"
+            message = (
+                f"{based}, but the previous cycle was already based on "
+                f"{self.last_observation_sequence}"
+            )
             raise FrameCheckError(LogDifferenceKind.BASED_ON, message)
         if frame.based_on > end:
             message = f"{based}, but OBSERVATIONS ends at {end}: its end is missing"
