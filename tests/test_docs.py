@@ -50,8 +50,9 @@ EVENTS = [*get_args(Observation), *get_args(Decision)]
 PARTS = [
     part
     for module in (observations, decisions, constraints)
-    for part in vars(module).values()
+    for name, part in vars(module).items()
     if isinstance(part, type)
+    and name == part.__name__
     and issubclass(part, EventPart)
     and part not in (EventPart, UnknownEvent)
 ]

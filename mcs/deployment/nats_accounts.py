@@ -222,19 +222,7 @@ def build_nats_accounts(members: Iterable[NatsMember]) -> Json:
     operators = cast(list[Json], by_name[NatsMember(NatsRole.OPERATOR, "").account]["imports"])
     operators.append(_build_import(SYSTEM_ACCOUNT, STATISTICS_SUBJECT))
     for name in clusters:
-        by_name[name] = {
-            "users": [],
-            "exports": [{"service": _build_incoming_subject(name), "accounts": [REQUESTS_ACCOUNT]}],
-            "imports": [
-                *(
-                    _build_import(LOG_ACCOUNT, _restrict_to_mcs_consumers(each))
-                    for each in list_publish_subjects(NatsRole.CLUSTER, name)
-                ),
-                _build_import(REQUESTS_ACCOUNT, subjects.build_request_subject("*", name, "*")),
-            ],
-            "mappings": _SPLIT_CONSUMER_NAME,
-            "limits": _LIMITS,
-        }
+        by_name[name] = _build_cluster_account(name)
     for member in sorted_members:
         # Every member name must be a DNS label, because it becomes part of a certificate.
         parse_cluster_name(member.name)
@@ -245,6 +233,23 @@ def build_nats_accounts(members: Iterable[NatsMember]) -> Json:
         assert isinstance(users, list)
         users.append(user)
     return dict(by_name)
+
+
+def _build_cluster_account(name: str) -> Json:
+    """Build the NATS account of one cluster, without its users."""
+    return {
+        "users": [],
+        "exports": [{"service": _build_incoming_subject(name), "accounts": [REQUESTS_ACCOUNT]}],
+        "imports": [
+            *(
+                _build_import(LOG_ACCOUNT, _restrict_to_mcs_consumers(each))
+                for each in list_publish_subjects(NatsRole.CLUSTER, name)
+            ),
+            _build_import(REQUESTS_ACCOUNT, subjects.build_request_subject("*", name, "*")),
+        ],
+        "mappings": _SPLIT_CONSUMER_NAME,
+        "limits": _LIMITS,
+    }
 
 
 def list_publish_subjects(role: NatsRole, cluster: str = "") -> list[str]:

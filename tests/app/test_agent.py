@@ -160,7 +160,7 @@ async def test_the_debug_endpoint_lists_pending_placements_even_while_nats_is_un
     tmp_path, monkeypatch
 ):
     monkeypatch.setattr("mcs.adapters.nats.event_log._PING_S", 0.1)
-    monkeypatch.setattr("mcs.agent.controllers.whoami", user_name)
+    monkeypatch.setattr("mcs.agent.controllers.fetch_own_username", user_name)
     decided = msgspec.structs.replace(placed(target="c1"), source="c9")
     frame = DecisionFrame(
         term=1,

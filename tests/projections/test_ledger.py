@@ -150,6 +150,15 @@ def test_any_interleaving_of_decisions_and_observations_gives_the_same_ledger(
     assert straight.placements.keys() == shuffled.placements.keys()
     for id, placement in straight.placements.items():
         other = shuffled.placements[id]
-        facts = ("stage", "intent", "wanted", "live", "deleting", "end", "evictable", "delegate")
-        facts += ("problem", "stuck")
+        facts = (
+            "stage",
+            "intent",
+            "should_delegate_run",
+            "live",
+            "deleting",
+            "end",
+            "needs_proxy_eviction",
+            "delegate",
+        )
+        facts += ("problem", "is_delegate_stuck")
         assert [getattr(placement, f) for f in facts] == [getattr(other, f) for f in facts]

@@ -149,23 +149,18 @@ def build_webhook_configuration(
         "matchConditions": build_named_cel_expressions({"of-a-delegate": _WRITTEN_BY_DELEGATE}),
         "failurePolicy": "Fail",
     }
+    webhooks: list[Json] = []
+    if source:
+        pods_path = PODS_PATH + suffix
+        webhooks += _build_election_webhooks(at, ca_bundle, keys, home, pods_path)
+        webhooks += [workloads, hints, _build_restore_webhook(at, ca_bundle, keys, pods_path)]
+    if target:
+        webhooks += [evictions, results]
     return {
         "apiVersion": ADMISSION_API,
         "kind": "MutatingWebhookConfiguration",
         "metadata": {"name": WEBHOOK},
-        "webhooks": [
-            *(
-                _build_election_webhooks(at, ca_bundle, keys, home, PODS_PATH + suffix)
-                if source
-                else []
-            ),
-            *(
-                [workloads, hints, _build_restore_webhook(at, ca_bundle, keys, PODS_PATH + suffix)]
-                if source
-                else []
-            ),
-            *([evictions, results] if target else []),
-        ],
+        "webhooks": webhooks,
     }
 
 

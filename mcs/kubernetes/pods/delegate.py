@@ -152,11 +152,7 @@ def build_delegate_manifest(
             "name": name,
             "namespace": pod.namespace,
             "labels": {
-                **{
-                    key: labels[key]
-                    for key in sorted(labels)
-                    if not is_source_only_metadata_key(key)
-                },
+                **_select_labels(labels),
                 marks.uid: uid,
                 marks.attempt: str(attempt),
                 marks.source: source,
@@ -215,6 +211,11 @@ def _get_delegate_keys(keys: Keys) -> _DelegateKeys:
         keys.proxy_namespace_annotation,
         keys.proxy_name_annotation,
     )
+
+
+def _select_labels(labels: dict[str, str]) -> dict[str, str]:
+    """Return the labels of the user's pod that its delegate gets too, sorted by key."""
+    return {key: labels[key] for key in sorted(labels) if not is_source_only_metadata_key(key)}
 
 
 def _select_annotations(annotations: dict[str, str], keys: Keys) -> dict[str, str]:

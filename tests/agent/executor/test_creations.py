@@ -74,7 +74,7 @@ def test_the_remaining_timeout_of_an_unanswered_delegate_create_request_drops_to
 def test_an_unanswered_create_request_is_resolved_when_the_delegate_is_known_to_have_been_created():
     for settle, state in (
         ("mark_created", DelegateCreationState.MADE),
-        ("mark_vanished", DelegateCreationState.LOST),
+        ("mark_delegate_vanished", DelegateCreationState.LOST),
     ):
         requests, _ = sent()
         requests.mark_unanswered("p")

@@ -70,7 +70,7 @@ class Pair:
 
     def _wanted(self):
         return build_delegate_manifest(
-            self._user().annotation_value,
+            self._user().text,
             keys=KEYS,
             source="c1",
             target="c2",

@@ -188,7 +188,7 @@ def test_i6_a_frame_that_is_folded_twice_is_detected(monkeypatch):
         verdict = honest(self, frame, sequence, digest, elapsed_ms)
         return FrameAdmission.ACCEPTED if verdict is FrameAdmission.OLD else verdict
 
-    monkeypatch.setattr(Membership, "admit", trusting)
+    monkeypatch.setattr(Membership, "admit_frame", trusting)
     _, subject, _, data = world.observations[-1]
     world.store(subject, data)
     world.mark()
