@@ -263,4 +263,4 @@ class StreamConsumer(Generic[F]):
         self.skipped += 1
         COUNTERS["frames_skipped", reason] += 1
         where = f"{self.stream} {stored.sequence} ({stored.subject})"
-        _logger.error("skipped %s: %s: %s", where, reason, detail)
+        _logger.error("skipped invalid data in message %s: %s: %s", where, reason, detail)

@@ -54,7 +54,7 @@ async def perform(clusters, command, wanted):
 
 @pytest.mark.kubernetes
 @pytest.mark.needs("containerd")
-@pytest.mark.timeout(1200)  # It takes five to seven minutes beside other tests.
+@pytest.mark.timeout(1200)  # Starting two clusters and installing mcs takes minutes.
 async def test_the_quickstart_works_as_written_and_leaves_nothing_behind():
     async with FreshClusters("c1", "c2") as clusters:
         before = await clusters.objects()

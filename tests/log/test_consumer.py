@@ -151,7 +151,7 @@ async def test_an_unreadable_frame_is_skipped_and_counted(caplog):
     assert [sequence for sequence, _ in reading.frames] == [2]
     assert reading.consumer.skipped == 1
     assert COUNTERS == {("frames_skipped", "unreadable frame"): 1}
-    assert "skipped OBSERVATIONS 1" in caplog.text
+    assert "skipped invalid data in message OBSERVATIONS 1" in caplog.text
 
 
 async def test_an_unknown_event_is_skipped_and_the_others_are_delivered():
