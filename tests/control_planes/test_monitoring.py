@@ -102,7 +102,7 @@ def test_every_process_sets_the_same_pod_field_in_its_log_lines_about_a_pod(fede
         ("agent", "c2", "created delegate seen/c1-seen-a of c1"),
         ("agent", "c2", "delegate seen/c1-seen-a of c1: published Running on node-0"),
         ("agent", "c1", f"bound proxy {pod_name} to node mcs-c2"),
-        ("agent", "c1", f"patched proxy {pod_name} (Show): Succeeded"),
+        ("agent", "c1", f"patched proxy {pod_name} (ShowDelegateStatus): Succeeded"),
     }
     assert {line["placement"] for line in found if "placement" in line} == {f"{uid}.1"}
     named = re.compile(rf"{pod_name}\b|c1-seen-a\b|{uid}")
