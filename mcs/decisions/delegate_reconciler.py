@@ -112,7 +112,7 @@ class WaitForChange(msgspec.Struct, frozen=True):
 
 
 class NoActionNeeded(msgspec.Struct, frozen=True):
-    """The result of a reconciliation that has nothing to do, because the delegate is as decided."""
+    """The result of reconciling a delegate that already matches the scheduler's decision."""
 
 
 DelegateStep = (

@@ -72,8 +72,8 @@ class NewNodeBuffer:
         """Delay publishing a node update that adds capacity which a Pending pod is waiting for.
 
         Returns:
-            True if the caller must not publish the node, because this object has published it or
-            will do so later.
+            True if the caller must not publish the node, because the buffer has already published
+            the node or will publish it later.
         """
         held = new_node.name in self._held
         if held:

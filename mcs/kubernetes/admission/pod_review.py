@@ -17,7 +17,6 @@ from mcs.kubernetes.admission.review_response import (
 from mcs.kubernetes.json_data import Json
 from mcs.names import Keys
 
-JSON_CONTENT_TYPE: Final = "application/json"
 _OK: Final = 200
 _BAD_REQUEST: Final = 400
 # Controllers retry a request that fails with this status.

@@ -15,7 +15,6 @@ remote-only proxy.
 from __future__ import annotations
 
 import hashlib
-import re
 from functools import lru_cache
 from typing import Final, NamedTuple, cast
 
@@ -56,13 +55,11 @@ _DROPPED_FIELDS: Final = (
 )
 _TOKEN_VOLUME_PREFIX: Final = "kube-api-access-"  # noqa: S105 # a prefix of names
 _MAX_HOST_NAME: Final = 63
-_HASH: Final = 10
 _DIGEST_BYTES: Final = 16
 _MALFORMED_ERRORS: Final = (
     *(msgspec.DecodeError, RecursionError),
     *(AttributeError, KeyError, TypeError, ValueError),
 )
-_SUBDOMAIN: Final = re.compile(r"[a-z0-9][-a-z0-9.]*\Z")
 
 
 class _Mount(msgspec.Struct, rename="camel"):

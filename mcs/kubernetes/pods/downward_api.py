@@ -28,7 +28,6 @@ SPARK_PROPERTIES_FILE: Final = "/opt/spark/conf/spark.properties"
 
 _PROPERTIES: Final = ("--properties-file", SPARK_PROPERTIES_FILE)
 _CONTAINERS: Final = ("containers", "initContainers")
-_LABEL: Final = "metadata.labels['"
 _ALL_LABELS: Final = "metadata.labels"
 
 
