@@ -12,7 +12,7 @@ from typing import Final
 import msgspec
 
 from mcs.events.decisions import Policy
-from mcs.events.observations import NodePoolObserved
+from mcs.events.node_pools import NodePoolObserved
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.names import DEFAULT_DOMAIN
 

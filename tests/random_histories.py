@@ -9,13 +9,12 @@ from mcs.events import subjects
 from mcs.events.constraints import Dependency
 from mcs.events.decisions import Policy, SchedulerHeartbeat
 from mcs.events.event import LogPosition
+from mcs.events.node_pools import NodePoolGone, NodePoolObserved
 from mcs.events.observations import (
     DelegateGone,
     DelegateRejected,
     End,
     NodeGone,
-    NodePoolGone,
-    NodePoolObserved,
     ObjectGone,
     ObjectObserved,
     OperatorAction,

@@ -22,7 +22,7 @@ from mcs.events.decisions import (
     Verdict,
 )
 from mcs.events.forecasts import Forecast
-from mcs.events.observations import NodePoolObserved
+from mcs.events.node_pools import NodePoolObserved
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS
 
 NO_FORECAST: Final = "starts at an unknown time: too few earlier runs of the current workloads"

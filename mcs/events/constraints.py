@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from mcs.events import groups
 from mcs.events.event import Count, EventPart
 
 
@@ -111,19 +112,6 @@ class Dependency(EventPart, frozen=True, kw_only=True, order=True):
         return f"{self.kind} {self.name}"
 
 
-class Group(EventPart, frozen=True, kw_only=True):
-    """A group of pods in one source and namespace that are placed together or not at all.
-
-    Attributes:
-        name: The name of the group.
-        size: The number of pods that must be placed at once. Further pods follow one by one.
-        spread: Whether the group may span clusters.
-    """
-
-    name: str
-    size: Count
-    spread: bool = False
-
-
-# Earlier releases used this name, which must stay importable.
+# Earlier releases used these names, which must stay importable.
+Group = groups.Group
 Term = NodeSelectorTerm

@@ -7,24 +7,29 @@ its events in the schema that the scheduler activated (`PolicyActivated.schema`)
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final
+from functools import cache
+from typing import Final, TypeVar
 
 import msgspec
+from msgspec import NODEFAULT
 
 from mcs.events.constraints import Constraints
+from mcs.events.event import ADDED_IN_SCHEMA_7
 from mcs.events.frames import SCHEMA
+from mcs.events.node_pools import NodePoolObserved
 from mcs.events.object_values import strip_class_sources
 from mcs.events.observations import (
     ClusterHeartbeat,
     DelegateDelayed,
     DelegateObserved,
-    NodePoolObserved,
     ObjectObserved,
     Observation,
     PodObserved,
     PodsObserved,
     ProxyObserved,
 )
+
+_S = TypeVar("_S", bound=msgspec.Struct)
 
 
 def _strip_delays(event: Observation) -> tuple[Observation, ...]:
@@ -88,12 +93,35 @@ def _strip_priority_class_sources(event: Observation) -> tuple[Observation, ...]
     return (event,)
 
 
+def _strip_schema_7_fields(event: Observation) -> tuple[Observation, ...]:
+    """Reset every field of the type `SinceSchema7` to its default, at any depth of the event."""
+    return (_reset_schema_7_fields(event),)
+
+
+def _reset_schema_7_fields(struct: _S) -> _S:
+    changes = dict(_get_schema_7_defaults(type(struct)))
+    for name in struct.__struct_fields__:
+        if name not in changes and isinstance(value := getattr(struct, name), msgspec.Struct):
+            changes[name] = _reset_schema_7_fields(value)
+    return msgspec.structs.replace(struct, **changes) if changes else struct
+
+
+@cache
+def _get_schema_7_defaults(cls: type[msgspec.Struct]) -> dict[str, object]:
+    return {
+        field.name: field.default if field.default_factory is NODEFAULT else field.default_factory()
+        for field in msgspec.structs.fields(cls)
+        if ADDED_IN_SCHEMA_7 in getattr(field.type, "__metadata__", ())
+    }
+
+
 DOWNGRADES: Final[dict[int, Callable[[Observation], tuple[Observation, ...]]]] = {
     2: _strip_delays,
     3: _strip_local_pods,
     4: _strip_autoscaling,
     5: _strip_priorities,
     6: _strip_priority_class_sources,
+    7: _strip_schema_7_fields,
 }
 """For each schema version, the function that converts its events to the previous version.
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import Annotated, Final, TypeVar
 
 import msgspec
 
@@ -17,6 +17,11 @@ can be read but not written again would stop the scheduler.
 
 Number = Annotated[int, msgspec.Meta(ge=-MAX_AMOUNT, le=MAX_AMOUNT)]
 """An integer that may be negative, such as a priority."""
+
+_T = TypeVar("_T")
+ADDED_IN_SCHEMA_7: Final = msgspec.Meta(extra={"since": 7})
+SinceSchema7 = Annotated[_T, ADDED_IN_SCHEMA_7]
+"""A field that schema 7 added. Agents leave the field out while an older scheduler is active."""
 
 
 class Event(

@@ -15,7 +15,7 @@ from mcs.events.decisions import Decision
 from mcs.events.event import Count, LogPosition
 from mcs.events.observations import Observation
 
-SCHEMA: Final = 6
+SCHEMA: Final = 7
 """The version of the event schema that this version of mcs writes."""
 
 FRAME_BYTES: Final = 256 * 1024

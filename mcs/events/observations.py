@@ -13,8 +13,10 @@ from typing import Final
 
 import msgspec
 
-from mcs.events.constraints import Constraints, Dependency, Group, Taint
-from mcs.events.event import Count, Event, EventPart, LogPosition, Number
+from mcs.events.constraints import Constraints, Dependency, Taint
+from mcs.events.event import Count, Event, EventPart, LogPosition, Number, SinceSchema7
+from mcs.events.groups import Group
+from mcs.events.node_pools import NodePoolGone, NodePoolObserved
 
 
 class ClusterJoined(Event, tag="cluster.joined", frozen=True, kw_only=True):
@@ -90,34 +92,6 @@ class NodeObserved(Event, tag="node.observed", frozen=True, kw_only=True):
 
 class NodeGone(Event, tag="node.gone", frozen=True, kw_only=True):
     """A report that a node was deleted."""
-
-    name: str
-
-
-class NodePoolObserved(Event, tag="nodepool.observed", frozen=True, kw_only=True):
-    """A report of a node pool's size, and of the nodes that an autoscaler can add to it.
-
-    Attributes:
-        name: The name of the pool.
-        nodes: The current number of nodes.
-        limit: The maximum number of nodes. With 0, new nodes can have any size, and `allocatable`
-            is the total that can be added.
-        allocatable: The allocatable resources of a new node. It is empty if the pool cannot scale
-            up.
-        labels: The labels of a new node.
-        taints: The taints of a new node.
-    """
-
-    name: str
-    nodes: Count
-    limit: Count = 0
-    allocatable: dict[str, Count] = {}
-    labels: dict[str, str] = {}
-    taints: tuple[Taint, ...] = ()
-
-
-class NodePoolGone(Event, tag="nodepool.gone", frozen=True, kw_only=True):
-    """A report that a node pool has no nodes left and cannot scale up."""
 
     name: str
 
@@ -243,6 +217,9 @@ class ProxyObserved(Event, tag="proxy.observed", frozen=True, kw_only=True):
         group: The group with which the pod is placed, if any.
         user: The user who created the pod.
         problem: The reason why no cluster can run the pod, if there is one.
+        ungated: Whether the pod is a Pending pod that the source's own scheduler can see.
+        local_node: The node to which the source's own scheduler has bound such a pod.
+        awaits_node: Whether the source's autoscaler is adding a node for such a pod.
     """
 
     uid: str
@@ -262,6 +239,9 @@ class ProxyObserved(Event, tag="proxy.observed", frozen=True, kw_only=True):
     group: Group | None = None
     user: str = ""
     problem: str = ""
+    ungated: SinceSchema7[bool] = False
+    local_node: SinceSchema7[str] = ""
+    awaits_node: SinceSchema7[bool] = False
 
 
 class ProxyDeleting(Event, tag="proxy.deleting", frozen=True, kw_only=True):
@@ -311,6 +291,7 @@ class DelegateObserved(Event, tag="delegate.observed", frozen=True, kw_only=True
         started: Whether a container of the delegate has run, or the delegate has ended.
         problem: The reason why the delegate cannot start, if there is one.
         refused: Whether an autoscaler reported that it will not add a node for the delegate.
+        awaits_node: Whether an autoscaler reported that it is adding a node for the delegate.
         annotations: The annotations that other controllers or users set.
         status: The part of `pod.status` that the proxy shows, as JSON.
     """
@@ -325,6 +306,7 @@ class DelegateObserved(Event, tag="delegate.observed", frozen=True, kw_only=True
     started: bool = False
     problem: str = ""
     refused: bool = False
+    awaits_node: SinceSchema7[bool] = False
     deleting: bool = False
     annotations: dict[str, str] = {}
     status: msgspec.Raw = msgspec.Raw(b"{}")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from sortedcontainers import SortedList
 
-from mcs.events.constraints import Group
+from mcs.events.groups import Group
 from mcs.projections.equivalence import QueueOrder
 
 GroupKey = tuple[str, str, str]

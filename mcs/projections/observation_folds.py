@@ -12,6 +12,7 @@ from typing import Any, Final, assert_never
 from mcs.errors import BadName
 from mcs.events import subjects
 from mcs.events.frames import ObservationFrame
+from mcs.events.node_pools import NodePoolGone, NodePoolObserved
 from mcs.events.observations import (
     ClusterHeartbeat,
     ClusterJoined,
@@ -25,8 +26,6 @@ from mcs.events.observations import (
     End,
     NodeGone,
     NodeObserved,
-    NodePoolGone,
-    NodePoolObserved,
     ObjectGone,
     ObjectObserved,
     Observation,

@@ -12,7 +12,7 @@ from typing import Final
 
 import msgspec
 
-from mcs.events.observations import NodePoolObserved
+from mcs.events.node_pools import NodePoolObserved
 from mcs.names import PROSPECTIVE_NODE_PREFIX, format_prospective_node_name
 from mcs.projections.added_fields import mark_fields_always_hashed
 from mcs.projections.digest import TableDigest

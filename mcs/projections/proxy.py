@@ -18,8 +18,9 @@ from typing import Final
 
 import msgspec
 
-from mcs.events.constraints import Constraints, Dependency, Group
+from mcs.events.constraints import Constraints, Dependency
 from mcs.events.decisions import GroupVerdict
+from mcs.events.groups import Group
 from mcs.names import GATE
 from mcs.projections.added_fields import mark_fields_always_hashed
 from mcs.projections.equivalence import QueueOrder, VerdictsByCluster, WaitingReasons

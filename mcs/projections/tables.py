@@ -24,6 +24,13 @@ SCHEMA_WITH_AUTOSCALING: Final = 4
 SCHEMA_WITH_PRIORITIES: Final = 5
 """The schema version that added the priorities of running pods and of PriorityClasses."""
 
+SCHEMA_WITH_GUARANTEE: Final = 7
+"""The schema version since which an elected pod starts whenever an ordinary pod would start.
+
+The scheduling rules that came with this version apply only while it is active, so that the cycles
+of earlier versions can still be recomputed.
+"""
+
 
 class ProjectionTables:
     """All projections and single values of the state, which folding an event reads and changes.
@@ -75,6 +82,6 @@ class ProjectionTables:
             return self.outdated or self.schema >= SCHEMA_WITH_LOCAL_PODS
         lacks = any(
             schema < each <= self.schema
-            for each in (SCHEMA_WITH_AUTOSCALING, SCHEMA_WITH_PRIORITIES)
+            for each in (SCHEMA_WITH_AUTOSCALING, SCHEMA_WITH_PRIORITIES, SCHEMA_WITH_GUARANTEE)
         )
         return lacks or (self.outdated and schema == self.schema)

@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 
 from mcs.errors import ClusterError
-from mcs.events.observations import NodePoolObserved
+from mcs.events.node_pools import NodePoolObserved
 from mcs.kubernetes.kinds import EVENTS, NODES, PODS, Condition, Metadata, Node, NodeStatus, Pod
 from mcs.kubernetes.observations import is_unschedulable
 from mcs.ports import Clock, Cluster

@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from mcs.events import subjects
+from mcs.events.node_pools import NodePoolGone, NodePoolObserved
 from mcs.events.observations import (
     ClusterHeartbeat,
     ClusterJoined,
@@ -21,8 +22,6 @@ from mcs.events.observations import (
     End,
     NodeGone,
     NodeObserved,
-    NodePoolGone,
-    NodePoolObserved,
     ObjectGone,
     ObjectObserved,
     Observation,

@@ -19,6 +19,7 @@ from mcs.errors import BadName
 from mcs.events import subjects
 from mcs.events.decisions import ClusterRemoved, Decision, PodPlaced, ProxyReleased
 from mcs.events.frames import ObservationFrame
+from mcs.events.node_pools import NodePoolObserved
 from mcs.events.observations import (
     ClusterJoined,
     DelegateGone,
@@ -26,7 +27,6 @@ from mcs.events.observations import (
     DelegateRejected,
     NodeGone,
     NodeObserved,
-    NodePoolObserved,
     ObjectObserved,
     Observation,
     PodGone,

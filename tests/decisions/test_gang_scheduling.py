@@ -4,7 +4,6 @@ import pytest
 
 from mcs.decisions import placement
 from mcs.decisions.gang_scheduling import place_group
-from mcs.events.constraints import Group
 from mcs.events.decisions import (
     GroupExceedsCycleBudget,
     GroupIncomplete,
@@ -14,6 +13,7 @@ from mcs.events.decisions import (
     PodPlaced,
     Policy,
 )
+from mcs.events.groups import Group
 from mcs.events.observations import DelegateGone, DelegateRejected, End, OperatorAction, Phase
 from tests.log_builder import World, delegate, excluded, node, pod, proxy
 

@@ -17,7 +17,8 @@ from mcs.events.constraints import (
     Toleration,
 )
 from mcs.events.decisions import PodDeferred, PodPlaced, Policy
-from mcs.events.observations import NodeGone, NodePoolObserved, ObjectObserved, Phase, PodGone
+from mcs.events.node_pools import NodePoolObserved
+from mcs.events.observations import NodeGone, ObjectObserved, Phase, PodGone
 from tests.decisions.kernels import seeds_with_kernels, use
 from tests.decisions.reference_placement import ReferencePlacement
 from tests.log_builder import World, delegate, namespace, node, pod, proxy

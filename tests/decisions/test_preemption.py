@@ -4,9 +4,11 @@ import pytest
 
 from mcs.decisions import preemption
 from mcs.decisions.recomputation import recompute_cycle
-from mcs.events.constraints import Dependency, Group
+from mcs.events.constraints import Dependency
 from mcs.events.decisions import PlacementWithdrawn, PodDeferred, PodPlaced, Policy
-from mcs.events.observations import DelegateGone, End, NodePoolObserved, ObjectObserved
+from mcs.events.groups import Group
+from mcs.events.node_pools import NodePoolObserved
+from mcs.events.observations import DelegateGone, End, ObjectObserved
 from mcs.projections.tables import SCHEMA_WITH_PRIORITIES
 from tests.log_builder import World, delegate, node, pod, proxy
 

@@ -2,8 +2,9 @@
 
 import pytest
 
-from mcs.events.constraints import Dependency, Group
+from mcs.events.constraints import Dependency
 from mcs.events.decisions import PodPlaced
+from mcs.events.groups import Group
 from mcs.kubernetes.kinds import PRIORITY_CLASSES, Metadata, PriorityClass
 from mcs.kubernetes.objects.referenced_objects import observe_referenced_object
 from tests.log_builder import World, excluded, node, pod, proxy

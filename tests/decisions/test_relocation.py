@@ -2,7 +2,6 @@
 
 import pytest
 
-from mcs.events.constraints import Group
 from mcs.events.decisions import (
     PlacementRestated,
     PlacementWithdrawn,
@@ -11,6 +10,7 @@ from mcs.events.decisions import (
     PolicyActivated,
     TerminationCause,
 )
+from mcs.events.groups import Group
 from mcs.events.observations import DelegateDelayed, End, Phase
 from mcs.names import format_virtual_node_name
 from mcs.projections.decision_folds import fold_decision

@@ -3,7 +3,7 @@
 import pytest
 
 from mcs.decisions.cycle import compute_cycle_decisions
-from mcs.events.constraints import Constraints, Group, Taint, Toleration
+from mcs.events.constraints import Constraints, Taint, Toleration
 from mcs.events.decisions import (
     PlacementWithdrawn,
     PodDeferred,
@@ -12,7 +12,9 @@ from mcs.events.decisions import (
     PolicyActivated,
     TerminationCause,
 )
-from mcs.events.observations import DelegateGone, End, NodePoolGone, NodePoolObserved, Phase
+from mcs.events.groups import Group
+from mcs.events.node_pools import NodePoolGone, NodePoolObserved
+from mcs.events.observations import DelegateGone, End, Phase
 from mcs.projections.backoff import NodePoolBackoffKey
 from mcs.projections.decision_folds import fold_decision
 from mcs.projections.serialization import deserialize_state, serialize_state

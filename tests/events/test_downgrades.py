@@ -5,12 +5,8 @@ import pytest
 from mcs.events import SCHEMA, downgrades
 from mcs.events.constraints import Constraints, NodeSelectorTerm, Preference, Requirement
 from mcs.events.downgrades import downgrade
-from mcs.events.observations import (
-    DelegateDelayed,
-    NodePoolObserved,
-    ObjectObserved,
-    PodsObserved,
-)
+from mcs.events.node_pools import NodePoolObserved
+from mcs.events.observations import DelegateDelayed, ObjectObserved, PodsObserved
 from tests.log_builder import delegate, namespace, pod, pods, proxy
 
 MANY = pods(("a", "n1", 1), ("b", "n2", 1))

@@ -27,7 +27,6 @@ from mcs.events import codec, subjects
 from mcs.events.constraints import (
     Constraints,
     Dependency,
-    Group,
     NodeSelectorTerm,
     Requirement,
     Taint,
@@ -36,6 +35,8 @@ from mcs.events.constraints import (
 from mcs.events.decisions import Policy, PolicyActivated, SchedulerClaimed
 from mcs.events.event import LogPosition
 from mcs.events.frames import SCHEMA, digest
+from mcs.events.groups import Group
+from mcs.events.node_pools import NodePoolGone, NodePoolObserved
 from mcs.events.observations import (
     ClusterLeft,
     DelegateConnected,
@@ -46,8 +47,6 @@ from mcs.events.observations import (
     End,
     KubernetesEvent,
     NodeGone,
-    NodePoolGone,
-    NodePoolObserved,
     ObjectGone,
     ObjectObserved,
     OperatorAction,

@@ -3,7 +3,8 @@ import json
 import msgspec
 import pytest
 
-from mcs.events.constraints import Constraints, Dependency, Group, Taint
+from mcs.events.constraints import Constraints, Dependency, Taint
+from mcs.events.groups import Group
 from mcs.events.observations import (
     NodeObserved,
     Phase,

@@ -2,8 +2,8 @@
 
 import pytest
 
-from mcs.events.constraints import Group
 from mcs.events.decisions import PodPlaced
+from mcs.events.groups import Group
 from mcs.events.observations import DelegateGone, End
 from mcs.projections.backlog import ProxyTable
 from mcs.projections.ledger import Ledger

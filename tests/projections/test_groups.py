@@ -1,6 +1,6 @@
 """A pod group tracks its waiting and placed members, and their declared settings."""
 
-from mcs.events.constraints import Group
+from mcs.events.groups import Group
 from mcs.projections.groups import GroupMembers
 
 ORDERS = {uid: (0, "2026", uid) for uid in "abc"}

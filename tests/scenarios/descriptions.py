@@ -14,6 +14,7 @@ from mcs.events.decisions import (
     SchedulerClaimed,
     SchedulerHeartbeat,
 )
+from mcs.events.node_pools import NodePoolObserved
 from mcs.events.observations import (
     ClusterHeartbeat,
     ClusterJoined,
@@ -24,7 +25,6 @@ from mcs.events.observations import (
     DelegateRejected,
     DelegateReported,
     NodeObserved,
-    NodePoolObserved,
     ObjectGone,
     ObjectObserved,
     OperatorCommanded,

@@ -1,6 +1,6 @@
 """One example of each event, for tests of their texts."""
 
-from mcs.events.constraints import Group, Taint
+from mcs.events.constraints import Taint
 from mcs.events.decisions import (
     ClusterLost,
     ClusterRecovered,
@@ -25,6 +25,8 @@ from mcs.events.decisions import (
     TerminationCause,
 )
 from mcs.events.event import LogPosition
+from mcs.events.groups import Group
+from mcs.events.node_pools import NodePoolGone, NodePoolObserved
 from mcs.events.observations import (
     ClusterHeartbeat,
     ClusterJoined,
@@ -39,8 +41,6 @@ from mcs.events.observations import (
     KubernetesEvent,
     NodeGone,
     NodeObserved,
-    NodePoolGone,
-    NodePoolObserved,
     ObjectGone,
     ObjectObserved,
     OperatorAction,

@@ -19,15 +19,8 @@ from mcs.agent.observer.usage import NodeRequestTotals
 from mcs.decisions.reason_text import format_pool
 from mcs.events import subjects
 from mcs.events.constraints import Taint
-from mcs.events.observations import (
-    NodeGone,
-    NodeObserved,
-    NodePoolGone,
-    NodePoolObserved,
-    Observation,
-    PodGone,
-    PodObserved,
-)
+from mcs.events.node_pools import NodePoolGone, NodePoolObserved
+from mcs.events.observations import NodeGone, NodeObserved, Observation, PodGone, PodObserved
 from mcs.kubernetes.nodes.node_pools import sum_scale_up_capacity
 from mcs.ports import Clock
 from mcs.quantities import Resources

@@ -25,7 +25,8 @@ from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.agent.observer.quotas import FreedQuotaPoller
 from mcs.agent.observer.usage import NodeRequestTotals
 from mcs.events import SCHEMA, subjects
-from mcs.events.observations import NodePoolObserved, ResyncCompleted, ResyncStarted
+from mcs.events.node_pools import NodePoolObserved
+from mcs.events.observations import ResyncCompleted, ResyncStarted
 from mcs.kubernetes.kinds import Node
 from mcs.kubernetes.nodes.cluster_summary import ClusterSummary, summarize_cluster
 from mcs.kubernetes.observations import is_unschedulable

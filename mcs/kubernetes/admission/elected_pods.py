@@ -15,7 +15,7 @@ from typing import Final, cast
 import msgspec
 
 from mcs.errors import BadGroup, BadManifest
-from mcs.events.constraints import Group
+from mcs.events.groups import Group
 from mcs.kubernetes.admission.hints import MAX_HINTS, find_annotation_warnings
 from mcs.kubernetes.admission.not_elected import has_elect_annotation
 from mcs.kubernetes.admission.review_response import RequestingUser

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from mcs.errors import BadQuantity, BadSettings
 from mcs.events.constraints import Taint
-from mcs.events.observations import NodePoolObserved
+from mcs.events.node_pools import NodePoolObserved
 from mcs.kubernetes.kinds import (
     CamelCaseStruct,
     Condition,

@@ -24,7 +24,7 @@ import re
 from typing import Final
 
 from mcs.errors import BadGroup
-from mcs.events.constraints import Group
+from mcs.events.groups import Group
 from mcs.kubernetes.kinds import Pod
 from mcs.names import Keys
 

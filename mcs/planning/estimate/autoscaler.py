@@ -13,7 +13,8 @@ from functools import partial
 import msgspec
 
 from mcs.events import subjects
-from mcs.events.observations import NodeGone, NodePoolObserved
+from mcs.events.node_pools import NodePoolObserved
+from mcs.events.observations import NodeGone
 from mcs.names import get_pool_of_prospective_node
 from mcs.planning.engine import SimulationEngine, fold_simulated_observations
 from mcs.planning.workload import MAX_PODS_PER_NODE, Node

@@ -19,13 +19,12 @@ from mcs.events.decisions import (
     PodPlaced,
     PolicyActivated,
 )
+from mcs.events.node_pools import NodePoolGone, NodePoolObserved
 from mcs.events.observations import (
     ClusterJoined,
     ClusterLeft,
     NodeGone,
     NodeObserved,
-    NodePoolGone,
-    NodePoolObserved,
     Observation,
     OperatorAction,
     OperatorCommanded,

@@ -8,10 +8,11 @@ import msgspec
 from mcs.agent.observer.observer import ClusterObserver
 from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.events import codec
-from mcs.events.constraints import Group
 from mcs.events.decisions import PodPlaced
 from mcs.events.downgrades import DOWNGRADES
 from mcs.events.frames import digest
+from mcs.events.groups import Group
+from mcs.events.node_pools import NodePoolGone, NodePoolObserved
 from mcs.events.observations import (
     DelegateGone,
     DelegateObserved,
@@ -19,8 +20,6 @@ from mcs.events.observations import (
     End,
     NodeGone,
     NodeObserved,
-    NodePoolGone,
-    NodePoolObserved,
     Phase,
     PodGone,
     PodObserved,

@@ -9,8 +9,8 @@ import pytest
 from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.errors import TooLarge, Unavailable
 from mcs.events import codec, downgrades
-from mcs.events.constraints import Group
 from mcs.events.frames import FRAME_BYTES, digest
+from mcs.events.groups import Group
 from mcs.events.observations import (
     ClusterHeartbeat,
     NodeGone,

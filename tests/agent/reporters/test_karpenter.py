@@ -2,13 +2,8 @@
 
 from mcs.agent.reporters.karpenter import POLL_S, POLL_WHEN_ABSENT_S, KarpenterReader
 from mcs.errors import NotFound, Unreachable
-from mcs.events.observations import (
-    DelegateObserved,
-    NodeObserved,
-    NodePoolGone,
-    NodePoolObserved,
-    PodObserved,
-)
+from mcs.events.node_pools import NodePoolGone, NodePoolObserved
+from mcs.events.observations import DelegateObserved, NodeObserved, PodObserved
 from mcs.kubernetes.kinds import PODS
 from mcs.kubernetes.nodes.node_pools import KARPENTER_POOLS, parse_node_pool_option
 from mcs.ports import Stream

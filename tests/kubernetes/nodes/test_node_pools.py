@@ -7,7 +7,7 @@ import pytest
 
 from mcs.errors import BadSettings
 from mcs.events.constraints import Taint
-from mcs.events.observations import NodePoolObserved
+from mcs.events.node_pools import NodePoolObserved
 from mcs.kubernetes.nodes.node_pools import (
     KarpenterPool,
     build_karpenter_pool_observation,

@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from mcs.errors import BadGroup
-from mcs.events.constraints import Group
+from mcs.events.groups import Group
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.pods.pod_groups import (
     find_native_group_name,

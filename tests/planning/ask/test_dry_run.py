@@ -5,7 +5,8 @@ import yaml
 
 from mcs.errors import BadSettings
 from mcs.events.decisions import GroupIncomplete, Policy
-from mcs.events.observations import NodeObserved, NodePoolObserved, ObjectObserved
+from mcs.events.node_pools import NodePoolObserved
+from mcs.events.observations import NodeObserved, ObjectObserved
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.kubernetes.pod_templates import find_pod_templates
 from mcs.names import Keys

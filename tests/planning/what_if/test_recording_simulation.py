@@ -5,10 +5,10 @@ import pytest
 
 from mcs.events.constraints import Dependency
 from mcs.events.decisions import Policy
+from mcs.events.node_pools import NodePoolObserved
 from mcs.events.observations import (
     DelegateGone,
     End,
-    NodePoolObserved,
     ObjectObserved,
     Phase,
     ProxyDeleting,

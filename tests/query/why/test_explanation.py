@@ -5,7 +5,8 @@ import re
 import pytest
 
 from mcs.events.constraints import Dependency
-from mcs.events.observations import DelegateDelayed, NodePoolObserved, ObjectObserved, Phase
+from mcs.events.node_pools import NodePoolObserved
+from mcs.events.observations import DelegateDelayed, ObjectObserved, Phase
 from mcs.log.reader import StreamPositions
 from mcs.ports import StoredMessage
 from mcs.projections.listeners import CycleListener

@@ -3,8 +3,8 @@
 import pytest
 
 from mcs.events import subjects
-from mcs.events.constraints import Group
 from mcs.events.decisions import ClusterRemoved, PodPlaced
+from mcs.events.groups import Group
 from mcs.events.observations import DelegateRejected, ResyncStarted
 from tests.log_builder import deleted, node, proxy
 from tests.simulator.checkers.checked_world import CheckedWorld

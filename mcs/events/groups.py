@@ -1,0 +1,19 @@
+"""The description of a pod group, as the event log stores it."""
+
+from __future__ import annotations
+
+from mcs.events.event import Count, EventPart
+
+
+class Group(EventPart, frozen=True, kw_only=True):
+    """A group of pods in one source and namespace that are placed together or not at all.
+
+    Attributes:
+        name: The name of the group.
+        size: The number of pods that must be placed at once. Further pods follow one by one.
+        spread: Whether the group may span clusters.
+    """
+
+    name: str
+    size: Count
+    spread: bool = False
