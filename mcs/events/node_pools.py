@@ -2,8 +2,16 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from mcs.events.constraints import Taint
 from mcs.events.event import Count, Event
+
+NODE_PROVISION_TIMEOUT_S: Final = 900
+"""The time that an autoscaler gives a new machine to become a node.
+
+It equals Karpenter's registration timeout and Cluster Autoscaler's `--max-node-provision-time`.
+"""
 
 
 class NodePoolObserved(Event, tag="nodepool.observed", frozen=True, kw_only=True):

@@ -3,6 +3,7 @@
 import pytest
 
 from mcs.decisions.cycle import compute_cycle_decisions
+from mcs.decisions.scale_up import get_scale_up_timeout_s
 from mcs.events.constraints import Constraints, Taint, Toleration
 from mcs.events.decisions import (
     PlacementWithdrawn,
@@ -178,6 +179,25 @@ def test_a_delegate_is_not_moved_while_its_new_node_boots():
     (withdrawal,) = world.cycle()
     assert isinstance(withdrawal, PlacementWithdrawn)
     assert (withdrawal.reason, withdrawal.unstarted_only) == (TerminationCause.CANNOT_START, True)
+
+
+@pytest.mark.parametrize(
+    ("requested_gpus", "report", "timeout_s"),
+    [
+        (0, {}, 0),
+        (0, {"awaits_node": True}, 900),
+        (0, {"awaits_node": True, "node": "n1"}, 0),
+        (1, {}, 600),
+        (1, {"awaits_node": True}, 900),
+        (1, {"refused": True}, 0),
+    ],
+)
+def test_the_scale_up_timeout_depends_on_the_autoscalers_answer(requested_gpus, report, timeout_s):
+    world = federation(c2=[pool()])
+    placed(world, gpus("u1", requested_gpus, pinned_to="c2"))
+    world.delegates("c2", "c1", waiting("u1.1", **report))
+
+    assert get_scale_up_timeout_s(world.state, world.state.ledger.placements["u1.1"]) == timeout_s
 
 
 def refused(world):
