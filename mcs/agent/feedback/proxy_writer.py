@@ -26,8 +26,9 @@ from mcs.kubernetes.kinds import PODS, Condition, Pod
 from mcs.kubernetes.nodes.virtual_nodes import build_binding
 from mcs.kubernetes.ownership import is_gated
 from mcs.kubernetes.pods.gate import build_run_remote_patch
+from mcs.kubernetes.pods.scale_down import build_deletion_cost_annotation
 from mcs.kubernetes.status import proxy_status, scheduled_condition
-from mcs.names import Keys
+from mcs.names import Keys, format_virtual_node_name
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.pods import PodInformer
 from mcs.runtime.log_fields import get_proxy_log_fields
@@ -145,7 +146,11 @@ class ProxyWriter:
                 self._cluster, proxy, build_run_remote_patch(proxy, self._keys)
             )
             proxy = self._remember(proxy, ungated)
-        await post_to_pod(self._cluster, proxy, "binding", build_binding(proxy, node))
+        # The API server copies the annotations of a Binding to the pod, which saves a request.
+        is_remote = node != format_virtual_node_name(self._pods.home)
+        cost = build_deletion_cost_annotation(proxy) if is_remote else None
+        binding = build_binding(proxy, node, annotations=cost)
+        await post_to_pod(self._cluster, proxy, "binding", binding)
         fields = get_proxy_log_fields(proxy)
         _logger.debug("bound proxy %s to node %s", get_pod_key(proxy), node, extra=fields)
         bound = msgspec.structs.replace(

@@ -33,6 +33,7 @@ from mcs.kubernetes.pods.downward_api import (
 )
 from mcs.kubernetes.pods.match_label_keys import expand_match_label_keys
 from mcs.kubernetes.pods.mirror_record import encode_initial_value_digests
+from mcs.kubernetes.pods.scale_down import build_safe_to_evict_annotation
 from mcs.kubernetes.pods.source_only_keys import is_source_only_metadata_key
 from mcs.names import Keys, PodKey
 
@@ -134,9 +135,9 @@ def build_delegate_manifest(
             expand_match_label_keys(spec, labels)
         if SPARK_PROPERTIES_FILE in manifest:
             set_spark_driver_pod_name(spec, name)
-        field_annotations = (
-            rewrite_field_refs(spec, labels, keys) if '"fieldPath"' in manifest else {}
-        )
+        added_annotations = build_safe_to_evict_annotation(user_pod, pod.namespace)
+        if '"fieldPath"' in manifest:
+            added_annotations |= rewrite_field_refs(spec, labels, keys)
     except _MALFORMED_ERRORS as error:
         raise BadManifest(f"unreadable manifest: {error}") from error
     annotations = cast(dict[str, str], get_dict(metadata, "annotations"))
@@ -158,7 +159,7 @@ def build_delegate_manifest(
                 **_select_annotations(annotations, keys),
                 marks.namespace: pod.namespace,
                 marks.name: pod.name,
-                **field_annotations,
+                **added_annotations,
                 **({keys.copies_annotation: encode_copies_annotation(copied)} if copied else {}),
             },
             **_select_owners(metadata, is_remote=target != source),

@@ -26,6 +26,7 @@ import msgspec
 from mcs.errors import BadManifest
 from mcs.kubernetes.json_data import Json, get_list
 from mcs.kubernetes.kinds import LAST_APPLIED, OwnerReference, Pod, RawProxyFields
+from mcs.kubernetes.pods.cloud_admission import remove_cloud_admission_values
 from mcs.kubernetes.pods.delegate import compute_manifest_digest
 from mcs.kubernetes.pods.delegate_sets import find_controller
 from mcs.kubernetes.pods.implied_tolerations import (
@@ -35,6 +36,7 @@ from mcs.kubernetes.pods.implied_tolerations import (
 )
 from mcs.kubernetes.pods.mirror_record import get_unmirrored_annotations, remove_mirrored_conditions
 from mcs.kubernetes.pods.proxy import restore_user_spec
+from mcs.kubernetes.pods.scale_down import DELETION_COST, has_remote_deletion_cost
 from mcs.names import Keys
 
 LIMIT_RANGER_ANNOTATION: Final = "kubernetes.io/limit-ranger"
@@ -111,19 +113,13 @@ def reconstruct_user_pod(proxy: Pod, keys: Keys) -> UserPod:
         if written:
             _remove_admission_defaults(spec, written, limits=LIMIT_RANGER_ANNOTATION in annotations)
         metadata: Json = {"name": proxy.metadata.name, "namespace": proxy.metadata.namespace}
-        if labels := proxy.metadata.labels:
+        labels = dict(proxy.metadata.labels or {})
+        remove_cloud_admission_values(spec, labels)
+        if labels:
             metadata["labels"] = labels
         if owner := find_controller(proxy.metadata):
             metadata["ownerReferences"] = [_build_controller_reference(owner)]
-        kept = get_unmirrored_annotations(proxy, keys)
-        for key in LAST_APPLIED, LIMIT_RANGER_ANNOTATION:
-            kept.pop(key, None)
-        kept |= {
-            key: annotations[key]
-            for key in keys.get_creator_annotation_keys()
-            if key in annotations
-        }
-        if kept:
+        if kept := _select_user_annotations(proxy, keys):
             metadata["annotations"] = kept
         manifest: Json = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
         if "tolerations" not in spec and (admitted := [*filter(is_portable_toleration, stored)]):
@@ -135,6 +131,20 @@ def reconstruct_user_pod(proxy: Pod, keys: Keys) -> UserPod:
         return UserPod(text.decode(), _pods.decode(text), spec)
     except _DECODE_ERRORS as error:
         raise BadManifest(f"unreadable manifest: {error}") from error
+
+
+def _select_user_annotations(proxy: Pod, keys: Keys) -> dict[str, str]:
+    """Return the annotations that users set on a proxy, and those that name the pod's creator."""
+    annotations = proxy.metadata.annotations or {}
+    kept = get_unmirrored_annotations(proxy, keys)
+    for key in LAST_APPLIED, LIMIT_RANGER_ANNOTATION:
+        kept.pop(key, None)
+    # mcs sets the deletion cost when it binds the proxy. If the cost were part of the user's pod,
+    # each binding would change the digest and cause an update of the delegate.
+    if has_remote_deletion_cost(kept):
+        del kept[DELETION_COST]
+    creator_keys = keys.get_creator_annotation_keys()
+    return kept | {key: annotations[key] for key in creator_keys if key in annotations}
 
 
 def _get_readiness_conditions(pod: Pod, keys: Keys) -> list[Json]:
