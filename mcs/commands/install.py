@@ -48,6 +48,12 @@ from mcs.commands.cli_support.options import format_help_epilog, option_with_env
     help="Also deploy the web UI. Anyone who may run `kubectl port-forward` in its namespace can "
     "open the web UI. Later runs of this command keep the web UI.",
 )
+@click.option(
+    "--target-only",
+    is_flag=True,
+    help="Let the named clusters run pods for other clusters, but not send pods to them. GKE "
+    "Autopilot requires this option. Later runs of this command keep the role.",
+)
 @nats_dir_option
 @click.option(
     "--dry-run", is_flag=True, help="Print the manifests, except Secrets, and change nothing."
@@ -60,6 +66,7 @@ def install(
     replicas: int,
     namespaces: tuple[str, ...],
     ui: bool,
+    target_only: bool,
     nats_dir: str,
     dry_run: bool,
 ) -> None:
@@ -78,7 +85,12 @@ def install(
     from mcs.install.plan import InstallOptions
 
     options = InstallOptions(
-        clusters=clusters, image=image, replicas=replicas, open=namespaces, ui=ui
+        clusters=clusters,
+        image=image,
+        replicas=replicas,
+        open=namespaces,
+        ui=ui,
+        target_only=target_only,
     )
     folder = resolve_credentials_folder(nats_dir)
     if dry_run:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, cast
 
 import msgspec
@@ -26,7 +26,7 @@ from mcs.deployment.workloads import (
     build_service_account,
     build_service_monitor_objects,
 )
-from mcs.kubernetes.admission.agent_policies import build_agent_policies
+from mcs.kubernetes.admission.agent_policies import AGENT_NODES_POLICY, build_agent_policies
 from mcs.kubernetes.admission.annotation_policies import (
     ANNOTATIONS_POLICY,
     BINDINGS_POLICY,
@@ -109,7 +109,7 @@ def build_agent_objects(
         *([build_delegate_set_crd(keys)] if TARGET in roles else []),
         *build_agent_rbac(namespace, keys, roles),
         build_service(AGENT_APP, namespace, {"webhook": (443, WEBHOOK_PORT)}),
-        *_build_policies(namespace, keys),
+        *_select_policies(_build_policies(namespace, keys), roles),
         _build_webhooks(
             *(namespace, keys, roles),
             "" if refuse_while_away else cluster,
@@ -121,6 +121,12 @@ def build_agent_objects(
         build_network_policy(AGENT_APP, namespace, WEBHOOK_PORT, api_servers, kubelets=True),
         *build_service_monitor_objects(AGENT_APP, settings),
     ]
+
+
+def parse_agent_roles(environment: Mapping[str, str]) -> Sequence[str]:
+    """Return the roles that the environment variables of an agent's Deployment configure."""
+    roles = [role for role in SOURCE_AND_TARGET if f"MCS_{role.upper()}" in environment]
+    return roles or SOURCE_AND_TARGET
 
 
 def render_scheduler_manifests(settings: DeploymentSettings) -> str:
@@ -202,11 +208,18 @@ def _build_webhooks(
     return configuration
 
 
-def _build_policies(namespace: str, keys: Keys) -> list[Json]:
-    """Build the admission policies and their bindings.
+def _select_policies(policies: list[Json], roles: Sequence[str]) -> list[Json]:
+    """Return the admission policies and bindings that a cluster with these roles needs.
 
-    The policies are the same for all cluster roles, because a cluster may gain a role later.
+    Only a source has virtual nodes, and only its agent may write nodes. Other clusters get no
+    policies for nodes, because GKE Autopilot rejects such policies.
     """
+    omitted = () if SOURCE in roles else (NODES_POLICY, AGENT_NODES_POLICY)
+    return [each for each in policies if cast(Json, each["metadata"])["name"] not in omitted]
+
+
+def _build_policies(namespace: str, keys: Keys) -> list[Json]:
+    """Build the admission policies and their bindings."""
     user = f"system:serviceaccount:{namespace}:{AGENT_APP}"
     return [
         build_proxy_namespace_policy(),

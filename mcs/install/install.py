@@ -62,7 +62,7 @@ async def install(
             `use_existing_nats_server`.
         ClusterError, LogError: A request to an API server or to NATS failed.
     """
-    async with connect_to_clusters(options.clusters) as sites:
+    async with connect_to_clusters(options.clusters, target_only=options.target_only) as sites:
         layout = await _choose_layout(sites, folder, options)
         names = [site.name for site in sites]
         planned = _build_objects_by_cluster(sites, layout, options, folder)
@@ -112,7 +112,7 @@ async def render_install_manifests(options: InstallOptions, folder: CredentialsF
         BadSettings, BadName, ClusterError: The clusters cannot be opened. See
             `connect_to_clusters`.
     """
-    async with connect_to_clusters(options.clusters) as sites:
+    async with connect_to_clusters(options.clusters, target_only=options.target_only) as sites:
         layout = await _choose_layout(sites, folder, options)
         objects = _build_objects_by_cluster(sites, layout, options, folder)
         if layout.server:

@@ -24,6 +24,7 @@ class InstallOptions(msgspec.Struct, frozen=True, kw_only=True):
         replicas: The number of replicas of the agent and the scheduler.
         open: The namespaces whose pods may run in all clusters.
         ui: Whether to install the web UI in one of the clusters.
+        target_only: Whether the clusters only run pods for other clusters.
     """
 
     clusters: Sequence[str]
@@ -31,6 +32,7 @@ class InstallOptions(msgspec.Struct, frozen=True, kw_only=True):
     replicas: int = 2
     open: Sequence[str] = ()
     ui: bool = False
+    target_only: bool = False
 
 
 def build_cluster_manifests(

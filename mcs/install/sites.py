@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import AsyncGenerator, Iterable, Sequence
+from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Final, NamedTuple, cast
 
 from mcs.adapters.kubernetes.cluster import KubernetesCluster, connect
 from mcs.adapters.kubernetes.configuration import list_context_names
 from mcs.deployment.kinds import get_kind_of_manifest
-from mcs.deployment.manifests import UI_APP
+from mcs.deployment.manifests import UI_APP, parse_agent_roles
 from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.rbac import SOURCE_AND_TARGET
 from mcs.errors import BadName, BadSettings, NotFound
@@ -19,6 +19,7 @@ from mcs.kubernetes.kinds import NAMESPACES
 from mcs.kubernetes.status.rollout import DEPLOYMENTS, get_workload_env_vars
 from mcs.names import DEFAULT_DOMAIN, MAX_CLUSTER_NAME, parse_cluster_name
 from mcs.ports import Patch
+from mcs.settings import SOURCE, TARGET
 
 NAMESPACE: Final = "mcs-system"
 
@@ -31,7 +32,7 @@ class InstallationSite(NamedTuple):
         context: The cluster's kubeconfig context.
         api: The client for its API server.
         domain: The annotation domain of the installed agent, or the default.
-        roles: The roles of the installed agent, or both roles if there is no agent.
+        roles: The roles of the installed agent, or the requested roles if there is no agent.
         ui: Whether the web UI is already installed.
     """
 
@@ -67,13 +68,15 @@ def build_namespace(name: str, **metadata: object) -> Json:
 
 @asynccontextmanager
 async def connect_to_clusters(
-    arguments: Sequence[str],
+    arguments: Sequence[str], *, target_only: bool = False
 ) -> AsyncGenerator[list[InstallationSite], None]:
     """Connect to clusters, each given as `CONTEXT` or `NAME=CONTEXT`.
 
+    If `target_only` is true, the clusters get only the target role.
+
     Raises:
         BadSettings: A context does not exist, two contexts point to the same cluster, two clusters
-            would have the same name, or a cluster is already installed under another name.
+            would have the same name, or a cluster is already installed with another name or role.
         BadName: A cluster name is invalid.
         ClusterError: An API server does not respond.
     """
@@ -97,9 +100,7 @@ async def connect_to_clusters(
             if name in {each.name for each in sites}:
                 raise BadSettings(f"two clusters would be called {name}: use NAME={context}")
             domain = installed.get("MCS_DOMAIN", DEFAULT_DOMAIN)
-            roles = [
-                role for role in SOURCE_AND_TARGET if f"MCS_{role.upper()}" in installed
-            ] or SOURCE_AND_TARGET
+            roles = resolve_cluster_roles(installed, context, target_only=target_only)
             ui = bool(await _read_environment(api, UI_APP))
             sites.append(InstallationSite(name, context, api, domain, roles, ui))
         yield sites
@@ -142,6 +143,24 @@ def resolve_cluster_name(given_name: str, installed_name: str, context: str) -> 
             f"mcs uninstall {context}"
         )
     return installed_name or given_name or derive_cluster_name(context)
+
+
+def resolve_cluster_roles(
+    installed: Mapping[str, str], context: str, *, target_only: bool
+) -> Sequence[str]:
+    """Return a cluster's roles, given the environment variables of its agent, if it has an agent.
+
+    Raises:
+        BadSettings: `target_only` is true for a cluster that is already a source. Without the
+            source role, the agent would abandon the cluster's proxies and virtual nodes.
+    """
+    roles = parse_agent_roles(installed)
+    if target_only and installed and SOURCE in roles:
+        raise BadSettings(
+            f"{context} is already installed as a source. To use it only as a target, first run: "
+            f"mcs uninstall {context}"
+        )
+    return (TARGET,) if target_only else roles
 
 
 async def _read_environment(api: KubernetesCluster, name: str) -> dict[str, str]:

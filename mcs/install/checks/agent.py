@@ -26,9 +26,8 @@ WEBHOOK_OUTAGE_EFFECT: Final = "new elected pods run locally or are rejected"
 
 def format_reinstall_command(facts: ClusterFacts, *, name: str = "", domain: str = "") -> str:
     """Return the command that reinstalls the agent, optionally with a new name or domain."""
-    roles = facts.federation_member.roles if facts.federation_member else ()
     words = ["--cluster", name or facts.name or facts.configured_name or "NAME"]
-    words += [f"--{role}" for role in roles if len(roles) == 1]
+    words += [f"--{role}" for role in facts.roles if len(facts.roles) == 1]
     if (domain := domain or facts.domain) not in {"", DEFAULT_DOMAIN}:
         words += ["--domain", domain]
     apply = format_kubectl_command(facts.kubectl_context, "apply", "-f", "-")

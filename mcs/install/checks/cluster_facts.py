@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 import msgspec
 
+from mcs.deployment.rbac import SOURCE_AND_TARGET
 from mcs.events.frames import SCHEMA
 from mcs.install.checks.api_server import ApiServerFacts
 from mcs.install.checks.check import format_context_placeholder
@@ -94,6 +95,7 @@ class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
         contexts: The kubeconfig context of each member cluster, by cluster name.
         namespace: The namespace in which mcs is installed.
         configured_name: The cluster name that is configured in the agent's Deployment.
+        configured_roles: The roles that are configured in the agent's Deployment.
         schema: The schema version of the events that the agent writes.
         domain: The annotation domain that the agent uses.
         domains: The annotation domain of each member cluster, by cluster name.
@@ -115,6 +117,7 @@ class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
     contexts: Mapping[str, str] = {}
     namespace: str = "mcs-system"
     configured_name: str = ""
+    configured_roles: Sequence[str] = SOURCE_AND_TARGET
     schema: int = SCHEMA
     domain: str = ""
     domains: Mapping[str, str] = {}
@@ -145,9 +148,14 @@ class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
         return self.context or format_context_placeholder(self.name or self.configured_name)
 
     @property
+    def roles(self) -> Sequence[str]:
+        """The roles with which the cluster has joined, or else its configured roles."""
+        return self.federation_member.roles if self.federation_member else self.configured_roles
+
+    @property
     def is_source(self) -> bool:
-        """Whether the cluster is a source. A cluster that has not joined counts as a source."""
-        return self.federation_member is None or SOURCE in self.federation_member.roles
+        """Whether the cluster is a source."""
+        return SOURCE in self.roles
 
     @property
     def is_mcs_installed(self) -> bool:

@@ -34,6 +34,7 @@ from mcs.names import (
     Keys,
 )
 
+AGENT_NODES_POLICY: Final = "mcs-agent-nodes"
 COPIES_ROLE: Final = "mcs-copies"
 """The ClusterRole that the agent binds to itself in each namespace that opted in."""
 
@@ -93,7 +94,7 @@ def build_agent_policies(namespace: str, user: str, keys: Keys) -> list[Json]:
             "write only NotElected Events in namespaces that did not opt in",
         ),
         *_build_restriction(
-            "mcs-agent-nodes",
+            AGENT_NODES_POLICY,
             user,
             [build_resource_rule(_WRITE_OPERATIONS, ["nodes", "nodes/status"], scope="Cluster")],
             _cel_allows_node_write(),

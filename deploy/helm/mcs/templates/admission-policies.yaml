@@ -85,6 +85,7 @@ metadata:
 spec:
   policyName: mcs-delegates
   validationActions: [Deny]
+{{- if has "source" .Values.agent.roles }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -123,6 +124,7 @@ metadata:
 spec:
   policyName: mcs-virtual-nodes
   validationActions: [Deny]
+{{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -626,6 +628,7 @@ metadata:
 spec:
   policyName: mcs-agent-events
   validationActions: [Deny]
+{{- if has "source" .Values.agent.roles }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -663,6 +666,7 @@ metadata:
 spec:
   policyName: mcs-agent-nodes
   validationActions: [Deny]
+{{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

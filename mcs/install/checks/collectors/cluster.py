@@ -10,7 +10,6 @@ from typing import Any, Final
 import msgspec
 
 from mcs.deployment.manifests import build_agent_objects
-from mcs.deployment.rbac import SOURCE_AND_TARGET
 from mcs.deployment.task_results import build_argo_task_result_objects
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.errors import ClusterError
@@ -39,13 +38,15 @@ async def collect_cluster_facts(
     `error` field of the result.
     """
     try:
-        registered, version, identity = await asyncio.gather(
+        registered, roles, version, identity = await asyncio.gather(
             admission.read_webhook_configuration(cluster),
+            installation.read_configured_roles(cluster, base_facts.namespace),
             cluster.version(),
             fetch_caller_identity(cluster, clock),
         )
         base_facts = msgspec.structs.replace(
             base_facts,
+            configured_roles=roles,
             version=version,
             ahead_s=identity.ahead_s,
             domain=admission.get_webhook_annotation_domain(registered),
@@ -61,9 +62,7 @@ async def collect_cluster_facts(
             cluster=base_facts.name if base_facts.federation_member else fallback_cluster,
             own_certificate=False,
             refuse_while_away=not fallback_cluster,
-            roles=base_facts.federation_member.roles
-            if base_facts.federation_member
-            else SOURCE_AND_TARGET,
+            roles=base_facts.roles,
         )
         parts = await asyncio.gather(
             _read_installation(cluster, base_facts, wanted, clock.now() + identity.ahead_s),

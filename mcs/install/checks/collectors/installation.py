@@ -7,10 +7,13 @@ from collections.abc import Sequence
 from typing import Final, cast
 
 from mcs.deployment.kinds import get_kind_of_manifest
+from mcs.deployment.manifests import parse_agent_roles
+from mcs.deployment.permissions import AGENT_APP
+from mcs.deployment.rbac import SOURCE_AND_TARGET
 from mcs.errors import NotFound
 from mcs.install.checks.cluster_facts import InstalledDeployment, ObjectDifference
 from mcs.kubernetes.admission.registration import build_webhook_drift_patch
-from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import LEASES, PODS
 from mcs.kubernetes.status import rollout
 from mcs.kubernetes.status.delegate_start import describe_pod_start_problem, has_delegate_started
@@ -21,6 +24,7 @@ from mcs.settings import LeaseSettings
 _MCS_SELECTOR: Final = "app.kubernetes.io/part-of=mcs"
 _COMPARED_KINDS: Final = ("ServiceAccount", "Role", "Binding", "AdmissionPolicy", "Definition")
 """Suffixes of the kinds that must match the manifests. Users may customize other kinds."""
+_GKE_NAMESPACE_PREFIXES: Final = ("kube-", "gke-", "gmp-")
 
 
 async def find_missing_or_modified_objects(
@@ -40,7 +44,29 @@ async def _compare_object(cluster: Cluster, wanted: Json) -> ObjectDifference | 
         actual = await cluster.read(kind, name, namespace=namespace)
     except NotFound:
         return ObjectDifference(kind.name, name, missing=True)
+    _remove_autopilot_exclusions(actual)
     return ObjectDifference(kind.name, name) if build_webhook_drift_patch(wanted, actual) else None
+
+
+def _remove_autopilot_exclusions(policy: Json) -> None:
+    """Remove the exclusion of GKE's own namespaces from an admission policy, in place.
+
+    GKE Autopilot adds this exclusion to every policy, so it is no reason to reinstall mcs.
+    """
+    selector = get_dict(get_dict(get_dict(policy, "spec"), "matchConstraints"), "namespaceSelector")
+    if expressions := get_list(selector, "matchExpressions"):
+        selector["matchExpressions"] = [
+            each for each in expressions if not _excludes_only_gke_namespaces(each)
+        ]
+
+
+def _excludes_only_gke_namespaces(expression: Json) -> bool:
+    names = cast(list[str], expression.get("values") or [])
+    return (
+        expression.get("key") == "kubernetes.io/metadata.name"
+        and expression.get("operator") == "NotIn"
+        and all(name.startswith(_GKE_NAMESPACE_PREFIXES) for name in names)
+    )
 
 
 async def read_mcs_deployments(
@@ -71,6 +97,15 @@ async def read_mcs_deployments(
         for deployment in deployments.items
     )
     return statuses, next(filter(None, names), "")
+
+
+async def read_configured_roles(cluster: Cluster, namespace: str) -> Sequence[str]:
+    """Return the roles in the agent's Deployment, or both roles if it does not exist."""
+    try:
+        agent = await cluster.get(rollout.DEPLOYMENTS, AGENT_APP, namespace=namespace)
+    except NotFound:
+        return SOURCE_AND_TARGET
+    return parse_agent_roles(rollout.get_workload_env_vars(agent))
 
 
 async def read_lease_renew_time(cluster: Cluster, namespace: str) -> str | None:
