@@ -138,8 +138,7 @@ PERMISSIONS: Final = (
         PermissionScope.CLUSTER,
         ["events"],
         _WATCH,
-        "forward Events about delegates to their source cluster",
-        roles=[TARGET],
+        "learn which pods an autoscaler adds a node for, and forward Events about delegates",
     ),
     Permission(
         PermissionScope.CLUSTER, ["nodes"], ["get", *_WATCH], "report the capacity of nodes"

@@ -59,17 +59,8 @@ class Inventory:
 
     def observe_node(self, cluster: str, event: NodeObserved, resync_sequence: int) -> None:
         """Add or update a node."""
-        self.nodes.setdefault(cluster, {})[event.name] = NodeState(
-            cluster=cluster,
-            name=event.name,
-            allocatable=event.allocatable,
-            labels=event.labels,
-            taints=event.taints,
-            ready=event.ready,
-            cordoned=event.cordoned,
-            pool=event.pool,
-            resync=resync_sequence,
-        )
+        node = NodeState.from_observation(cluster, event, resync_sequence)
+        self.nodes.setdefault(cluster, {})[event.name] = node
         self._nodes_digest.mark_changed((cluster, event.name))
         self._ensure_usage(cluster).set_node_exists(event.name, exists=True)
         self._reservations.recompute_node_overcommitment(cluster, event.name)

@@ -8,6 +8,7 @@ from typing import Protocol
 import msgspec
 
 from mcs.events.constraints import Taint
+from mcs.events.observations import NodeObserved
 from mcs.projections.added_fields import mark_fields_always_hashed
 from mcs.projections.node_usage import NodeUsageTable
 from mcs.projections.pods import UnmanagedPods
@@ -30,6 +31,21 @@ class NodeState(msgspec.Struct, gc=False):
     cordoned: bool
     pool: str
     resync: int = 0
+
+    @classmethod
+    def from_observation(cls, cluster: str, event: NodeObserved, resync: int = 0) -> NodeState:
+        """Return the state of a node that a cluster has reported."""
+        return cls(
+            cluster=cluster,
+            name=event.name,
+            allocatable=event.allocatable,
+            labels=event.labels,
+            taints=event.taints,
+            ready=event.ready,
+            cordoned=event.cordoned,
+            pool=event.pool,
+            resync=resync,
+        )
 
 
 class NodeTable(Protocol):

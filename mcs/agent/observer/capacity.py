@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
-from mcs.agent.observer.new_nodes import NewNodeBuffer
+from mcs.agent.observer.new_nodes import NewNodeBuffer, PendingPod
 from mcs.agent.observer.pod_columns import PodsObservedEventBuilder
 from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.agent.observer.usage import NodeRequestTotals
@@ -24,6 +24,7 @@ from mcs.events.observations import NodeGone, NodeObserved, Observation, PodGone
 from mcs.kubernetes.nodes.node_pools import sum_scale_up_capacity
 from mcs.ports import Clock
 from mcs.quantities import Resources
+from mcs.runtime.informers.pods import UnschedulablePod
 
 
 class CapacityReporter:
@@ -119,14 +120,14 @@ class CapacityReporter:
         """Handle a change in the node or resource requests of a pod that mcs does not manage."""
         pod = after or before
         assert pod is not None, "a pod event has an old or a new state"
-        is_pending = after is not None and not after.node
-        self._on_bound_pod(
-            before if before and before.node else None, None if is_pending else after
-        )
+        pending = None
+        if isinstance(after, UnschedulablePod):
+            pending = PendingPod(after.requests, after.constraints)
+        self._on_bound_pod(before if before and before.node else None, None if pending else after)
         # The report of a new node is delayed while a Pending pod is waiting for that node. This
         # call can end the delay and publish the node. It must come after the pod's binding is
         # published, or the scheduler would see the node as empty.
-        self.new_nodes.set_pending_pod(pod.uid, pod.requests if is_pending else None)
+        self.new_nodes.set_pending_pod(pod.uid, pending)
 
     def _on_bound_pod(self, before: PodObserved | None, after: PodObserved | None) -> None:
         if before != after:

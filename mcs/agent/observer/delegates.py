@@ -9,6 +9,7 @@ import msgspec
 
 from mcs.agent.observer.change_filter import ObservationChangeFilter
 from mcs.agent.observer.publisher import ObservationPublisher
+from mcs.agent.observer.scale_ups import ScaleUpTracker
 from mcs.agent.observer.throttle import PerKeyRateLimiter
 from mcs.agent.observer.usage import NodeRequestTotals
 from mcs.errors import BadQuantity
@@ -47,6 +48,7 @@ class DelegateReporter:
         usage: NodeRequestTotals,
         *,
         clock: Clock,
+        scale_ups: ScaleUpTracker,
         format_pool: Callable[[str], str],
     ) -> None:
         self._publisher = publisher
@@ -54,6 +56,7 @@ class DelegateReporter:
         self._pods = pods
         self._placements = placements
         self._usage = usage
+        self._scale_ups = scale_ups
         self._format_pool = format_pool
         self.throttle = PerKeyRateLimiter(
             clock, self._publish_throttled, name="delegate annotations"
@@ -61,8 +64,6 @@ class DelegateReporter:
         self._filters: dict[str, ObservationChangeFilter] = {}
         # Why each placement's delegate cannot start, according to its Kubernetes Events.
         self._problems: dict[str, str] = {}
-        # Why the autoscaler will not add a node for each placement's delegate.
-        self._refusals: dict[str, str] = {}
         # The placements that were reported as gone during the running resync of each source.
         self._gone: dict[str, set[str]] = {}
 
@@ -106,11 +107,10 @@ class DelegateReporter:
         self._problems[owner.placement] = message
         self._publish(owner, pod)
 
-    def set_scale_up_refusal(self, owner: DelegateOwner, reason: str) -> None:
-        """Publish why the autoscaler will not add a node for a delegate. "" clears the reason."""
-        pod = self._pods.delegates.get(owner.placement)
-        if pod is not None and self._refusals.get(owner.placement, "") != reason:
-            self._refusals[owner.placement] = reason
+    def on_autoscaler_answer(self, uid: str) -> None:
+        """Publish an unbound delegate again, after an autoscaler accepted or refused the pod."""
+        owner, pod = self._pods.get_owner(uid), self._pods.get(uid)
+        if owner is not None and pod is not None and not pod.spec.node_name:
             self._publish(owner, pod)
 
     def on_pod(self, event: PodEvent) -> None:
@@ -171,13 +171,15 @@ class DelegateReporter:
 
     def _with_scale_up_status(self, observed: DelegateObserved) -> DelegateObserved:
         """Add to an unbound delegate's observation that it awaits a new node or was refused one."""
-        if refusal := self._refusals.get(observed.placement):
+        if refusal := self._scale_ups.get_refusal(observed.uid):
             return msgspec.structs.replace(observed, problem=refusal, refused=True)
+        accepted, problem = self._scale_ups.is_accepted(observed.uid), observed.problem
         placement = self._placements.ledger.placements.get(observed.placement)
-        if placement is None or not (pool := get_pool_of_prospective_node(placement.node)):
-            return observed
-        problem = f"waits for a new node ({self._format_pool(pool)})"
-        return msgspec.structs.replace(observed, problem=problem)
+        if placement is not None and (pool := get_pool_of_prospective_node(placement.node)):
+            problem = f"waits for a new node ({self._format_pool(pool)})"
+        elif accepted:
+            problem = "waits for a new node that the cluster's autoscaler is adding"
+        return msgspec.structs.replace(observed, problem=problem, awaits_node=accepted)
 
     def _publish_throttled(self, placement: str) -> None:
         pod = self._pods.delegates.get(placement)
@@ -188,7 +190,6 @@ class DelegateReporter:
     def _publish_gone(self, source: str, placement: str, pod: PodKey, end: End) -> None:
         self._usage.remove_delegate(placement)
         self._problems.pop(placement, None)
-        self._refusals.pop(placement, None)
         if source in self._gone:
             self._gone[source].add(placement)
         self._get_filter(source).forget(placement)

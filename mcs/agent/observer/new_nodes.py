@@ -4,20 +4,26 @@ An autoscaler adds a node for pods that kube-scheduler could not place. Until th
 the node looks empty. A pod that mcs placed on it would arrive too late and trigger a second
 scale-up (invariant I11).
 
-So an increase in capacity is held back while a Pending pod in this cluster fits on the node. That
-pod can be a delegate or any other pod. The hold has a time limit, because a pod that stays Pending
-for longer than kube-scheduler needs must be blocked by something else.
+So an increase in capacity is held back while a Pending pod in this cluster fits on the node, by its
+requests, node selector, node affinity and tolerations. That pod can be a delegate, an ungated proxy
+or any other pod. The hold has a time limit, because a pod that stays Pending for longer than
+kube-scheduler needs must be blocked by something else.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
-from typing import Final
+from collections.abc import Callable, Iterator
+from typing import Final, NamedTuple
+
+import msgspec
 
 from mcs.agent.observer.usage import NodeRequestTotals
+from mcs.decisions.node_fit import count_replicas, find_node_exclusion
+from mcs.events.constraints import Constraints
 from mcs.events.observations import NodeObserved
 from mcs.ports import Clock
+from mcs.projections.nodes import NodeState
 from mcs.quantities import PODS, Resources
 from mcs.runtime.workqueue import WorkQueue
 
@@ -27,7 +33,12 @@ MAX_HOLD_S: Final = 30.0
 kube-scheduler retries a pod within ten seconds of a new node (`podMaxBackoffSeconds`).
 """
 
-_PodRequests = tuple[tuple[str, int], ...]
+
+class PendingPod(NamedTuple):
+    """The properties of a Pending pod that determine on which nodes it fits."""
+
+    requests: Resources
+    constraints: Constraints
 
 
 class NewNodeBuffer:
@@ -38,10 +49,11 @@ class NewNodeBuffer:
     ) -> None:
         self._usage = usage
         self._publish = publish
-        # The requests of each Pending pod, by uid.
-        self._waiting: dict[str, _PodRequests] = {}
-        # The number of Pending pods with each distinct set of requests.
-        self._request_counts: Counter[_PodRequests] = Counter()
+        # Many Pending pods are alike, so each distinct `PendingPod` is stored once, under its JSON
+        # encoding. `_waiting` holds that key for each pod UID.
+        self._waiting: dict[str, bytes] = {}
+        self._shapes: dict[bytes, PendingPod] = {}
+        self._shape_counts: Counter[bytes] = Counter()
         self._held: dict[str, NodeObserved] = {}
         self._timeouts = WorkQueue(self._release_after_timeout, clock, name="new nodes", workers=1)
 
@@ -49,23 +61,24 @@ class NewNodeBuffer:
         """Publish each delayed node after `MAX_HOLD_S` at the latest, until cancelled."""
         await self._timeouts.run()
 
-    def set_pending_pod(self, uid: str, requests: Resources | None) -> None:
-        """Record the requests of a Pending pod, or pass None when it stops being Pending.
+    def set_pending_pod(self, uid: str, pod: PendingPod | None) -> None:
+        """Record a Pending pod, or pass None when it stops being Pending.
 
         This can release held nodes, so the caller must first publish the node that the pod was
         bound to.
         """
         before = self._waiting.pop(uid, None)
         if before is not None:
-            self._request_counts[before] -= 1
-            # Adding an empty Counter removes the entries with a count of zero.
-            self._request_counts += Counter()
-        if requests is not None:
-            needed = self._waiting[uid] = tuple(requests.items())
-            self._request_counts[needed] += 1
+            self._shape_counts[before] -= 1
+            if not self._shape_counts[before]:
+                del self._shape_counts[before], self._shapes[before]
+        if pod is not None:
+            key = self._waiting[uid] = msgspec.json.encode(pod)
+            self._shapes[key] = pod
+            self._shape_counts[key] += 1
         elif before is not None:
             for node in list(self._held.values()):
-                if not self._is_awaited(node):
+                if not any(self._find_fitting_pods(node)):
                     self._release(node.name)
 
     def hold_for_pending_pods(self, old_node: NodeObserved | None, new_node: NodeObserved) -> bool:
@@ -78,14 +91,14 @@ class NewNodeBuffer:
         held = new_node.name in self._held
         if held:
             self._held[new_node.name] = new_node
-        if not self._is_awaited(new_node):
+        fitting = set(self._find_fitting_pods(new_node))
+        if not fitting:
             self._release(new_node.name)
             return held
         if not held:
-            # A node update is delayed only if it makes the node usable for a Pending pod. If a
-            # Pending pod already fit on the node before the update and no taint was removed, the
-            # node has not become more usable. Do not delay such an update.
-            if old_node and {*old_node.taints} <= {*new_node.taints} and self._is_awaited(old_node):
+            # Delay an update only if it makes the node usable for a Pending pod, for example by
+            # removing a startup taint. A pod that fit before is blocked by something else.
+            if old_node and fitting <= set(self._find_fitting_pods(old_node)):
                 return False
             self._held[new_node.name] = new_node
             self._timeouts.add_after(new_node.name, MAX_HOLD_S)
@@ -95,20 +108,16 @@ class NewNodeBuffer:
         """Drop a deleted node without publishing it."""
         self._held.pop(node_name, None)
 
-    def _is_awaited(self, node: NodeObserved) -> bool:
-        """Return whether the node has enough free capacity for any Pending pod."""
-        if not node.ready or node.cordoned:
-            return False
-        used, pods = self._usage.used.get(node.name, {}), self._usage.pods.get(node.name, 0)
-        if pods >= node.allocatable.get(PODS, pods + 1):
-            return False
-        return any(
-            all(
-                node.allocatable.get(name, 0) - used.get(name, 0) >= amount
-                for name, amount in needed
-            )
-            for needed in self._request_counts
-        )
+    def _find_fitting_pods(self, node: NodeObserved) -> Iterator[bytes]:
+        """Yield the keys of the Pending pods that fit on a node."""
+        if not self._shapes:
+            return
+        state = NodeState.from_observation("", node)
+        used = {**self._usage.used.get(node.name, {}), PODS: self._usage.pods.get(node.name, 0)}
+        for key, (requests, constraints) in self._shapes.items():
+            has_room = count_replicas(requests, state, used)[0] > 0
+            if has_room and not find_node_exclusion(constraints, state):
+                yield key
 
     def _release(self, name: str) -> None:
         if (node := self._held.pop(name, None)) is not None:

@@ -19,21 +19,24 @@ from typing import Final
 from mcs.agent.observer.capacity import CapacityReporter
 from mcs.agent.observer.delegates import DelegateReporter
 from mcs.agent.observer.namespace_preferences import NamespacePreferences
+from mcs.agent.observer.new_nodes import PendingPod
 from mcs.agent.observer.objects import ReferencedObjectReporter
 from mcs.agent.observer.proxies import ProxyReporter
 from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.agent.observer.quotas import FreedQuotaPoller
+from mcs.agent.observer.scale_ups import ScaleUpTracker
 from mcs.agent.observer.usage import NodeRequestTotals
 from mcs.events import SCHEMA, subjects
 from mcs.events.node_pools import NodePoolObserved
 from mcs.events.observations import ResyncCompleted, ResyncStarted
-from mcs.kubernetes.kinds import Node
+from mcs.kubernetes.kinds import Node, Pod
 from mcs.kubernetes.nodes.cluster_summary import ClusterSummary, summarize_cluster
 from mcs.kubernetes.observations import is_unschedulable
+from mcs.kubernetes.pods.constraints import extract_scheduling_constraints
 from mcs.kubernetes.pods.resource_requests import compute_pod_requests
 from mcs.log.cluster_status import ClusterStatus
 from mcs.log.placement_ledger import PlacementLedger
-from mcs.names import Keys
+from mcs.names import SCHEDULER_NAME, Keys
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.devices import DeviceInformer
 from mcs.runtime.informers.nodes import NodeInformer
@@ -85,6 +88,8 @@ class ClusterObserver:
         self.proxies = ProxyReporter(publisher, keys, pods, cluster, clock) if source else None
         if self.proxies is not None and preferences is not None:
             self.proxies.defaults = preferences.get_defaults
+        self._scale_ups = ScaleUpTracker(cluster, clock, pods)
+        self._scale_ups.on_change = self._on_autoscaler_answer
         self.delegates = None
         if placements is not None:
             self.delegates = DelegateReporter(
@@ -94,6 +99,7 @@ class ClusterObserver:
                 placements,
                 self.usage,
                 clock=clock,
+                scale_ups=self._scale_ups,
                 format_pool=self.capacity.format_node_pool,
             )
         self._quotas = None
@@ -175,6 +181,7 @@ class ClusterObserver:
             started = await self._start_resyncs(dict.fromkeys(self._list_channels(), "a new epoch"))
             if self.proxies is not None:
                 tasks.create_task(self.proxies.missing.run())
+            tasks.create_task(self._scale_ups.run())
             tasks.create_task(self._devices.run())
             # List the DRA devices before the nodes. A node that is published without its devices
             # could make the scheduler request an unnecessary scale-up.
@@ -185,6 +192,8 @@ class ClusterObserver:
             await self._nodes.synced.wait()
             if self._preferences is not None:
                 await self._preferences.synced.wait()
+            # The scheduler would move a pod that is first reported without its booting machine.
+            await self._scale_ups.synced.wait()
             tasks.create_task(self._pods.run())
             await self._pods.synced.wait()
             if self._objects is not None:
@@ -294,15 +303,27 @@ class ClusterObserver:
             # virtual, so classify the pods again.
             self._pods.recompute_pod_roles()
 
+    def _on_autoscaler_answer(self, uid: str) -> None:
+        if self.delegates is not None:
+            self.delegates.on_autoscaler_answer(uid)
+
     def _on_pod(self, event: PodEvent) -> None:
         if self.proxies is not None:
             self.proxies.on_pod(event)
         if self.delegates is not None:
             self.delegates.on_pod(event)
-        # The report of a new node is delayed while a Pending delegate is waiting for that node.
-        # `set_pending_pod` can end the delay and publish the node. Call it last, so that the
-        # delegate's binding is published first and the node does not look empty.
-        if event.owner is not None:
-            is_pending = event.after is not None and is_unschedulable(event.after)
-            requests = compute_pod_requests(event.pod.spec) if is_pending else None
-            self.capacity.new_nodes.set_pending_pod(event.pod.metadata.uid, requests)
+        # The report of a new node is delayed while a Pending delegate or an ungated proxy is
+        # waiting for that node. `set_pending_pod` can end the delay and publish the node. Call it
+        # last, so that the pod's binding is published first and the node does not look empty.
+        pending = None
+        if event.after is not None and _needs_real_node(event.after):
+            spec = event.after.spec
+            pending = PendingPod(compute_pod_requests(spec), extract_scheduling_constraints(spec))
+        self.capacity.new_nodes.set_pending_pod(event.pod.metadata.uid, pending)
+
+
+def _needs_real_node(pod: Pod) -> bool:
+    """Return whether a scheduler of this cluster has tried and failed to find a node for a pod."""
+    # mcs itself marks the proxies as unschedulable that no other scheduler can see.
+    is_hidden = pod.spec.scheduling_gates or pod.spec.scheduler_name == SCHEDULER_NAME
+    return not is_hidden and is_unschedulable(pod)

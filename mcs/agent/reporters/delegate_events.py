@@ -17,11 +17,7 @@ from mcs.events.observations import DelegateReported, KubernetesEvent
 from mcs.events.subjects import delegate_channel
 from mcs.kubernetes.kinds import EVENTS, CoreEvent
 from mcs.kubernetes.ownership import DelegateOwner
-from mcs.kubernetes.status.delegate_events import (
-    describe_start_failure_event,
-    is_scale_up_refused,
-    sanitize_event,
-)
+from mcs.kubernetes.status.delegate_events import describe_start_failure_event, sanitize_event
 from mcs.names import split_placement_id
 from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.informers.reflector import Reflector
@@ -138,11 +134,6 @@ class DelegateEventReporter:
                 # A local pod already shows its own Events, so they need not be published.
                 if event.involved_object.uid != split_placement_id(owner.placement)[0]:
                     by_owner.setdefault(owner, []).append(converted)
-                refused = is_scale_up_refused(converted)
-                if refused is not None:
-                    self._delegates.set_scale_up_refusal(
-                        owner, converted.message if refused else ""
-                    )
                 problem = describe_start_failure_event(converted)
                 # Update the recorded reason why the delegate cannot start. An Event about a startup
                 # failure sets the reason. An Event of type Normal shows progress and clears the

@@ -32,12 +32,6 @@ _START_FAILURE_REASONS: Final = frozenset(
 See `pkg/kubelet/events/event.go`.
 """
 
-_SCALE_UP_REFUSED_REASONS: Final = frozenset({"FailedScaleUp", "NotTriggerScaleUp"})
-"""The reasons with which the Cluster Autoscaler reports that it will not add a node for a pod."""
-_SCALE_UP_STARTED_REASONS: Final = frozenset({"Nominated", "TriggeredScaleUp"})
-"""The reasons with which Karpenter and the Cluster Autoscaler report that they add a node."""
-KARPENTER_COMPONENT: Final = "karpenter"
-
 _OUTPUT: Final = re.compile(r"(\w+ probe \w+)\b(.*)|(.*?), message: .*", re.DOTALL)
 _KUBELET_PROBE_ERROR: Final = re.compile(
     r"(HTTP probe failed with statuscode: \d{3}|connection refused|i/o timeout"
@@ -64,24 +58,6 @@ def describe_start_failure_event(event: KubernetesEvent) -> str:
     if not event.warning or event.reason not in _START_FAILURE_REASONS:
         return ""
     return f"{event.reason}: {event.message}"
-
-
-def is_scale_up_refused(event: KubernetesEvent) -> bool | None:
-    """Return whether an Event reports that an autoscaler will not add a node for the pod.
-
-    Returns:
-        True if the autoscaler refuses, False if it is adding a node, and None if the Event is not
-        about autoscaling.
-    """
-    # kube-scheduler also reports `FailedScheduling`, but only an Event from Karpenter means that no
-    # node will be added.
-    if event.component == KARPENTER_COMPONENT and event.reason == "FailedScheduling":
-        return True
-    return (
-        event.reason in _SCALE_UP_REFUSED_REASONS
-        if event.reason in _SCALE_UP_REFUSED_REASONS | _SCALE_UP_STARTED_REASONS
-        else None
-    )
 
 
 def _remove_container_output(message: str) -> str:

@@ -20,6 +20,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from mcs.errors import BadQuantity
+from mcs.events.constraints import Constraints
 from mcs.events.observations import PodObserved
 from mcs.kubernetes.admission.not_elected import is_meant_to_be_elected
 from mcs.kubernetes.kinds import PODS, Metadata, Pod, PodSpec
@@ -31,6 +32,7 @@ from mcs.kubernetes.ownership import (
     find_delegate_owner,
     find_local_placement,
 )
+from mcs.kubernetes.pods.constraints import extract_scheduling_constraints
 from mcs.names import ClusterName, Keys
 from mcs.ports import Clock, Cluster
 from mcs.quantities import Resources, interned
@@ -81,6 +83,12 @@ It is called whenever such a pod is listed or modified.
 _UNSEEN_DELETION: Final = "unseen"
 
 _logger = logging.getLogger(__name__)
+
+
+class UnschedulablePod(PodObserved, frozen=True, kw_only=True):
+    """A pod that mcs does not manage and that waits for a node. It is never published."""
+
+    constraints: Constraints
 
 
 class PodWithRole(NamedTuple):
@@ -374,6 +382,9 @@ def _compute_usage(pod: Pod) -> PodObserved | None:
         return None
     if observed is None:
         return None
+    if not observed.node:
+        constraints = extract_scheduling_constraints(pod.spec)
+        observed = UnschedulablePod(**msgspec.structs.asdict(observed), constraints=constraints)
     return msgspec.structs.replace(
         observed,
         namespace=sys.intern(observed.namespace),

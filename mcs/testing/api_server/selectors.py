@@ -25,7 +25,11 @@ _FIELDS: Final[Mapping[str, Mapping[str, tuple[str, str]]]] = {
         "status.phase": ("status", "phase"),
         "status.podIP": ("status", "podIP"),
     },
-    "Event": {"involvedObject.kind": ("involvedObject", "kind")},
+    "Event": {
+        "involvedObject.kind": ("involvedObject", "kind"),
+        "reason": ("reason", ""),
+        "source": ("source", "component"),
+    },
     "Secret": {"type": ("type", "")},
     "Namespace": {"status.phase": ("status", "phase")},
 }

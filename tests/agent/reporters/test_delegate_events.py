@@ -41,11 +41,6 @@ class Reported(Target):
         await self.cluster.create(EVENTS, manifest, namespace="default")
         await turns()
 
-    async def unschedulable(self, pod):
-        """Mark a pod as unschedulable, as kube-scheduler would."""
-        told = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
-        await self.status(pod, conditions=[told | {"message": "no node"}])
-
     def reasons(self):
         """Return the Event reasons in each published observation."""
         return [[e.reason for e in told.events] for told in self.published(TO_C1, DelegateReported)]
@@ -128,39 +123,6 @@ async def test_the_number_of_event_reasons_per_delegate_is_limited():
         await target.settled()
 
     assert len(target.reasons()) == MAX_REASONS
-
-
-async def test_a_refused_scale_up_is_reported_until_karpenter_nominates_a_node_for_the_delegate():
-    async with Reported().watching() as target:
-        pod = await target.delegate("d", "u1")
-        await target.unschedulable("d")
-        # The first Event stands for kube-scheduler's.
-        await target.event(pod, "FailedScheduling", type="Warning")
-        await target.event(pod, "FailedScheduling", type="Warning", component="karpenter")
-        await target.event(pod, "Nominated", component="karpenter")
-        await target.clock.advance(BATCH_S)
-        await target.settled()
-
-    seen = target.published(TO_C1, DelegateObserved)
-    assert [(each.refused, each.problem) for each in seen] == [
-        (False, ""),
-        (False, "no node"),
-        (True, "m"),
-        (False, "no node"),
-    ]
-
-
-async def test_many_kube_scheduler_events_do_not_hide_karpenters_refusal_to_add_a_node():
-    async with Reported().watching() as target:
-        pod = await target.delegate("d", "u1")
-        await target.unschedulable("d")
-        for nodes in range(MAX_MESSAGES_PER_REASON + 1):
-            told = f"0/{nodes} nodes are available"
-            await target.event(pod, "FailedScheduling", type="Warning", message=told)
-        await target.event(pod, "FailedScheduling", type="Warning", component="karpenter")
-        await target.settled()
-
-    assert target.published(TO_C1, DelegateObserved)[-1].refused
 
 
 async def test_a_failed_mount_is_reported_as_the_delegates_problem_until_a_normal_event_follows():

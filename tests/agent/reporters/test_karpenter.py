@@ -74,6 +74,19 @@ async def test_a_new_node_is_published_only_after_the_bindings_of_the_pods_that_
     assert bound < next(n for n, data in enumerate(stored) if b'"node.observed' in data)
 
 
+async def test_a_new_node_is_published_at_once_if_the_pending_pods_select_other_nodes():
+    target = Target()
+    async with target.running():
+        await target.pod("theirs", nodeSelector={"disk": "none"})
+        await target.delegate("ours", "u1", nodeSelector={"disk": "none"})
+        for name in ("theirs", "ours"):
+            await target.status(name, conditions=[UNSCHEDULABLE])
+        await target.node("new")
+        await target.settled()
+
+    assert [each.name for each in target.published("capacity", NodeObserved)] == ["new"]
+
+
 class Karpenter:
     """Karpenter's objects in a target."""
 

@@ -36,11 +36,9 @@ rules:
   resources: [events]
   verbs: [patch]
 {{- end }}
-{{- if has "target" .Values.agent.roles }}
 - apiGroups: ['']
   resources: [events]
   verbs: [list, watch]
-{{- end }}
 - apiGroups: ['']
   resources: [nodes]
   verbs: [get, list, watch]

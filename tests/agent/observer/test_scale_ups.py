@@ -1,0 +1,141 @@
+"""An agent reports the pods for which an autoscaler adds a node, or refuses to."""
+
+import pytest
+
+from mcs.agent.observer.scale_ups import MAX_LIST_S
+from mcs.errors import Forbidden
+from mcs.events.node_pools import NODE_PROVISION_TIMEOUT_S
+from mcs.events.observations import DelegateObserved
+from mcs.kubernetes.kinds import EVENTS
+from mcs.runtime.timestamps import format_metav1_time
+from tests.agent.observer.test_observer import TO_C1, Target
+from tests.support.clocks import turns
+from tools.polling import eventually
+
+UNSCHEDULABLE = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
+NOMINATED = ("karpenter", "Nominated", "Pod should schedule on: nodeclaim/burst-x7")
+NO_POOL = ("karpenter", "FailedScheduling", "Failed to schedule pod, incompatible requirements")
+TRIGGERED = ("cluster-autoscaler", "TriggeredScaleUp", "pod triggered scale-up")
+NOT_TRIGGERED = ("cluster-autoscaler", "NotTriggerScaleUp", "pod didn't trigger scale-up")
+AUTO_MODE = "eks-auto-mode/compute"
+
+
+class AutoscaledTarget(Target):
+    """A target in which the test plays the autoscalers."""
+
+    async def pending_delegate(self):
+        pod = await self.delegate("d", "u1")
+        await self.status("d", conditions=[UNSCHEDULABLE])
+        return pod
+
+    async def report(self, pod, event, *, age_s=0):
+        component, reason, message = event
+        time = format_metav1_time(self.clock.now() - age_s)
+        manifest = {
+            "metadata": {"generateName": "event-"},
+            "involvedObject": {"kind": "Pod", "uid": pod.metadata.uid},
+            "source": {"component": component},
+            "reason": reason,
+            "message": message,
+            "firstTimestamp": time,
+            "lastTimestamp": time,
+        }
+        await self.cluster.create(EVENTS, manifest, namespace="default")
+        await turns()
+
+    async def answers(self):
+        """Return what each observation of the delegate says about its scale-up."""
+        await self.settled()
+        return [
+            "accepted" if each.awaits_node else "refused" if each.refused else ""
+            for each in self.published(TO_C1, DelegateObserved)
+        ]
+
+
+@pytest.mark.parametrize(
+    ("events", "answer"),
+    [
+        ([NOMINATED], "accepted"),
+        ([TRIGGERED], "accepted"),
+        ([(AUTO_MODE, *NOMINATED[1:])], "accepted"),
+        ([NO_POOL], "refused"),
+        ([NOT_TRIGGERED], "refused"),
+        ([(AUTO_MODE, *NO_POOL[1:])], "refused"),
+        ([NO_POOL, NOMINATED], "accepted"),
+        ([TRIGGERED, ("cluster-autoscaler", "FailedScaleUp", "out of quota")], "refused"),
+        pytest.param([TRIGGERED, NO_POOL], "accepted", id="one of two autoscalers accepts"),
+        pytest.param([("default-scheduler", *NO_POOL[1:])], "", id="kube-scheduler"),
+        pytest.param([("karpenter in c3", *NOMINATED[1:])], "", id="copied from a target"),
+        pytest.param([(*NOMINATED[:2], "Pod should schedule on: node/n1")], "", id="no machine"),
+    ],
+)
+async def test_a_delegate_is_reported_with_the_answer_of_the_autoscalers(events, answer):
+    async with AutoscaledTarget().running() as target:
+        pod = await target.pending_delegate()
+        for event in events:
+            await target.report(pod, event)
+
+        assert (await target.answers())[-1] == answer
+
+
+async def test_a_refusal_remains_the_problem_of_a_delegate_for_as_long_as_it_is_pending():
+    async with AutoscaledTarget().running() as target:
+        await target.report(await target.pending_delegate(), NO_POOL)
+        await target.clock.advance(2 * NODE_PROVISION_TIMEOUT_S)
+        await target.settled()
+
+    assert target.published(TO_C1, DelegateObserved)[-1].problem == NO_POOL[2]
+
+
+async def test_an_acceptance_expires_after_15_minutes_even_if_karpenter_repeats_it():
+    async with AutoscaledTarget().running() as target:
+        pod = await target.pending_delegate()
+        answers = []
+        for _ in range(10):
+            await target.report(pod, NOMINATED)
+            await target.clock.advance(120)
+            answers.append((await target.answers())[-1])
+
+    assert answers == ["accepted"] * 7 + [""] * 3
+
+
+@pytest.mark.parametrize(
+    ("ages_s", "answer"),
+    [
+        ({TRIGGERED: 600}, "accepted"),
+        ({TRIGGERED: 1000}, ""),
+        ({TRIGGERED: 60, NOT_TRIGGERED: 600}, "accepted"),
+        ({NOT_TRIGGERED: 60, TRIGGERED: 600}, "refused"),
+    ],
+)
+async def test_the_first_report_of_a_restarted_agent_contains_the_earlier_answer(ages_s, answer):
+    target = AutoscaledTarget()
+    pod = await target.pending_delegate()
+    for event, age_s in ages_s.items():
+        await target.report(pod, event, age_s=age_s)
+
+    async with target.running():
+        assert set(await target.answers()) == {answer}
+
+
+async def test_a_restart_does_not_extend_an_acceptance():
+    target = AutoscaledTarget()
+    await target.report(await target.pending_delegate(), TRIGGERED, age_s=600)
+    async with target.running():
+        await target.clock.advance(290)
+        assert (await target.answers())[-1] == "accepted"
+        await target.clock.advance(20)
+        assert (await target.answers())[-1] == ""
+
+
+async def test_an_agent_starts_even_if_it_may_not_list_events():
+    async def forbid_events(request):
+        if request.kind.name == "Event":
+            raise Forbidden("events is forbidden", code=403)
+
+    target = Target()
+    target.cluster.before = forbid_events
+    async with target.running(complete=False):
+        await eventually(target.nodes.synced.is_set)
+        await target.clock.advance(MAX_LIST_S)
+        await eventually(target.observer.complete.is_set)
