@@ -30,7 +30,9 @@ NO_CLUSTER: Final = "no cluster has joined the federation"
 
 
 _REMEDIES: Final = {
-    Exclusion.NAMESPACE_NOT_ENABLED: f"create it, with label {NAMESPACE_LABEL}={NAMESPACE_ENABLED}",
+    Exclusion.NAMESPACE_NOT_ENABLED: (
+        f"create it if it is missing, and label it {NAMESPACE_LABEL}={NAMESPACE_ENABLED}"
+    ),
     Exclusion.MISSING_OBJECT: "create it",
     Exclusion.NO_RESULTS: "apply the output of `mcs manifests argo --namespace {}` there",
     Exclusion.MISSING_AT_HOME: "create it there",

@@ -17,6 +17,9 @@ PLACEMENT_EVENT_REASONS: Final = frozenset({"Placed", "Scheduled"})
 MAX_MESSAGE: Final = 1024
 """The longest message that the API server accepts in an Event (see `ValidateEvent`)."""
 
+BLOCKED: Final = "Blocked"
+"""The reason of the Event, and the name of the condition, for a pod that mcs cannot change."""
+
 NO_DECISION_MESSAGE: Final = (
     "no scheduler has decided about this pod yet: run `mcs check` to see whether this cluster "
     "reaches NATS and a scheduler is active"
@@ -89,6 +92,14 @@ def format_delayed_creation(placement: Placement) -> str:
     """Describe why a delegate could not be created yet."""
     where = f"{placement.target} as pod {placement.namespace}/{placement.delegate}"
     return f"cannot be created yet in cluster {where}: {placement.problem}"
+
+
+def format_delegate_blocker(placement: Placement) -> str:
+    """Describe why a delegate cannot be updated or deleted, or return "" if nothing blocks it."""
+    if not placement.blocker:
+        return ""
+    delegate = f"{placement.namespace}/{placement.delegate}"
+    return f"its delegate {delegate} in cluster {placement.target} {placement.blocker}"
 
 
 def format_rejection(reason: str, message: str, placement: Placement | None) -> str:

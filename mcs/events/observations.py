@@ -292,6 +292,7 @@ class DelegateObserved(Event, tag="delegate.observed", frozen=True, kw_only=True
         problem: The reason why the delegate cannot start, if there is one.
         refused: Whether an autoscaler reported that it will not add a node for the delegate.
         awaits_node: Whether an autoscaler reported that it is adding a node for the delegate.
+        blocker: The reason why the delegate cannot be updated or deleted, if there is one.
         annotations: The annotations that other controllers or users set.
         status: The part of `pod.status` that the proxy shows, as JSON.
     """
@@ -308,6 +309,7 @@ class DelegateObserved(Event, tag="delegate.observed", frozen=True, kw_only=True
     refused: bool = False
     awaits_node: SinceSchema7[bool] = False
     deleting: bool = False
+    blocker: SinceSchema7[str] = ""
     annotations: dict[str, str] = {}
     status: msgspec.Raw = msgspec.Raw(b"{}")
 

@@ -168,6 +168,11 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
         return "" if self.stage is REJECTED else self.message
 
     @property
+    def blocker(self) -> str:
+        """The reason why the existing delegate cannot be updated or deleted, if there is one."""
+        return self.seen.blocker if self.seen is not None and self.live else ""
+
+    @property
     def phase(self) -> Phase:
         """The delegate's last known phase."""
         return self.seen.phase if self.seen else Phase.PENDING

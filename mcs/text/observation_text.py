@@ -251,6 +251,7 @@ def _describe_delegate(
             elif not event.node:
                 details.append(", not bound to a node yet")
             details += [", ", wait("being deleted")] if event.deleting else []
+            details += [", and ", bad(event.blocker)] if event.blocker else []
             return build_text(name, " is ", style_phase(event.phase), *details)
         case DelegateReported():
             reported = [

@@ -30,7 +30,10 @@ from tests.log_builder import excluded
         ),
         (
             excluded("namespace-not-enabled", "ci"),
-            "namespace not enabled (ci): create it, with label multicluster-scheduler=enabled",
+            (
+                "namespace not enabled (ci): create it if it is missing, and label it "
+                "multicluster-scheduler=enabled"
+            ),
         ),
         (
             excluded("results-not-accepted", "ci"),

@@ -5,22 +5,13 @@ The report lets the proxy show the reason, and lets the scheduler move the pod t
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from mcs.decisions.user_messages import MAX_MESSAGE
 from mcs.events.observations import DelegateDelayed
 from mcs.ports import Clock
 from mcs.projections.placement import Placement
-
-REPORT_AFTER_S: Final = 10.0
-"""A shorter delay is not reported, because it is normal during an API server restart."""
-
-MIN_REPORT_INTERVAL_S: Final = 60.0
-"""The minimum interval between two reports about one delegate.
-
-The limit is needed because some errors are worded differently each time. An unchanged message is
-repeated whenever the delay has doubled, because a scheduler of an older version skips the reports.
-"""
+from mcs.runtime.lasting_failures import MIN_REPORT_INTERVAL_S, REPORT_AFTER_S
 
 
 class _Delay(NamedTuple):
@@ -51,6 +42,8 @@ class CreationDelayTracker:
         now_s = self._clock.monotonic()
         if now_s < max(delay.since_s + REPORT_AFTER_S, delay.reported_s + MIN_REPORT_INTERVAL_S):
             return None
+        # An unchanged message is repeated whenever the delay has doubled, because a scheduler of an
+        # older version skips the reports.
         if reason == delay.reported and now_s - delay.reported_s < delay.reported_s - delay.since_s:
             return None
         self._delays[placement.id] = delay._replace(reported_s=now_s, reported=reason)

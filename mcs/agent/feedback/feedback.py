@@ -16,6 +16,7 @@ import logging
 from typing import Final
 
 from mcs.agent.context import AgentContext
+from mcs.agent.feedback.blockers import ProxyBlockerWriter
 from mcs.agent.feedback.proxy_views import ProxyStateTracker
 from mcs.agent.feedback.proxy_writer import ProxyWriter
 from mcs.agent.feedback.unelected import UnelectedPodReporter
@@ -36,7 +37,7 @@ from mcs.decisions.user_messages import (
     build_proxy_notice,
     convert_delegate_event_to_notice,
 )
-from mcs.errors import Conflict, NotFound
+from mcs.errors import ClusterError, Conflict, NotFound
 from mcs.events import Decision, Observation, subjects
 from mcs.events.decisions import (
     PlacementWithdrawn,
@@ -130,6 +131,7 @@ class ProxyFeedbackController:
             name, self._placements.ledger, cluster_status, self._results
         )
         self._writer = ProxyWriter(context.cluster, pods, keys, clock)
+        self._blockers = ProxyBlockerWriter(context)
         self.services = ServiceInformer(context.cluster, clock, self._on_service)
         self._gateway = ServiceGateway(context, self.services, self._queue.add)
         # The monotonic time since which each new proxy has been waiting for its first decision.
@@ -284,9 +286,13 @@ class ProxyFeedbackController:
         proxy = self._writer.get_latest_proxy(uid)
         if proxy is None:
             self._delayed_since_s.pop(uid, None)
+            self._blockers.forget(uid)
             return None
         try:
-            return await self._apply(self._views.build_view(proxy))
+            view = self._views.build_view(proxy)
+            delay_s = await self._apply(view)
+            if delay_s is None:
+                await self._blockers.show_delegate_blocker(proxy, view.latest)
         except NotFound:
             # The proxy has been deleted. No retry is needed, because the pod watch will report the
             # deletion.
@@ -299,6 +305,10 @@ class ProxyFeedbackController:
             _logger.info(text, get_pod_key(proxy), error, extra=fields)
             self._writer.forget(uid)
             return CONFLICT_RETRY_S
+        except ClusterError as error:
+            await self._blockers.show_failure(proxy, error)
+            raise
+        return delay_s
 
     async def _apply(self, view: ProxyView) -> float | None:
         """Perform the reconciliation steps that a proxy needs, such as binding or a status update.

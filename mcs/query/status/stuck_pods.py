@@ -1,4 +1,4 @@
-"""Finds the pods that wait for an unreachable cluster, and the commands that unblock them.
+"""Finds the pods that wait for an unreachable or failing cluster, and commands to unblock them.
 
 The scheduler cannot unblock these pods, because the cluster may still be running them. Either the
 cluster must return, or an operator must confirm that it is permanently gone. Commands that can make
@@ -80,6 +80,8 @@ def _check_placement(state: State, placement: Placement) -> StuckPodOrAgent | No
     ):
         waits = f"{target} to create it: {placement.problem}"
         return StuckPodOrAgent(what=pod, waits_for=waits, commands=(CHECK_COMMAND,), cluster=target)
+    if not reason and placement.blocker:
+        return _build_blocked_item(state, placement, pod)
     if not reason or not placement.live or reason == "removed":
         return None
     proxy = state.backlog.proxies.get(placement.uid)
@@ -97,6 +99,18 @@ def _check_placement(state: State, placement: Placement) -> StuckPodOrAgent | No
         # restarting, or the pod has already finished.
         return None
     return _build_item(pod, f"{target} ({reason}) to return; it may be running there", target)
+
+
+def _build_blocked_item(state: State, placement: Placement, pod: str) -> StuckPodOrAgent:
+    """Build the item for a delegate that a reachable target cannot update or delete."""
+    proxy = state.backlog.proxies.get(placement.uid)
+    delegate = f"{placement.namespace}/{placement.delegate}"
+    return StuckPodOrAgent(
+        what=f"deletion of {pod}" if proxy is None or proxy.deleting else pod,
+        waits_for=f"{placement.target}, where its delegate {delegate} {placement.blocker}",
+        commands=(CHECK_COMMAND,),
+        cluster=placement.target,
+    )
 
 
 def _check_released(state: State, uid: str) -> StuckPodOrAgent | None:

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 import msgspec
 
 from mcs.decisions.reason_text import format_pool
+from mcs.decisions.user_messages import format_delegate_blocker
 from mcs.decisions.verdict_basis import FactsBehindVerdict
 from mcs.events.decisions import PodDeferred, PodPlaced
 from mcs.events.forecasts import Forecast
@@ -187,6 +188,10 @@ def describe_pod_state(state: State, uid: str) -> StyledText:
         return build_text(quiet("it is deleted, and no delegate is left"))
     if proxy.released:
         return build_text("it is released; its source cluster deletes it")
+    if latest is not None and latest.blocker:
+        action = wait("it is being deleted" if proxy.deleting else "it is blocked")
+        blocker = bad(format_delegate_blocker(latest))
+        return build_text(action, ": ", blocker, *_describe_unreachable_target(state, latest))
     if latest is not None and latest.seen is not None and latest.phase.ended:
         where = (" in ", cluster(latest.target), " on ", node(latest.seen.node))
         return build_text("it has ended: ", style_phase(latest.phase), *where)
@@ -201,13 +206,17 @@ def describe_pod_state(state: State, uid: str) -> StyledText:
     return build_text("it has ended")
 
 
+def _describe_unreachable_target(state: State, placement: Placement) -> tuple[TextPiece, ...]:
+    """Return the end of a sentence that says why a target is unreachable, if it is."""
+    problem = get_unreachable_reason(state.membership.members.get(placement.target))
+    return ("; ", bad(f"{placement.target} is unreachable: {problem}")) if problem else ()
+
+
 def _describe_placement(state: State, proxy: Proxy, placement: Placement) -> StyledText:
     """Describe the target and the progress of a pod whose placement has not ended."""
     where: list[TextPiece] = [" in ", cluster(placement.target)]
     where += [" as ", style_pod_name(placement.namespace, placement.delegate)]
-    problem = get_unreachable_reason(state.membership.members.get(placement.target))
-    lost: tuple[TextPiece, ...] = ("; ", bad(f"{placement.target} is unreachable: {problem}"))
-    tail = lost if problem else ()
+    tail = _describe_unreachable_target(state, placement)
     if proxy.deleting:
         return build_text(wait("it is being deleted"), ", with its delegate", *where, *tail)
     if placement.stage is PlacementStage.DECIDED:
