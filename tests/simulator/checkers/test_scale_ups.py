@@ -13,7 +13,7 @@ from tests.defects.of_autoscaling import HAS_NO_PATIENCE
 TAKES_NEW_NODES = Defect(
     "a new node is published before the pod that waited for it is bound",
     ("I11",),
-    (Edit(NewNodeBuffer.hold_for_pending_pods, "if not self._is_awaited(new_node)", "if True"),),
+    (Edit(NewNodeBuffer.hold_for_pending_pods, "if not fitting", "if True"),),
 )
 
 
