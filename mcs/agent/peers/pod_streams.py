@@ -104,7 +104,8 @@ class PodStreamServer:
         request = decoded.request
         pod = self._find_delegate(source, decoded.proxy)
         if pod is None:
-            return TextResponse(400, f'pod "{request.pod}" does not exist in its target yet')
+            cause = "its delegate was not created yet, or was deleted together with its logs"
+            return TextResponse(400, f'pod "{request.pod}" does not exist in its target: {cause}')
         meta = pod.metadata
         try:
             target = request.build_path(meta.namespace, meta.name)
