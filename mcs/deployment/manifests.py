@@ -226,7 +226,7 @@ def _build_policies(namespace: str, keys: Keys) -> list[Json]:
         build_policy_binding(PROXIES_POLICY),
         build_delegate_labels_policy(user, keys),
         build_policy_binding(DELEGATES_POLICY),
-        build_virtual_node_deletion_policy(),
+        build_virtual_node_deletion_policy(user),
         build_policy_binding(NODES_POLICY),
         build_unsupported_changes_policy(keys),
         build_policy_binding(CHANGES_POLICY),

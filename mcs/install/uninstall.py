@@ -150,9 +150,9 @@ async def _remove(site: InstallationSite, progress: InstallProgress) -> None:
     await delete_and_wait(site, PODS, pods[PodRole.DELEGATE], progress)
     for kind, label in _list_agent_created_kinds(Keys(site.domain)):
         items = (await site.api.list(kind, labels=label)).items
-        # An admission policy of mcs refuses to delete a NotReady virtual node unless the grace
-        # period is zero. That policy was deleted above, but the API server might still enforce it
-        # for a short time. Use a grace period of zero, which the policy accepts.
+        # An admission policy of mcs refuses to delete a virtual node unless the grace period is
+        # zero. That policy was deleted above, but the API server might still enforce it for a
+        # short time. Use a grace period of zero, which the policy accepts.
         await delete_and_wait(site, kind, items, progress, grace_s=0)
     for kind, name in (
         (ROLE_BINDINGS, COPIES_ROLE),

@@ -327,7 +327,7 @@ async def test_mcs_check_reports_a_missing_virtual_node(federation):
     async with frozen_nodes(plane):
 
         async def missing():
-            await plane.kubectl("delete", "node", "mcs-c2", "--ignore-not-found")
+            await plane.kubectl("delete", "node", "mcs-c2", "--ignore-not-found", "--force")
             return ("c1", "virtual-nodes") in await problems(federation)
 
         await federation.wait("the policy holds", missing)

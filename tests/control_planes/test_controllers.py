@@ -38,7 +38,7 @@ async def test_deleting_a_delegate_by_hand_deletes_its_proxy(federation, namespa
 async def test_a_deleted_virtual_node_is_created_again_and_ready(federation):
     source = federation.planes["c1"]
     before = await source.api.wait("/api/v1/nodes/mcs-c2", ready)
-    await source.kubectl("delete", "node", "mcs-c2", "--wait=false")
+    await source.kubectl("delete", "node", "mcs-c2", "--wait=false", "--force")
 
     after = await source.api.wait(
         "/api/v1/nodes/mcs-c2",

@@ -6,6 +6,7 @@ import pytest
 
 from tests.control_planes.conftest import opt_in, remove
 from tests.control_planes.pods import condition, path, plain, pod
+from tools.cluster.api import ApiError
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
@@ -19,7 +20,7 @@ def ready(node):
 
 @pytest.fixture(scope="module")
 def survivor(federation):
-    """A proxy whose virtual node was deleted repeatedly, as cloud controllers do. `control` is a
+    """A proxy whose virtual node was deleted repeatedly with `--force`. `control` is a
     pod on a node that never existed, which disappears when Kubernetes deletes the pods of missing
     nodes.
     """
@@ -35,7 +36,7 @@ def survivor(federation):
         proxy = await source.api.wait_pod("p", "Running", namespace=namespace)
         uids = {(await source.api.wait(NODE, ready))["metadata"]["uid"]}
         for _ in range(5):
-            await source.api.delete(NODE)
+            await source.kubectl("delete", "node", "mcs-c2", "--wait=false", "--force")
             node = await source.api.wait(NODE, lambda node: node["metadata"]["uid"] not in uids)
             uids.add(node["metadata"]["uid"])
         return proxy
@@ -45,9 +46,7 @@ def survivor(federation):
     asyncio.run(remove(federation, namespace))
 
 
-async def test_a_virtual_node_that_a_cloud_controller_deletes_is_created_again(
-    federation, survivor
-):
+async def test_a_virtual_node_that_is_deleted_by_force_is_created_again(federation, survivor):
     source = federation.planes["c1"]
     node = await source.api.wait(NODE, ready)
     assert "virtual-kubelet.io/provider" in {taint["key"] for taint in node["spec"]["taints"]}
@@ -163,3 +162,11 @@ async def test_a_proxy_survives_deletions_of_its_virtual_node(federation, surviv
     assert condition(proxy, "Ready")["status"] == "True"
     delegate = await target.api.get(path(namespace, f"c1-{namespace}-p"))
     assert delegate["status"]["phase"] == "Running"
+
+
+async def test_a_ready_virtual_node_cannot_be_deleted_without_force(federation):
+    source = federation.planes["c1"]
+    await source.api.wait(NODE, ready)
+
+    with pytest.raises(ApiError, match="deleting this virtual node would delete its pods"):
+        await source.api.delete(NODE)

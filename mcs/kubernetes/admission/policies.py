@@ -94,26 +94,28 @@ def build_delegate_labels_policy(user: str, keys: Keys) -> Json:
     )
 
 
-def build_virtual_node_deletion_policy() -> Json:
-    """Build the policy that refuses to delete a NotReady virtual node without `--force`.
+def build_virtual_node_deletion_policy(agent_user: str) -> Json:
+    """Build the policy that lets only `agent_user` delete a virtual node without `--force`.
 
     Kubernetes deletes the pods of a missing node, and mcs then deletes their delegates. Cloud
     controllers delete nodes that are not ready, and do so under many different user names. They
     never set a grace period, which has no other meaning for nodes, so a grace period of zero
     identifies a deliberate deletion.
+
+    The policy also protects a node that is Ready, because a node stays Ready for about 50 seconds
+    after the agent that would recreate it has stopped.
     """
-    conditions = "oldObject.?status.?conditions.orValue([])"
-    lost = f"{conditions}.exists(c, c.type == 'Ready' && c.status != 'True')"
+    is_agent = f"request.userInfo.username == {quote_cel(agent_user)}"
     forced = "request.options.?gracePeriodSeconds.orValue(-1) == 0"
     return build_admission_policy(
         NODES_POLICY,
         rules=[build_resource_rule(["DELETE"], ["nodes"], scope="Cluster")],
-        conditions={"not-forced": f"{lost} && !({forced})"},
+        conditions={"not-forced": f"!({is_agent}) && !({forced})"},
         validations=[
             build_refusing_validation(
                 "deleting this virtual node would delete its pods, which may still be running in "
-                "the target cluster. The node becomes ready again when the agent of mcs is running "
-                "and receives heartbeats from that cluster. To delete the node anyway, add --force"
+                "the target cluster. To stop using that cluster, cordon the node or run `mcs "
+                "cluster remove`. To delete the node anyway, add --force"
             )
         ],
         objects={"matchLabels": dict(VIRTUAL_NODE_LABELS)},

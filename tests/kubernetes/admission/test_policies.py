@@ -19,7 +19,7 @@ def policies():
         build_proxy_namespace_policy(),
         build_delegate_labels_policy("me", KEYS),
         build_unsupported_changes_policy(KEYS),
-        build_virtual_node_deletion_policy(),
+        build_virtual_node_deletion_policy("me"),
     ]
     return [*of_all, *limits]
 

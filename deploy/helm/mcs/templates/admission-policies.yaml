@@ -107,14 +107,14 @@ spec:
       scope: Cluster
   matchConditions:
   - name: not-forced
-    expression: oldObject.?status.?conditions.orValue([]).exists(c, c.type == 'Ready' && c.status != 'True')
-      && !(request.options.?gracePeriodSeconds.orValue(-1) == 0)
+    expression: '!(request.userInfo.username == ''system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'')
+      && !(request.options.?gracePeriodSeconds.orValue(-1) == 0)'
   variables: []
   validations:
   - expression: 'false'
     message: deleting this virtual node would delete its pods, which may still be running in the target
-      cluster. The node becomes ready again when the agent of mcs is running and receives heartbeats from
-      that cluster. To delete the node anyway, add --force
+      cluster. To stop using that cluster, cordon the node or run `mcs cluster remove`. To delete the
+      node anyway, add --force
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
