@@ -16,6 +16,7 @@ class ActiveFaults:
         silent_until: The time until which all NATS traffic is dropped, by process.
         requests: The percentage of requests between processes that are lost or duplicated.
         api: The percentage of API server requests that fail, by cluster.
+        late_writes_s: The maximum delay of the changes to pods that time out, by cluster.
         no_pods: The clusters in which requests to create a pod fail. The value says whether the pod
             is created despite the error.
         counts: How often each kind of fault has occurred. The keys are stored in campaign journals.
@@ -28,6 +29,7 @@ class ActiveFaults:
         self.silent_until: dict[str, float] = {}
         self.requests = 0
         self.api: dict[str, int] = {}
+        self.late_writes_s: dict[str, float] = {}
         self.no_pods: dict[str, bool] = {}
         self.counts: Counter[str] = Counter()
 
@@ -45,4 +47,5 @@ class ActiveFaults:
         self.silent_until.clear()
         self.requests = 0
         self.api.clear()
+        self.late_writes_s.clear()
         self.no_pods.clear()

@@ -16,7 +16,7 @@ from mcs.events.frames import SCHEMA
 from mcs.kubernetes.kinds import CLAIMS, NAMESPACES, NODES, PODS, PRIORITY_CLASSES, SECRETS, Pod
 from mcs.kubernetes.pods.tolerations import NOT_READY_TAINT
 from mcs.names import OPEN_NAMESPACE, Keys
-from mcs.ports import Clock
+from mcs.ports import Clock, Cluster
 from mcs.projections.tables import SCHEMA_WITH_LOCAL_PODS
 from mcs.testing.api_server import Json
 from mcs.testing.api_server.cluster import MemoryCluster
@@ -134,21 +134,32 @@ class SimulatedCluster:
         """Run the kubelets and all controllers until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self.kubelet.run())
-            kube_scheduler = KubeScheduler(self.api, self._clock)
-            tasks.create_task(kube_scheduler.run())
+            tasks.create_task(self.create_kube_scheduler().run())
             tasks.create_task(self._run_pod_cleanup())
-            if self.plan.machines:
-                kube_scheduler.delay_s = KUBE_SCHEDULER_DELAY_S
-                tasks.create_task(self._run_autoscaler())
+            if self.plan.machines and (connection := self.connect_autoscaler()) is not None:
+                tasks.create_task(self._run_autoscaler(connection))
 
-    async def _run_autoscaler(self) -> None:
+    def create_kube_scheduler(self) -> KubeScheduler:
+        """Return the kube-scheduler of the cluster."""
+        scheduler = KubeScheduler(self.api, self._clock)
+        if self.plan.machines:
+            scheduler.delay_s = KUBE_SCHEDULER_DELAY_S
+        return scheduler
+
+    def connect_autoscaler(self) -> Cluster | None:
+        """Return the autoscaler's connection to the API server, or None if it does not run."""
+        return self.api
+
+    async def _run_autoscaler(self, connection: Cluster) -> None:
         """Run the autoscaler, whose scale-ups fail until the plan's `sold_out_s` has passed."""
         machines = self.machines
 
         async def add(name: str) -> None:
-            await self.add_node(name, NEW_NODE_MILLI, machines.pool)
+            await self.add_node(
+                name, NEW_NODE_MILLI, machines.pool if self.plan.declares_pool else ""
+            )
 
-        scaler = Autoscaler(self.api, self._clock, machines, add, ordered=self.on_scale_up)
+        scaler = Autoscaler(connection, self._clock, machines, add, ordered=self.on_scale_up)
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(scaler.run())
             machines.refusal = "out of stock" if self.plan.sold_out_s else ""

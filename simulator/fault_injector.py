@@ -31,6 +31,7 @@ from simulator.plan import (
     Fault,
     Hostile,
     Kill,
+    LateWrites,
     LoseTail,
     LossyConnection,
     NatsDown,
@@ -91,7 +92,7 @@ class FaultInjector:
                 faults.requests = 0
             case BadFrame() | StrayDecision():
                 store_invalid_message(item, world.broker)
-            case ApiErrors() | NoPods() | ApiDown():
+            case ApiErrors() | LateWrites() | NoPods() | ApiDown():
                 await self._fail_requests(item)
             case BreakWatches():
                 cluster = world.clusters[item.cluster].api
@@ -126,12 +127,16 @@ class FaultInjector:
         if item.for_s > SILENCE_TIMEOUT_S:
             await self._partition(item.process, item.for_s - SILENCE_TIMEOUT_S)
 
-    async def _fail_requests(self, item: ApiErrors | NoPods | ApiDown) -> None:
+    async def _fail_requests(self, item: ApiErrors | LateWrites | NoPods | ApiDown) -> None:
         """Make an API server fail some or all requests for the duration of the fault."""
         faults, cluster = self._world.faults, self._world.clusters[item.cluster].api
         match item:
             case ApiErrors():
                 await self._set_temporarily(faults.api, item.cluster, item.rate, item.for_s)
+            case LateWrites():
+                await self._set_temporarily(
+                    faults.late_writes_s, item.cluster, item.delay_s, item.for_s
+                )
             case NoPods():
                 await self._set_temporarily(faults.no_pods, item.cluster, item.stored, item.for_s)
             case ApiDown():

@@ -76,6 +76,10 @@ class _FaultyCluster(CallInterceptor):
                 raise error_after
             return response
 
+        if delay_s := self._draw_late_write_s(call):
+            self._faults.counts["api write late"] += 1
+            await self._instance.send_late(execute, delay_s)
+            raise Unreachable("no answer in time")
         return await self._instance.request(execute)
 
     @asynccontextmanager
@@ -116,6 +120,14 @@ class _FaultyCluster(CallInterceptor):
         fault = random.choice(errors)
         self._faults.counts[f"api {type(fault).__name__}"] += 1
         return fault
+
+    def _draw_late_write_s(self, call: Call) -> float:
+        """Return how long after its timeout a request takes effect, or 0 if it is on time."""
+        random, max_s = self._instance.random, self._faults.late_writes_s.get(self._api.name, 0)
+        changes_pod = call.method in _WRITES and call.arguments[0] is PODS
+        if not max_s or not changes_pod or _is_pod_creation(call) or random.random() < 0.5:
+            return 0.0
+        return random.uniform(0, max_s)
 
     def _draw_lost_response(self) -> ClusterError | None:
         """Return an error if the response is lost, which happens at a third of the failure rate."""

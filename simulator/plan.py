@@ -10,15 +10,32 @@ the journal of a campaign counts faults by class name.
 
 from __future__ import annotations
 
+from enum import Enum
 from typing import Any, Final
 
 import msgspec
+
+from simulator.timings import ORDINARY, SHORT, Timings
 
 BAD_FRAME_KINDS: Final = 9
 """Number of different kinds of `BadFrame`."""
 
 FORGED_KINDS: Final = range(6, BAD_FRAME_KINDS)
 """The kinds of `BadFrame` that are forged from real frames in the log."""
+
+NEVER_S: Final = 1e6
+"""A time that no run reaches."""
+
+
+class AutoscalerKind(Enum):
+    """How the autoscaler of a node pool behaves."""
+
+    # The autoscaler creates the same Events as Cluster Autoscaler.
+    REPORTING = "reporting"
+    # The autoscaler adds nodes, but creates no Events.
+    SILENT = "silent"
+    # The node pool has no autoscaler, so it never grows.
+    ABSENT = "absent"
 
 
 class ClusterPlan(msgspec.Struct, frozen=True, kw_only=True):
@@ -35,6 +52,8 @@ class ClusterPlan(msgspec.Struct, frozen=True, kw_only=True):
         boot_s: The time that a new node takes to boot.
         sold_out_s: The time until which scale-ups fail because the cloud is out of stock.
         urgent: Whether the cluster has the PriorityClass that high-priority pods use.
+        autoscaler: How the autoscaler behaves.
+        declares_pool: Whether the agent's settings describe the node pool of the autoscaler.
     """
 
     name: str
@@ -47,6 +66,8 @@ class ClusterPlan(msgspec.Struct, frozen=True, kw_only=True):
     boot_s: float = 0.0
     sold_out_s: float = 0.0
     urgent: bool = False
+    autoscaler: AutoscalerKind = AutoscalerKind.REPORTING
+    declares_pool: bool = True
 
 
 class Item(msgspec.Struct, frozen=True, kw_only=True, tag=str.lower):
@@ -138,6 +159,64 @@ class Job(Item, frozen=True, kw_only=True):
     milli: int
     run_s: float
     size: int = 0
+
+
+class ObstacleKind(Enum):
+    """A rule of a cluster that keeps a pod from starting, and that mcs cannot see in advance."""
+
+    # The scheduler keeps the pod off the initial nodes, as it would for pod anti-affinity.
+    NODES = "nodes"
+    # No scheduler serves the pod's `schedulerName`.
+    NO_SCHEDULER = "no-scheduler"
+    # A scheduler plugin fails, so the pod gets the reason `SchedulerError`.
+    SCHEDULER_ERROR = "scheduler-error"
+    # An admission webhook rejects the pod.
+    ADMISSION = "admission"
+    # An admission webhook adds a scheduling gate that is never removed.
+    GATE = "gate"
+    # The kubelets cannot pull the pod's image.
+    IMAGE = "image"
+    # The kubelets refuse the pod permanently.
+    KUBELET = "kubelet"
+
+
+class Obstacle(msgspec.Struct, frozen=True):
+    """An obstacle that lasts until the time `until_s`, or for the whole run if that is 0."""
+
+    kind: ObstacleKind
+    until_s: float = 0.0
+
+    def __repr__(self) -> str:
+        return self.kind.value + (f" until {self.until_s:g} s" if self.until_s else "")
+
+
+class Probe(Item, frozen=True, kw_only=True):
+    """An operation that creates an elected pod whose outcome the simulator predicts (I12).
+
+    Attributes:
+        cluster: The source cluster.
+        name: The name of the pod, which is also its image and its label `app`.
+        milli: The CPU request, in millicores.
+        obstacles: What keeps the pod from starting, by cluster.
+        pin: The only cluster in which the pod may run, or empty to allow all clusters.
+        avoid: A cluster that the pod's node affinity excludes, or empty.
+        unlisted_resource: Whether the pod requests a resource that no node lists, and that the
+            schedulers of all clusters ignore.
+        last_gate: Whether the pod has a scheduling gate that opens only when it is the last gate.
+    """
+
+    cluster: str
+    name: str
+    milli: int
+    obstacles: dict[str, Obstacle] = {}
+    pin: str = ""
+    avoid: str = ""
+    unlisted_resource: bool = False
+    last_gate: bool = False
+
+    def allows(self, cluster: str) -> bool:
+        """Return whether the pod's cluster rules let it run in a cluster."""
+        return self.pin in {"", cluster} and self.avoid != cluster
 
 
 class DeletePod(Item, frozen=True, kw_only=True):
@@ -357,6 +436,17 @@ class ApiErrors(Item, frozen=True, kw_only=True):
     rate: int
 
 
+class LateWrites(Item, frozen=True, kw_only=True):
+    """A fault in which half of mcs's changes to pods time out, and take effect afterward.
+
+    The API server executes such a request up to `delay_s` seconds after mcs has given up on it.
+    """
+
+    cluster: str
+    for_s: float
+    delay_s: float
+
+
 class ApiDown(Item, frozen=True, kw_only=True):
     """A fault that stops a cluster's API server for `for_s` seconds."""
 
@@ -408,7 +498,9 @@ Administration = (
     | RemoveCluster
     | Upgrade
 )
-Operation = Burst | Gang | Job | DeletePod | DeleteDelegate | ReleasePod | OpenGate | Administration
+Operation = (
+    Burst | Gang | Job | Probe | DeletePod | DeleteDelegate | ReleasePod | OpenGate | Administration
+)
 Fault = (
     Kill
     | Pause
@@ -422,6 +514,7 @@ Fault = (
     | BadRequests
     | BadFrame
     | ApiErrors
+    | LateWrites
     | ApiDown
     | NoPods
     | BreakWatches
@@ -443,6 +536,8 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
         faults: The faults to inject.
         adapter: Whether the processes use the real NATS adapter instead of the in-memory log.
         trims: Whether the schedulers compact and trim the log every few seconds.
+        hidden_rules: Whether the clusters have rules that mcs does not know. All pods are then
+            probes.
     """
 
     seed: int
@@ -454,6 +549,17 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     faults: tuple[Fault, ...]
     adapter: bool = False
     trims: bool = False
+    hidden_rules: bool = False
+
+    @property
+    def timings(self) -> Timings:
+        """The timeouts and intervals of the run."""
+        return SHORT if self.hidden_rules else ORDINARY
+
+    @property
+    def probes(self) -> list[Probe]:
+        """The probes of the workload."""
+        return [item for item in self.workload if isinstance(item, Probe)]
 
     @property
     def loses_data(self) -> bool:
@@ -471,6 +577,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
                     pass
                 case (
                     ApiErrors()
+                    | LateWrites()
                     | ApiDown()
                     | NoPods()
                     | BreakWatches()

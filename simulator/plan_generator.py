@@ -13,6 +13,7 @@ from typing import Final
 import msgspec
 
 from simulator.fault_generator import FaultGenerator, generate_startup_faults
+from simulator.hidden_rules_generator import generate_hidden_rules_plan
 from simulator.hotspots import Hotspots
 from simulator.plan import ClusterPlan, Fault, Hostile, Plan, StrayDecision
 from simulator.workload_generator import (
@@ -25,6 +26,9 @@ from simulator.workload_generator import (
 
 FIRST_HOSTILE_SEED: Final = 10_000_000
 """The first seed whose plan has a malicious member cluster."""
+
+FIRST_HIDDEN_RULES_SEED: Final = 20_000_000
+"""The first seed whose clusters have rules that mcs does not know."""
 
 # Every 40th seed loses acknowledged messages, and every 25th seed has no faults at all.
 _DATA_LOSS_PERIOD: Final = 40
@@ -41,8 +45,11 @@ _NATS_ADAPTER_RATE: Final = 0.05
 def generate_plan(seed: int) -> Plan:
     """Generate the plan of a seed, which is always the same for one version of the simulator.
 
-    Seeds from `FIRST_HOSTILE_SEED` on produce a small federation with a malicious member.
+    Seeds from `FIRST_HOSTILE_SEED` on produce a small federation with a malicious member. Seeds
+    from `FIRST_HIDDEN_RULES_SEED` on produce clusters with rules that mcs does not know instead.
     """
+    if seed >= FIRST_HIDDEN_RULES_SEED:
+        return generate_hidden_rules_plan(seed, _create_random(seed, "hidden rules"))
     if seed >= FIRST_HOSTILE_SEED:
         return _generate_hostile_plan(seed)
     shape = _create_random(seed, "shape")

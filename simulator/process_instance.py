@@ -110,6 +110,12 @@ class ProcessInstance:
         finally:
             await self.wait_until_running()
 
+    async def send_late(self, work: Callable[[], Coroutine[Any, Any, T]], delay_s: float) -> None:
+        """Send a request that arrives after `delay_s` seconds, without waiting for its response."""
+        await self.wait_until_running()
+        # Cancelling the future discards the response. The request still arrives.
+        self._network.send(work, lambda: delay_s).cancel()
+
     async def call(self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Run `work` inside of the process after one network delay, and return its result.
 

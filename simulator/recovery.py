@@ -11,6 +11,7 @@ from mcs.errors import LogLost, McsError
 from mcs.kubernetes.kinds import PODS
 from simulator.checkers import Violation
 from simulator.checkers.object_history import list_other_gates
+from simulator.guarantee import GuaranteeChecker
 from simulator.losses import MessageLoss
 from simulator.users import ENDED, Users
 from simulator.world import World
@@ -28,11 +29,8 @@ DECISION_DEADLINE_S: Final = 10.0
 It allows five seconds for the user's scheduling gate, plus a cycle, a resync and a retry.
 """
 
-QUIET_S: Final = 12.0
-"""Time without pending work after which the federation counts as settled.
-
-It is long enough for Leases and heartbeats to be renewed.
-"""
+WANDER_S: Final = 8.0
+"""Minimum lifetime of a probe that can start nowhere, during which the other invariants apply."""
 
 LOSS_REPORT_S: Final = 30.0
 """Additional time within which mcs must report lost messages.
@@ -62,6 +60,12 @@ async def check_recovery(
         await _wait_for_loss_report(world, losses)
         check_safety(world)
         return
+    if world.plan.hidden_rules:
+        await _check_guarantee(world, users)
+        checking.cancel()
+        _check_no_false_loss(world)
+        world.checkers.check_end()
+        return
     await _wait_until_settled(world, users)
     if any(cluster.machines for cluster in world.plan.clusters):
         # A booting node causes no visible activity, so the federation may only appear settled.
@@ -89,15 +93,36 @@ def check_safety(world: World) -> None:
             raise violation
 
 
+async def _check_guarantee(world: World, users: Users) -> None:
+    """Wait until every probe has the outcome that mcs owes to it, and then delete all probes.
+
+    A probe that can start nowhere keeps moving between clusters, so the federation settles only
+    after the deletion.
+
+    Raises:
+        Violation: A probe has a wrong outcome or has missed its deadline (I12), or the federation
+            did not settle (I2).
+    """
+    checkers = world.checkers
+    guarantee = GuaranteeChecker(world.plan, checkers.history, checkers.violations)
+    earliest_s = max((probe.at_s + WANDER_S for probe in world.plan.probes), default=0)
+    while guarantee.list_undecided() or users.jobs or world.clock.monotonic() < earliest_s:
+        checkers.violations.check()
+        await asyncio.sleep(POLL_INTERVAL_S)
+    await users.delete_probes()
+    await _wait_until_settled(world, users)
+    guarantee.check_starts()
+
+
 async def _wait_until_settled(world: World, users: Users) -> None:
-    """Wait until no work has been pending for `QUIET_S` seconds.
+    """Wait until no work has been pending for the plan's `quiet_s`.
 
     Raises:
         Violation: The federation did not settle within `RECOVERY_TIMEOUT_S` seconds (I2).
     """
     end_s = world.clock.monotonic() + RECOVERY_TIMEOUT_S
     quiet_s = 0.0
-    while quiet_s < QUIET_S:
+    while quiet_s < world.plan.timings.quiet_s:
         await asyncio.sleep(POLL_INTERVAL_S)
         unsettled = world.list_missing_leaders() + _list_unsettled_pods(world)
         unsettled += world.checkers.copies.list_unused()
@@ -174,7 +199,7 @@ async def _wait_for_loss_report(world: World, losses: list[MessageLoss]) -> None
     Raises:
         Violation: Evidence of the loss exists, but no process reported it in time (I6).
     """
-    await asyncio.sleep(QUIET_S)
+    await asyncio.sleep(world.plan.timings.quiet_s)
     end_s = world.clock.monotonic() + LOSS_REPORT_S
     while evidence := [item for loss in losses for item in loss.evidence]:
         if any(isinstance(error, LogLost) for error in _list_exit_errors(world)):

@@ -30,8 +30,6 @@ from simulator.world import TraceNote, World
 
 CHECK_INTERVAL_S: Final = 1.0
 """Interval between two checks of the invariants."""
-CHECKS_PER_COMPARISON: Final = 2
-"""Number of checks between two comparisons of the active scheduler's state with the replay."""
 
 
 class RunResult(msgspec.Struct, kw_only=True):
@@ -169,7 +167,9 @@ async def _check_regularly(world: World) -> None:
             check_safety(world)
             continue
         for name, scheduler in (
-            world.schedulers.items() if number % CHECKS_PER_COMPARISON == 0 else ()
+            world.schedulers.items()
+            if number % world.plan.timings.checks_per_comparison == 0
+            else ()
         ):
             if scheduler.active:
                 checkers.compare_with_replay(name, scheduler.state)

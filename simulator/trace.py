@@ -16,6 +16,7 @@ from mcs.text.styled_text import (
     to_plain_text,
     wait,
 )
+from simulator.plan import ClusterPlan
 from simulator.runner import RunResult
 from simulator.world import TraceNote
 
@@ -54,11 +55,12 @@ def format_plan(result: RunResult) -> Iterator[StyledText]:
     for cluster_plan in plan.clusters:
         nodes = ", ".join(f"{milli}m" for milli in cluster_plan.nodes)
         join_time = f", joins at {cluster_plan.begins_s:.1f} s" if cluster_plan.begins_s else ""
+        pool = _format_node_pool(cluster_plan) if cluster_plan.machines else ""
         roles = " and ".join(cluster_plan.roles)
         yield build_text(
             "  ",
             cluster(cluster_plan.name),
-            f": {roles}; nodes {nodes}; agents {cluster_plan.agents}{join_time}",
+            f": {roles}; nodes {nodes}; agents {cluster_plan.agents}{join_time}{pool}",
         )
     yield build_text(
         f"  schedulers {plan.schedulers}; an unresponsive cluster is lost after "
@@ -70,6 +72,13 @@ def format_plan(result: RunResult) -> Iterator[StyledText]:
         yield build_text("  workload  ", str(item))
     for fault in plan.faults:
         yield build_text("  fault     ", wait(str(fault)))
+
+
+def _format_node_pool(plan: ClusterPlan) -> str:
+    declared = "declared" if plan.declares_pool else "undeclared"
+    sold_out = f", out of stock until {plan.sold_out_s:g} s" if plan.sold_out_s else ""
+    autoscaler = f"{plan.autoscaler.value} autoscaler, boot {plan.boot_s:.1f} s{sold_out}"
+    return f"; {declared} node pool ({autoscaler})"
 
 
 def _format_log(result: RunResult) -> Iterator[tuple[float, StyledText]]:

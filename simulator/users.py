@@ -8,10 +8,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Any, Final, assert_never
 
-from mcs.errors import ClusterError, NotFound, Unreachable
+from mcs.errors import ClusterError, Forbidden, NotFound, Unreachable
 from mcs.events.observations import OperatorAction
+from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.kubernetes.kinds import NAMESPACES, NODES, PODS, Pod
 from mcs.kubernetes.ownership import is_gated
 from mcs.kubernetes.pods.pod_groups import ONE_CLUSTER, SPREAD
@@ -19,6 +21,7 @@ from mcs.names import GATE as MCS_GATE
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL
 from mcs.ports import Patch
 from mcs.testing.kubelet import EXIT_CODE, RUN_FOR, PodStartFailure
+from mcs.testing.node_fit import APP_LABEL
 from simulator.clusters import (
     CLAIM_NAME,
     HIGH_PRIORITY_CLASS,
@@ -28,6 +31,7 @@ from simulator.clusters import (
     SimulatedCluster,
 )
 from simulator.fault_phase import FaultPhase
+from simulator.hidden_rules import CUSTOM_SCHEDULER, LAST_GATE
 from simulator.plan import (
     Administration,
     BreakStarts,
@@ -39,8 +43,10 @@ from simulator.plan import (
     DeletePod,
     Gang,
     Job,
+    ObstacleKind,
     OpenGate,
     Operation,
+    Probe,
     ReleasePod,
     RemoveCluster,
     RemoveNode,
@@ -54,6 +60,8 @@ ENDED: Final = frozenset({"Succeeded", "Failed"})
 GATE: Final = "simulation.mcs/gate"
 """The name of the scheduling gate that users put on their own pods."""
 _REMOVE_GATE: Final = {"$patch": "delete", "name": GATE}
+UNLISTED_RESOURCE: Final = "simulation.mcs/license"
+"""A resource that no node lists, and that the simulated kube-scheduler ignores."""
 JOB_BACKOFF_LIMIT: Final = 6
 """Number of failed pods that a Job tolerates, which is the default `backoffLimit` in Kubernetes."""
 
@@ -62,7 +70,8 @@ class Users:
     """The simulated users and administrators, who perform the workload of a plan.
 
     Attributes:
-        jobs: The names of the unfinished Jobs that the recovery phase must wait for.
+        jobs: The names of the unfinished Jobs and uncreated probes, which the recovery phase must
+            wait for.
     """
 
     def __init__(self, world: World, fault_phase: FaultPhase) -> None:
@@ -82,6 +91,10 @@ class Users:
                     for number in range(item.completions):
                         tasks.create_task(self._run_completion(item, number))
                 self.jobs.discard(item.name)
+            case Probe():
+                self.jobs.add(item.name)
+                await self._create_probe(item)
+                self.jobs.discard(item.name)
             case DeletePod():
                 await self._delete(await self._list_proxies(), item.number, item.grace_s)
             case DeleteDelegate():
@@ -93,6 +106,12 @@ class Users:
                 await self._open_gate(item.number)
             case _:
                 await self._administer(item)
+
+    async def delete_probes(self) -> None:
+        """Delete the pods of all probes."""
+        for probe in self._world.plan.probes:
+            api = self._world.clusters[probe.cluster].api
+            await self._retry(partial(api.delete, PODS, probe.name, namespace=NAMESPACE))
 
     async def _administer(self, item: Administration) -> None:
         match item:
@@ -143,6 +162,37 @@ class Users:
             signal = {"metadata": {"annotations": {RUN_FOR: f"{item.run_s:g}"}}}
             for name in names:
                 await self._patch(cluster, name, signal)
+
+    async def _create_probe(self, probe: Probe) -> None:
+        """Create the pod of a probe, and retry while admission rejects the pod."""
+        burst = Burst(
+            at_s=0, cluster=probe.cluster, name="", count=1, milli=0, run_s=0.5, pin=probe.pin
+        )
+        manifest = self._build_pod(burst, probe.name, milli=probe.milli)
+        manifest["metadata"]["labels"] = {APP_LABEL: probe.name}
+        spec, container = manifest["spec"], manifest["spec"]["containers"][0]
+        container["image"] = probe.name
+        # An unused copy of the Secret is deleted only after ten seconds, which would prolong a run.
+        container.pop("envFrom", None)
+        if any(each.kind is ObstacleKind.NO_SCHEDULER for each in probe.obstacles.values()):
+            spec["schedulerName"] = CUSTOM_SCHEDULER
+        if probe.unlisted_resource:
+            container["resources"]["requests"][UNLISTED_RESOURCE] = "1"
+            container["resources"]["limits"] = {UNLISTED_RESOURCE: "1"}
+        if probe.last_gate:
+            spec["schedulingGates"] = [{"name": LAST_GATE}]
+        if probe.avoid:
+            rule = {"key": CLUSTER_NAME_LABEL, "operator": "NotIn", "values": [probe.avoid]}
+            terms = {"nodeSelectorTerms": [{"matchExpressions": [rule]}]}
+            required = {"requiredDuringSchedulingIgnoredDuringExecution": terms}
+            spec["affinity"] = {"nodeAffinity": required}
+        while True:
+            try:
+                await self._create_pod(self._world.clusters[probe.cluster], manifest)
+            except Forbidden:
+                await asyncio.sleep(RETRY_INTERVAL_S)
+            else:
+                return
 
     def _build_pod(
         self, item: Burst | Job, name: str, *, milli: int, exit_code: int = 0

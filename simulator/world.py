@@ -32,13 +32,13 @@ from mcs.testing.virtual_time import VirtualClock
 from simulator.active_faults import ActiveFaults
 from simulator.adapter_log import AdapterLog
 from simulator.checkers import Checkers
-from simulator.checkers.scale_ups import GROW_WITHIN_S
 from simulator.clusters import NAMESPACE, POD_MARKER, SECRET, SimulatedCluster
 from simulator.faulty_cluster import connect_faulty_cluster
 from simulator.faulty_log import FaultyLog, FaultySnapshots, SkewedClock
+from simulator.hidden_rules import ClusterWithHiddenRules, WebhookUnavailable
 from simulator.nats.server import MemoryNats
 from simulator.older_agents import create_older_controllers
-from simulator.plan import Plan, Upgrade, list_process_names
+from simulator.plan import AutoscalerKind, ClusterPlan, Plan, Upgrade, list_process_names
 from simulator.process_instance import Network, ProcessInstance
 from simulator.process_log import ProcessLog, ProcessObserver
 from simulator.processes import Process, StartedProcess
@@ -75,15 +75,15 @@ class World:
         self.faults, self.network = ActiveFaults(), Network()
         self.broker = MemoryBroker(self.clock)
         self.server = MemoryNats(self.broker)
-        self.clusters = {
-            each.name: SimulatedCluster(each, self.clock, self.keys, self.create_random(each.name))
-            for each in plan.clusters
-        }
+        self.clusters = {each.name: self._create_cluster(each) for each in plan.clusters}
         apis = {name: cluster.api for name, cluster in self.clusters.items()}
         secrets = {SECRET: SECRETS.path(), POD_MARKER: PODS.path()}
         self.checkers = Checkers(self.broker, apis, self.keys, secrets=secrets)
+        self.checkers.scale_ups.grow_within_s = plan.timings.grow_within_s
         for name, cluster in self.clusters.items():
-            cluster.on_scale_up = partial(self.checkers.scale_ups.check_scale_up, name)
+            # mcs cannot avoid a second scale-up if the first autoscaler reports nothing.
+            if cluster.plan.autoscaler is AutoscalerKind.REPORTING:
+                cluster.on_scale_up = partial(self.checkers.scale_ups.check_scale_up, name)
         self.observer: ProcessObserver = self.checkers
         self.notes: list[TraceNote] = []
         self.snapshots: dict[str, bytes] = {}
@@ -239,6 +239,30 @@ class World:
             if process.instance is not None:
                 process.instance.resume()
 
+    # -- clusters ------------------------------------------------------------------------------
+
+    def _create_cluster(self, plan: ClusterPlan) -> SimulatedCluster:
+        random = self.create_random(plan.name)
+        if not self.plan.hidden_rules:
+            return SimulatedCluster(plan, self.clock, self.keys, random)
+        cluster = ClusterWithHiddenRules(plan, self.clock, self.keys, random, self.plan.probes)
+        cluster.check_availability = partial(self._check_availability, plan.name)
+        return cluster
+
+    def _check_availability(self, cluster: str) -> str:
+        """Return why the webhook of a cluster considers mcs unavailable, or an empty string.
+
+        Raises:
+            WebhookUnavailable: No agent of the cluster is running.
+        """
+        running = [name for name in self.find_processes(cluster) if name in self.agents]
+        if not running:
+            raise WebhookUnavailable
+        if not self._can_reach_nats(running[0]):
+            return "NATS is unreachable"
+        is_active = any(scheduler.active for scheduler in self.schedulers.values())
+        return "" if is_active else "no scheduler is active"
+
     # -- start of processes --------------------------------------------------------------------
 
     async def _run_process(self, name: str, process: Process) -> None:
@@ -301,20 +325,20 @@ class World:
         clock: SkewedClock,
         draw_id: Callable[[], str],
     ) -> StartedProcess:
-        # The timeouts and intervals are short so that they expire within a run of about a minute.
+        timings = self.plan.timings
         policy = Policy(
             lost_after_s=self.plan.lost_after_s,
-            stuck_after_s=8,
-            grow_after_s=4,
-            grow_within_s=GROW_WITHIN_S,
-            backoff_s=3,
-            backoff_max_s=12,
+            stuck_after_s=timings.stuck_after_s,
+            grow_after_s=timings.grow_after_s,
+            grow_within_s=timings.grow_within_s,
+            backoff_s=timings.backoff_s,
+            backoff_max_s=timings.backoff_max_s,
             compact_every_s=10 if self.plan.trims else 0,
         )
         settings = SchedulerSettings(
             policy=policy,
             resync_ask_s=5.0,
-            snapshot_every_s=5.0,
+            snapshot_every_s=timings.snapshot_every_s,
             keep_s=10.0,
             trim_every_s=2.0,
         )
@@ -358,11 +382,13 @@ class World:
             if name in self.upgraded
             else create_older_controllers(self._initial_agent_schema)
         )
+        has_pool = cluster.plan.machines and cluster.plan.declares_pool
         agent = Agent(
             AgentSettings(
                 cluster=cluster.name,
                 roles=cluster.plan.roles,
-                pools=(cluster.machines.stated(),) if cluster.plan.machines else (),
+                lease=self.plan.timings.lease,
+                pools=(cluster.machines.stated(),) if has_pool else (),
             ),
             cluster=connect_faulty_cluster(instance, cluster.api, self.faults, self.observer, name),
             log=log,

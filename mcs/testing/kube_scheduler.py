@@ -10,9 +10,10 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
+from collections.abc import Callable
 from typing import Final, TypeVar
 
-from mcs.errors import ClusterError
+from mcs.errors import ClusterError, Forbidden, Invalid
 from mcs.kubernetes.kinds import NODES, PODS, Kind, Node, Object, Pod
 from mcs.ports import Clock, Cluster, Patch
 from mcs.quantities import parse
@@ -30,6 +31,8 @@ class KubeScheduler:
 
     Attributes:
         delay_s: The delay before reacting to a change, which simulates scheduling back-off.
+        serves: A function that returns whether this scheduler is responsible for a pod.
+        fails: A function that returns whether a scheduler plugin fails for a pod.
     """
 
     delay_s = 0.0
@@ -37,6 +40,8 @@ class KubeScheduler:
     def __init__(self, cluster: Cluster, clock: Clock) -> None:
         self._cluster = cluster
         self._clock = clock
+        self.serves: Callable[[Pod], bool] = lambda pod: pod.spec.scheduler_name == NAME
+        self.fails: Callable[[Pod], bool] = lambda _pod: False
         self._changed = asyncio.Event()
         self._pods = self._create_informer(PODS)
         self._nodes = self._create_informer(NODES)
@@ -75,7 +80,7 @@ class KubeScheduler:
         pending = [
             pod
             for pod in self._all_pods()
-            if pod.spec.scheduler_name == NAME
+            if self.serves(pod)
             and not pod.spec.node_name
             and not pod.spec.scheduling_gates
             and pod.metadata.deletion_timestamp is None
@@ -101,7 +106,9 @@ class KubeScheduler:
             if not failures and (best is None or choice < best):
                 best = choice
         try:
-            if best is None:
+            if self.fails(pod):
+                await self._mark_error(pod, "running PreFilter plugin: internal error")
+            elif best is None:
                 await self._mark_unschedulable(pod, reasons, await self._preempt(pod))
             else:
                 await self._bind(pod, best[1])
@@ -116,9 +123,13 @@ class KubeScheduler:
             "metadata": {"name": name, "uid": uid},
             "target": {"kind": "Node", "name": node},
         }
-        await self._cluster.create(
-            PODS, binding, namespace=pod.metadata.namespace, name=name, subresource="binding"
-        )
+        try:
+            await self._cluster.create(
+                PODS, binding, namespace=pod.metadata.namespace, name=name, subresource="binding"
+            )
+        except (Forbidden, Invalid) as error:
+            await self._mark_error(pod, f'running Bind plugin "DefaultBinder": {error.message}')
+            raise
         self._bound[uid] = node
 
     async def _preempt(self, pod: Pod) -> str:
@@ -176,6 +187,13 @@ class KubeScheduler:
         status: dict[str, object] = {"conditions": [condition]}
         if nominated or pod.status.nominated_node_name:
             status["nominatedNodeName"] = nominated or None
+        await self._patch_status(pod, status)
+
+    async def _mark_error(self, pod: Pod, message: str) -> None:
+        condition = {"type": "PodScheduled", "status": "False", "reason": "SchedulerError"}
+        await self._patch_status(pod, {"conditions": [{**condition, "message": message}]})
+
+    async def _patch_status(self, pod: Pod, status: dict[str, object]) -> None:
         await self._cluster.patch(
             PODS,
             pod.metadata.name,

@@ -43,6 +43,16 @@ class PodStartFailure(Enum):
     MOUNT = "mount"
     # The kubelet rejects the pod and marks it as Failed.
     REFUSED = "refused"
+    # The image cannot be pulled.
+    IMAGE = "image"
+    # The kubelet rejects the pod for a reason that applies to every attempt.
+    FORBIDDEN = "forbidden"
+
+
+_REJECTION_REASONS: Final = {
+    PodStartFailure.REFUSED: "OutOfcpu",
+    PodStartFailure.FORBIDDEN: "SysctlForbidden",
+}
 
 
 class Kubelet:
@@ -50,6 +60,7 @@ class Kubelet:
 
     Attributes:
         trouble: The failure to inject. No pod starts while it is set.
+        choose_failure: A function that returns the failure to inject for one pod, or None.
     """
 
     trouble: PodStartFailure | None = None
@@ -58,6 +69,7 @@ class Kubelet:
         self._cluster = cluster
         self._clock = clock
         self._nodes = nodes
+        self.choose_failure: Callable[[Pod], PodStartFailure | None] = lambda _pod: None
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._stopping: set[str] = set()
         # The `terminated` container state of each pod, by pod uid. An entry never changes once it
@@ -125,8 +137,8 @@ class Kubelet:
         started_s = self._clock.now() + START_S
         if pod.status.phase == "Pending":
             await self._clock.sleep(START_S / 2)
-            while self.trouble is not None:
-                await self._fail(pod, self.trouble)
+            while failure := self.trouble or self.choose_failure(pod):
+                await self._fail(pod, failure)
                 await self._clock.sleep(RETRY_S)
             self._started.add(pod.metadata.uid)
             started = timestamp(self._clock.now())
@@ -148,12 +160,14 @@ class Kubelet:
         """Report why a pod cannot start."""
         now = timestamp(self._clock.now())
         waiting = {"reason": "ContainerCreating"}
-        if trouble is PodStartFailure.REFUSED:
-            await self._patch(pod, {"phase": "Failed", "reason": "OutOfcpu", "startTime": now})
+        if reason := _REJECTION_REASONS.get(trouble):
+            await self._patch(pod, {"phase": "Failed", "reason": reason, "startTime": now})
             # A rejected pod never runs. Wait until the pod is deleted, which cancels this task.
             await asyncio.Event().wait()
         if trouble is PodStartFailure.CONFIG:
             waiting = {"reason": "CreateContainerConfigError", "message": 'secret "x" not found'}
+        if trouble is PodStartFailure.IMAGE:
+            waiting = {"reason": "ImagePullBackOff", "message": "Back-off pulling image"}
         await self._report(pod, "Pending", {"waiting": waiting}, now)
         if trouble is PodStartFailure.MOUNT:
             event, namespace = _failed_mount_event(pod, now), pod.metadata.namespace

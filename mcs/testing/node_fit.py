@@ -11,6 +11,12 @@ from mcs.kubernetes.kinds import Node, Pod, TaintSpec, TolerationSpec
 from mcs.quantities import parse
 
 RESOURCES: Final = ("cpu", "memory")
+APP_LABEL: Final = "app"
+REFUSED_APPS: Final = "mcs.demo/refused-apps"
+"""A node annotation that keeps pods off the node, with a comma-separated list of `app` labels.
+
+It stands for the scheduling rules that mcs does not evaluate, such as pod anti-affinity.
+"""
 
 
 def list_node_fit_failures(pod: Pod, node: Node, free: dict[str, int]) -> list[str]:
@@ -30,6 +36,9 @@ def list_node_fit_failures(pod: Pod, node: Node, free: dict[str, int]) -> list[s
         return ["node(s) were not ready"]
     if any(labels.get(key) != value for key, value in (pod.spec.node_selector or {}).items()):
         return ["node(s) didn't match Pod's node affinity/selector"]
+    refused = (node.metadata.annotations or {}).get(REFUSED_APPS)
+    if refused and (pod.metadata.labels or {}).get(APP_LABEL) in refused.split(","):
+        return ["node(s) didn't match pod anti-affinity rules"]
     shortages = [] if free["pods"] >= 1 else ["Too many pods"]
     requested = sum_container_requests(pod)
     return shortages + [

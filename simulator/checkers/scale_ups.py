@@ -19,9 +19,7 @@ from mcs.testing.api_server import Json
 from simulator.checkers.logged_decisions import LoggedDecisions
 from simulator.checkers.object_history import ObjectHistory, TrackedPod
 from simulator.checkers.violations import Violations
-
-GROW_WITHIN_S: Final = 30
-"""The policy's timeout for a scale-up in the simulation, after which mcs tries another cluster."""
+from simulator.timings import ORDINARY
 
 EVENT_DELAY_S: Final = 1.0
 """Time within which the scheduler learns of a scale-up from the autoscaler's Event."""
@@ -46,11 +44,16 @@ class ScaleUp(NamedTuple):
 
 
 class ScaleUpChecker:
-    """A checker that compares each scale-up with the earlier scale-ups and placements."""
+    """A checker that compares each scale-up with the earlier scale-ups and placements.
+
+    Attributes:
+        grow_within_s: The policy's timeout for a scale-up, after which mcs tries another cluster.
+    """
 
     def __init__(
         self, history: ObjectHistory, logged: LoggedDecisions, violations: Violations
     ) -> None:
+        self.grow_within_s = ORDINARY.grow_within_s
         self.scale_ups: list[ScaleUp] = []
         self._history, self._logged, self._violations = history, logged, violations
         # This is the time at which each pod stopped waiting for a node, by UID.
@@ -108,7 +111,7 @@ class ScaleUpChecker:
             scale_up.node in self._history.nodes[scale_up.cluster]
             or key in self._history.gone_nodes
         )
-        return not seen and now_s < scale_up.at_s + GROW_WITHIN_S
+        return not seen and now_s < scale_up.at_s + self.grow_within_s
 
     def _was_awaited(self, scale_up: ScaleUp, at_s: float) -> bool:
         """Return whether, at `at_s`, a new node was still unused and its pod was waiting for it.

@@ -3,21 +3,25 @@
 import msgspec
 
 from mcs.events.frames import SCHEMA
+from simulator.guarantee import Outcome, predict_elected_outcome
 from simulator.plan import (
+    AutoscalerKind,
     Burst,
     Fault,
     Gang,
     Job,
     Kill,
     LossyConnection,
+    ObstacleKind,
     Operation,
     Plan,
     Upgrade,
     list_process_names,
 )
-from simulator.plan_generator import FIRST_HOSTILE_SEED, generate_plan
+from simulator.plan_generator import FIRST_HIDDEN_RULES_SEED, FIRST_HOSTILE_SEED, generate_plan
 
 SEEDS = range(400)
+HIDDEN_RULES_SEEDS = range(FIRST_HIDDEN_RULES_SEED, FIRST_HIDDEN_RULES_SEED + 200)
 
 
 def test_each_seed_produces_a_different_reproducible_simulation_plan():
@@ -28,15 +32,14 @@ def test_each_seed_produces_a_different_reproducible_simulation_plan():
 
 
 def test_plan_survives_a_json_round_trip():
-    for seed in range(50):
+    for seed in (*SEEDS[:50], *HIDDEN_RULES_SEEDS[:20]):
         plan = generate_plan(seed)
         assert msgspec.json.decode(msgspec.json.encode(plan), type=Plan) == plan
 
 
 def test_every_kind_of_operation_and_fault_is_generated():
-    plans = [
-        generate_plan(seed) for seed in (*SEEDS, *range(FIRST_HOSTILE_SEED, FIRST_HOSTILE_SEED + 9))
-    ]
+    hostile_seeds = range(FIRST_HOSTILE_SEED, FIRST_HOSTILE_SEED + 9)
+    plans = [generate_plan(seed) for seed in (*SEEDS, *hostile_seeds, *HIDDEN_RULES_SEEDS)]
     assert {type(item) for plan in plans for item in plan.workload} == set(Operation.__args__)
     assert {type(item) for plan in plans for item in plan.faults} == set(Fault.__args__)
     assert any(isinstance(item, Job) and item.size for plan in plans for item in plan.workload)
@@ -51,8 +54,21 @@ def test_every_kind_of_operation_and_fault_is_generated():
     )
 
 
+def test_plans_with_hidden_rules_cover_every_obstacle_autoscaler_and_outcome():
+    plans = [generate_plan(seed) for seed in HIDDEN_RULES_SEEDS]
+    probes = [probe for plan in plans for probe in plan.probes]
+    outcomes = {predict_elected_outcome(p, plan.clusters) for plan in plans for p in plan.probes}
+
+    assert {each.kind for probe in probes for each in probe.obstacles.values()} == set(ObstacleKind)
+    assert {each.autoscaler for plan in plans for each in plan.clusters} == set(AutoscalerKind)
+    assert {len(plan.clusters) for plan in plans} == {2, 3, 4}
+    assert outcomes == set(Outcome)
+    for feature in ("pin", "avoid", "unlisted_resource", "last_gate"):
+        assert any(getattr(probe, feature) for probe in probes)
+
+
 def test_generated_plans_have_valid_times_and_process_names():
-    for seed in SEEDS:
+    for seed in (*SEEDS, *HIDDEN_RULES_SEEDS):
         plan = generate_plan(seed)
         names = list_process_names(plan.clusters, plan.schedulers)
         assert "source" in plan.clusters[0].roles

@@ -1,0 +1,193 @@
+"""Generation of the plans in which the real rules of the clusters are hidden from mcs (I12).
+
+The runs are small, so that thousands of them are affordable. All probes of a plan fit on one large
+node together, so the outcome of a probe does not depend on the other probes.
+
+The order of the random draws defines what a seed means, so it must not change.
+"""
+
+from __future__ import annotations
+
+from random import Random
+from typing import Final
+
+import msgspec
+
+from simulator.fault_generator import FaultGenerator
+from simulator.plan import (
+    NEVER_S,
+    ApiErrors,
+    AutoscalerKind,
+    BadFrame,
+    ClusterPlan,
+    CordonNode,
+    Fault,
+    Kill,
+    LateWrites,
+    NatsDown,
+    Obstacle,
+    ObstacleKind,
+    Operation,
+    Partition,
+    Plan,
+    Probe,
+    StopAgents,
+)
+
+_EARLIEST_S: Final = 3.0
+"""Earliest time of a probe. Without faults, the clusters have joined by then."""
+_SMALL_NODE_MILLI: Final = 500
+_LARGE_NODE_MILLI: Final = 1000
+_SMALL_POD_MILLI: Final = 50
+_LARGE_POD_MILLI: Final = 800
+
+# Each rate is the fraction of plans that have the feature.
+_RACE_RATE: Final = 0.3
+_OUTAGE_RATE: Final = 0.2
+_FAULT_RATE: Final = 0.25
+_STALLED_POOL_RATE: Final = 0.002
+"""A pod waits 15 minutes for a node that an autoscaler has promised, which makes a run slow."""
+
+_SOURCE_OBSTACLES: Final = (
+    *(ObstacleKind.NODES, ObstacleKind.NODES, ObstacleKind.NODES, ObstacleKind.NO_SCHEDULER),
+    *(ObstacleKind.SCHEDULER_ERROR, ObstacleKind.KUBELET, ObstacleKind.KUBELET, ObstacleKind.IMAGE),
+)
+"""The obstacles in a probe's source. A kind that is listed several times is chosen more often."""
+_TEMPORARY: Final = frozenset({ObstacleKind.NODES, ObstacleKind.IMAGE, ObstacleKind.ADMISSION})
+"""The kinds of obstacles that can end during a run."""
+
+
+def generate_hidden_rules_plan(seed: int, random: Random) -> Plan:
+    """Generate a plan with two to four clusters, up to four probes, and sometimes faults."""
+    clusters = tuple(
+        _draw_cluster(random, number) for number in range(random.choice((2, 2, 3, 3, 3, 4)))
+    )
+    workload: list[Operation] = [
+        _draw_probe(random, number, clusters) for number in range(random.choice((1, 2, 3, 3)))
+    ]
+    faults: list[Fault] = []
+    if random.random() < _RACE_RATE:
+        _add_race(random, clusters, workload, faults)
+    if random.random() < _OUTAGE_RATE:
+        _add_outage(random, workload, faults)
+    if random.random() < _FAULT_RATE:
+        common = FaultGenerator(random, clusters, 1, 12.0).generate_common_faults()[:6]
+        # After a forged frame, a cluster may stay unusable until its agent restarts.
+        faults += [fault for fault in common if not isinstance(fault, BadFrame)]
+    items = (*workload, *faults)
+    ends_s = [item.at_s + min(getattr(item, "for_s", 0.1), 8.0) for item in items]
+    return Plan(
+        seed=seed,
+        clusters=clusters,
+        schedulers=1,
+        lost_after_s=40,
+        fault_phase_s=round(max(ends_s), 2),
+        workload=tuple(sorted(workload, key=lambda item: item.at_s)),
+        faults=tuple(sorted(faults, key=lambda item: item.at_s)),
+        hidden_rules=True,
+    )
+
+
+def _draw_cluster(random: Random, number: int) -> ClusterPlan:
+    """Draw a cluster with one node, which has a node pool in half of the cases."""
+    cluster = ClusterPlan(
+        name=f"c{number + 1}",
+        nodes=(random.choice((_SMALL_NODE_MILLI, _SMALL_NODE_MILLI, _LARGE_NODE_MILLI)),),
+        roles=("target",) if number > 1 else ("source", "target"),
+    )
+    if random.random() < 0.5:
+        return cluster
+    autoscaler = random.choice((AutoscalerKind.REPORTING, *AutoscalerKind))
+    stalled = random.random() < _STALLED_POOL_RATE
+    return msgspec.structs.replace(
+        cluster,
+        machines=9,
+        boot_s=NEVER_S if stalled else round(random.uniform(1, 4), 2),
+        sold_out_s=random.choice((0, 0, 0, 0, 8, NEVER_S)),
+        autoscaler=autoscaler,
+        declares_pool=autoscaler is AutoscalerKind.ABSENT or random.random() < 0.35,
+    )
+
+
+def _draw_probe(random: Random, number: int, clusters: tuple[ClusterPlan, ...]) -> Probe:
+    """Draw a probe that usually has an obstacle in every cluster but one."""
+    names = [cluster.name for cluster in clusters]
+    source = random.choice(("c1", "c1", "c1", "c2"))
+    at_s = round(_EARLIEST_S + random.uniform(0, 2), 2)
+    spared = random.choice((source, *names, *names, ""))
+    obstacles = {}
+    for name in names:
+        if name != spared and random.random() < 0.85:
+            kind = random.choice(_SOURCE_OBSTACLES if name == source else tuple(ObstacleKind))
+            ends = kind in _TEMPORARY and random.random() < 0.25
+            until_s = round(at_s + random.uniform(1, 8), 2) if ends else 0.0
+            obstacles[name] = Obstacle(kind, until_s)
+    rule = random.choice(("pin", "avoid", *[""] * 8))
+    return Probe(
+        at_s=at_s,
+        cluster=source,
+        name=f"p{number}",
+        # Only the first probe can be large, so that the probes never compete for capacity.
+        milli=_LARGE_POD_MILLI if not number and random.random() < 0.5 else _SMALL_POD_MILLI,
+        obstacles=obstacles,
+        pin=random.choice(names) if rule == "pin" else "",
+        avoid=random.choice(names) if rule == "avoid" else "",
+        unlisted_resource=random.random() < 0.08,
+        last_gate=random.random() < 0.05,
+    )
+
+
+def _add_race(
+    random: Random,
+    clusters: tuple[ClusterPlan, ...],
+    workload: list[Operation],
+    faults: list[Fault],
+) -> None:
+    """Add a probe that waits in its source until a local and a remote node open at about one time.
+
+    The source's scheduler then tries to bind the pod while mcs sends the pod to the other cluster.
+    Faults of the source's agent and API server are aimed at that moment.
+    """
+    opens_s = round(_EARLIEST_S + random.uniform(6, 8), 2)
+    workload.extend(
+        CordonNode(at_s=2.0, cluster=cluster.name, number=0, for_s=opens_s - 2.0)
+        for cluster in clusters[1:]
+    )
+    delay_s = random.choice(
+        (random.uniform(-0.02, 0.05), random.uniform(0, 1), random.uniform(0, 4))
+    )
+    obstacles = {"c1": Obstacle(ObstacleKind.NODES, round(opens_s + delay_s, 3))}
+    if random.random() < 0.5:
+        obstacles["c2"] = Obstacle(random.choice(tuple(ObstacleKind)))
+    workload.append(
+        Probe(
+            at_s=_EARLIEST_S, cluster="c1", name="race", milli=_SMALL_POD_MILLI, obstacles=obstacles
+        )
+    )
+    for _ in range(random.choice((0, 1, 1, 2))):
+        at_s = round(opens_s + random.choice((-0.01, random.uniform(-0.5, 3))), 2)
+        for_s = round(random.uniform(0.5, 4), 2)
+        process = random.choice(("agent-c1-1", "agent-c1-1", "agent-c2-1"))
+        choices: tuple[Fault, ...] = (
+            Kill(at_s=at_s, process=process, calls=random.randint(1, 16), down_s=0.1),
+            ApiErrors(at_s=at_s, cluster="c1", for_s=for_s, rate=50),
+            LateWrites(at_s=at_s, cluster="c1", for_s=for_s, delay_s=random.choice((0.5, 3, 8))),
+            Partition(at_s=round(at_s + 0.03, 2), who=process, for_s=for_s),
+        )
+        faults.append(random.choice(choices))
+
+
+def _add_outage(random: Random, workload: list[Operation], faults: list[Fault]) -> None:
+    """Stop the source's agent, NATS or the scheduler just before or after a probe is created."""
+    probe = random.choice([item for item in workload if isinstance(item, Probe)])
+    at_s = round(probe.at_s + random.choice((-0.5, -0.5, -0.001, 0.002, 1.0)), 3)
+    for_s = round(random.uniform(1, 8), 2)
+    match random.choice(("stop", "kill", "nats", "scheduler")):
+        case "stop":
+            workload.append(StopAgents(at_s=at_s, cluster=probe.cluster, for_s=for_s))
+        case "kill":
+            faults.append(Kill(at_s=at_s, process=f"agent-{probe.cluster}-1", calls=0, down_s=2.0))
+        case "nats":
+            faults.append(NatsDown(at_s=at_s, for_s=for_s))
+        case _:
+            faults.append(Kill(at_s=at_s, process="scheduler-1", calls=0, down_s=for_s))
