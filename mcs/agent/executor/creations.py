@@ -17,7 +17,6 @@ import msgspec
 
 from mcs.agent.context import AgentContext
 from mcs.agent.copies.copy_controller import CopyController
-from mcs.agent.executor.delays import REPORT_AFTER_S
 from mcs.agent.executor.delegate_sets import DelegateSetController
 from mcs.agent.executor.references import check_priority_class, check_referenced_objects
 from mcs.agent.executor.tolerations import find_missing_tolerations
@@ -35,6 +34,7 @@ from mcs.kubernetes.pods.implied_tolerations import decode_user_pod_sent_to_targ
 from mcs.names import PlacementId
 from mcs.ports import Clock, Manifest
 from mcs.projections.placement import Placement
+from mcs.runtime.lasting_failures import REPORT_AFTER_S
 from mcs.runtime.log_fields import get_placement_log_fields
 from mcs.runtime.pod_writes import get_pod_key, patch_pod
 

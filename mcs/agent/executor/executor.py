@@ -17,6 +17,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final, assert_never
 
 from mcs.agent.context import AgentContext
+from mcs.agent.executor.blockers import DelegateBlockerReporter
 from mcs.agent.executor.creations import (
     WATCH_TIMEOUT_S,
     CreationOutcome,
@@ -90,6 +91,7 @@ class PlacementExecutor:
         self._creator = creator = DelegateCreator(context)
         self._requests, self._sets = creator.requests, creator.sets
         self._delays = CreationDelayTracker(clock)
+        self._blockers = DelegateBlockerReporter(context)
         self._keys = context.keys
         self._updates = DelegateUpdater(context, creator.manifests)
         # The placements whose delegate the watch has reported as deleted. The observer publishes
@@ -192,11 +194,12 @@ class PlacementExecutor:
         # as the reason why the placement is waiting. `_step` later replaces or removes the text.
         self._waiting[id] = WAITING_FOR_API_SERVER
         try:
-            return await self._step(placement, pod)
+            return self._blockers.record_success(placement, pod, await self._step(placement, pod))
         except ClusterError as error:
             # Only the error type is shown, because `/debug/placements` needs no authentication.
             failed = f"a request to the API server failed ({type(error).__name__})"
             self._waiting[id] = f"{failed}: see the agent's log for details"
+            self._blockers.record_failure(placement, pod, error)
             raise
 
     async def _step(self, placement: Placement, pod: Pod | None) -> float | None:

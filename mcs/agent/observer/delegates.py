@@ -64,6 +64,8 @@ class DelegateReporter:
         self._filters: dict[str, ObservationChangeFilter] = {}
         # Why each placement's delegate cannot start, according to its Kubernetes Events.
         self._problems: dict[str, str] = {}
+        # Why the executor cannot update or delete each placement's delegate.
+        self._blockers: dict[str, str] = {}
         # The placements that were reported as gone during the running resync of each source.
         self._gone: dict[str, set[str]] = {}
 
@@ -113,6 +115,14 @@ class DelegateReporter:
         if owner is not None and pod is not None and not pod.spec.node_name:
             self._publish(owner, pod)
 
+    def set_blocker(self, placement: str, reason: str) -> None:
+        """Publish why a delegate cannot be updated or deleted. "" clears the reason."""
+        pod = self._pods.delegates.get(placement)
+        owner = self._pods.get_owner(pod.metadata.uid) if pod is not None else None
+        if pod is not None and owner is not None:
+            self._blockers[placement] = reason
+            self._publish(owner, pod)
+
     def on_pod(self, event: PodEvent) -> None:
         """Publish the change or deletion of a delegate, and ignore all other pods."""
         if event.owner is None:
@@ -147,6 +157,8 @@ class DelegateReporter:
             self._usage.set_delegate(owner.placement, observed.node, observed.requests)
         else:
             self._usage.remove_delegate(owner.placement)
+        if blocker := self._blockers.get(owner.placement):
+            observed = msgspec.structs.replace(observed, blocker=blocker)
         stable = msgspec.structs.replace(observed, annotations={})
         if self._get_filter(owner.source).publish_if_changed(owner.placement, observed, stable):
             where = observed.node or "no node"
@@ -190,6 +202,7 @@ class DelegateReporter:
     def _publish_gone(self, source: str, placement: str, pod: PodKey, end: End) -> None:
         self._usage.remove_delegate(placement)
         self._problems.pop(placement, None)
+        self._blockers.pop(placement, None)
         if source in self._gone:
             self._gone[source].add(placement)
         self._get_filter(source).forget(placement)
