@@ -72,7 +72,7 @@ async def run_virtual_node_controllers(context: AgentContext) -> None:
         if context.servers is not None:
             authorization = KubeletAuthorizer(context.cluster, context.clock)
             api = KubeletApi(context, authorization, targets.format_last_seen)
-            kubelets = KubeletServers(context.cluster, context.servers, api)
+            kubelets = KubeletServers(context.cluster, context.servers, api, context.clock)
             tasks.create_task(kubelets.run())
             endpoint_of = kubelets.ensure_endpoint
         node_controller = VirtualNodeController(context, targets, endpoint_of=endpoint_of)
