@@ -84,7 +84,8 @@ from mcs.commands.cli_support.processes import (
     help="Node pool that an autoscaler can scale up, such as "
     "a100=8xnvidia.com/gpu,96cpu,1Ti,max=8. Give the free capacity of a new node and the "
     "maximum number of nodes. You can append labels (KEY=VALUE) and taints "
-    "(KEY=VALUE:EFFECT). Karpenter NodePools are detected automatically.",
+    "(KEY=VALUE:EFFECT). Use NAME=any if the cluster adds nodes to fit any pod. Karpenter "
+    "NodePools are detected automatically.",
 )
 @option_with_env_var(
     "--label KEY=VALUE",

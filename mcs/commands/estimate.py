@@ -138,6 +138,8 @@ def estimate(
         idle_s=idle_s,
         after_s=after_s,
     )
+    if not all(pool.limit for pool in autoscaler.pools):
+        raise click.UsageError("--pool needs the size of a node and max=NUMBER instead of 'any'")
     simulated = load_workload(workload, clusters=clusters, nodes=nodes, pods=pods, seed=seed)
     simulated = simulated.speed_up_arrivals(load)
     compared = compare_simulations(

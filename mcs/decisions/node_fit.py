@@ -10,10 +10,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from mcs.decisions.label_choices import can_satisfy_requirements
 from mcs.decisions.taints import is_tolerated
-from mcs.events.constraints import Constraints, NodeSelectorTerm
+from mcs.events.constraints import Constraints, NodeSelectorTerm, Requirement
 from mcs.events.decisions import Excluded, Exclusion
-from mcs.projections.nodes import NodeState
+from mcs.events.node_pools import LabelChoices
+from mcs.projections.nodes import NodeState, get_label_choices
 from mcs.quantities import PODS, Resources
 
 _BLOCKING_EFFECTS: Final = {"NoSchedule", "NoExecute"}
@@ -32,6 +34,8 @@ def find_node_exclusion(constraints: Constraints, node: NodeState) -> Excluded |
     for taint in node.taints:
         if taint.effect in _BLOCKING_EFFECTS and not is_tolerated(taint, constraints.tolerations):
             return Excluded(reason=Exclusion.TAINT, detail=taint.key)
+    if (choices := get_label_choices(node)) is not None:
+        return _find_exclusion_by_label_choices(constraints, node, choices)
     for key in sorted(constraints.selector):
         if node.labels.get(key) != constraints.selector[key]:
             return Excluded(reason=Exclusion.NODE_SELECTOR, detail=key)
@@ -63,6 +67,28 @@ def count_replicas(
 def fits_empty_node(requests: Resources, constraints: Constraints, node: NodeState) -> bool:
     """Return whether the pod would fit on the node if nothing else ran there."""
     return count_replicas(requests, node, {})[0] > 0 and not find_node_exclusion(constraints, node)
+
+
+def _find_exclusion_by_label_choices(
+    constraints: Constraints, node: NodeState, choices: LabelChoices
+) -> Excluded | None:
+    """Return why no labels that an autoscaler can give a new node suit a pod, or None."""
+    selector = [
+        Requirement(key=key, operator="In", values=(value,))
+        for key, value in sorted(constraints.selector.items())
+    ]
+    for requirement in selector:
+        if not can_satisfy_requirements((requirement,), node.labels, choices):
+            return Excluded(reason=Exclusion.NODE_SELECTOR, detail=requirement.key)
+    # A label has only one value, so the selector and a term must be satisfied together.
+    if constraints.affinity is not None and not any(
+        term != NodeSelectorTerm()
+        and all(each.holds({"metadata.name": node.name}) for each in term.fields)
+        and can_satisfy_requirements((*selector, *term.labels), node.labels, choices)
+        for term in constraints.affinity
+    ):
+        return Excluded(reason=Exclusion.NODE_AFFINITY)
+    return None
 
 
 def _matches_term(term: NodeSelectorTerm, node: NodeState) -> bool:

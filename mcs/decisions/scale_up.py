@@ -7,7 +7,9 @@ from typing import Final
 import numpy as np
 
 from mcs.events.node_pools import NODE_PROVISION_TIMEOUT_S
+from mcs.events.object_values import find_default_class_name
 from mcs.projections.placement import Placement
+from mcs.projections.prospective_nodes import format_priority_cutoff
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.projections.tables import SCHEMA_WITH_GUARANTEE
@@ -36,6 +38,26 @@ def may_scale_up(state: State, proxy: Proxy) -> bool:
         # scale-up, so that the pod does not wait forever.
         return True
     return get_log_time_unix_s(state) - int(created.astype(np.int64)) >= after_s
+
+
+def list_unmet_priority_cutoffs(state: State, class_name: str) -> tuple[str, ...]:
+    """Return the `PRIORITY_CUTOFF_LABEL` values of the pools that ignore pods of a PriorityClass.
+
+    An empty `class_name` stands for pods that name no class.
+    """
+    unmet: set[str] = set()
+    for (cluster, _), pool in state.inventory.prospects.pools.items():
+        cutoff = pool.seen.min_priority
+        if cutoff is not None and _resolve_priority(state, cluster, class_name) < cutoff:
+            unmet.add(format_priority_cutoff(cluster, cutoff))
+    return tuple(sorted(unmet))
+
+
+def _resolve_priority(state: State, cluster: str, class_name: str) -> int:
+    """Return the priority of a PriorityClass in a cluster, or 0 if it is not known."""
+    classes = state.objects.list_priority_classes(cluster)
+    reported = classes.get(class_name or find_default_class_name(classes) or "")
+    return (reported.priority or 0) if reported is not None else 0
 
 
 def get_scale_up_timeout_s(state: State, placement: Placement) -> int:

@@ -15,7 +15,7 @@ from mcs.kubernetes.admission.agent_policies import COPIES_ROLE
 from mcs.kubernetes.admission.registration import WEBHOOK
 from mcs.kubernetes.cluster_labels import CLUSTER_PROPERTY_KINDS
 from mcs.kubernetes.kinds import CLAIMS, ROLES, SERVICE_ACCOUNTS
-from mcs.kubernetes.nodes.node_pools import KARPENTER_POOLS
+from mcs.kubernetes.nodes.karpenter_pools import KARPENTER_POOLS
 from mcs.kubernetes.nodes.virtual_nodes import AUTHENTICATION_CONFIG_MAP
 from mcs.kubernetes.objects.claim_templates import CLAIM_TEMPLATES
 from mcs.kubernetes.objects.cluster_profiles import CLUSTER_PROFILES

@@ -8,6 +8,7 @@ from typing import Protocol
 import msgspec
 
 from mcs.events.constraints import Taint
+from mcs.events.node_pools import LabelChoices
 from mcs.events.observations import NodeObserved
 from mcs.projections.added_fields import mark_fields_always_hashed
 from mcs.projections.node_usage import NodeUsageTable
@@ -46,6 +47,17 @@ class NodeState(msgspec.Struct, gc=False):
             pool=event.pool,
             resync=resync,
         )
+
+
+class ProspectiveNode(NodeState, gc=False):
+    """A node that an autoscaler can add, with the labels that depend on the Pending pods."""
+
+    choices: LabelChoices | None = None
+
+
+def get_label_choices(node: NodeState) -> LabelChoices | None:
+    """Return the labels of a node that an autoscaler has yet to choose, if there are any."""
+    return node.choices if isinstance(node, ProspectiveNode) else None
 
 
 class NodeTable(Protocol):

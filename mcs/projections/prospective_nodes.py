@@ -17,13 +17,19 @@ from mcs.names import PROSPECTIVE_NODE_PREFIX, format_prospective_node_name
 from mcs.projections.added_fields import mark_fields_always_hashed
 from mcs.projections.digest import TableDigest
 from mcs.projections.node_usage import NodeUsageTable
-from mcs.projections.nodes import NodeState
+from mcs.projections.nodes import NodeState, ProspectiveNode
 from mcs.quantities import EPHEMERAL_STORAGE, Resources
 
 MAX_NODES: Final = 100
 """The most prospective nodes per pool. More are offered as these become real nodes."""
 
-_LINUX: Final = {"kubernetes.io/os": "linux"}
+PRIORITY_CUTOFF_LABEL: Final = " priority cutoff"
+"""The label of prospective nodes that are not added for low priorities. No pod can select it.
+
+The scheduler uses the label to keep pods off these nodes. See `format_priority_cutoff`.
+"""
+
+_OS_LABEL: Final = "kubernetes.io/os"
 _DISK: Final = {EPHEMERAL_STORAGE: 1 << 50}
 """The disk size assumed for a pool that declares none, so that any pod's request fits."""
 
@@ -45,17 +51,31 @@ def is_prospective_node(node: str) -> bool:
     return node[:1] == PROSPECTIVE_NODE_PREFIX
 
 
+def format_priority_cutoff(cluster: str, min_priority: int) -> str:
+    """Return the value of `PRIORITY_CUTOFF_LABEL` for a node pool.
+
+    The value names the cluster, because a pod's priority differs between clusters.
+    """
+    return f"{cluster}/{min_priority}"
+
+
 def build_prospective_node(cluster: str, pool: NodePoolObserved, name: str) -> NodeState:
     """Return the node that a pool would get if it scaled up."""
-    return NodeState(
+    labels = dict(pool.labels)
+    if pool.choices is None or not pool.choices.includes(_OS_LABEL):
+        labels.setdefault(_OS_LABEL, "linux")
+    if pool.min_priority is not None:
+        labels[PRIORITY_CUTOFF_LABEL] = format_priority_cutoff(cluster, pool.min_priority)
+    return ProspectiveNode(
         cluster=cluster,
         name=name,
         allocatable=_DISK | pool.allocatable,
-        labels=_LINUX | pool.labels,
+        labels=labels,
         taints=pool.taints,
         ready=True,
         cordoned=False,
         pool=pool.name,
+        choices=pool.choices,
     )
 
 
@@ -115,6 +135,15 @@ class ProspectiveNodes:
         changed, self._backed_off = pools ^ self._backed_off, pools
         for key in sorted(changed):
             self.update_nodes(*key)
+
+    def is_tailored_to_pods(self, cluster: str, name: str) -> bool:
+        """Return whether a pool's autoscaler chooses the kind of each node to suit the pods.
+
+        mcs only guesses which pods such a pool can run. If the autoscaler refuses one pod, it may
+        therefore still accept others.
+        """
+        pool = self.pools.get((cluster, name))
+        return pool is not None and pool.seen.choices is not None
 
     def get_used(self, cluster: str, node: str) -> Resources:
         """Return the resources reserved on a node, including the number of pods as `pods`.

@@ -58,6 +58,12 @@ def test_mcs_estimate_rejects_autoscaling_options_without_the_pool_option(estima
     assert "need a --pool" in error
 
 
+def test_mcs_estimate_rejects_a_pool_without_a_node_size(estimate):
+    code, _, error = estimate("steady", "--pool", "auto=any", *SMALL)
+    assert code == 2
+    assert "needs the size of a node" in error
+
+
 def test_mcs_estimate_ignores_the_mcs_pool_environment_variable(estimate, monkeypatch):
     plain = estimate("steady", *SMALL)
     monkeypatch.setenv("MCS_POOL", "extra=16cpu,64Gi,max=6")

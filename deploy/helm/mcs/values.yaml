@@ -57,7 +57,8 @@ agent:
     # joinedNetwork: []
     # Node pool that an autoscaler can scale up, such as a100=8xnvidia.com/gpu,96cpu,1Ti,max=8. Give
     # the free capacity of a new node and the maximum number of nodes. You can append labels
-    # (KEY=VALUE) and taints (KEY=VALUE:EFFECT). Karpenter NodePools are detected automatically.
+    # (KEY=VALUE) and taints (KEY=VALUE:EFFECT). Use NAME=any if the cluster adds nodes to fit any
+    # pod. Karpenter NodePools are detected automatically.
     # pool: []
     # Label of this cluster, such as price=3. Pods select clusters by label in the same way as they
     # select nodes. May be repeated.

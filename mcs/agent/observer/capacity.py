@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
+from mcs.agent.observer.autoscaling_pools import AutoscalingPools
 from mcs.agent.observer.new_nodes import NewNodeBuffer, PendingPod
 from mcs.agent.observer.pod_columns import PodsObservedEventBuilder
 from mcs.agent.observer.publisher import ObservationPublisher
@@ -21,6 +22,7 @@ from mcs.events import subjects
 from mcs.events.constraints import Taint
 from mcs.events.node_pools import NodePoolGone, NodePoolObserved
 from mcs.events.observations import NodeGone, NodeObserved, Observation, PodGone, PodObserved
+from mcs.kubernetes.nodes.karpenter_pools import KarpenterPool
 from mcs.kubernetes.nodes.node_pools import sum_scale_up_capacity
 from mcs.ports import Clock
 from mcs.quantities import Resources
@@ -46,9 +48,8 @@ class CapacityReporter:
         pools: Iterable[NodePoolObserved] = (),
         labels: Mapping[str, str] = {},
     ) -> None:
-        self.new_nodes = NewNodeBuffer(clock, usage, self._publish)
-        self._declared_pools = {pool.name: pool for pool in pools}
-        self._autoscaling_pools = dict(self._declared_pools)
+        self.new_nodes = NewNodeBuffer(clock, usage, self._publish_node)
+        self._autoscaling = AutoscalingPools(pools)
         self._publisher = publisher
         self._labels = labels
         self._usage = usage
@@ -71,7 +72,7 @@ class CapacityReporter:
         self._resynced = None
         self._flush_columns()
         self._columns = None
-        for pool in sorted({*self._pool_sizes, *self._autoscaling_pools}):
+        for pool in sorted({*self._pool_sizes, *self._autoscaling.list_names()}):
             self._publish_pool(pool)
 
     def format_node_pool(self, name: str) -> str:
@@ -80,41 +81,38 @@ class CapacityReporter:
 
     def get_scale_up_capacity(self) -> Resources:
         """Return the resources that autoscaling can still add, counting only pools with a limit."""
-        sizes = ((pool, self._pool_sizes[name]) for name, pool in self._autoscaling_pools.items())
+        sizes = ((pool, self._pool_sizes[pool.name]) for pool in self._autoscaling.list_pools())
         return sum_scale_up_capacity(
             msgspec.structs.replace(pool, nodes=nodes) for pool, nodes in sizes
         )
 
     def list_pool_taints(self) -> list[Taint]:
         """Return the taints that new nodes of the autoscaling pools will have."""
-        return [taint for pool in self._autoscaling_pools.values() for taint in pool.taints]
+        return [taint for pool in self._autoscaling.list_pools() for taint in pool.taints]
 
-    def set_autoscaling_pools(self, pools: Iterable[NodePoolObserved]) -> None:
-        """Update the list of autoscaling node pools that were discovered in the cluster.
-
-        A pool that the operator declared takes precedence over a discovered pool of the same name.
-        """
-        before, self._autoscaling_pools = (
-            self._autoscaling_pools,
-            {pool.name: pool for pool in pools} | self._declared_pools,
-        )
-        if self._resynced is None:
-            for name in sorted({*before, *self._autoscaling_pools}):
-                self._publish_pool(name)
+    def set_karpenter_pools(self, pools: Iterable[KarpenterPool]) -> None:
+        """Replace the Karpenter NodePools that were discovered in the cluster."""
+        before = self._autoscaling.list_names()
+        self._autoscaling.set_karpenter_pools(pools)
+        self._publish_pools(sorted({*before, *self._autoscaling.list_names()}))
 
     def on_node(self, before: NodeObserved | None, after: NodeObserved | None) -> None:
         """Publish the creation, change or deletion of a real node."""
         node = after or before
         assert node is not None, "a node event has an old or a new state"
+        for each, change in (before, -1), (after, 1):
+            if each is not None:
+                self._pool_sizes[each.pool] += change
         if after is None:
             self.new_nodes.forget(node.name)
             self._publish(NodeGone(name=node.name))
+            self._publish_pools(self._autoscaling.set_node(node.name, None))
         elif not self.new_nodes.hold_for_pending_pods(before, after) and (
             self._add_to_resync(node.name) or before != after
         ):
-            self._publish(after)
+            self._publish_node(after)
         if after != before:
-            self._update_pool_sizes(before, after)
+            self._publish_pools({each.pool: None for each in (before, after) if each})
 
     def on_unmanaged_pod(self, before: PodObserved | None, after: PodObserved | None) -> None:
         """Handle a change in the node or resource requests of a pod that mcs does not manage."""
@@ -156,16 +154,19 @@ class CapacityReporter:
         if self._columns.is_full:
             self._flush_columns()
 
-    def _update_pool_sizes(self, before: NodeObserved | None, after: NodeObserved | None) -> None:
-        for node, change in (before, -1), (after, 1):
-            if node is not None:
-                self._pool_sizes[node.pool] += change
+    def _publish_node(self, node: NodeObserved) -> None:
+        """Publish a node, and the pools that have less room to scale up because of the node."""
+        self._publish(node)
+        self._publish_pools(self._autoscaling.set_node(node.name, node))
+
+    def _publish_pools(self, names: Iterable[str]) -> None:
+        """Publish the pools that have changed, unless the end of a resync will publish them."""
         if self._resynced is None:
-            for pool in {node.pool: None for node in (before, after) if node}:
-                self._publish_pool(pool)
+            for name in names:
+                self._publish_pool(name)
 
     def _publish_pool(self, pool: str) -> None:
-        nodes, autoscaling = self._pool_sizes[pool], self._autoscaling_pools.get(pool)
+        nodes, autoscaling = self._pool_sizes[pool], self._autoscaling.build_pool(pool)
         if not nodes:
             del self._pool_sizes[pool]
         if not nodes and autoscaling is None:

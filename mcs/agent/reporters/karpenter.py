@@ -7,7 +7,7 @@ from typing import Final
 
 from mcs.agent.context import AgentContext
 from mcs.errors import ClusterError, Forbidden, NotFound
-from mcs.kubernetes.nodes.node_pools import KARPENTER_POOLS, build_karpenter_pool_observation
+from mcs.kubernetes.nodes.karpenter_pools import KARPENTER_POOLS
 
 POLL_S: Final = 10.0
 # The polling interval while Karpenter is not installed or its NodePools cannot be listed.
@@ -35,13 +35,12 @@ class KarpenterReader:
             listed = await self._cluster.list(KARPENTER_POOLS)
         # The CRD is not installed, or an administrator has not granted the permission.
         except (NotFound, Forbidden):
-            self._capacity.set_autoscaling_pools(())
+            self._capacity.set_karpenter_pools(())
             return POLL_WHEN_ABSENT_S
         except ClusterError as error:
             _logger.warning(
                 "cannot list Karpenter's NodePools: %s; retrying in %.0f s", error, POLL_S
             )
             return POLL_S
-        pools = (build_karpenter_pool_observation(item) for item in listed.items)
-        self._capacity.set_autoscaling_pools([pool for pool in pools if pool is not None])
+        self._capacity.set_karpenter_pools(listed.items)
         return POLL_S

@@ -19,14 +19,15 @@ from mcs.decisions.policies.cheapest import DEAREST
 from mcs.errors import BadQuantity
 from mcs.events.constraints import Constraints, NodeSelectorTerm, Taint
 from mcs.events.decisions import Excluded, Exclusion
+from mcs.events.node_pools import LabelChoices
 from mcs.projections.node_usage import Column, Rows
-from mcs.projections.nodes import NodeState
+from mcs.projections.nodes import NodeState, get_label_choices
 from mcs.quantities import CPU, parse
 
 HOSTNAME: Final = "kubernetes.io/hostname"
 """The label that repeats a node's name (`LabelHostname` in k8s.io/api/core/v1)."""
 
-_Key = tuple[bool, bool, tuple[Taint, ...], tuple[tuple[str, str], ...]]
+_Key = tuple[bool, bool, tuple[Taint, ...], tuple[tuple[str, str], ...], LabelChoices | None]
 NO_NODE: Final = 0
 """The kind number of a row that has no node."""
 _NO_NODE: Final = Excluded(reason=Exclusion.NO_NODES)
@@ -51,7 +52,7 @@ class NodeKindRegistry:
         if node is None:
             return NO_NODE
         labels = tuple(item for item in node.labels.items() if item != (HOSTNAME, node.name))
-        key = (node.ready, node.cordoned, node.taints, labels)
+        key = (node.ready, node.cordoned, node.taints, labels, get_label_choices(node))
         number = self._numbers.get(key)
         if number is None:
             number = self._numbers[key] = len(self.examples)

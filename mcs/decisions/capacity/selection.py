@@ -16,6 +16,7 @@ from typing import NamedTuple
 import numpy as np
 
 from mcs.decisions.capacity.cluster_filter import ClusterFilter
+from mcs.decisions.capacity.node_filter import add_required_affinity_term
 from mcs.decisions.capacity.scores import (
     MAX_RANKINGS,
     NEVER_COMPUTED,
@@ -28,11 +29,17 @@ from mcs.decisions.policies.candidates import Scoring
 from mcs.decisions.policies.preferring import POINTS, NodeAffinityBonusPolicy
 from mcs.decisions.policies.registry import parse_policy_or_default
 from mcs.decisions.policies.sums import ReplicaScoreFormula, to_replica_score_formula
-from mcs.decisions.scale_up import get_log_time_unix_s
+from mcs.decisions.scale_up import get_log_time_unix_s, list_unmet_priority_cutoffs
+from mcs.events.constraints import Constraints, NodeSelectorTerm, Requirement
 from mcs.events.decisions import Excluded, Exclusion, Fits
+from mcs.kubernetes.objects.dependencies import PRIORITY_CLASS
 from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster
 from mcs.projections.nodes import NodeTable
-from mcs.projections.prospective_nodes import build_prospective_node, is_prospective_node
+from mcs.projections.prospective_nodes import (
+    PRIORITY_CUTOFF_LABEL,
+    build_prospective_node,
+    is_prospective_node,
+)
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import Resources
@@ -66,6 +73,9 @@ class ClusterSelector:
             ClusterScores(table, clusters) if apart else ClusterScores.from_cache(table, clusters)
         )
         self._state, self._apart = state, apart
+        self._has_prospective_nodes = table is state.inventory.prospects
+        # The result of `list_unmet_priority_cutoffs` for each PriorityClass name.
+        self._unmet_cutoffs: dict[str, tuple[str, ...]] = {}
         filter_key, passing = self.scores.passing
         if filter_key == self.filter.key and len(passing) <= MAX_RANKINGS:
             self.filter.passing = passing
@@ -123,7 +133,11 @@ class ClusterSelector:
 
     def count_replicas(self, pods: EquivalenceClass, cluster: str) -> int:
         """Return how many more pods of an equivalence class fit in a cluster."""
-        return self.scores.compute_cluster_fit(pods.requests, pods.constraints, cluster).total
+        return self.compute_class_fit(pods, cluster).total
+
+    def compute_class_fit(self, pods: EquivalenceClass, cluster: str) -> ClusterFit:
+        """Return how many more pods of an equivalence class fit in a cluster, and where."""
+        return self.scores.compute_cluster_fit(pods.requests, self._get_constraints(pods), cluster)
 
     def list_allowed_clusters(self, pods: EquivalenceClass) -> tuple[str, ...]:
         """Return the names of the clusters that pass the filters for an equivalence class."""
@@ -224,10 +238,24 @@ class ClusterSelector:
             to_replica_score_formula(policy, self.scores.build_policy_input(ranking.source)),
         )
 
+    def _get_constraints(self, pods: EquivalenceClass) -> Constraints:
+        """Return the pods' constraints, extended to avoid the pools that ignore their priority."""
+        if not self._has_prospective_nodes:
+            return pods.constraints
+        name = next((each.name for each in pods.key.needs if each.kind == PRIORITY_CLASS), "")
+        if name not in self._unmet_cutoffs:
+            self._unmet_cutoffs[name] = list_unmet_priority_cutoffs(self._state, name)
+        if not (unmet := self._unmet_cutoffs[name]):
+            return pods.constraints
+        avoid = Requirement(key=PRIORITY_CUTOFF_LABEL, operator="NotIn", values=unmet)
+        return add_required_affinity_term(pods.constraints, NodeSelectorTerm(labels=(avoid,)))
+
     def _get_ranking(
         self, pods: EquivalenceClass, among: Sequence[str] | None = None
     ) -> ClusterRanking:
-        shape = self.scores.get_shape_capacity(pods.requests, pods.constraints, pods.key.shape)
+        constraints = self._get_constraints(pods)
+        encoded = pods.key.shape if constraints is pods.constraints else b""
+        shape = self.scores.get_shape_capacity(pods.requests, constraints, encoded)
         where = self.filter.get_allowed_target_flags(pods.key)
         if among is not None:
             where = where & np.isin(self.filter.clusters, among)

@@ -4,8 +4,9 @@ from mcs.agent.reporters.karpenter import POLL_S, POLL_WHEN_ABSENT_S, KarpenterR
 from mcs.errors import NotFound, Unreachable
 from mcs.events.node_pools import NodePoolGone, NodePoolObserved
 from mcs.events.observations import DelegateObserved, NodeObserved, PodObserved
-from mcs.kubernetes.kinds import PODS
-from mcs.kubernetes.nodes.node_pools import KARPENTER_POOLS, parse_node_pool_option
+from mcs.kubernetes.kinds import NODES, PODS
+from mcs.kubernetes.nodes.karpenter_pools import INITIALIZED_LABEL, KARPENTER_POOLS
+from mcs.kubernetes.nodes.node_pools import KARPENTER_POOL_LABEL, parse_node_pool_option
 from mcs.ports import Stream
 from tests.agent.observer.test_observer import TO_C1, Target
 from tests.support.clocks import turns
@@ -112,6 +113,38 @@ async def test_karpenter_node_pools_are_polled_periodically():
         await target.settled()
 
     assert pools(target)[-1] == NodePoolGone(name="burst")
+
+
+async def test_a_machine_counts_against_its_pool_once_its_pod_has_left_the_remaining_capacity():
+    target = Target()
+    launched = {"resources": {"cpu": "1", "nodes": "1"}}
+    manifest = {"metadata": {"name": "burst"}, "spec": {"limits": {"cpu": "2"}}, "status": launched}
+    await target.cluster.create(KARPENTER_POOLS, manifest)
+
+    async def remaining_cpu():
+        await target.settled()
+        return next(each for each in pools(target)[::-1] if each.name == "burst").allocatable["cpu"]
+
+    async with target.running(), running(KarpenterReader(target)):
+        await target.delegate("ours", "u1")
+        await target.status("ours", conditions=[UNSCHEDULABLE])
+        assert await remaining_cpu() == 2000, "the machine boots"
+        await target.node("new", **{KARPENTER_POOL_LABEL: "burst", INITIALIZED_LABEL: "true"})
+        assert await remaining_cpu() == 2000, "the pod is not bound yet"
+        await bind(target, "ours", "new")
+        assert await remaining_cpu() == 1000
+        await target.cluster.delete(NODES, "new")
+        assert await remaining_cpu() == 2000
+
+
+async def test_a_pool_that_takes_any_selector_stays_in_the_region_of_the_clusters_nodes():
+    region = {"topology.kubernetes.io/region": "eu-west-1"}
+    target = Target(pools=[parse_node_pool_option("auto=any")])
+    async with target.running():
+        await target.node("n1", **region)
+        await target.settled()
+
+    assert [each.labels for each in pools(target) if each.name == "auto"] == [{}, region]
 
 
 async def test_node_pools_are_polled_less_often_without_karpenter():

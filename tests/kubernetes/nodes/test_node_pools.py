@@ -1,4 +1,4 @@
-"""Node pools that can scale up, from `--pool` options and from Karpenter NodePools."""
+"""Node pools that can scale up, from `--pool` options."""
 
 import re
 
@@ -9,8 +9,6 @@ from mcs.errors import BadSettings
 from mcs.events.constraints import Taint
 from mcs.events.node_pools import NodePoolObserved
 from mcs.kubernetes.nodes.node_pools import (
-    KarpenterPool,
-    build_karpenter_pool_observation,
     parse_node_pool_option,
     sum_scale_up_capacity,
 )
@@ -25,7 +23,11 @@ GPU = "nvidia.com/gpu"
 
 def test_the_node_pool_option_is_parsed_into_node_resources_and_a_maximum_node_count():
     assert parse_node_pool_option("a100=8xnvidia.com/gpu,96cpu,1Ti,max=8") == NodePoolObserved(
-        name="a100", nodes=0, limit=8, allocatable={"cpu": 96_000, "memory": 1 << 40, GPU: 8}
+        name="a100",
+        nodes=0,
+        limit=8,
+        allocatable={"cpu": 96_000, "memory": 1 << 40, GPU: 8},
+        min_priority=-10,
     )
 
 
@@ -87,68 +89,16 @@ def test_the_documented_pool_example_makes_a_gpu_pod_wait_for_a_new_node():
     assert f"\nNow {to_plain_text(describe_pod_state(world.state, 'train-7'))}.\n" in page
 
 
-def karpenter(spec=None, status=None, **metadata):
-    """Return the observation of a NodePool in the form that Karpenter 1.14 writes."""
-    template = {
-        "metadata": {"labels": {"pool": "burst"}},
-        "spec": {
-            "requirements": [
-                {"key": "kubernetes.io/arch", "operator": "In", "values": ["amd64"]},
-                {"key": "zone", "operator": "In", "values": ["a", "b"]},
-            ],
-            "taints": [{"key": "gpu", "effect": "NoSchedule"}],
-        },
-    }
-    manifest = {
-        "metadata": {"name": "burst", **metadata},
-        "spec": {"template": template, **(spec or {})},
-        "status": status or {},
-    }
-    return build_karpenter_pool_observation(msgspec.convert(manifest, KarpenterPool))
+def test_a_pool_that_fits_any_pod_cannot_have_a_node_limit():
+    with pytest.raises(BadSettings, match="Remove max=3"):
+        parse_node_pool_option("auto=any,max=3")
 
 
-def test_the_scale_up_capacity_of_a_karpenter_pool_is_its_limits_minus_its_current_resources():
-    found = karpenter(
-        {"limits": {"cpu": "16", GPU: 4}}, {"resources": {"cpu": "1500m", GPU: "1", "nodes": "1"}}
-    )
-
-    assert (found.name, found.limit) == ("burst", 0)
-    assert (found.allocatable["cpu"], found.allocatable[GPU]) == (14_500, 3)
-    assert found.allocatable["memory"] == 1 << 50
-    assert found.taints == (Taint(key="gpu", effect="NoSchedule"),)
-    assert found.labels == {
-        "karpenter.sh/nodepool": "burst",
-        "kubernetes.io/arch": "amd64",
-        "kubernetes.io/os": "linux",
-        "pool": "burst",
-    }
-
-
-def test_a_karpenter_pool_that_exceeds_its_limits_has_no_scale_up_capacity():
-    assert karpenter({"limits": {"cpu": "1"}}, {"resources": {"cpu": "4"}}).allocatable["cpu"] == 0
-
-
-@pytest.mark.parametrize(
-    "fields",
-    [
-        {"status": {"conditions": [{"type": "Ready", "status": "False"}]}},
-        {"deletionTimestamp": "2026-01-01T00:00:00Z"},
-        {"spec": {"limits": {"nodes": "2"}}, "status": {"resources": {"nodes": "2"}}},
-        {"spec": {"limits": {"cpu": "many"}}},
-    ],
-)
-def test_a_karpenter_pool_that_cannot_scale_up_is_not_reported(fields):
-    assert karpenter(**fields) is None
-
-
-def test_only_pools_with_a_cpu_limit_count_as_scale_up_capacity():
-    def karpenter(**limits):
-        stated = {"metadata": {"name": "any"}, "spec": {"limits": limits}}
-        return build_karpenter_pool_observation(msgspec.convert(stated, KarpenterPool))
-
+def test_only_limited_resources_count_as_scale_up_capacity():
     a100 = msgspec.structs.replace(parse_node_pool_option(f"a100=8x{GPU},96cpu,max=3"), nodes=1)
     full = msgspec.structs.replace(parse_node_pool_option("old=4cpu,max=1"), nodes=2)
+    limited = sum_scale_up_capacity([parse_node_pool_option("auto=any,16cpu")])
 
     assert sum_scale_up_capacity([a100, full]) == {"cpu": 192_000, GPU: 16}
-    assert sum_scale_up_capacity([karpenter(cpu="16")])["cpu"] == 16_000
-    assert sum_scale_up_capacity([karpenter(), karpenter(memory="1Gi")]) == {}
+    assert (limited["cpu"], GPU in limited) == (16_000, False)
+    assert sum_scale_up_capacity([parse_node_pool_option("auto=any,1Gi")]) == {}
