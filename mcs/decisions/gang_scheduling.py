@@ -23,9 +23,12 @@ from mcs.decisions.gang_placement import (
 from mcs.decisions.preemption import PreemptionPlanner
 from mcs.decisions.scale_up import may_scale_up
 from mcs.events.decisions import Fits, GroupIncomplete, GroupTooLarge
+from mcs.events.observations import End, Phase
 from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster, WaitingReasons
 from mcs.projections.groups import GroupKey, GroupMembers
+from mcs.projections.placement import Placement
 from mcs.projections.state import State
+from mcs.projections.tables import SCHEMA_WITH_GUARANTEE
 
 
 class GangOutcome(NamedTuple):
@@ -91,7 +94,9 @@ def place_group(
     """
     members = state.backlog.queue.groups[gang]
     waiting = [uid for *_, uid in members.waiting]
-    count = count_needed_members(members.size, placed=len(members.served), waiting=len(waiting))
+    count = count_needed_members(
+        members.size, placed=_count_placed_members(state, members), waiting=len(waiting)
+    )
     if count is None:
         return GangOutcome(waiting_for=WaitingReasons({}, GroupIncomplete(size=members.size)))
     group_cluster = "" if members.may_span_clusters else _find_group_cluster(state, members)
@@ -171,9 +176,37 @@ def _list_allowed_clusters(
     )
 
 
-def _find_group_cluster(state: State, members: GroupMembers) -> str:
-    """Return the target with the most live placements of a group, or "" if there is none."""
-    placements = (state.ledger.get_live_placement(uid) for uid in members.declared)
-    return choose_group_cluster(
-        Counter(placement.target for placement in placements if placement is not None)
+def list_active_placements(state: State, members: GroupMembers) -> list[Placement]:
+    """Return the placements of the members that run or are about to run, sorted by UID."""
+    uids = sorted(members.served.keys() - members.ended)
+    placements = (state.ledger.get_live_placement(uid) for uid in uids)
+    return [each for each in placements if each is not None and not each.deleting]
+
+
+def _count_placed_members(state: State, members: GroupMembers) -> int:
+    """Return the number of members that count toward the size of their group.
+
+    A member that has succeeded counts, because nothing replaces it. A member that has failed counts
+    only while other members run, so that the replacements of a whole gang start together.
+    """
+    if state.schema < SCHEMA_WITH_GUARANTEE:
+        return len(members.served)
+    running = sum(each.should_delegate_run for each in list_active_placements(state, members))
+    ended = (state.ledger.get_latest_placement(uid) for uid in members.ended)
+    return running + sum(
+        each is None or _has_succeeded(each) or (running > 0 and not each.deleting)
+        for each in ended
     )
+
+
+def _has_succeeded(placement: Placement) -> bool:
+    return placement.phase is Phase.SUCCEEDED or placement.end is End.SUCCEEDED
+
+
+def _find_group_cluster(state: State, members: GroupMembers) -> str:
+    """Return the target in which the most members of a group run, or "" if no member runs."""
+    if state.schema >= SCHEMA_WITH_GUARANTEE:
+        placements = list_active_placements(state, members)
+    else:
+        placements = list(filter(None, map(state.ledger.get_live_placement, members.declared)))
+    return choose_group_cluster(Counter(placement.target for placement in placements))

@@ -39,6 +39,7 @@ from mcs.events.observations import (
 from mcs.names import ALL_SOURCES, get_pool_of_prospective_node
 from mcs.planning.workload import NAMESPACE, ClusterDefinition
 from mcs.projections.decision_folds import fold_decision, fold_decisions
+from mcs.projections.group_runs import merge_incomplete_runs
 from mcs.projections.membership import ChannelProgress, ClusterMember
 from mcs.projections.observation_folds import OBSERVATION_FOLDS
 from mcs.projections.placement import Placement
@@ -361,6 +362,7 @@ class SimulationEngine(ABC, Generic[Time]):
             state.now_ns = self._start_ns + passed_ms * _NS_PER_MS
             state.elapsed_ms = self._start_elapsed_ms + passed_ms
             state.backlog.queue.advance_time(state.elapsed_ms)
+            merge_incomplete_runs(state.backlog)
 
     def _finish(self, run: SimulatedPodRun[Time]) -> None:
         # The pod may have been preempted or deleted since its end was scheduled. In that case,

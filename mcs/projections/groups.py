@@ -2,28 +2,38 @@
 
 from __future__ import annotations
 
+from collections import Counter
+
 from sortedcontainers import SortedList
 
 from mcs.events.groups import Group
 from mcs.projections.equivalence import QueueOrder
 
-GroupKey = tuple[str, str, str]
+GroupName = tuple[str, str, str]
 """The source, namespace and name of a pod group."""
+GroupKey = tuple[str, str, str, int]
+"""A `GroupName`, followed by the number of one run of that group (see `group_runs`)."""
 
 
 class GroupMembers:
-    """The known members of one pod group.
+    """The known members of one run of a pod group.
 
     Attributes:
         declared: The group settings that each member declares, by UID.
         waiting: The sort keys of the members that wait for a placement.
         served: The UIDs of the members that are placed or have ended.
+        ended: The UIDs of the members that have ended.
+        settling: The UIDs of the members that are so new that their owner may create further pods.
+        owners: The number of members of each owner.
     """
 
     def __init__(self) -> None:
         self.declared: dict[str, Group] = {}
         self.waiting: SortedList[QueueOrder] = SortedList()
         self.served: dict[str, None] = {}
+        self.ended: set[str] = set()
+        self.settling: set[str] = set()
+        self.owners: Counter[str] = Counter()
         self._orders: dict[str, QueueOrder] = {}
 
     @property
@@ -36,8 +46,22 @@ class GroupMembers:
         """Whether the group may span several clusters, which requires every member to allow it."""
         return all(group.spread for group in self.declared.values())
 
+    @property
+    def has_finished(self) -> bool:
+        """Whether the run is over, so that only replacements from its own owners may join it."""
+        if len(self.served) > len(self.ended) or not self.ended:
+            return False
+        return len(self.ended) == len(self.declared) or len(self.ended) >= self.size
+
     def set_member(
-        self, uid: str, group: Group, sort_key: QueueOrder | None, *, served: bool
+        self,
+        uid: str,
+        group: Group,
+        sort_key: QueueOrder | None,
+        *,
+        served: bool,
+        ended: bool = False,
+        settling: bool = False,
     ) -> None:
         """Add or update a member.
 
@@ -46,19 +70,33 @@ class GroupMembers:
             group: The group settings that the member declares.
             sort_key: Its sort key in the queue, or None if it does not wait.
             served: Whether it is placed or has ended.
+            ended: Whether it has ended.
+            settling: Whether it is so new that its owner may create further pods.
         """
         self.remove(uid)
         self.declared[uid] = group
+        self.owners[group.owner] += 1
         if sort_key is not None:
             self.waiting.add(sort_key)
             self._orders[uid] = sort_key
         if served:
             self.served[uid] = None
+        if ended:
+            self.ended.add(uid)
+        if settling:
+            self.settling.add(uid)
 
     def remove(self, uid: str) -> None:
         """Remove a member from the group, if it is present."""
-        self.declared.pop(uid, None)
+        group = self.declared.pop(uid, None)
+        if group is None:
+            return
+        self.owners[group.owner] -= 1
+        if not self.owners[group.owner]:
+            del self.owners[group.owner]
         self.served.pop(uid, None)
+        self.ended.discard(uid)
+        self.settling.discard(uid)
         order = self._orders.pop(uid, None)
         if order is not None:
             self.waiting.remove(order)

@@ -12,6 +12,7 @@ from typing import Any, Final, assert_never
 from mcs.errors import BadName
 from mcs.events import subjects
 from mcs.events.frames import ObservationFrame
+from mcs.events.groups import Group
 from mcs.events.node_pools import NodePoolGone, NodePoolObserved
 from mcs.events.observations import (
     ClusterHeartbeat,
@@ -43,9 +44,15 @@ from mcs.events.observations import (
 )
 from mcs.names import split_placement_id
 from mcs.projections.backoff import SCHEMA_WITH_DELAYS, NodePoolBackoffKey, TargetBackoffKey
+from mcs.projections.group_runs import choose_run, join_run
 from mcs.projections.ledger import DelegateEvent
 from mcs.projections.placement import ENDED, REJECTED, Placement, PlacementDesiredState
-from mcs.projections.tables import SCHEMA_WITH_AUTOSCALING, SCHEMA_WITH_LOCAL_PODS, ProjectionTables
+from mcs.projections.tables import (
+    SCHEMA_WITH_AUTOSCALING,
+    SCHEMA_WITH_GUARANTEE,
+    SCHEMA_WITH_LOCAL_PODS,
+    ProjectionTables,
+)
 
 ProxyEvent = ProxyObserved | ProxyDeleting | ProxyGone
 Fold = Callable[[ProjectionTables, ObservationFrame, int, Any], str | None]
@@ -177,7 +184,10 @@ def _fold_proxy(
                 # local pods. Ignore the report, because otherwise the scheduler would place the
                 # running pod a second time.
                 return None
-            state.backlog.observe(frame.cluster, event, resync)
+            if event.group and proxy is None and state.schema >= SCHEMA_WITH_GUARANTEE:
+                _add_group_member(state, frame.cluster, resync, event, event.group)
+            else:
+                state.backlog.observe(frame.cluster, event, resync)
         case ProxyDeleting():
             state.backlog.mark_deleting(event.uid, event.grace_s)
         case ProxyGone():
@@ -185,6 +195,16 @@ def _fold_proxy(
         case _:
             assert_never(event)
     return None
+
+
+def _add_group_member(
+    state: ProjectionTables, source: str, resync: int, event: ProxyObserved, group: Group
+) -> None:
+    """Add a proxy that is reported for the first time, and assign it to a run of its group."""
+    backlog, name = state.backlog, (source, event.namespace, group.name)
+    run = choose_run(backlog.queue.runs.get(name, {}), group)
+    backlog.observe(source, event, resync)
+    join_run(backlog, backlog.proxies[event.uid], run)
 
 
 def _fold_delegate(

@@ -148,6 +148,9 @@ class Proxy(msgspec.Struct, gc=False):
         backoff: The back-off of each cluster that failed to run it.
         deferred: The verdicts of its last deferral, by cluster.
         deferred_group: The group verdict of its last deferral.
+        group_run: The number of the run of its group to which it belongs (see `group_runs`).
+        settles_ms: The log time until which its owner may create further members of the run, or 0
+            if that time has passed.
     """
 
     uid: str
@@ -175,6 +178,8 @@ class Proxy(msgspec.Struct, gc=False):
     backoff: dict[str, Backoff] = {}
     deferred: VerdictsByCluster | None = None
     deferred_group: GroupVerdict | None = None
+    group_run: int = 0
+    settles_ms: int = 0
 
     @property
     def ended(self) -> bool:
@@ -253,8 +258,8 @@ class Proxy(msgspec.Struct, gc=False):
 
     @property
     def group_key(self) -> GroupKey:
-        """The source, namespace and name of the pod's group."""
-        return (self.source, self.namespace, self.group.name if self.group else "")
+        """The source, namespace, name and run of the pod's group."""
+        return (self.source, self.namespace, self.group.name if self.group else "", self.group_run)
 
     @property
     def queue_sort_key(self) -> QueueOrder:

@@ -9,6 +9,7 @@ import heapq
 from collections.abc import Mapping
 
 import msgspec
+from sortedcontainers import SortedList
 
 from mcs.projections.equivalence import (
     EquivalenceClass,
@@ -16,7 +17,7 @@ from mcs.projections.equivalence import (
     QueueOrder,
     WaitingReasons,
 )
-from mcs.projections.groups import GroupKey, GroupMembers
+from mcs.projections.groups import GroupKey, GroupMembers, GroupName
 from mcs.projections.proxy import WAITING, Proxy
 
 _encoder = msgspec.json.Encoder(order="sorted")
@@ -27,7 +28,10 @@ class SchedulingQueue:
 
     Attributes:
         classes: The equivalence classes of the waiting proxies, by key.
-        groups: The members of each pod group.
+        groups: The members of each run of a pod group.
+        runs: The same objects by the name of the group, and then by the number of the run.
+        settling: The `Proxy.settles_ms` and the UID of each group member that has such a time.
+        requeued: The UIDs of the group members that wait again after a placement has failed.
         now_ms: The current log time, against which back-offs expire.
         version: A counter that increases whenever a class or group may have changed.
     """
@@ -35,11 +39,14 @@ class SchedulingQueue:
     def __init__(self, proxies: Mapping[str, Proxy]) -> None:
         self.classes: dict[EquivalenceKey, EquivalenceClass] = {}
         self.groups: dict[GroupKey, GroupMembers] = {}
+        self.runs: dict[GroupName, dict[int, GroupMembers]] = {}
+        self.settling: SortedList[tuple[int, str]] = SortedList()
+        self.requeued: set[str] = set()
         self.now_ms = 0
         self.version = 0
         self._proxies = proxies
         self._queued: dict[str, tuple[EquivalenceClass, QueueOrder, WaitingReasons | None]] = {}
-        self._group_by_uid: dict[str, GroupKey] = {}
+        self._group_by_uid: dict[str, tuple[GroupKey, int]] = {}
         # A heap with the expiry time and proxy UID of each back-off.
         self._backoffs: list[tuple[int, str]] = []
 
@@ -101,17 +108,38 @@ class SchedulingQueue:
 
     def _regroup(self, uid: str, proxy: Proxy | None) -> None:
         """Add a proxy to its pod group, update it there, or remove it from the group."""
-        before = self._group_by_uid.pop(uid, None)
-        if before is not None:
-            self.groups[before].remove(uid)
-        if proxy is not None and proxy.group is not None and proxy.counts_as_group_member:
-            members = self.groups.setdefault(proxy.group_key, GroupMembers())
-            queued = self._queued.get(uid)
-            order = proxy.queue_sort_key if queued is not None and not proxy.problem else None
-            members.set_member(uid, proxy.group, order, served=proxy.phase is not WAITING)
-            self._group_by_uid[uid] = proxy.group_key
-        if before is not None and not self.groups[before].declared:
-            del self.groups[before]
+        if (before := self._group_by_uid.pop(uid, None)) is not None:
+            self._leave_group(uid, *before)
+        if proxy is None or proxy.group is None or not proxy.counts_as_group_member:
+            return
+        key = proxy.group_key
+        if (members := self.groups.get(key)) is None:
+            members = self.groups[key] = GroupMembers()
+            self.runs.setdefault(key[:3], {})[proxy.group_run] = members
+        is_waiting = uid in self._queued and not proxy.problem
+        members.set_member(
+            uid,
+            proxy.group,
+            proxy.queue_sort_key if is_waiting else None,
+            served=proxy.phase is not WAITING,
+            ended=proxy.ended,
+            settling=bool(proxy.settles_ms),
+        )
+        self._group_by_uid[uid] = key, proxy.settles_ms
+        if proxy.settles_ms:
+            self.settling.add((proxy.settles_ms, uid))
+        if is_waiting and proxy.attempts:
+            self.requeued.add(uid)
+
+    def _leave_group(self, uid: str, key: GroupKey, settles_ms: int) -> None:
+        self.settling.discard((settles_ms, uid))
+        self.requeued.discard(uid)
+        self.groups[key].remove(uid)
+        if not self.groups[key].declared:
+            name, run = key[:3], key[3]
+            del self.groups[key], self.runs[name][run]
+            if not self.runs[name]:
+                del self.runs[name]
 
     def _build_key(self, proxy: Proxy) -> EquivalenceKey:
         blocked = []
@@ -125,7 +153,7 @@ class SchedulingQueue:
             shape=_encoder.encode((proxy.requests, proxy.constraints)),
             blocked=tuple(blocked),
             problem=proxy.problem,
-            group=proxy.group.name if proxy.group else "",
+            group=f"{proxy.group.name}/{proxy.group_run}" if proxy.group else "",
             needs=proxy.needs,
             missing=proxy.missing,
         )

@@ -22,6 +22,7 @@ from mcs.names import CLOCK, OPERATOR
 from mcs.projections.added_fields import mark_fields_always_hashed, omit_new_fields_at_default
 from mcs.projections.decision_folds import fold_decisions
 from mcs.projections.digest import combine_digests
+from mcs.projections.group_runs import merge_incomplete_runs
 from mcs.projections.membership import FrameAdmission
 from mcs.projections.observation_folds import OBSERVATION_FOLDS
 from mcs.projections.tables import ProjectionTables
@@ -300,6 +301,7 @@ class State(ProjectionTables):
             self.longest_gap_ms = max(self.longest_gap_ms, gap_ms)
             self.elapsed_ms += min(gap_ms, self.policy.max_gap_s * 1000)
             self.backlog.queue.advance_time(self.elapsed_ms)
+            merge_incomplete_runs(self.backlog)
         else:
             self.compaction.since_ns = time_ns
         # The state's clock counts whole milliseconds, so round the time down. The fraction that is

@@ -18,8 +18,9 @@ from mcs.events.observations import DelegateGone, DelegateRejected, End, Operato
 from tests.log_builder import World, delegate, excluded, node, pod, proxy
 
 
-def member(number, size=3, *, spread=False, **fields):
-    return proxy(f"m{number}", group=Group(name="train", size=size, spread=spread), **fields)
+def member(number, size=3, *, spread=False, owner="", **fields):
+    group = Group(name="train", size=size, spread=spread, owner=owner)
+    return proxy(f"m{number}", group=group, **fields)
 
 
 def two_clusters(first=400, second=700, **policy):
@@ -229,14 +230,15 @@ def test_new_members_of_a_group_share_one_cluster_even_if_all_earlier_members_ha
 def test_finished_members_count_toward_the_group_size_after_their_source_rejoins():
     """This is a regression test for simulator seed 1381."""
     world = two_clusters()
-    world.proxies("c1", member(0, size=2), member(1, size=2), member(2, size=2, cpu=9000))
+    job = {"size": 2, "owner": "Job/a"}
+    world.proxies("c1", member(0, **job), member(1, **job), member(2, cpu=9000, **job))
     assert len(targets(world.cycle())) == 2
     running(world, "m0", "m1")
     ended = [delegate(f"m{n}.1", node="n1", phase=Phase.SUCCEEDED) for n in range(2)]
     world.delegates("c2", "c1", *ended)
     world.command(id="r", verb=OperatorAction.REMOVE, cluster="c1")
     world.cycle()
-    members = [member(n, size=2, ended=n < 2) for n in range(3)]
+    members = [member(n, ended=n < 2, **job) for n in range(3)]
     world.join("c1", node(cpu=400), id="again", proxies=members)
     while not targets(events := world.cycle()):
         assert events

@@ -95,7 +95,7 @@ def test_each_change_to_a_proxy_updates_the_scheduling_queue_and_the_other_proxy
     backlog = after(*changes)
 
     assert (backlog.queue.count == 1, "u1" in backlog.leaving) == (queued, leaving)
-    assert list(backlog.queue.groups) == ([("c1", "default", "g")] if member else [])
+    assert list(backlog.queue.groups) == ([("c1", "default", "g", 0)] if member else [])
 
 
 @pytest.mark.parametrize(

@@ -37,6 +37,9 @@ MAX_GROUP_SIZE: Final = 10_000
 See `Policy.cycle_bytes`.
 """
 
+_JOBSET: Final = "jobset.sigs.k8s.io"
+_MAX_OWNER_LENGTH: Final = 200
+"""The length limit for an owner in the log. The API server does not limit owner references."""
 _NAME: Final = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,251}[A-Za-z0-9])?\Z")
 _SIZE: Final = re.compile(r"[1-9][0-9]{0,8}\Z")
 
@@ -83,7 +86,22 @@ def parse_pod_group(pod: Pod, keys: Keys) -> Group | None:
             f"annotation {keys.group_placement_annotation} is {placement!r}: use {ONE_CLUSTER!r} "
             f"or {SPREAD!r}"
         )
-    return Group(name=name, size=int(size), spread=placement == SPREAD)
+    return Group(name=name, size=int(size), spread=placement == SPREAD, owner=_identify_owner(pod))
+
+
+def _identify_owner(pod: Pod) -> str:
+    """Return the kind and the identity of the workload that created a pod, or "" for a bare pod.
+
+    The Jobs of a JobSet count as one owner. A restart of the JobSet replaces all of its Jobs, and
+    so creates a new owner.
+    """
+    labels = pod.metadata.labels or {}
+    if jobset := labels.get(f"{_JOBSET}/jobset-uid") or labels.get(f"{_JOBSET}/jobset-name"):
+        return f"JobSet/{jobset}/{labels.get(f'{_JOBSET}/restart-attempt', '0')}"
+    controller = next(
+        (each for each in pod.metadata.owner_references or () if each.controller), None
+    )
+    return f"{controller.kind}/{controller.uid}"[:_MAX_OWNER_LENGTH] if controller else ""
 
 
 def find_native_group_name(pod: Pod) -> str:

@@ -103,3 +103,27 @@ def test_lenient_parsing_ignores_invalid_group_annotations():
 
     assert parse_pod_group_leniently(valid, KEYS) == Group(name="g", size=2)
     assert parse_pod_group_leniently(invalid, KEYS) is None
+
+
+def owned(*references, labels=None):
+    document = pod(name="train", size="2", labels=labels)
+    document["metadata"]["ownerReferences"] = references
+    return group(document).owner
+
+
+def test_the_owner_of_a_member_is_its_controller():
+    job = {"kind": "Job", "uid": "j1", "controller": True}
+
+    assert owned({"kind": "ConfigMap", "uid": "c1"}, job) == "Job/j1"
+    assert owned({"kind": "ConfigMap", "uid": "c1"}) == ""
+
+
+def test_the_jobs_of_a_jobset_are_one_owner_until_the_jobset_restarts():
+    def in_jobset(job, attempt):
+        labels = {
+            "jobset.sigs.k8s.io/jobset-uid": "s1",
+            "jobset.sigs.k8s.io/restart-attempt": attempt,
+        }
+        return owned({"kind": "Job", "uid": job, "controller": True}, labels=labels)
+
+    assert in_jobset("j1", "0") == in_jobset("j2", "0") != in_jobset("j3", "1")
