@@ -121,6 +121,10 @@ class CauseChecker:
         """Return whether a proxy is terminating or gone."""
         return uid in self._deleted_proxies
 
+    def get_last_placement(self, uid: str) -> str:
+        """Return the id of a proxy's newest placement, or "" if the proxy was never placed."""
+        return self._last_placements.get(uid, "")
+
     def may_have_run(self, uid: str) -> bool:
         """Return whether a proxy's last delegate may have run, which forbids placing it again."""
         return uid in self._last_placements and not self._has_never_run(self._last_placements[uid])

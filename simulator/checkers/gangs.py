@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from mcs.kubernetes.pods.pod_groups import SPREAD
 from mcs.names import Keys
+from mcs.projections.state import State
 from mcs.testing.api_server import Json
 from simulator.checkers.free_capacity import FreeCapacity
 from simulator.checkers.object_history import ObjectHistory, TrackedPod, list_other_gates
@@ -43,9 +44,20 @@ class GangStatus(NamedTuple):
 
 
 class GangView:
-    """A view that computes the status of gangs from the pods in the clusters."""
+    """A view that computes the status of gangs from the pods in the clusters.
 
-    def __init__(self, history: ObjectHistory, capacity: FreeCapacity, keys: Keys) -> None:
+    The run to which a member belongs depends on the order of the log, and is read from `state`.
+    `GangPlacementChecker` verifies that the scheduler separates the runs.
+    """
+
+    def __init__(
+        self,
+        history: ObjectHistory,
+        capacity: FreeCapacity,
+        keys: Keys,
+        state: State | None = None,
+    ) -> None:
+        self._proxies = state.backlog.proxies if state else {}
         self._history, self._capacity, self._keys = history, capacity, keys
 
     def get_status(self, proxy: TrackedPod) -> GangStatus | None:
@@ -60,13 +72,23 @@ class GangView:
             and _get_annotations(member).get(keys.group_annotation)
             == annotations[keys.group_annotation]
             and not (member.gone or member.deleting)
+            and self._get_run(member) == self._get_run(proxy)
         ]
-        targets = {member.uid: self._find_target(member) for member in members}
-        placed = {member.uid for member in members if member.ended or targets[member.uid]}
+        targets = {member.uid: self._find_target(member) for member in members if not member.ended}
+        # A failed member counts only while another member runs.
+        is_running = any(targets.values())
+        placed = {
+            member.uid
+            for member in members
+            if targets.get(member.uid)
+            or member.phase == "Succeeded"
+            or (member.ended and is_running)
+        }
         waiting = [
             member
             for member in members
-            if member.uid not in placed and not list_other_gates(member.manifest["spec"])
+            if not (member.ended or member.uid in placed)
+            and not list_other_gates(member.manifest["spec"])
         ]
         size, spread = (
             int(annotations[keys.group_size_annotation]),
@@ -94,6 +116,10 @@ class GangView:
         """
         counts = [self._capacity.count_fitting_pods(name, spec) for name in clusters]
         return (sum(counts) if gang.spread else max(counts, default=0)) >= gang.unplaced
+
+    def _get_run(self, proxy: TrackedPod) -> int:
+        projected = self._proxies.get(proxy.uid)
+        return projected.group_run if projected else 0
 
     def _find_target(self, proxy: TrackedPod) -> str:
         """Return the cluster of a proxy's existing delegate, or "" if it has none."""

@@ -144,6 +144,15 @@ def test_after_a_cluster_rejoins_only_the_pods_that_it_reports_again_count_as_ga
     assert len(world.gang_violations()) == found
 
 
+def test_i5_counting_the_finished_members_of_an_earlier_run_is_a_violation():
+    world = GangWorld(member("u1"), member("u2"))
+    world.place(u1="c1", u2="c1")
+    world.proxies("c1", member("u1", ended=True), member("u2", ended=True), member("u3"))
+    world.place(u3="c1")
+
+    assert "only 0 other members are placed" in world.gang_violations()[0]
+
+
 def test_the_largest_size_that_any_member_declares_is_the_size_of_the_gang():
     world = GangWorld(member("u1"), member("u2", size=3))
     world.place(u1="c1", u2="c1")
