@@ -100,6 +100,8 @@ class ProxyTable:
             proxy.backoff = previous.backoff
             proxy.deferred = previous.deferred
             proxy.deferred_group = previous.deferred_group
+            proxy.group_run = previous.group_run
+            proxy.settles_ms = previous.settles_ms
             if previous.missing and not proxy.missing:
                 # The pod referred to objects that did not exist, and those objects exist now. The
                 # missing objects might be the reason why the pod failed to start earlier. Clear the

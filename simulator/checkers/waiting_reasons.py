@@ -50,7 +50,7 @@ class WaitingReasonChecker:
     ) -> None:
         self._history, self._capacity, self._logged = history, capacity, logged
         self._keys, self._state = keys, state
-        self._gangs = GangView(history, capacity, keys)
+        self._gangs = GangView(history, capacity, keys, state)
 
     def find_problems(self, proxy: TrackedPod) -> Iterator[str]:
         """Yield a description of each error in the reason that an unbound proxy shows."""
