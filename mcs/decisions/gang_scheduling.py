@@ -72,10 +72,7 @@ class FreeGangCapacity:
 
     def reserve(self, shape: EquivalenceClass, cluster: str) -> str:
         """Reserve capacity for one pod in a cluster where it fits, and return the node's name."""
-        fits = (
-            e.scores.compute_cluster_fit(shape.requests, shape.constraints, cluster)
-            for e in self._selectors
-        )
+        fits = (each.compute_class_fit(shape, cluster) for each in self._selectors)
         node = next(fit.node for fit in fits if fit.node)
         self._selection.reserve(NodeChoice(cluster, node), shape.requests)
         return node

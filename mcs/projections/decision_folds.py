@@ -111,7 +111,9 @@ def _withdraw(state: ProjectionTables, event: PlacementWithdrawn) -> None:
     placement = state.ledger.apply(event)
     pool = state.inventory.get_pool_to_scale_up(event.placement)
     if pool and placement is not None and event.reason is TerminationCause.CANNOT_START:
-        state.back_off(NodePoolBackoffKey(event.target, pool), placement.problem)
+        is_refused = placement.seen is not None and placement.seen.refused
+        if not (is_refused and state.inventory.prospects.is_tailored_to_pods(event.target, pool)):
+            state.back_off(NodePoolBackoffKey(event.target, pool), placement.problem)
     if event.node:
         state.backlog.pin_to_target(event.uid, event.node.removeprefix(VIRTUAL_NODE_PREFIX))
     state.backlog.refresh_phase_and_indexes(event.uid, changed=False)

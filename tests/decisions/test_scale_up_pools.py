@@ -9,7 +9,7 @@ from mcs.events.node_pools import LabelChoices
 from mcs.events.observations import ObjectObserved
 from mcs.kubernetes.nodes.node_pools import parse_node_pool_option
 from mcs.projections.serialization import deserialize_state, serialize_state
-from tests.decisions.test_scale_up import GPU, federation, gpus, placed, places, pool
+from tests.decisions.test_scale_up import GPU, federation, gpus, placed, places, pool, refused
 
 ANY = parse_node_pool_option("auto=any")
 A100 = f"a100=8x{GPU},96cpu,max=1"
@@ -106,3 +106,10 @@ def test_a_declared_pool_does_not_scale_up_for_an_expendable_group():
     group = Group(name="train", size=2)
 
     assert not placed(world, *(gpus(uid, group=group, **OF_CLASS_SPARE) for uid in ("u1", "u2")))
+
+
+def test_a_pool_that_refused_one_pod_still_takes_others_if_mcs_only_guesses_what_it_offers():
+    world = federation(c2=[ANY], c3=[pool()])
+    assert refused(world)
+
+    assert placed(world, gpus("u2", pinned_to="c2"))["u2"] == ("c2", "+auto/1")
