@@ -18,7 +18,7 @@ from mcs.events.subjects import delegate_channel
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.objects.devices import select_device_requests
 from mcs.kubernetes.observations import observe_delegate
-from mcs.kubernetes.ownership import DelegateOwner, find_delegate_owner
+from mcs.kubernetes.ownership import DelegateOwner
 from mcs.kubernetes.status import delegate_status
 from mcs.kubernetes.status.delegate_start import has_delegate_started
 from mcs.log.placement_ledger import PlacementLedger
@@ -195,9 +195,10 @@ class DelegateReporter:
 
     def _publish_throttled(self, placement: str) -> None:
         pod = self._pods.delegates.get(placement)
-        owned = find_delegate_owner(pod, self._keys) if pod is not None else None
-        if pod is not None and owned is not None:
-            self._publish(owned, pod)
+        # The informer also knows the owner of a local pod, which has no labels of a delegate.
+        owner = self._pods.get_owner(pod.metadata.uid) if pod is not None else None
+        if pod is not None and owner is not None:
+            self._publish(owner, pod)
 
     def _publish_gone(self, source: str, placement: str, pod: PodKey, end: End) -> None:
         self._usage.remove_delegate(placement)
