@@ -9,6 +9,7 @@ from typing import Final
 import msgspec
 
 from mcs.errors import ClusterError
+from mcs.kubernetes.admission.stateful_sets import decode_stateful_set, list_stateful_set_warnings
 from mcs.kubernetes.admission.workload_review import decode_workload_review, list_service_warnings
 from mcs.kubernetes.kinds import SERVICES
 from mcs.names import Keys
@@ -35,7 +36,7 @@ class WorkloadAdmissionHandler:
     async def review(self, body: bytes) -> tuple[int, bytes]:
         """Handle an AdmissionReview, and return the HTTP status and the response body."""
         try:
-            review = decode_workload_review(body)
+            review, stateful_set = decode_workload_review(body), decode_stateful_set(body)
         except (msgspec.DecodeError, UnicodeError) as error:
             return _BAD_REQUEST, msgspec.json.encode(
                 {"message": f"not a valid AdmissionReview of a workload: {error}"}
@@ -46,4 +47,6 @@ class WorkloadAdmissionHandler:
             _logger.warning("cannot list Services in %s: %s", review.namespace, error)
             return _OK, review.encode_response([])
         messages = list_service_warnings(review, services, self._name, self._joined, self._keys)
+        if stateful_set is not None:
+            messages += list_stateful_set_warnings(stateful_set, services, self._keys)
         return _OK, review.encode_response(messages)

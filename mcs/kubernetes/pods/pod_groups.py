@@ -67,7 +67,7 @@ def parse_pod_group(pod: Pod, keys: Keys) -> Group | None:
     ):
         raise BadGroup(
             f"the pod group has no size: add annotation {keys.group_size_annotation} with the "
-            "number of pods to place together"
+            'number of pods to place together, or with "1" to only keep the pods in one cluster'
         )
     if size is None:
         return None
