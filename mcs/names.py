@@ -58,6 +58,7 @@ PROVIDER: Final = "mcs"
 DEFAULT_DOMAIN: Final = "multicluster.admiralty.io"
 # The key of the annotation that holds a local pod's placement id, without the domain prefix.
 PLACEMENT: Final = "placement"
+HOLD: Final = "hold"
 
 _LABEL = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?\Z")
 # An attempt number must not have leading zeros, so that each attempt has exactly one placement id.
@@ -130,8 +131,16 @@ class Keys(msgspec.Struct, frozen=True):
 
     @property
     def placement_annotation(self) -> str:
-        """The annotation that holds the placement id of an elected pod that runs locally."""
+        """The annotation that holds the placement id of an elected pod that runs locally.
+
+        On a proxy that has lost its gate, the value is `<uid>.waiting` instead.
+        """
         return self.key(PLACEMENT)
+
+    @property
+    def hold_label(self) -> str:
+        """The label that makes the API server refuse to bind a proxy that has lost its gate."""
+        return self.key(HOLD)
 
     @property
     def force_local_annotation(self) -> str:
@@ -280,6 +289,11 @@ def split_placement_id(placement: str) -> tuple[ProxyUid, int]:
     if not uid or not _ATTEMPT.match(attempt):
         raise BadName(f"{placement!r} is not a placement id (<proxy uid>.<attempt>)")
     return ProxyUid(uid), int(attempt)
+
+
+def format_waiting_mark(uid: str) -> str:
+    """Return the value of the placement annotation for a proxy that waits without a gate."""
+    return f"{uid}.waiting"
 
 
 def is_virtual_node_name(node: str | None) -> bool:

@@ -45,6 +45,7 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
         labels: The labels by which pods can select the cluster, in addition to its name.
         joined_networks: Name patterns of the targets whose pod IPs are reachable from this cluster.
         pools: The node pools that can scale up. Their node counts are not set.
+        falls_back: Whether waiting pods may run in this cluster while no scheduler is active.
         heartbeat_s: The interval between heartbeats. By default, a cluster is considered lost after
             40 s, so seven heartbeats may be missing.
         resync_every_s: The minimum interval between full resyncs, which publish all pods again.
@@ -62,6 +63,7 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
     labels: dict[str, str] = {}
     joined_networks: tuple[str, ...] = ()
     pools: tuple[NodePoolObserved, ...] = ()
+    falls_back: bool = True
     heartbeat_s: float = 5.0
     resync_every_s: float = 10.0
     backlog_bytes: int = 64 * 1024 * 1024

@@ -121,7 +121,9 @@ async def run_agent(
         # delay the event log.
         name = f"mcs agent {settings.cluster} streams"
         connections.append(await wait_for_log(stack, source, name))
-        settings = msgspec.structs.replace(settings, labels=await labels())
+        settings = msgspec.structs.replace(
+            settings, labels=await labels(), falls_back=not webhook.refuse_while_away
+        )
         agent = _build_agent(settings, cluster, connections, admission, registry, servers=servers)
         await _run_until_cancelled(agent)
 

@@ -30,6 +30,7 @@ from mcs.names import is_virtual_node_name
 from mcs.projections.membership import ClusterMember
 from mcs.projections.placement import Placement
 from mcs.projections.state import State
+from mcs.projections.tables import SCHEMA_WITH_GUARANTEE
 
 MAX_PLACEMENTS: Final = 500
 """The most placements that one cycle restates, which takes about 10 ms."""
@@ -68,7 +69,10 @@ def _build_start_event(state: State) -> CompactionStarted:
     members = state.membership.members
     clusters = tuple(_describe_cluster(members[name]) for name in sorted(members))
     return CompactionStarted(
-        clusters=clusters, schema=state.schema, erased_by=state.compaction.demanded_by
+        clusters=clusters,
+        schema=state.schema,
+        erased_by=state.compaction.demanded_by,
+        grow_after_s=state.policy.grow_after_s if state.schema >= SCHEMA_WITH_GUARANTEE else 0,
     )
 
 

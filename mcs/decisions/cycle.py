@@ -5,9 +5,10 @@ The steps are:
 1. Mark clusters as lost, recovered or removed.
 2. Withdraw placements, and evict or release proxies (`withdrawals`).
 3. Update the delegates whose proxies changed (`delegate_updates`).
-4. Place or defer waiting pods, in queue order (`placement`).
-5. Move pods that cannot start in their target (`relocation`).
-6. Compact the log (`compaction`).
+4. Record the waiting pods that their source has bound to a node (`local_bindings`).
+5. Place or defer waiting pods, in queue order (`placement`).
+6. Move pods that cannot start in their target (`relocation`).
+7. Compact the log (`compaction`).
 
 The same state always gives the same decisions, and the state after them gives no further ones.
 Decisions that exceed the cycle's budget are left to the next cycle.
@@ -21,6 +22,7 @@ from mcs.decisions.capacity.selection import ClusterSelector
 from mcs.decisions.compaction import advance_compaction
 from mcs.decisions.cycle_budget import CycleBudget
 from mcs.decisions.delegate_updates import update_delegates
+from mcs.decisions.local_bindings import record_local_bindings
 from mcs.decisions.placement import place_pods
 from mcs.decisions.withdrawals import decide_withdrawals
 from mcs.events.decisions import ClusterLost, ClusterRecovered, ClusterRemoved, Decision
@@ -50,6 +52,7 @@ def decide(state: State) -> CycleResult:
     finished = (
         decide_withdrawals(state, budget)
         and update_delegates(state, budget)
+        and record_local_bindings(state, budget)
         and place_pods(state, budget)
     )
     finished = finished and advance_compaction(state, budget)

@@ -11,7 +11,7 @@ At worst a placement waits, and the executor logs the reason.
 
     delegate      placement               step
     ------------  ----------------------  ----------------------------------------------------
-    local pod     withdrawn if unstarted  bind it to a virtual node, if it has no node yet
+    local pod     withdrawn if unstarted  make it a waiting proxy again, if it has no node yet
     local pod     any other               nothing, because it runs in its source cluster
     exists        unknown                 wait: the observer reports it, the executor keeps it
     exists        wanted                  nothing
@@ -93,8 +93,12 @@ class DeleteDelegatePod(msgspec.Struct, frozen=True, kw_only=True):
     grace_s: int | None = None
 
 
+class ReturnToQueue(msgspec.Struct, frozen=True):
+    """The step that turns a local pod without a node into a proxy that waits for a cluster."""
+
+
 class BindToVirtualNode(msgspec.Struct, frozen=True):
-    """The step that binds a local pod to a virtual node, so that it can run in another cluster."""
+    """The step that binds a local pod to a virtual node, as schedulers before schema 7 request."""
 
     node: str
 
@@ -118,6 +122,7 @@ class NoActionNeeded(msgspec.Struct, frozen=True):
 DelegateStep = (
     CreateDelegatePod
     | DeleteDelegatePod
+    | ReturnToQueue
     | BindToVirtualNode
     | ReportDelegateGone
     | WaitForChange
@@ -170,13 +175,12 @@ def _reconcile_local_pod(placement: Placement, pod: Pod) -> DelegateStep:
 
     The pod moves only if it is reassigned to another cluster before it has a node in this one.
     """
-    leaves = (
-        placement.intent is PlacementDesiredState.WITHDRAWN_IF_UNSTARTED
-        and is_virtual_node_name(placement.node)
-    )
-    if leaves and not pod.spec.node_name and not pod.metadata.deletion_timestamp:
+    is_withdrawn = placement.intent is PlacementDesiredState.WITHDRAWN_IF_UNSTARTED
+    if not is_withdrawn or pod.spec.node_name or pod.metadata.deletion_timestamp:
+        return NoActionNeeded()
+    if is_virtual_node_name(placement.node):
         return BindToVirtualNode(placement.node)
-    return NoActionNeeded()
+    return ReturnToQueue()
 
 
 def _delete_unstarted(placement: Placement, pod: Pod) -> DelegateStep:

@@ -31,7 +31,9 @@ from mcs.decisions.gang_scheduling import (
 )
 from mcs.decisions.pod_decisions import build_pod_deferred, build_pod_placed
 from mcs.decisions.preemption import PreemptionPlanner
+from mcs.decisions.refusals import exclude_too_small_clusters
 from mcs.decisions.relocation import relocate_stuck_pods
+from mcs.decisions.retry_order import list_search_stages
 from mcs.decisions.scale_up import may_scale_up
 from mcs.events.decisions import GroupExceedsCycleBudget, PodPlaced
 from mcs.names import PodKey, format_delegate_name
@@ -202,14 +204,11 @@ class PlacementCycle:
             if outcome.waiting_for is not None or not outcome.fits:
                 self._unplaced.append(UnplacedPods(pods, followed, outcome.waiting_for))
                 return True
-        choice = self.selection.choose(followed) or self.preemption.choose(followed)
-        growth = self.selection.scale_up_selector if choice is None else None
-        if growth is not None and may_scale_up(self._state, self._state.backlog.proxies[uid]):
-            choice = growth.choose(followed)
+        proxy = self._state.backlog.proxies[uid]
+        choice = self._choose(followed, proxy)
         if choice is None:
             self._unplaced.append(UnplacedPods(pods, followed, None))
             return True
-        proxy = self._state.backlog.proxies[uid]
         event = self._build_decision(proxy, choice)
         if not self._budget.try_add_decision(event):
             return False
@@ -219,6 +218,18 @@ class PlacementCycle:
         self._placed_uids.add(uid)
         queue.enqueue_next_pod(number)
         return True
+
+    def _choose(self, pods: EquivalenceClass, proxy: Proxy) -> NodeChoice | None:
+        """Choose a node by free capacity, preemption or scale-up, preferring untried clusters."""
+        for stage in list_search_stages(pods):
+            choice = self.selection.choose(stage) or self.preemption.choose(stage)
+            # If the source's autoscaler is already adding a node, no other cluster may add one.
+            growth = None if choice or proxy.awaits_node else self.selection.scale_up_selector
+            if growth is not None and may_scale_up(self._state, proxy):
+                choice = growth.choose(stage)
+            if choice is not None:
+                return choice
+        return None
 
     def _pin_group(self, proxy: Proxy, target: str) -> None:
         """Pin a pod group to this member's target, unless the group is pinned or may spread."""
@@ -257,6 +268,9 @@ class PlacementCycle:
         reasons, proxies = unplaced.reasons, self._state.backlog.proxies
         if reasons is None:
             verdicts = self.selection.get_verdicts(unplaced.judged_as)
+            if unplaced.pods.key.blocked:
+                first = proxies[unplaced.pods.orders[0][2]]
+                verdicts = exclude_too_small_clusters(self._state, first, verdicts)
             if unplaced.pods.key.group:
                 verdicts = mark_group_too_large(verdicts)
             reasons = WaitingReasons(verdicts)

@@ -9,6 +9,7 @@ nothing, and a status that another writer changed is restored.
 
     situation                    step
     ---------------------------  -----------------------------------------------------------
+    bound by its own cluster     nothing: the pod runs there, and its kubelet reports it
     released                     remove the finalizer, and set the delegate's end or Failed
     being deleted                show the delegate's last status
     evicted                      delete the proxy, so that its controller can replace it
@@ -35,6 +36,7 @@ from mcs.decisions.reason_text import format_deferral, format_reason
 from mcs.events.decisions import PodDeferred, ProxyReleased
 from mcs.events.observations import DelegateObserved, End, Phase
 from mcs.kubernetes.kinds import Pod
+from mcs.kubernetes.ownership import is_bound_locally
 from mcs.kubernetes.pods.constraints import list_non_mcs_scheduling_gates
 from mcs.kubernetes.status import scheduled_condition
 from mcs.names import Keys, format_virtual_node_name, get_pool_of_prospective_node
@@ -153,9 +155,10 @@ ProxyStep = (
 def reconcile_proxy(view: ProxyView, keys: Keys) -> tuple[ProxyStep, ...]:
     """Return the next steps for a proxy, in order."""
     proxy, latest = view.proxy, view.latest
-    if view.released is not None:
+    is_local = is_bound_locally(proxy, keys)
+    if view.released is not None and not is_local:
         return _release(view, view.released, keys)
-    if latest is not None and latest.live and latest.runs_locally:
+    if is_local or (latest is not None and latest.live and latest.runs_locally):
         return ()
     if proxy.metadata.deletion_timestamp:
         return _show(view, latest)
@@ -239,7 +242,8 @@ def _fail_results_lost(latest: Placement, why: str) -> FinishProxy:
 
 def _finish(latest: Placement) -> FinishProxy | None:
     """Return the step that sets a terminal phase if the delegate's end was never observed."""
-    if latest.stage is not PlacementStage.GONE or latest.phase.ended:
+    # A local placement that ends while its pod still exists has returned the pod to the queue.
+    if latest.stage is not PlacementStage.GONE or latest.phase.ended or latest.runs_locally:
         return None
     where = f"{latest.target}: {latest.namespace}/{latest.delegate}"
     match latest.end:

@@ -1,24 +1,24 @@
-"""Moves pods that cannot start in their target, if they currently fit in another cluster.
+"""Moves pods that cannot start in their target.
 
 The scheduler withdraws the delegate. Once that is gone, the pod is placed like any waiting pod. A
-local pod is first bound to the virtual node of the other cluster, so that kube-scheduler in its
-source can no longer start it.
+withdrawn local pod is not deleted, but becomes a waiting proxy again.
 
-- A pod that fits in no other cluster stays, because its kubelet or kube-scheduler notices within
-  seconds when the cause is fixed.
-- Each attempt gets twice as much time as the previous one, so a pod that can start nowhere moves
-  less and less often.
+- A pod that may wait in its source cluster is always withdrawn, because the source may be able to
+  run the pod even if the scheduler sees no capacity there.
+- Any other pod stays if it fits in no other cluster, because its kubelet or kube-scheduler notices
+  within seconds when the cause is fixed.
+- Each attempt in a cluster gets twice as much time as the previous attempt in that cluster, so a
+  pod that is only slow to start eventually gets enough time.
 - A group that must share one cluster moves as a whole or not at all.
-- A pod that has no node can also move to a cluster where it preempts other pods.
-- A pod that waits for a new node gets more time, unless an autoscaler refuses to add the node. Only
-  such a pod can move to a cluster that must scale up, because other pods might fail there too.
+- A pod that has no node can also move to a cluster where it preempts other pods, or that scales up.
+- A pod that waits for a new node gets more time, unless an autoscaler refuses to add the node.
 
 Relocation runs after the waiting pods were placed, and uses the capacity that they left.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from mcs.decisions.capacity.selection import ClusterSelector
@@ -26,38 +26,43 @@ from mcs.decisions.cycle_budget import CycleBudget
 from mcs.decisions.gang_placement import GangCapacity
 from mcs.decisions.gang_scheduling import FreeGangCapacity, reserve_in_other_cluster
 from mcs.decisions.preemption import PreemptionPlanner
-from mcs.decisions.scale_up import waits_for_node
+from mcs.decisions.scale_up import get_scale_up_timeout_s, may_scale_up
 from mcs.decisions.withdrawals import build_withdrawal
-from mcs.events.decisions import TerminationCause
+from mcs.events.decisions import PlacementWithdrawn, TerminationCause
 from mcs.names import format_virtual_node_name, is_virtual_node_name
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.placement import Placement, PlacementDesiredState
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
+from mcs.projections.tables import SCHEMA_WITH_GUARANTEE
 
 MAX_PODS: Final = 256
 """The most overdue pods that a cycle examines. The next cycle continues with the following ones."""
 _MAX_DOUBLINGS: Final = 20
+_MAX_DETOUR_DOUBLINGS: Final = 4
+"""The limit for a pod that may wait in its source, which cannot bind the pod during an attempt."""
 
 
 def relocate_stuck_pods(
     state: State, selection: ClusterSelector, preemption: PreemptionPlanner, budget: CycleBudget
 ) -> bool:
-    """Withdraw stuck delegates that fit in another cluster. Return False if the cycle is full."""
+    """Withdraw stuck delegates that may start elsewhere. Return False if the cycle is full."""
     proxies, queue = state.backlog.proxies, state.backlog.queue
     done: set[str] = set()
     # The kinds of stuck pods for which this cycle found no capacity in another cluster. Further
     # pods of the same equivalence class in the same target are skipped without a new search.
     unmovable: set[object] = set()
     for placement in _find_candidates(state):
-        grows = bool(state.inventory.get_pool_to_scale_up(placement.id))
+        proxy = proxies[placement.uid]
+        if _returns_to_source(state, proxy, placement):
+            if not budget.try_add_all_decisions(_build_withdrawals(state, [placement], "")):
+                return False
+            continue
         lacks_node = placement.seen is not None and not placement.seen.node
-        key = (
-            queue.compute_equivalence_class(proxies[placement.uid]).key,
-            placement.target,
-            grows,
-            lacks_node,
+        grows = bool(state.inventory.get_pool_to_scale_up(placement.id)) or (
+            lacks_node and state.schema >= SCHEMA_WITH_GUARANTEE and may_scale_up(state, proxy)
         )
+        key = (queue.compute_equivalence_class(proxy).key, placement.target, grows, lacks_node)
         if placement.uid in done or key in unmovable:
             continue
         moving = _list_moving_together(state, placement)
@@ -78,22 +83,40 @@ def relocate_stuck_pods(
         if not destination:
             unmovable.add(key)
             continue
-        # The withdrawal of a local pod names the virtual node to which the pod must be bound. Older
-        # versions of the scheduler did not include that name. A pod that an older version withdrew
-        # therefore gets a second withdrawal, which includes the name.
-        events = [
-            build_withdrawal(
-                *(each, TerminationCause.CANNOT_START),
-                unstarted_only=True,
-                node=format_virtual_node_name(destination) if each.runs_locally else "",
-            )
-            for each in moving
-            if each.intent is PlacementDesiredState.WANTED
-            or (each.runs_locally and not is_virtual_node_name(each.node))
-        ]
+        events = _build_withdrawals(state, moving, destination)
         if events and not budget.try_add_all_decisions(events):
             return False
     return True
+
+
+def _returns_to_source(state: State, proxy: Proxy, placement: Placement) -> bool:
+    """Return whether a stuck pod goes back to wait in its source, wherever else it may fit."""
+    if not proxy.may_wait_locally or placement.intent is not PlacementDesiredState.WANTED:
+        return False
+    if placement.runs_locally:
+        return not proxy.pinned_to
+    source = state.membership.members.get(proxy.source)
+    is_open = source is not None and not (source.cordoned or source.cordons.get(source.name))
+    return is_open and may_scale_up(state, proxy)
+
+
+def _build_withdrawals(
+    state: State, placements: Sequence[Placement], destination: str
+) -> list[PlacementWithdrawn]:
+    """Build the withdrawals that the placements still need in order to move to `destination`."""
+    events = []
+    for placement in placements:
+        # An older agent cannot hold a local pod, so it must bind the pod to the virtual node of the
+        # destination. The first schedulers did not name that node. A pod that one of them withdrew
+        # therefore gets a second withdrawal.
+        binds = placement.runs_locally and not state.backlog.proxies[placement.uid].can_be_held
+        if placement.intent is PlacementDesiredState.WANTED or (
+            binds and not is_virtual_node_name(placement.node)
+        ):
+            node = format_virtual_node_name(destination) if binds else ""
+            cause = TerminationCause.CANNOT_START
+            events.append(build_withdrawal(placement, cause, unstarted_only=True, node=node))
+    return events
 
 
 def _find_candidates(state: State) -> Iterator[Placement]:
@@ -127,10 +150,21 @@ def _is_bound_locally(placement: Placement) -> bool:
 
 
 def _is_late(state: State, placement: Placement) -> bool:
-    policy = state.policy
-    timeout_s = policy.grow_within_s if waits_for_node(state, placement) else policy.stuck_after_s
-    timeout_ms = timeout_s * 1000 << min(placement.attempt - 1, _MAX_DOUBLINGS)
-    return state.elapsed_ms - placement.since_ms > timeout_ms
+    """Return whether a placement's delegate has been stuck for longer than its time limit."""
+    scale_up_s = get_scale_up_timeout_s(state, placement)
+    timeout_ms = (scale_up_s or state.policy.stuck_after_s) * 1000
+    stuck_ms = state.elapsed_ms - placement.since_ms
+    if stuck_ms <= timeout_ms:
+        return False
+    if state.schema < SCHEMA_WITH_GUARANTEE:
+        return stuck_ms > timeout_ms << min(placement.attempt - 1, _MAX_DOUBLINGS)
+    proxy = state.backlog.proxies.get(placement.uid)
+    limit = _MAX_DOUBLINGS
+    if proxy is not None and proxy.may_wait_locally:
+        limit = 0 if scale_up_s else _MAX_DETOUR_DOUBLINGS
+    attempts = state.ledger.by_proxy[placement.uid].values()
+    earlier = sum(each.target == placement.target for each in attempts) - 1
+    return stuck_ms > timeout_ms << min(earlier, limit)
 
 
 def _is_leaving(state: State, proxy: Proxy, placement: Placement) -> bool:

@@ -73,10 +73,3 @@ def get_scale_up_timeout_s(state: State, placement: Placement) -> int:
     if seen.awaits_node and not seen.node and state.schema >= SCHEMA_WITH_GUARANTEE:
         return max(state.policy.grow_within_s, NODE_PROVISION_TIMEOUT_S)
     return state.policy.grow_within_s if state.inventory.get_pool_to_scale_up(placement.id) else 0
-
-
-def waits_for_node(state: State, placement: Placement) -> bool:
-    """Return whether a delegate waits for a new node that the autoscaler has not refused."""
-    if placement.seen is None or placement.seen.refused:
-        return False
-    return bool(state.inventory.get_pool_to_scale_up(placement.id))

@@ -41,6 +41,7 @@ from mcs.kubernetes.admission.gate_policies import (
     build_gate_policy,
     build_gate_warning_policy,
 )
+from mcs.kubernetes.admission.hold_policy import build_hold_policy
 from mcs.kubernetes.admission.policies import (
     DELEGATES_POLICY,
     NODES_POLICY,
@@ -238,6 +239,7 @@ def _build_policies(namespace: str, keys: Keys) -> list[Json]:
         build_policy_binding(GATE_POLICY),
         build_gate_warning_policy(keys),
         build_policy_binding(GATE_WARNING_POLICY, "Warn"),
+        *build_hold_policy(keys),
         *build_fallback_policy(keys),
         *build_agent_policies(namespace, user, keys),
     ]

@@ -228,12 +228,15 @@ class PodPlaced(PlacementDecision, tag="pod.placed", frozen=True, kw_only=True):
         requests: The resource requests of the pod.
         victims: The lower-priority pods that the target's kube-scheduler has to preempt on that
             node. Pods of mcs are listed by placement id, and other pods by UID.
+        already_bound: Whether the source's own scheduler had bound the pod to `node`, so that the
+            decision only records that fact.
     """
 
     digest: str
     node: str
     requests: dict[str, Count] = {}
     victims: tuple[str, ...] = ()
+    already_bound: bool = False
 
     @property
     def in_place(self) -> bool:
@@ -260,7 +263,8 @@ class PlacementWithdrawn(PlacementDecision, tag="placement.withdrawn", frozen=Tr
         reason: The cause of the withdrawal.
         grace_s: The grace period of the deletion, or None for the pod's own.
         unstarted_only: Whether the withdrawal applies only if the delegate has not started.
-        node: For a local pod that found no node in its source, the virtual node to bind it to.
+        node: For a local pod whose agent cannot hold it, the virtual node to bind the pod to.
+            Without a node, a withdrawn local pod becomes a waiting proxy again.
     """
 
     reason: TerminationCause
@@ -341,11 +345,13 @@ class CompactionStarted(Event, tag="compaction.started", frozen=True, kw_only=Tr
         schema: The schema version that agents may write.
         erased_by: The operator who requested that all earlier events be erased. It is empty if they
             are retained for a while.
+        grow_after_s: The policy's setting of that name, which agents need too.
     """
 
     clusters: tuple[KnownCluster, ...] = ()
     schema: Count
     erased_by: str = ""
+    grow_after_s: Count = 0
 
 
 class PlacementRestated(PlacementDecision, tag="placement.restated", frozen=True, kw_only=True):

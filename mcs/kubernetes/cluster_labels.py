@@ -100,6 +100,24 @@ def requires_any_label(spec: Json, labels: Mapping[str, str]) -> bool:
     return not labels.keys().isdisjoint(keys | get_dict(spec, "nodeSelector").keys())
 
 
+def needs_cluster_labels(spec: Json, labels: Mapping[str, str]) -> bool:
+    """Return whether a pod's node rules would mean something else on nodes without these labels.
+
+    Such a pod cannot run unchanged in the cluster that has the labels. A rule that only excludes
+    other values, such as `country NotIn [de]` in France, holds with and without the label.
+    """
+    terms = get_list(_get_required_affinity(spec), "nodeSelectorTerms")
+    requirements = (
+        _parse_requirement(expression)
+        for term in terms
+        for expression in get_list(term, "matchExpressions")
+        if expression.get("key") in labels
+    )
+    return not labels.keys().isdisjoint(get_dict(spec, "nodeSelector")) or any(
+        each.operator != "NotIn" or not each.holds(labels) for each in requirements
+    )
+
+
 def remove_satisfied_requirements(
     spec: Json, labels: Mapping[str, str], nodes: Iterable[Mapping[str, str]] = ()
 ) -> Json:

@@ -7,6 +7,7 @@ finished pods, and pods that kube-scheduler has not yet tried to schedule.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final
 
 import msgspec
@@ -22,12 +23,13 @@ from mcs.events.observations import (
     ProxyObserved,
     VirtualNodeObserved,
 )
+from mcs.kubernetes.cluster_labels import needs_cluster_labels
 from mcs.kubernetes.kinds import Node, Pod, Raw
 from mcs.kubernetes.nodes.node_pools import KARPENTER_POOL_LABEL
 from mcs.kubernetes.objects.copies import restore_names_of_copied_objects
 from mcs.kubernetes.objects.dependencies import list_pod_dependencies
 from mcs.kubernetes.objects.task_results import list_task_result_dependencies
-from mcs.kubernetes.ownership import find_local_placement, is_virtual_node
+from mcs.kubernetes.ownership import find_local_placement, is_ungated, is_virtual_node
 from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.pods.constraints import (
     extract_scheduling_constraints,
@@ -139,13 +141,13 @@ def is_unschedulable(pod: Pod) -> bool:
     return bool(find_unschedulable_message(pod.status.conditions or ()))
 
 
-def observe_proxy(pod: Pod, keys: Keys) -> ProxyObserved:
+def observe_proxy(pod: Pod, keys: Keys, labels: Mapping[str, str] = {}) -> ProxyObserved:
     """Return the observation of a proxy, with the facts that the scheduler needs to place it.
 
     The facts describe the pod that the user wrote. If that pod is invalid or too large for the log,
-    the observation reports the problem instead.
+    the observation reports the problem instead. `labels` are the labels of the pod's cluster.
     """
-    ended = get_phase(pod).ended
+    ended, ungated = get_phase(pod).ended, is_ungated(pod, keys)
     identity = ProxyObserved(
         uid=pod.metadata.uid,
         namespace=pod.metadata.namespace,
@@ -155,6 +157,8 @@ def observe_proxy(pod: Pod, keys: Keys) -> ProxyObserved:
         ended=ended,
         group=parse_pod_group_leniently(pod, keys),
         user=(pod.metadata.annotations or {}).get(keys.creator_annotation, "")[:MAX_USER_LENGTH],
+        ungated=ungated,
+        local_node=(pod.spec.node_name or "") if ungated else "",
     )
     try:
         is_local = find_local_placement(pod, keys) is not None
@@ -179,7 +183,10 @@ def observe_proxy(pod: Pod, keys: Keys) -> ProxyObserved:
             ),
             dependencies=(*list_pod_dependencies(user.spec), *list_task_result_dependencies(pod)),
             pinned_to=_find_pinned_cluster(pod, keys),
-            may_stay=pod.spec.scheduler_name != SCHEDULER_NAME,
+            # Another webhook or a queue can add a cluster label to the pod's node selector after
+            # the pod was gated. No real node has that label, so the pod then needs a delegate.
+            may_stay=pod.spec.scheduler_name != SCHEDULER_NAME
+            and not needs_cluster_labels(user.spec, labels),
         )
     except (BadManifest, BadQuantity) as error:
         return msgspec.structs.replace(identity, problem=str(error)[:MAX_PROBLEM_LENGTH])
@@ -190,8 +197,8 @@ def observe_proxy(pod: Pod, keys: Keys) -> ProxyObserved:
 def _find_pinned_cluster(pod: Pod, keys: Keys) -> str:
     """Return the only cluster in which a pod can run, or an empty string if it is not pinned.
 
-    A pod is pinned to the cluster that its user named. A local pod that was moved to a virtual node
-    is pinned to the target of that node, because a binding cannot be changed.
+    A pod is pinned to the cluster that its user named. A pod without a gate that was bound to a
+    virtual node is pinned to the target of that node, because a binding cannot be changed.
     """
     annotations = pod.metadata.annotations or {}
     if keys.placement_annotation in annotations and is_virtual_node_name(pod.spec.node_name):

@@ -17,6 +17,7 @@ from mcs.names import (
     Keys,
     PlacementId,
     format_placement_id,
+    format_waiting_mark,
     is_virtual_node_name,
     parse_cluster_name,
     split_placement_id,
@@ -75,7 +76,7 @@ def classify_pod(pod: Pod, keys: Keys, *, virtual_nodes: AbstractSet[str] = froz
     """Return the role of a pod, given the names of this cluster's virtual nodes."""
     if find_delegate_owner(pod, keys) is not None:
         return PodRole.DELEGATE
-    if is_proxy(pod):
+    if is_proxy(pod) or has_waiting_mark(pod, keys):
         return PodRole.PROXY
     if find_local_placement(pod, keys) is not None:
         return PodRole.LOCAL
@@ -114,6 +115,31 @@ def has_proxy_toleration(pod: Pod) -> bool:
 def is_gated(pod: Pod) -> bool:
     """Return whether the scheduling gate of mcs keeps a pod from running in its source cluster."""
     return _GATE in (pod.spec.scheduling_gates or ())
+
+
+def has_waiting_mark(pod: Pod, keys: Keys) -> bool:
+    """Return whether mcs has marked a pod as a proxy that waits without the scheduling gate."""
+    mark = (pod.metadata.annotations or {}).get(keys.placement_annotation)
+    return mark is not None and mark == format_waiting_mark(pod.metadata.uid)
+
+
+def is_ungated(pod: Pod, keys: Keys) -> bool:
+    """Return whether a proxy has the spec of an ordinary pod, which its own cluster can schedule.
+
+    Only a hold keeps such a pod from being bound.
+    """
+    return has_waiting_mark(pod, keys) and not is_proxy(pod)
+
+
+def is_bound_locally(pod: Pod, keys: Keys) -> bool:
+    """Return whether the source's own scheduler has bound a proxy, which then runs there."""
+    return bool(pod.spec.node_name) and is_ungated(pod, keys)
+
+
+def find_hold(pod: Pod, keys: Keys) -> str:
+    """Return the value of a pod's hold label, or "" if the label is missing or was cloned."""
+    value = (pod.metadata.labels or {}).get(keys.hold_label, "")
+    return value if value.startswith(f"{pod.metadata.uid}.") else ""
 
 
 def find_local_placement(pod: Pod, keys: Keys) -> PlacementId | None:

@@ -28,6 +28,7 @@ from mcs.events.frames import SCHEMA, DecisionFrame
 from mcs.log.consumer import StreamConsumer
 from mcs.log.ranges import read_message_range
 from mcs.ports import EventLog, StoredMessage, Stream
+from mcs.projections.tables import SCHEMA_WITH_GUARANTEE
 
 # A cycle is appended as one atomic batch, which holds at most this many frames.
 _MAX_CYCLE_FRAMES: Final = 1000
@@ -57,6 +58,7 @@ class ClusterStatus:
         lost: The clusters that are currently lost.
         removed: The most recent removal of each cluster.
         schema: The newest schema that agents may write, or 0 if no scheduler has been active.
+        grow_after_s: The time that a pod must wait before a cluster may scale up for it.
         known: The clusters that the last compaction of the log recorded.
     """
 
@@ -64,6 +66,7 @@ class ClusterStatus:
         self.lost: set[str] = set()
         self.removed: dict[str, ClusterRemoval] = {}
         self.schema = 0
+        self.grow_after_s = 0
         self.known: dict[str, KnownCluster] = {}
         self._set_schema: Callable[[int], None] | None = None
         self._consumer = StreamConsumer(log, Stream.DECISIONS, subjects.GLOBAL_DECISIONS)
@@ -86,6 +89,11 @@ class ClusterStatus:
         This is the `based_on` of that decision's frame.
         """
         return self._consumer.newest_based_on
+
+    @property
+    def supports_ungated_pods(self) -> bool:
+        """Whether the active scheduler, if there is one, knows that a source can bind a proxy."""
+        return not self.schema or self.schema >= SCHEMA_WITH_GUARANTEE
 
     def subscribe(self, listener: ClusterStatusListener) -> None:
         """Call `listener` for every future change of a cluster's status."""
@@ -132,6 +140,7 @@ class ClusterStatus:
         read, the summary does not change any cluster's status.
         """
         self.schema = event.schema
+        self.grow_after_s = event.grow_after_s
         self.known = {cluster.name: cluster for cluster in event.clusters}
         self.lost = {name for name, cluster in self.known.items() if cluster.lost}
         for name, cluster in self.known.items():
@@ -152,6 +161,7 @@ class ClusterStatus:
                     )
                 case PolicyActivated():
                     self.schema = event.schema
+                    self.grow_after_s = event.policy.grow_after_s
                     if self.caught_up.is_set():
                         self._apply_schema()
                     continue

@@ -10,6 +10,7 @@ from mcs.kubernetes.objects.dependencies import select_dependencies_required_in_
 from mcs.projections.digest import TableDigest
 from mcs.projections.equivalence import VerdictsByCluster
 from mcs.projections.ledger import Ledger
+from mcs.projections.placement import Placement
 from mcs.projections.proxy import (
     DECIDED,
     ENDED,
@@ -46,6 +47,8 @@ class ProxyTable:
         queue: The proxies that wait for a placement.
         leaving: The UIDs of proxies for which a withdrawal or a release may be due.
         changed: The UIDs of proxies that changed after their delegate was placed or last updated.
+        bound_locally: The UIDs of proxies that their source's own scheduler has bound to a node,
+            and that have no local placement yet.
     """
 
     def __init__(self, ledger: Ledger) -> None:
@@ -54,6 +57,7 @@ class ProxyTable:
         self.queue = SchedulingQueue(self.proxies)
         self.leaving: dict[str, None] = {}
         self.changed: dict[str, None] = {}
+        self.bound_locally: dict[str, None] = {}
         self._ledger = ledger
         self._digest: TableDigest[str] = TableDigest()
 
@@ -65,7 +69,9 @@ class ProxyTable:
 
     # -- Observations ----------------------------------------------------------------------------
 
-    def observe(self, source: str, event: ProxyObserved, resync_sequence: int) -> None:
+    def observe(
+        self, source: str, event: ProxyObserved, resync_sequence: int, *, can_be_held: bool = False
+    ) -> None:
         """Add or update a proxy from an agent's report, keeping earlier scheduling decisions."""
         proxy = Proxy(
             uid=event.uid,
@@ -86,6 +92,9 @@ class ProxyTable:
             group=event.group,
             problem=event.problem,
             resync=resync_sequence,
+            can_be_held=can_be_held,
+            local_node=event.local_node,
+            awaits_node=event.awaits_node,
         )
         previous = self.proxies.get(event.uid)
         # If the proxy is already known, the new `Proxy` object replaces the previous object. Copy
@@ -259,6 +268,10 @@ class ProxyTable:
                 self.changed[uid] = None
             else:
                 self.changed.pop(uid, None)
+            if proxy is not None and proxy.local_node and _lacks_local_placement(proxy, live):
+                self.bound_locally[uid] = None
+            else:
+                self.bound_locally.pop(uid, None)
         if proxy is None and live is None:
             self._ledger.remove_placements_of_proxy(uid)
 
@@ -283,3 +296,9 @@ class ProxyTable:
         return sorted(
             uid for uid, p in self.proxies.items() if p.source == source and p.resync < resync
         )
+
+
+def _lacks_local_placement(proxy: Proxy, live: Placement | None) -> bool:
+    if proxy.may_need_cleanup or proxy.released:
+        return False
+    return not proxy.ended if live is None else not live.runs_locally

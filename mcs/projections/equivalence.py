@@ -45,6 +45,8 @@ class EquivalenceKey(NamedTuple):
         needs: The objects that their target must have.
         missing: The objects that their source lacks.
         problem: The reason why no cluster can run them, if there is one.
+        tried: The clusters that failed to run them but are not backed off, earliest failure first.
+        awaits_node: Whether the autoscaler of their source is adding nodes for them.
     """
 
     source: str
@@ -57,6 +59,8 @@ class EquivalenceKey(NamedTuple):
     needs: tuple[Dependency, ...] = ()
     missing: tuple[Dependency, ...] = ()
     problem: str = ""
+    tried: tuple[str, ...] = ()
+    awaits_node: bool = False
 
     @property
     def key_without_group_name(self) -> EquivalenceKey:

@@ -12,7 +12,6 @@ from typing import Any, Final, assert_never
 from mcs.errors import BadName
 from mcs.events import subjects
 from mcs.events.frames import ObservationFrame
-from mcs.events.groups import Group
 from mcs.events.node_pools import NodePoolGone, NodePoolObserved
 from mcs.events.observations import (
     ClusterHeartbeat,
@@ -24,7 +23,6 @@ from mcs.events.observations import (
     DelegateObserved,
     DelegateRejected,
     DelegateReported,
-    End,
     NodeGone,
     NodeObserved,
     ObjectGone,
@@ -44,9 +42,10 @@ from mcs.events.observations import (
 )
 from mcs.names import split_placement_id
 from mcs.projections.backoff import SCHEMA_WITH_DELAYS, NodePoolBackoffKey, TargetBackoffKey
+from mcs.projections.failed_attempts import record_failed_attempt
 from mcs.projections.group_runs import choose_run, join_run
 from mcs.projections.ledger import DelegateEvent
-from mcs.projections.placement import ENDED, REJECTED, Placement, PlacementDesiredState
+from mcs.projections.placement import ENDED, Placement
 from mcs.projections.tables import (
     SCHEMA_WITH_AUTOSCALING,
     SCHEMA_WITH_GUARANTEE,
@@ -184,10 +183,7 @@ def _fold_proxy(
                 # local pods. Ignore the report, because otherwise the scheduler would place the
                 # running pod a second time.
                 return None
-            if event.group and proxy is None and state.schema >= SCHEMA_WITH_GUARANTEE:
-                _add_group_member(state, frame.cluster, resync, event, event.group)
-            else:
-                state.backlog.observe(frame.cluster, event, resync)
+            _observe_proxy(state, frame, resync, event)
         case ProxyDeleting():
             state.backlog.mark_deleting(event.uid, event.grace_s)
         case ProxyGone():
@@ -197,14 +193,18 @@ def _fold_proxy(
     return None
 
 
-def _add_group_member(
-    state: ProjectionTables, source: str, resync: int, event: ProxyObserved, group: Group
+def _observe_proxy(
+    state: ProjectionTables, frame: ObservationFrame, resync: int, event: ProxyObserved
 ) -> None:
-    """Add a proxy that is reported for the first time, and assign it to a run of its group."""
-    backlog, name = state.backlog, (source, event.namespace, group.name)
-    run = choose_run(backlog.queue.runs.get(name, {}), group)
-    backlog.observe(source, event, resync)
-    join_run(backlog, backlog.proxies[event.uid], run)
+    """Add or update a proxy, and assign a new member of a pod group to a run of that group."""
+    backlog, group, run = state.backlog, event.group, None
+    if group and event.uid not in backlog.proxies and state.schema >= SCHEMA_WITH_GUARANTEE:
+        name = (frame.cluster, event.namespace, group.name)
+        run = choose_run(backlog.queue.runs.get(name, {}), group)
+    can_be_held = min(frame.schema, state.schema) >= SCHEMA_WITH_GUARANTEE
+    backlog.observe(frame.cluster, event, resync, can_be_held=can_be_held)
+    if run is not None:
+        join_run(backlog, backlog.proxies[event.uid], run)
 
 
 def _fold_delegate(
@@ -248,18 +248,8 @@ def _fold_delegate(
             state.backlog.refresh_phase_and_indexes(placement.uid, changed=False)
         case DelegateRejected() | DelegateGone():
             state.inventory.free_allocation(placement.id)
-            if _may_run_again(placement):
-                # The reason becomes part of decisions and of the state digest, so the text "never
-                # created" must not be reworded.
-                reason = placement.problem or placement.reason or "never created"
-                objects = state.objects.get_last_change_sequence(target, event.namespace)
-                state.backlog.back_off_from_cluster(
-                    placement.uid,
-                    target,
-                    reason,
-                    *_get_backoff_range_ms(state),
-                    known_objects=objects,
-                )
+            if placement.ended_without_running:
+                record_failed_attempt(state, placement, event.namespace)
             else:
                 state.backlog.mark_ended(placement.uid)
         case _:
@@ -272,11 +262,6 @@ def _record_run(state: ProjectionTables, placement: Placement) -> None:
     proxy = state.backlog.proxies.get(placement.uid)
     if proxy is not None and not (placement.deleting or proxy.deleting):
         state.history.record_run(proxy, placement, state.now_ns // 1_000_000_000)
-
-
-def _get_backoff_range_ms(state: ProjectionTables) -> tuple[int, int]:
-    """Return the initial and the maximum back-off for a cluster that failed to run a pod."""
-    return state.policy.backoff_s * 1000, state.policy.backoff_max_s * 1000
 
 
 def _fold_unknown_delegate(
@@ -304,16 +289,6 @@ def _fold_unknown_delegate(
         return problem
     state.inventory.free_allocation(event.placement)
     return None if charge is not None else problem
-
-
-def _may_run_again(placement: Placement) -> bool:
-    """Return whether a proxy can be placed again, because its delegate ended without running."""
-    if placement.stage is REJECTED or placement.end is End.NEVER_CREATED:
-        return True
-    withdrawn = (
-        placement.intent is PlacementDesiredState.WITHDRAWN_IF_UNSTARTED and not placement.started
-    )
-    return withdrawn or placement.is_rejected_by_kubelet
 
 
 OBSERVATION_FOLDS: Final[Mapping[type[Observation], Fold]] = {

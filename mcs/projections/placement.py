@@ -161,6 +161,14 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
         return self.phase.ended and not self.started and not self.deleting
 
     @property
+    def ended_without_running(self) -> bool:
+        """Whether the delegate is gone and never ran, so that the pod can be placed again."""
+        if self.stage is REJECTED or self.end is End.NEVER_CREATED:
+            return True
+        withdrawn = self.intent is WITHDRAWN_IF_UNSTARTED and not self.started
+        return self.stage is GONE and (withdrawn or self.is_rejected_by_kubelet)
+
+    @property
     def problem(self) -> str:
         """The last observed reason why the delegate cannot be created or started."""
         if self.seen is not None:

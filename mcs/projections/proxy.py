@@ -81,6 +81,9 @@ NONE, REQUESTED, DECIDED = ReleaseState
 _OPEN_GATES: Final = ((), (GATE,))
 """The values of `Proxy.gates` that allow a placement: no gate, or only the gate of mcs."""
 
+FOREVER_MS: Final = 1 << 50
+"""The duration of a back-off that never expires."""
+
 
 def encode_scheduling_gates(closed_gates: tuple[str, ...], *, may_stay: bool) -> tuple[str, ...]:
     """Encode a pod's scheduling gates, and whether it may run locally, as `Proxy.gates`.
@@ -103,12 +106,14 @@ class Backoff(msgspec.Struct, gc=False):
         wait_ms: The duration of the back-off.
         reason: The failure that caused it.
         known_objects: The sequence of the last change to such an object before the failure.
+        attempt: The number of the pod's placement that failed, or 0 if that was not recorded.
     """
 
     until_ms: int
     wait_ms: int
     reason: str
     known_objects: int = 0
+    attempt: int = 0
 
     @classmethod
     def create_next(
@@ -126,6 +131,11 @@ class Backoff(msgspec.Struct, gc=False):
         first_ms, max_ms = duration_range_ms
         wait_ms = min(previous.wait_ms * 2 if previous else first_ms, max_ms)
         return cls(now_ms + wait_ms, wait_ms, reason, known_objects)
+
+    @property
+    def is_permanent(self) -> bool:
+        """Whether the back-off never expires."""
+        return self.wait_ms >= FOREVER_MS
 
 
 @mark_fields_always_hashed(
@@ -151,6 +161,10 @@ class Proxy(msgspec.Struct, gc=False):
         group_run: The number of the run of its group to which it belongs (see `group_runs`).
         settles_ms: The log time until which its owner may create further members of the run, or 0
             if that time has passed.
+        can_be_held: Whether the source's agent can keep the pod from being bound even after its
+            gate is gone. The agents of schemas before 7 cannot.
+        local_node: The node to which the source's own scheduler has bound the waiting pod.
+        awaits_node: Whether the source's autoscaler is adding a node for the waiting pod.
     """
 
     uid: str
@@ -180,6 +194,9 @@ class Proxy(msgspec.Struct, gc=False):
     deferred_group: GroupVerdict | None = None
     group_run: int = 0
     settles_ms: int = 0
+    can_be_held: bool = False
+    local_node: str = ""
+    awaits_node: bool = False
 
     @property
     def ended(self) -> bool:
@@ -207,6 +224,7 @@ class Proxy(msgspec.Struct, gc=False):
         return (
             self.phase is WAITING
             and self.gates in _OPEN_GATES
+            and not self.local_node
             and self.presence is PRESENT
             and not self.deleting
             and self.release is not DECIDED
@@ -227,6 +245,16 @@ class Proxy(msgspec.Struct, gc=False):
     def can_run_locally(self) -> bool:
         """Whether the pod itself can run in its source cluster, so that it needs no delegate."""
         return GATE in self.gates
+
+    @property
+    def may_wait_locally(self) -> bool:
+        """Whether the pod can wait in its source cluster as an ordinary Pending pod."""
+        return (
+            self.can_be_held
+            and self.can_run_locally
+            and self.group is None
+            and self.pinned_to in {"", self.source}
+        )
 
     @property
     def blocking_scheduling_gates(self) -> tuple[str, ...]:

@@ -98,7 +98,9 @@ class SchedulingQueue:
             pods = self.compute_equivalence_class(proxy)
             self.classes[pods.key] = pods
             for cluster, *_ in pods.key.blocked:
-                heapq.heappush(self._backoffs, (proxy.backoff[cluster].until_ms, uid))
+                backoff = proxy.backoff[cluster]
+                if backoff.until_ms > self.now_ms and not backoff.is_permanent:
+                    heapq.heappush(self._backoffs, (backoff.until_ms, uid))
             reasons = pods.add(proxy.queue_sort_key, proxy.waiting_reasons)
             if reasons is not None:
                 # Pods that wait for the same reasons share one object that holds those reasons,
@@ -142,10 +144,14 @@ class SchedulingQueue:
                 del self.runs[name]
 
     def _build_key(self, proxy: Proxy) -> EquivalenceKey:
-        blocked = []
+        blocked, tried = [], []
         for cluster, backoff in sorted(proxy.backoff.items()) if proxy.backoff else ():
-            if backoff.until_ms > self.now_ms:
+            # While the source's autoscaler adds a node for the pod, clusters that have already
+            # failed stay backed off. Another attempt would keep the pod from the new node.
+            if backoff.until_ms > self.now_ms or proxy.awaits_node:
                 blocked.append((cluster, backoff.reason, backoff.known_objects))
+            elif backoff.attempt:
+                tried.append((backoff.attempt, cluster))
         return EquivalenceKey(
             source=proxy.source,
             namespace=proxy.namespace,
@@ -156,4 +162,6 @@ class SchedulingQueue:
             group=f"{proxy.group.name}/{proxy.group_run}" if proxy.group else "",
             needs=proxy.needs,
             missing=proxy.missing,
+            tried=tuple(cluster for _, cluster in sorted(tried)) if tried else (),
+            awaits_node=proxy.awaits_node,
         )

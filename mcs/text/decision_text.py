@@ -151,6 +151,7 @@ def _describe_placement(
             pool = get_pool_of_prospective_node(event.node)
             where: list[TextPiece] = [" on ", cluster(event.target)]
             where += [f", a new node of pool {pool}"] if pool else [" node ", node(event.node)]
+            where += [", which its own cluster chose"] if event.already_bound else []
             requests = (
                 build_text(", requesting ", format_amounts(event.requests))
                 if event.requests

@@ -210,6 +210,10 @@ def _describe_proxy(event: ProxyObserved | ProxyDeleting | ProxyGone) -> StyledT
             return build_text("proxy ", name, " ended")
         case ProxyObserved():
             details: list[TextPiece] = []
+            if event.local_node:
+                details.append(f", bound to local node {event.local_node}")
+            elif event.ungated:
+                details.append(", visible to its own cluster's scheduler")
             if event.pinned_to:
                 details += [", pinned to ", cluster(event.pinned_to)]
             if event.gates:

@@ -111,7 +111,7 @@ class Workload:
         """Create and delete pods that never get a decision."""
         await self.run_commands("kill scheduler-1")
         names = [await self._create("only=c2") for _ in range(copies)]
-        await self.run_commands(f"wait {2 * feedback.NO_DECISION_WARNING_S}s")
+        await self.run_commands(f"wait {2 * feedback.NO_DECISION_S}s")
         for name in names:
             await self._force_delete(name)
         await self.run_commands("wait 1s", "start scheduler-1")

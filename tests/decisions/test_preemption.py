@@ -159,6 +159,7 @@ def test_a_pod_moves_to_another_cluster_if_the_planned_preemption_does_not_happe
 def test_a_scheduler_without_priority_support_is_outdated_for_a_log_with_priorities():
     """Its decisions on the log of a newer scheduler therefore cannot be recomputed."""
     world = federation(())
+    world.state.schema = SCHEMA_WITH_PRIORITIES
     assert world.state.is_schema_outdated(SCHEMA_WITH_PRIORITIES - 1)
     assert not world.state.is_schema_outdated(SCHEMA_WITH_PRIORITIES)
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from mcs.events import subjects
 from mcs.events.decisions import (
     PlacementRestated,
     PlacementWithdrawn,
@@ -108,14 +109,15 @@ def test_a_deferral_shows_why_the_pod_could_not_start_in_its_previous_target(wor
     assert deferral.reasons["c2"].detail == NOT_FOUND
 
 
-def test_the_relocation_timeout_doubles_with_each_attempt(world):
+def test_the_relocation_timeout_doubles_with_each_attempt_in_the_same_cluster(world):
     placed(world, proxy())
-    stuck(world, "u1.1")
-    world.delegates("c2", "c1", gone("u1.1", End.DELETED))
-    assert world.cycle()[0].target == "c1"
+    for attempt, target, following in ("u1.1", "c2", "c1"), ("u1.2", "c1", "c2"):
+        assert len(stuck(world, attempt, target=target)) == 1
+        world.delegates(target, "c1", gone(attempt, End.DELETED))
+        assert world.cycle()[0].target == following
     world.tick(30)
 
-    assert stuck(world, "u1.2", target="c1") == ()
+    assert stuck(world, "u1.3") == ()
     world.tick(30)
     assert len(world.cycle()) == 1
 
@@ -247,8 +249,9 @@ def test_a_scheduler_with_an_older_schema_ignores_reports_of_delayed_creation(wo
 
 
 def at_home(world, **seen):
-    """Return a world with a local pod in c1 that is overdue to start."""
-    placed(world, proxy(may_stay=True, cpu=9000))
+    """Return the decisions about an overdue local pod in c1, whose agent cannot hold pods."""
+    world.observe("c1", subjects.PROXY, proxy(may_stay=True, cpu=9000), schema=6)
+    world.cycle()
     world.capacity("c1", node("n1", cpu=9000))
     (placement,) = world.cycle()
     assert (placement.target, placement.delegate) == ("c1", "pod-u1")
@@ -258,7 +261,7 @@ def at_home(world, **seen):
     return world.cycle()
 
 
-def test_an_unbound_local_pod_moves_to_a_cluster_in_which_it_fits(world):
+def test_an_older_agent_binds_a_local_pod_to_the_cluster_in_which_it_fits(world):
     (withdrawal,) = at_home(world)
 
     assert (withdrawal.unstarted_only, withdrawal.node) == (True, format_virtual_node_name("c2"))

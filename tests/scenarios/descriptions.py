@@ -40,7 +40,7 @@ from mcs.events.observations import (
 )
 from mcs.kubernetes.kinds import EVENTS, LEASES, NODES, PODS
 from mcs.kubernetes.status.delegate_status import decode_delegate_status
-from mcs.names import split_placement_id
+from mcs.names import Keys, split_placement_id
 from mcs.text.amounts import format_amounts
 from mcs.text.styled_text import to_plain_text
 
@@ -161,6 +161,7 @@ def _proxy(event):
     return _list(
         f"{_named(event)} asks {_has(event.requests)}",
         event.pinned_to and f"only in {event.pinned_to}",
+        event.ungated and (f"bound to {event.local_node}" if event.local_node else "ungated"),
         event.gates and f"gated by {', '.join(event.gates)}",
         event.priority and f"priority {event.priority}",
         event.ended and "ended",
@@ -213,6 +214,8 @@ def write_text(verb, kind, namespace, name, subresource, body):
         return word + grace + (" as last read" if body["as_read"] else "")
     if verb == "patch" and "schedulingGates" in (body.get("spec") or {}):
         return f"{'leave' if 'nodeSelector' in body['spec'] else 'open'} {path}"
+    if verb == "patch" and kind is PODS and not subresource and (change := _hold_change(body)):
+        return f"{change} {path}"
     if kind is PODS and subresource == "status":
         return f"show {path}: {', '.join(_status(body)) or 'nothing'}"
     if verb == "patch" and kind is NODES:
@@ -263,4 +266,17 @@ def pod_text(found):
             *_containers(status),
             *(["being deleted"] if "deletionTimestamp" in metadata else []),
         ]
+    )
+
+
+def _hold_change(patch):
+    """Return a verb for a patch that changes a pod's hold or waiting mark, or else ""."""
+    keys, metadata = Keys(), patch.get("metadata") or {}
+    labels, annotations = metadata.get("labels") or {}, metadata.get("annotations") or {}
+    if keys.hold_label in labels:
+        return "hold" if labels[keys.hold_label] else "end the hold of"
+    return (
+        "mark as waiting"
+        if (annotations.get(keys.placement_annotation) or "").endswith("waiting")
+        else ""
     )

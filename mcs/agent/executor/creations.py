@@ -28,7 +28,7 @@ from mcs.events.observations import DelegateRejected
 from mcs.kubernetes.cluster_labels import remove_satisfied_requirements, requires_any_label
 from mcs.kubernetes.json_data import Json, get_list
 from mcs.kubernetes.kinds import NAMESPACES, PODS, Metadata, Namespace
-from mcs.kubernetes.ownership import find_delegate_owner, find_local_placement, is_gated
+from mcs.kubernetes.ownership import find_delegate_owner, find_local_placement, is_gated, is_ungated
 from mcs.kubernetes.pods.gate import build_run_local_patch
 from mcs.kubernetes.pods.implied_tolerations import decode_user_pod_sent_to_target
 from mcs.names import PlacementId
@@ -189,13 +189,13 @@ class DelegateCreator:
         )
 
     async def _start_local_pod(self, placement: Placement) -> CreationOutcome:
-        """Remove the scheduling gate of a local pod, so that it runs as an ordinary pod."""
+        """Remove the gate or the hold of a local pod, so that it runs as an ordinary pod."""
         pod = self._pods.proxies.get(placement.uid)
         if pod is None or pod.metadata.deletion_timestamp is not None:
             return DelegateCreationBlocker(
                 "the pod is being deleted, so its placement will be withdrawn", None
             )
-        if not is_gated(pod):
+        if not (is_gated(pod) or is_ungated(pod, self._keys)):
             return self._reject(placement, rejections.reject_ungated_local_pod(placement))
         self.requests.mark_sent(placement.id)
         tolerations = find_missing_tolerations(self._context, pod.spec)

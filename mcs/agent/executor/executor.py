@@ -37,6 +37,7 @@ from mcs.decisions.delegate_reconciler import (
     DeleteDelegatePod,
     NoActionNeeded,
     ReportDelegateGone,
+    ReturnToQueue,
     WaitForChange,
     reconcile_delegate,
 )
@@ -230,19 +231,11 @@ class PlacementExecutor:
                     pod is None and view.creation is DelegateCreationState.MADE and not view.left
                 )
                 return await self._creator.verify_delegate_exists(placement) if unseen else None
-            case BindToVirtualNode() | NoActionNeeded():
+            case ReturnToQueue() | BindToVirtualNode() | NoActionNeeded():
                 del self._waiting[id]
                 if pod is None or pod.metadata.uid != placement.uid:
                     return await self._update_or_forget(placement, pod)
-                # The pod of this placement is a local pod, not a delegate. If the step is
-                # `BindToVirtualNode`, bind the pod to that virtual node, which moves the pod to
-                # another cluster. Otherwise, keep the pod in this cluster.
-                await apply_or_cancel_local_pod_move(
-                    self._cluster,
-                    self._keys,
-                    pod,
-                    step.node if isinstance(step, BindToVirtualNode) else "",
-                )
+                await apply_or_cancel_local_pod_move(self._cluster, self._keys, pod, step)
             case _:
                 assert_never(step)
         return None

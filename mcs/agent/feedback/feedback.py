@@ -22,6 +22,7 @@ from mcs.agent.feedback.proxy_writer import ProxyWriter
 from mcs.agent.feedback.unelected import UnelectedPodReporter
 from mcs.agent.gateway.gateway import ServiceGateway
 from mcs.agent.peers.results import TaskResultCollector
+from mcs.decisions.local_wait import NO_DECISION_S
 from mcs.decisions.proxy_reconciler import (
     CollectWorkflowResults,
     FinishProxy,
@@ -47,6 +48,7 @@ from mcs.events.decisions import (
     TerminationCause,
 )
 from mcs.events.observations import DelegateDelayed, DelegateRejected, DelegateReported
+from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.ownership import PodRole
 from mcs.kubernetes.pods.constraints import list_non_mcs_scheduling_gates
 from mcs.kubernetes.status.reachability import (
@@ -78,9 +80,6 @@ BURST_DELAY_S: Final = 10.0
 BURST_THRESHOLD: Final = 10
 # The delay before a write that conflicted is retried.
 CONFLICT_RETRY_S: Final = 1.0
-# A proxy without a decision gets a warning after this time. The first decision normally arrives
-# sooner, even during a large burst.
-NO_DECISION_WARNING_S: Final = 20.0
 # When the agent replays the log after a restart, it records no Kubernetes Events for log messages
 # that are older than this.
 MAX_REPLAYED_EVENT_AGE_S: Final = 300.0
@@ -150,6 +149,10 @@ class ProxyFeedbackController:
     def subscribe(self, listener: LedgerListener) -> None:
         """Register a listener for every log event about the proxies of this cluster."""
         self._placements.subscribe(listener)
+
+    def build_view(self, proxy: Pod) -> ProxyView:
+        """Return a proxy together with its latest placement and the decisions about it."""
+        return self._views.build_view(proxy)
 
     async def run(self) -> None:
         """Catch up with the log, then reconcile proxies until cancelled.
@@ -370,10 +373,10 @@ class ProxyFeedbackController:
         return min(left_s, STATUS_DELAY_S)
 
     async def _warn_about_undecided(self) -> None:
-        """Warn about proxies that have had no scheduling decision for `NO_DECISION_WARNING_S`."""
+        """Warn about proxies that have had no scheduling decision for `NO_DECISION_S`."""
         while True:
-            await self._clock.sleep(NO_DECISION_WARNING_S / 2)
-            before_s = self._clock.monotonic() - NO_DECISION_WARNING_S
+            await self._clock.sleep(NO_DECISION_S / 2)
+            before_s = self._clock.monotonic() - NO_DECISION_S
             for uid in [
                 uid for uid, since_s in self._undecided_since_s.items() if since_s <= before_s
             ]:

@@ -23,16 +23,19 @@ from mcs.decisions.proxy_reconciler import (
 )
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PODS, Condition, Pod
-from mcs.kubernetes.nodes.virtual_nodes import build_binding
-from mcs.kubernetes.ownership import is_gated
-from mcs.kubernetes.pods.gate import build_run_remote_patch
+from mcs.kubernetes.ownership import is_gated, is_ungated
+from mcs.kubernetes.pods.gate import (
+    build_local_to_remote_patch,
+    build_remote_binding,
+    build_run_remote_patch,
+)
 from mcs.kubernetes.pods.scale_down import build_deletion_cost_annotation
 from mcs.kubernetes.status import proxy_status, scheduled_condition
 from mcs.names import Keys, format_virtual_node_name
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.pods import PodInformer
 from mcs.runtime.log_fields import get_proxy_log_fields
-from mcs.runtime.pod_writes import get_pod_key, patch_pod, post_to_pod
+from mcs.runtime.pod_writes import get_pod_key, patch_pod, post_to_pod, require_version
 from mcs.runtime.timestamps import format_metav1_time
 
 # If the watch has not reported a deletion after this time, the proxy is assumed to still exist.
@@ -132,6 +135,10 @@ class ProxyWriter:
         if isinstance(step, BindProxy):
             return await self._bind(proxy, step.node)
         if patch is not None:
+            if isinstance(step, ShowWaitReason | ShowDelegateStatus) and not proxy.spec.node_name:
+                # The pod can lose its gate and start in this cluster at any time. A late patch must
+                # not overwrite what kube-scheduler or the kubelet has written by then.
+                patch = require_version(patch, proxy)
             proxy = await self._patch_status(proxy, patch, type(step).__name__)
         if isinstance(step, DeleteProxy):
             await self._delete(proxy, None)
@@ -141,15 +148,14 @@ class ProxyWriter:
         return proxy
 
     async def _bind(self, proxy: Pod, node: str) -> Pod:
-        if is_gated(proxy):
-            ungated = await patch_pod(
-                self._cluster, proxy, build_run_remote_patch(proxy, self._keys)
-            )
-            proxy = self._remember(proxy, ungated)
+        if is_gated(proxy) or is_ungated(proxy, self._keys):
+            build = build_run_remote_patch if is_gated(proxy) else build_local_to_remote_patch
+            patched = await patch_pod(self._cluster, proxy, build(proxy, self._keys))
+            proxy = self._remember(proxy, patched)
         # The API server copies the annotations of a Binding to the pod, which saves a request.
         is_remote = node != format_virtual_node_name(self._pods.home)
         cost = build_deletion_cost_annotation(proxy) if is_remote else None
-        binding = build_binding(proxy, node, annotations=cost)
+        binding = build_remote_binding(proxy, node, self._keys, cost)
         await post_to_pod(self._cluster, proxy, "binding", binding)
         fields = get_proxy_log_fields(proxy)
         _logger.debug("bound proxy %s to node %s", get_pod_key(proxy), node, extra=fields)

@@ -1,8 +1,9 @@
 """Warnings for pods that have mcs settings but that the webhook did not turn into proxies.
 
 Such a pod has an mcs annotation or names the mcs scheduler, but the webhook did not see it or did
-not change it when it was created. Each pod gets an Event with the cause and the remedy. If it waits
-for the mcs scheduler, it also gets a condition, because no other component explains that wait.
+not change it when it was created. A pod that can still be placed is adopted (see `adoption`). Every
+other pod gets an Event with the cause and the remedy. If it waits for the mcs scheduler, it also
+gets a condition, because no other component explains that wait.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ import contextlib
 from typing import Final
 
 from mcs.agent.context import AgentContext
+from mcs.agent.feedback.adoption import ADOPT_AFTER_S, PodAdopter
 from mcs.errors import Conflict, NotFound
 from mcs.kubernetes.admission.not_elected import NOT_ELECTED, explain_not_elected
 from mcs.kubernetes.kinds import PODS, Pod
@@ -30,9 +32,7 @@ RETRY_S: Final = 1.0
 
 
 class UnelectedPodReporter:
-    """A controller that warns about pods that have mcs settings but did not become proxies.
-
-    Each pod gets one Event that explains why it was not elected.
+    """A controller that adopts or warns about pods that have mcs settings but are not proxies.
 
     Create it before the pod informer starts, so that it misses no event.
     """
@@ -43,30 +43,47 @@ class UnelectedPodReporter:
         self._keys = context.keys
         self._recorder = context.recorder
         self._namespaces = context.namespaces
-        # The pods that have mcs settings but were not elected, by uid. After the warning Event for
-        # a pod is recorded, its value is set to None.
-        self._pods: dict[str, Pod | None] = {}
-        self._queue = WorkQueue(self._explain, context.clock, name="unelected pods", workers=1)
+        # The pods that have mcs settings but were not elected, and are not handled yet, by uid.
+        self._pods: dict[str, Pod] = {}
+        # The uids of the pods that already have a warning, oldest first.
+        self._warned: dict[str, None] = {}
+        self._cluster_status = context.cluster_status
+        self._adopter = PodAdopter(context)
+        self._queue = WorkQueue(self._reconcile, context.clock, name="unelected pods", workers=4)
         context.pods.add_missed_webhook_handler(self._on_pod)
 
     async def run(self) -> None:
         """Record warnings for unelected pods until cancelled."""
         await self._namespaces.synced.wait()
+        await self._cluster_status.caught_up.wait()
         await self._queue.run()
 
     def _on_pod(self, pod: Pod) -> None:
         uid = pod.metadata.uid
-        if uid in self._pods or (get_phase(pod).ended and not self._has_finalizer(pod)):
+        if uid in self._pods or uid in self._warned:
             return
-        if len(self._pods) >= MAX_REMEMBERED_PODS:
-            del self._pods[next(iter(self._pods))]
+        if get_phase(pod).ended and not self._has_finalizer(pod):
+            return
         self._pods[uid] = pod
-        self._queue.add(uid)
+        self._queue.add_after(uid, ADOPT_AFTER_S if self._adopter.may_adopt(pod) else 0.0)
 
-    async def _explain(self, uid: str) -> float | None:
+    async def _reconcile(self, uid: str) -> float | None:
         pod = self._pods.get(uid)
         if pod is None:
             return None
+        outcome = await self._adopter.adopt(pod) if self._adopter.may_adopt(pod) else pod
+        if isinstance(outcome, float):
+            return outcome
+        if outcome is not None and (retry_s := await self._explain(outcome)):
+            return retry_s
+        del self._pods[uid]
+        if outcome is not None:
+            self._warned[uid] = None
+            if len(self._warned) > MAX_REMEMBERED_PODS:
+                del self._warned[next(iter(self._warned))]
+        return None
+
+    async def _explain(self, pod: Pod) -> float | None:
         namespace = self._namespaces.get(pod.metadata.namespace)
         message = explain_not_elected(pod, namespace, self._keys)
         if pod.spec.scheduler_name == SCHEDULER_NAME and not pod.spec.node_name:
@@ -74,7 +91,6 @@ class UnelectedPodReporter:
         if self._has_finalizer(pod) and not await self._remove_finalizer(pod):
             return RETRY_S
         self._recorder.warn(pod, NOT_ELECTED, message)
-        self._pods[uid] = None
         return None
 
     def _has_finalizer(self, pod: Pod) -> bool:

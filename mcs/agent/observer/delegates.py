@@ -11,6 +11,7 @@ from mcs.agent.observer.change_filter import ObservationChangeFilter
 from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.agent.observer.scale_ups import ScaleUpTracker
 from mcs.agent.observer.throttle import PerKeyRateLimiter
+from mcs.agent.observer.unhandled_pods import UnhandledPodTimer
 from mcs.agent.observer.usage import NodeRequestTotals
 from mcs.errors import BadQuantity
 from mcs.events.observations import DelegateGone, DelegateObserved, End, Phase
@@ -61,6 +62,7 @@ class DelegateReporter:
         self.throttle = PerKeyRateLimiter(
             clock, self._publish_throttled, name="delegate annotations"
         )
+        self.unhandled = UnhandledPodTimer(clock, self._publish_throttled)
         self._filters: dict[str, ObservationChangeFilter] = {}
         # Why each placement's delegate cannot start, according to its Kubernetes Events.
         self._problems: dict[str, str] = {}
@@ -150,7 +152,10 @@ class DelegateReporter:
                 extra=fields,
             )
             return
-        if observed.problem and not observed.node:
+        if unhandled := self.unhandled.find_problem(pod, observed):
+            # Autoscalers react only to pods that a scheduler has marked as unschedulable.
+            observed = msgspec.structs.replace(observed, problem=unhandled, refused=True)
+        elif observed.problem and not observed.node:
             observed = self._with_scale_up_status(observed)
         if observed.node and not observed.phase.ended:
             observed = self._with_devices(observed)
@@ -204,6 +209,7 @@ class DelegateReporter:
         self._usage.remove_delegate(placement)
         self._problems.pop(placement, None)
         self._blockers.pop(placement, None)
+        self.unhandled.forget(placement)
         if source in self._gone:
             self._gone[source].add(placement)
         self._get_filter(source).forget(placement)

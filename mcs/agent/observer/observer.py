@@ -85,11 +85,17 @@ class ClusterObserver:
         self.usage = NodeRequestTotals()
         self.capacity = CapacityReporter(publisher, self.usage, clock, pools, labels or {})
         self.objects = ReferencedObjectReporter(publisher, objects) if objects is not None else None
-        self.proxies = ProxyReporter(publisher, keys, pods, cluster, clock) if source else None
+        self.proxies = (
+            ProxyReporter(publisher, keys, pods, cluster, clock, labels=labels or {})
+            if source
+            else None
+        )
         if self.proxies is not None and preferences is not None:
             self.proxies.defaults = preferences.get_defaults
         self._scale_ups = ScaleUpTracker(cluster, clock, pods)
         self._scale_ups.on_change = self._on_autoscaler_answer
+        if self.proxies is not None:
+            self.proxies.is_awaiting_node = self._scale_ups.is_accepted
         self.delegates = None
         if placements is not None:
             self.delegates = DelegateReporter(
@@ -178,6 +184,8 @@ class ClusterObserver:
             for reporter in (self.proxies, self.delegates):
                 if reporter is not None:
                     tasks.create_task(reporter.throttle.run())
+            if self.delegates is not None:
+                tasks.create_task(self.delegates.unhandled.run())
             started = await self._start_resyncs(dict.fromkeys(self._list_channels(), "a new epoch"))
             if self.proxies is not None:
                 tasks.create_task(self.proxies.missing.run())
@@ -306,6 +314,8 @@ class ClusterObserver:
     def _on_autoscaler_answer(self, uid: str) -> None:
         if self.delegates is not None:
             self.delegates.on_autoscaler_answer(uid)
+        if self.proxies is not None:
+            self.proxies.on_autoscaler_answer(uid)
 
     def _on_pod(self, event: PodEvent) -> None:
         if self.proxies is not None:

@@ -7,7 +7,7 @@ digest are throttled, because some controllers update their pods constantly.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 
 import msgspec
 
@@ -44,6 +44,7 @@ class ProxyReporter:
 
     Attributes:
         defaults: Returns the cluster preferences for a pod that declares none.
+        is_awaiting_node: Returns whether an autoscaler is adding a node for the pod with a uid.
     """
 
     def __init__(
@@ -53,13 +54,17 @@ class ProxyReporter:
         pods: PodInformer,
         cluster: Cluster,
         clock: Clock,
+        *,
+        labels: Mapping[str, str] = {},
     ) -> None:
         self.defaults: Callable[[Pod], tuple[Preference, ...]] = lambda _: ()
+        self.is_awaiting_node: Callable[[str], bool] = lambda _: False
         self.missing = MissingObjectTracker(cluster, clock, self._republish)
         self.throttle = PerKeyRateLimiter(clock, self._republish, name="proxy changes")
         self._filter = ObservationChangeFilter(publisher, subjects.PROXY, self.throttle)
         self._keys = keys
         self._pods = pods
+        self._labels = labels
 
     def start_resync(self) -> None:
         """Start a resync, during which every proxy and virtual node is published again."""
@@ -105,6 +110,10 @@ class ProxyReporter:
         if pod is not None:
             self._publish(pod, urgent=True)
 
+    def on_autoscaler_answer(self, uid: str) -> None:
+        """Publish a proxy again, after an autoscaler accepted or refused the pod."""
+        self._republish(uid)
+
     def _must_stay(self, proxy: ProxyObserved) -> bool:
         """Return whether the pod can run only as a local pod.
 
@@ -114,7 +123,9 @@ class ProxyReporter:
         return proxy.may_stay and proxy.pinned_to == self._pods.home
 
     def _build_observation(self, pod: Pod) -> ProxyObserved:
-        observed = observe_proxy(pod, self._keys)
+        observed = observe_proxy(pod, self._keys, self._labels)
+        if observed.ungated and not observed.local_node and self.is_awaiting_node(observed.uid):
+            observed = msgspec.structs.replace(observed, awaits_node=True)
         if observed.problem or observed.constraints.preferred:
             return observed
         preferred = self.defaults(pod)

@@ -21,6 +21,7 @@ from mcs.agent.context import AgentContext
 from mcs.agent.sealed.requests import SealedRequests, request_batch
 from mcs.errors import BadManifest, NoAnswer, Unavailable
 from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.pods.delegate import build_delegate_manifest, compute_manifest_digest
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.names import Keys, PodKey
@@ -99,7 +100,7 @@ class SourcePodManifestFetcher:
         if since_s is None or self._clock.monotonic() < since_s + FETCH_TIMEOUT_S:
             return ""
         reason = self._source_errors.get(
-            placement.source, "the pod does not exist there or keeps changing"
+            placement.source, "the pod does not exist there, keeps changing, or cannot be held"
         )
         return f"cannot fetch the pod manifest from cluster {placement.source}: {reason}"
 
@@ -200,14 +201,19 @@ class ManifestResponder:
 
     A target may read a placement decision before the source does, so a request waits briefly for
     `ledger` to catch up. Call `on_event` after each event that the ledger folds.
+
+    `may_send` returns whether a pod cannot start in the source, so that its delegate may exist.
     """
 
-    def __init__(self, context: AgentContext, ledger: Ledger) -> None:
+    def __init__(
+        self, context: AgentContext, ledger: Ledger, may_send: Callable[[Pod, Placement], bool]
+    ) -> None:
         assert context.observer.proxies is not None, "only a source has proxies"
         self._pods = context.pods
         self._keys = context.keys
         self._publish = context.observer.proxies.publish_now
         self._ledger = ledger
+        self._may_send = may_send
         self._ledger_changed = asyncio.Event()
 
     def on_ledger_changed(self, *_: object) -> None:
@@ -217,8 +223,8 @@ class ManifestResponder:
     async def handle_request(self, requester: str, payload: bytes) -> bytes:
         """Return the encoded manifests for a list of proxy uids.
 
-        An entry is "" if the pod is not placed in the requesting cluster, or if the response is
-        full.
+        An entry is "" if the pod is not placed in the requesting cluster, if the pod is not held
+        yet, or if the response is full.
         """
         uids = msgspec.msgpack.decode(payload, type=list[str])[:BATCH_SIZE]
         with contextlib.suppress(TimeoutError):
@@ -240,7 +246,7 @@ class ManifestResponder:
 
     def _get_manifest(self, requester: str, uid: str) -> str:
         proxy, live = self._pods.proxies.get(uid), self._get_placement(requester, uid)
-        if proxy is None or live is None:
+        if proxy is None or live is None or not self._may_send(proxy, live):
             return ""
         try:
             user = reconstruct_user_pod(proxy, self._keys)

@@ -10,10 +10,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, cast
 
+from mcs.kubernetes.admission.hold_policy import build_cel_is_held
 from mcs.kubernetes.admission.not_elected import NOT_ELECTED
 from mcs.kubernetes.admission.policies import (
     NOT_OPTED_IN_SELECTOR,
     build_admission_policy,
+    build_cel_is_elected,
     build_cel_is_gated,
     build_cel_label_value,
     build_policy_binding,
@@ -163,6 +165,7 @@ def _cel_allows_pod_write(namespace: str, keys: Keys) -> str:
     - create delegates in namespaces that opted in, except in its own namespace
     - make any change to a delegate
     - update a gated or local elected pod, except its containers and volumes
+    - make the same updates to an elected pod without a node, which the webhook has missed
     - delete proxies and pods on virtual nodes, and update their status
     """
 
@@ -172,6 +175,11 @@ def _cel_allows_pod_write(namespace: str, keys: Keys) -> str:
     was_gated = build_cel_is_gated("oldObject")
     placement_key = quote_cel(keys.placement_annotation)
     was_local = f"oldObject.metadata.?annotations[?{placement_key}].orValue('') != ''"
+    was_missed = (
+        f"{build_cel_is_elected('oldObject.metadata', keys)} && !has(oldObject.spec.nodeName) && "
+        f"{_OPTED_IN}"
+    )
+    was_held = build_cel_is_held("oldObject", keys)
     same_workload = " && ".join(
         f"object.spec.?{kind}.orValue([]) == oldObject.spec.?{kind}.orValue([])"
         for kind in ("containers", "initContainers", "volumes")
@@ -179,6 +187,7 @@ def _cel_allows_pod_write(namespace: str, keys: Keys) -> str:
     is_managed = (
         f"oldObject.spec.?schedulerName.orValue('') == {quote_cel(SCHEDULER_NAME)} || "
         f"oldObject.spec.?nodeName.orValue('').startsWith({_PREFIX}) || {was_gated} || "
+        f"({was_local} && !has(oldObject.spec.nodeName)) || "
         f"oldObject.spec.?nodeSelector[?{quote_cel(VIRTUAL_NODE_TAINT)}].orValue('') != '' || "
         f"{quote_cel(keys.proxy_finalizer)} in oldObject.metadata.?finalizers.orValue([])"
     )
@@ -188,7 +197,8 @@ def _cel_allows_pod_write(namespace: str, keys: Keys) -> str:
     is_plain_update = "request.operation == 'UPDATE' && request.?subResource.orValue('') == ''"
     return (
         f"{_CREATED} ? {created} : {is_delegate('oldObject')} || "
-        f"({is_plain_update} ? ({was_gated} || {was_local}) && {same_workload} : ({is_managed}))"
+        f"({is_plain_update} ? ({was_gated} || {was_local} || {was_held} || ({was_missed})) && "
+        f"{same_workload} : ({is_managed}))"
     )
 
 

@@ -69,7 +69,7 @@ def build_pod_binding_admission_policy(agent_user: str, keys: Keys) -> Json:
     """
     protected = {
         "annotations": (*keys.get_creator_annotation_keys(), keys.placement_annotation),
-        "labels": (keys.proxy_uid_label, keys.attempt_label, keys.source_label),
+        "labels": (keys.proxy_uid_label, keys.attempt_label, keys.source_label, keys.hold_label),
     }
     has_protected_key = " || ".join(
         f"object.metadata.?{field}[?{quote_cel(key)}].hasValue()"

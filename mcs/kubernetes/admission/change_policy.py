@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from mcs.kubernetes.admission.hold_policy import build_cel_is_held
 from mcs.kubernetes.admission.policies import (
     build_admission_policy,
     build_cel_is_gated,
@@ -55,6 +56,8 @@ def build_unsupported_changes_policy(keys: Keys) -> Json:
         f"{build_cel_is_gated('oldObject')} || {build_cel_is_ungated_proxy('oldObject')}",
         build_cel_is_ungated_proxy("object"),
     )
+    # A held pod counts as a proxy, because its delegate may exist.
+    was_proxy += f" || (!has(oldObject.spec.nodeName) && {build_cel_is_held('oldObject', keys)})"
     return build_admission_policy(
         CHANGES_POLICY,
         rules=[build_resource_rule(["UPDATE"], ["pods", f"pods/{_DEBUG}", f"pods/{_RESIZE}"])],

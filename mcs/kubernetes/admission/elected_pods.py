@@ -19,7 +19,7 @@ from mcs.events.groups import Group
 from mcs.kubernetes.admission.hints import MAX_HINTS, find_annotation_warnings
 from mcs.kubernetes.admission.not_elected import has_elect_annotation
 from mcs.kubernetes.admission.review_response import RequestingUser
-from mcs.kubernetes.cluster_labels import requires_any_label
+from mcs.kubernetes.cluster_labels import needs_cluster_labels
 from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.objects.dependencies import list_pod_dependencies
@@ -94,7 +94,7 @@ def admit_pod(
         home: The name of this cluster if elected pods may run in it, or else an empty string.
         labels: The labels of this cluster.
         away: The reason why mcs is unavailable, or an empty string if it is available. While mcs is
-            unavailable, a pod that may run locally is admitted as an ordinary pod.
+            unavailable, a pod that may run locally and has no group is admitted as an ordinary pod.
     """
     metadata = cast(Json, pod.get("metadata") or {})
     spec = cast(Json, pod.get("spec") or {})
@@ -112,11 +112,18 @@ def admit_pod(
     except BadManifest as error:
         return PodRefusal(message=_describe_incomplete_copy(name, error, keys), code=_INVALID)
     pinned_to = annotations.get(keys.clustername_annotation, "").strip()
-    may_stay = bool(home) and pinned_to in {"", home} and not requires_any_label(user_spec, labels)
-    fallback_reason = f"{away}, so it runs in this cluster" if away and may_stay else ""
-    if reason := _explain_not_elected(metadata, user_spec.get("nodeName"), keys) or fallback_reason:
-        patch = _patch_to_ordinary_pod(metadata, spec, user_spec, keys)
+    may_stay = (
+        bool(home) and pinned_to in {"", home} and not needs_cluster_labels(user_spec, labels)
+    )
+    trusted = (creator or RequestingUser()).to_annotations(keys)
+    if reason := _explain_not_elected(metadata, user_spec.get("nodeName"), keys):
+        patch = _patch_to_ordinary_pod(metadata, spec, user_spec, keys, {})
         return PodAdmission(operations=patch, warnings=(f"pod {name} is not elected: {reason}",))
+    if away and may_stay and keys.group_size_annotation not in annotations:
+        # The pod keeps its creator, because the agent adopts it later if it gets no node.
+        patch = _patch_to_ordinary_pod(metadata, spec, user_spec, keys, trusted)
+        warning = f"pod {name} is not elected: {away}, so it runs in this cluster if it fits"
+        return PodAdmission(operations=patch, warnings=(warning,))
     user_pod = _decode_with_spec(pod, user_spec)
     description = extract_scheduling_constraints(user_pod.spec), list_pod_dependencies(user_spec)
     if problem := check_observation_size(description):
@@ -126,7 +133,6 @@ def admit_pod(
     except BadGroup as error:
         return PodRefusal(message=f"pod {name}: {error}", code=_INVALID)
     wanted, aside = (add_gate(user_spec), {}) if may_stay else build_proxy_spec(user_spec)
-    trusted = (creator or RequestingUser()).to_annotations(keys)
     unsized_group = find_native_group_name(user_pod) if group is None else ""
     return PodAdmission(
         operations=(
@@ -359,19 +365,16 @@ def _list_reserved_annotations(keys: Keys) -> tuple[str, ...]:
 
 
 def _patch_to_ordinary_pod(
-    metadata: Json, spec: Json, user_spec: Json, keys: Keys
+    metadata: Json, spec: Json, user_spec: Json, keys: Keys, kept: Mapping[str, str]
 ) -> tuple[Json, ...]:
-    """Return the JSON Patch that removes all fields of mcs from a pod that is not elected."""
+    """Return the JSON Patch that removes all fields of mcs but the annotations in `kept`."""
+    annotations = tuple(_patch_annotations(metadata, kept, remove=_list_reserved_annotations(keys)))
     if not is_proxy_spec(spec):
-        return tuple(_patch_annotations(metadata, {}, remove=_list_reserved_annotations(keys)))
+        return annotations
     finalizers = cast(list[str], metadata.get("finalizers") or [])
     others = [finalizer for finalizer in finalizers if finalizer != keys.proxy_finalizer]
     drop_finalizer: Json = {"op": "add", "path": "/metadata/finalizers", "value": others}
-    return (
-        *_patch_annotations(metadata, {}, remove=_list_reserved_annotations(keys)),
-        drop_finalizer,
-        *_patch_spec(spec, user_spec),
-    )
+    return (*annotations, drop_finalizer, *_patch_spec(spec, user_spec))
 
 
 def _patch_annotations(

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from mcs.kubernetes.admission.hold_policy import build_cel_is_held
 from mcs.kubernetes.admission.policies import (
     build_admission_policy,
     build_cel_annotation_value,
@@ -41,19 +42,20 @@ _IS_ADMINISTRATOR: Final = (
 
 
 def build_gate_policy(agent_user: str, keys: Keys) -> Json:
-    """Build the policy that lets only the user `agent_user` remove the gate and the finalizer.
+    """Build the policy that lets only the user `agent_user` remove the gate, hold and finalizer.
 
     An administrator overrides the policy by adding the annotation `Keys.force_local_annotation` in
     the same request. The policy does not apply to a pod that is being deleted.
     """
     finalizer_removed = _cel_removes_finalizer(keys)
+    hold_changed = _cel_changes_hold(keys)
     return build_admission_policy(
         GATE_POLICY,
-        rules=[build_resource_rule(["UPDATE"], ["pods"])],
+        rules=[build_resource_rule(["UPDATE"], ["pods", "pods/status"])],
         conditions={
             "not-by-mcs": (
                 f"request.userInfo.username != {quote_cel(agent_user)} && "
-                f"(({_GATE_REMOVED}) || ({finalizer_removed}))"
+                f"(({_GATE_REMOVED}) || ({finalizer_removed}) || ({hold_changed}))"
             )
         },
         variables={"forced": f"{_cel_forces_local(keys)} && {_IS_ADMINISTRATOR}"},
@@ -71,6 +73,13 @@ def build_gate_policy(agent_user: str, keys: Keys) -> Json:
                 f"starting in another cluster. Keep the finalizer, or delete the pod first",
                 unless=f"!({finalizer_removed}) || variables.forced",
             ),
+            build_refusing_validation(
+                f"only mcs changes the label {keys.hold_label}, which keeps this pod from running "
+                "twice: here and in another cluster. Leave the label unchanged. To start the pod "
+                "here without mcs, a cluster administrator can add the annotation "
+                f"{keys.force_local_annotation}=true in the same update",
+                unless=f"!({hold_changed}) || variables.forced",
+            ),
         ],
     )
 
@@ -80,7 +89,9 @@ def build_gate_warning_policy(keys: Keys) -> Json:
     return build_admission_policy(
         GATE_WARNING_POLICY,
         rules=[build_resource_rule(["UPDATE"], ["pods"])],
-        conditions={"forced": f"{_cel_forces_local(keys)} && {_GATE_REMOVED}"},
+        conditions={
+            "forced": f"{_cel_forces_local(keys)} && ({_GATE_REMOVED} || {_cel_changes_hold(keys)})"
+        },
         validations=[
             build_refusing_validation(
                 f"this pod may also be running in another cluster until the mcs agent of this "
@@ -114,8 +125,18 @@ def _cel_removes_finalizer(keys: Keys) -> str:
     )
     return (
         f"{old} && !{new} && {_NOT_DELETED} && !has(oldObject.spec.nodeName) && "
-        f"({build_cel_is_gated('oldObject')} || {build_cel_is_ungated_proxy('oldObject')})"
+        f"({build_cel_is_gated('oldObject')} || {build_cel_is_ungated_proxy('oldObject')} || "
+        f"{build_cel_is_held('oldObject', keys)})"
     )
+
+
+def _cel_changes_hold(keys: Keys) -> str:
+    """Return a CEL expression that matches updates that add, change or remove the hold label."""
+    old, new = (
+        f"{variable}.metadata.?labels[?{quote_cel(keys.hold_label)}]"
+        for variable in ("oldObject", "object")
+    )
+    return f"{new} != {old}"
 
 
 def _cel_forces_local(keys: Keys) -> str:

@@ -7,6 +7,7 @@ from typing import Final
 
 from mcs.kubernetes.kinds import Namespace, Pod
 from mcs.kubernetes.ownership import is_daemon_set_pod
+from mcs.kubernetes.pod_phase import get_phase
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SCHEDULER_NAME, Keys
 
 NOT_ELECTED: Final = "NotElected"
@@ -29,6 +30,21 @@ def is_meant_to_be_elected(pod: Pod, keys: Keys) -> bool:
         has_elect_annotation(annotations, keys)
         or (keys.clustername_annotation in annotations and keys.elect_annotation not in annotations)
         or (pod.spec.scheduler_name == SCHEDULER_NAME and not pod.spec.node_name)
+    )
+
+
+def can_be_adopted(pod: Pod, namespace: Namespace | None, keys: Keys) -> bool:
+    """Return whether mcs may still place an elected pod that the webhook did not make a proxy."""
+    annotations = pod.metadata.annotations or {}
+    labels = (namespace.metadata.labels if namespace else None) or {}
+    is_pending = not (pod.spec.node_name or pod.metadata.deletion_timestamp or get_phase(pod).ended)
+    return (
+        is_pending
+        and has_elect_annotation(annotations, keys)
+        and labels.get(NAMESPACE_LABEL) == NAMESPACE_ENABLED
+        and annotations.get(keys.force_local_annotation) != "true"
+        and pod.spec.scheduler_name != SCHEDULER_NAME
+        and not is_daemon_set_pod(pod)
     )
 
 

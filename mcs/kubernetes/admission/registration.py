@@ -343,7 +343,9 @@ def _cel_drops_marks(keys: Keys) -> str:
 
 
 def _cel_may_run_locally(home: str, keys: Keys) -> str:
-    """Return CEL that matches new elected pods that may run locally and are not cloned proxies.
+    """Return CEL that matches new elected pods that may fall back to being ordinary pods.
+
+    A member of a pod group must not fall back, because that would split the group.
 
     The cluster's name is the only cluster label that is known here. `fallback_policy` checks the
     other labels.
@@ -351,11 +353,17 @@ def _cel_may_run_locally(home: str, keys: Keys) -> str:
     is_elected = build_cel_is_elected("object.metadata", keys)
     clustername_key = quote_cel(keys.clustername_annotation)
     pinned = f"object.metadata.?annotations[?{clustername_key}].orValue('').trim()"
-    is_copy = f"{build_cel_is_gated('object')} || ({build_cel_is_ungated_proxy('object')})"
+    # A gated pod must match too. The API server evaluates the condition again before it calls the
+    # webhook a second time, which it does if a later webhook has changed the pod.
+    is_copy = build_cel_is_ungated_proxy("object")
+    in_group = build_cel_has_annotation("object", keys.group_size_annotation)
     has_rule = build_cel_pod_uses_cluster_labels(quote_cel(f",{CLUSTER_NAME_LABEL}={home},"))
     # `find_fallback_cluster` parses the cluster's name out of this expression, so keep the two in
     # sync.
-    return f"{is_elected} && {pinned} in ['', {quote_cel(home)}] && !({is_copy}) && !({has_rule})"
+    return (
+        f"{is_elected} && {pinned} in ['', {quote_cel(home)}] && !({is_copy}) && !({has_rule}) && "
+        f"!{in_group}"
+    )
 
 
 def _cel_is_newly_elected(keys: Keys) -> str:

@@ -1,9 +1,13 @@
-"""Patches that remove the scheduling gate of an elected pod once its cluster is chosen.
+"""Patches that remove the scheduling gate of an elected pod, and that hold a pod without a gate.
 
 A pod that is placed in its source cluster becomes an ordinary pod, which kube-scheduler binds to a
 node. A pod that is placed in another cluster becomes a proxy that fits only on a virtual node.
 kube-scheduler sees that proxy for a few milliseconds until the agent binds it, and finds no node
 for it.
+
+A pod for which no cluster has room loses its gate too, so that the schedulers and autoscalers of
+its source see it. A gate cannot be added again. While another cluster tries to start such a pod,
+the pod therefore has a hold label instead (see `mcs.kubernetes.admission.hold_policy`).
 
 The API server lets a patch add tolerations and change their time limits, but not remove them
 (`validateOnlyAddedTolerations` in pkg/apis/core/validation). Each patch is a strategic merge patch
@@ -12,16 +16,18 @@ with the pod's UID as a precondition, and is safe to repeat.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final, cast
 
 import msgspec
 
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Pod
+from mcs.kubernetes.nodes.virtual_nodes import build_binding
+from mcs.kubernetes.ownership import find_hold, find_local_placement, is_gated
 from mcs.kubernetes.pods.proxy import add_proxy_tolerations, restore_toleration_seconds
 from mcs.kubernetes.pods.tolerations import contains_proxy_toleration
-from mcs.names import GATE, PROVIDER, VIRTUAL_NODE_TAINT, Keys, PlacementId
+from mcs.names import GATE, PROVIDER, VIRTUAL_NODE_TAINT, Keys, PlacementId, format_waiting_mark
 
 _REMOVE_GATE: Final[Json] = {"schedulingGates": [{"$patch": "delete", "name": GATE}]}
 _encoder: Final = msgspec.json.Encoder(order="deterministic")
@@ -30,24 +36,72 @@ _encoder: Final = msgspec.json.Encoder(order="deterministic")
 def build_run_local_patch(
     pod: Pod, placement: PlacementId, keys: Keys, tolerations: Sequence[Json] = ()
 ) -> Json:
-    """Return the patch that lets a gated pod run in its source cluster with extra `tolerations`."""
+    """Return the patch that lets a proxy run in its source cluster with extra `tolerations`."""
     metadata: Json = {
-        "uid": pod.metadata.uid,
+        **_build_release_metadata(pod, keys),
         "annotations": {
             keys.placement_annotation: placement,
             keys.delegate_name_annotation: pod.metadata.name,
         },
-        "$deleteFromPrimitiveList/finalizers": [keys.proxy_finalizer],
     }
     if not tolerations:
         return {"metadata": metadata, "spec": _REMOVE_GATE}
-    # The patch replaces the whole list of tolerations. The resourceVersion makes the patch fail if
-    # another client has changed the pod in the meantime.
-    metadata["resourceVersion"] = pod.metadata.resource_version
     return {
         "metadata": metadata,
         "spec": {**_REMOVE_GATE, "tolerations": [*_get_tolerations(pod), *tolerations]},
     }
+
+
+def build_wait_locally_patch(pod: Pod, keys: Keys) -> Json:
+    """Return the patch that makes an elected pod an ordinary Pending pod that mcs may still move.
+
+    The pod can be gated, held, local without a node, or a pod that the webhook has missed. No
+    delegate of the pod may exist.
+    """
+    annotations = {**_build_waiting_mark(pod, keys), keys.delegate_name_annotation: None}
+    metadata = {**_build_release_metadata(pod, keys), "annotations": annotations}
+    return {"metadata": metadata, **({"spec": _REMOVE_GATE} if is_gated(pod) else {})}
+
+
+def build_hold_patch(pod: Pod, hold: str, keys: Keys, *, replace_gate: bool = False) -> Json:
+    """Return the patch that sets a pod's hold label to `hold`, and adds the finalizer of mcs.
+
+    With `replace_gate`, the patch also removes the scheduling gate.
+    """
+    metadata: Json = {**_get_preconditions(pod), "labels": {keys.hold_label: hold}}
+    if keys.proxy_finalizer not in (pod.metadata.finalizers or ()):
+        metadata["finalizers"] = [keys.proxy_finalizer]
+    if not replace_gate:
+        return {"metadata": metadata}
+    metadata["annotations"] = _build_waiting_mark(pod, keys)
+    return {"metadata": metadata, "spec": _REMOVE_GATE}
+
+
+def build_end_hold_patch(pod: Pod, keys: Keys, *, keep_finalizer: bool) -> Json:
+    """Return the patch that removes the hold label of a pod that cannot be bound anymore."""
+    if keep_finalizer:
+        return {"metadata": {"uid": pod.metadata.uid, "labels": {keys.hold_label: None}}}
+    return {"metadata": _build_release_metadata(pod, keys)}
+
+
+def _build_release_metadata(pod: Pod, keys: Keys) -> Json:
+    """Return the metadata of a patch that removes the finalizer and the hold label of a pod."""
+    is_labeled = keys.hold_label in (pod.metadata.labels or {})
+    return {
+        **_get_preconditions(pod),
+        **({"labels": {keys.hold_label: None}} if is_labeled else {}),
+        "$deleteFromPrimitiveList/finalizers": [keys.proxy_finalizer],
+    }
+
+
+def _get_preconditions(pod: Pod) -> Json:
+    # A request can take effect long after its client has given up. With the resourceVersion, such a
+    # request cannot remove a hold that was set in the meantime.
+    return {"uid": pod.metadata.uid, "resourceVersion": pod.metadata.resource_version}
+
+
+def _build_waiting_mark(pod: Pod, keys: Keys) -> dict[str, str]:
+    return {keys.placement_annotation: format_waiting_mark(pod.metadata.uid)}
 
 
 def build_run_remote_patch(pod: Pod, keys: Keys) -> Json:
@@ -61,15 +115,27 @@ def build_run_remote_patch(pod: Pod, keys: Keys) -> Json:
 
 
 def build_local_to_remote_patch(pod: Pod, keys: Keys) -> Json:
-    """Return the patch that prepares an unbound local pod for binding to a virtual node.
+    """Return the patch that prepares a pod without a gate for binding to a virtual node.
 
-    Until the agent binds the pod, kube-scheduler can still bind it to a real node.
+    Unless the pod is held, kube-scheduler can still bind it to a real node first.
     """
     patch = _build_tolerations_patch(pod, keys)
     return {
         **patch,
         "metadata": {**cast(Json, patch["metadata"]), "finalizers": [keys.proxy_finalizer]},
     }
+
+
+def build_remote_binding(
+    pod: Pod, virtual_node: str, keys: Keys, annotations: Mapping[str, str] | None = None
+) -> Json:
+    """Build the Binding of an elected pod to a virtual node, which also sets `annotations`."""
+    # The label exempts the Binding from the hold policy. The API server copies the annotation to
+    # the pod, which ends a local placement.
+    labels = {keys.hold_label: hold} if (hold := find_hold(pod, keys)) else {}
+    if find_local_placement(pod, keys):
+        annotations = {**(annotations or {}), keys.placement_annotation: ""}
+    return build_binding(pod, virtual_node, labels, annotations)
 
 
 def build_undo_local_to_remote_patch(pod: Pod, keys: Keys) -> Json | None:

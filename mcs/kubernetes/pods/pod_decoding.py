@@ -12,7 +12,7 @@ import msgspec
 
 from mcs.kubernetes.kinds import NOTHING, CamelCaseStruct, Pod, Raw, RawProxyFields
 from mcs.kubernetes.ownership import is_proxy
-from mcs.names import PLACEMENT
+from mcs.names import PLACEMENT, format_waiting_mark
 
 
 class _Metadata(CamelCaseStruct, frozen=True, kw_only=True):
@@ -41,8 +41,11 @@ def decode_pod(data: bytes | Raw) -> Pod:
 
 def needs_raw_spec(pod: Pod) -> bool:
     """Return whether a pod's raw JSON must be kept because mcs may build a delegate from it."""
-    annotations = () if pod.spec.node_name else pod.metadata.annotations or ()
-    return is_proxy(pod) or any(key.endswith(f"/{PLACEMENT}") for key in annotations)
+    return is_proxy(pod) or any(
+        not pod.spec.node_name or value == format_waiting_mark(pod.metadata.uid)
+        for key, value in (pod.metadata.annotations or {}).items()
+        if key.endswith(f"/{PLACEMENT}")
+    )
 
 
 def attach_raw_spec(pod: P, data: bytes | Raw) -> P:

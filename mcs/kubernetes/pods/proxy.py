@@ -136,15 +136,19 @@ def is_proxy_spec(spec: Mapping[str, object]) -> bool:
     return has_gate(spec) or (is_routed_to_mcs and tolerates_virtual_nodes(spec))
 
 
-def restore_user_spec(spec: Mapping[str, object], removed_fields_json: str) -> Json:
+def restore_user_spec(
+    spec: Mapping[str, object], removed_fields_json: str, *, ungated: bool = False
+) -> Json:
     """Return the user's pod spec, given the proxy's spec and the annotation with replaced fields.
+
+    `ungated` must be true for a proxy that waits without a gate, which its spec does not show.
 
     Raises:
         BadManifest: The annotation is invalid, or lacks a field that was set aside.
     """
     aside = _decode_set_aside(removed_fields_json)
     result = dict(spec)
-    had_gate = _drop_gate(result)
+    had_gate = _drop_gate(result) or ungated
     declared = list(get_list(spec, "tolerations"))
     if tolerates_virtual_nodes(spec):
         declared = tolerations.to_user_tolerations(declared, aside.tolerations, lifted=had_gate)

@@ -26,6 +26,7 @@ import msgspec
 from mcs.errors import BadManifest
 from mcs.kubernetes.json_data import Json, get_list
 from mcs.kubernetes.kinds import LAST_APPLIED, OwnerReference, Pod, RawProxyFields
+from mcs.kubernetes.ownership import has_waiting_mark
 from mcs.kubernetes.pods.cloud_admission import remove_cloud_admission_values
 from mcs.kubernetes.pods.delegate import compute_manifest_digest
 from mcs.kubernetes.pods.delegate_sets import find_controller
@@ -100,7 +101,8 @@ def reconstruct_user_pod(proxy: Pod, keys: Keys) -> UserPod:
     try:
         spec = _specs.decode(origin.spec)
         managed = _managed.decode(origin.managed_fields) or []
-        spec = restore_user_spec(spec, annotations.get(keys.removed_fields_annotation, ""))
+        aside = annotations.get(keys.removed_fields_annotation, "")
+        spec = restore_user_spec(spec, aside, ungated=has_waiting_mark(proxy, keys))
         for field in _FIELDS_SET_AFTER_CREATION:
             spec.pop(field, None)
         written: Json = {}
@@ -114,6 +116,7 @@ def reconstruct_user_pod(proxy: Pod, keys: Keys) -> UserPod:
             _remove_admission_defaults(spec, written, limits=LIMIT_RANGER_ANNOTATION in annotations)
         metadata: Json = {"name": proxy.metadata.name, "namespace": proxy.metadata.namespace}
         labels = dict(proxy.metadata.labels or {})
+        labels.pop(keys.hold_label, None)
         remove_cloud_admission_values(spec, labels)
         if labels:
             metadata["labels"] = labels

@@ -9,9 +9,16 @@ from __future__ import annotations
 
 from typing import Final
 
-from mcs.events.observations import Phase
+import msgspec
+
+from mcs.events.observations import DelegateObserved, Phase
 from mcs.kubernetes.kinds import Condition
-from mcs.kubernetes.status.delegate_status import ContainerState, ContainerStatus, DelegateStatus
+from mcs.kubernetes.status.delegate_status import (
+    ContainerState,
+    ContainerStatus,
+    DelegateStatus,
+    decode_delegate_status,
+)
 
 MAX_PROBLEM_LENGTH: Final = 300
 """The maximum length of a problem text, which the log may repeat several times."""
@@ -20,6 +27,16 @@ _UNSCHEDULABLE: Final = "Unschedulable"
 _STARTING_REASONS: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
 _DEADLINE_EXCEEDED: Final = "DeadlineExceeded"
 """The only failure reason that the pod itself causes. Other reasons are kubelet rejections."""
+_TRANSIENT_REFUSALS: Final = (
+    *("OutOf", "Evicted", "Preempting", "NodeShutdown", "Terminated", "NodeLost"),
+    *("NodeAffinity", "NodeName", "NodePorts", "TaintToleration", "InvalidNodeInfo"),
+    *("UnexpectedAdmissionError", "TopologyAffinityError", "VolumeAttachmentLimitExceeded"),
+)
+"""The beginnings of the rejection reasons that depend on the current state of one node.
+
+See pkg/kubelet/lifecycle/predicate.go and `admissionRejectionReasons` in pkg/kubelet/kubelet.go.
+"""
+_SCHEDULER_ERROR: Final = "SchedulerError"
 
 
 def has_delegate_started(status: DelegateStatus, *, deleting: bool) -> bool:
@@ -48,12 +65,30 @@ def describe_pod_start_problem(status: DelegateStatus) -> str:
         return _format_problem(status.reason, status.message)
     if refusal := find_unschedulable_message(status.conditions):
         return refusal[:MAX_PROBLEM_LENGTH]
+    for condition in status.conditions:
+        if condition.type == POD_SCHEDULED and condition.reason == _SCHEDULER_ERROR:
+            return _format_problem(_SCHEDULER_ERROR, condition.message or "")
     for item in _list_container_statuses(status):
         waiting = item.state.waiting or {}
         reason = str(waiting.get("reason") or "")
         if reason not in _STARTING_REASONS:
             return _format_problem(reason, str(waiting.get("message") or ""))
     return ""
+
+
+def find_permanent_refusal(delegate: DelegateObserved | None) -> DelegateStatus | None:
+    """Return the status of a delegate that a kubelet rejected because of the pod's own spec.
+
+    An example is `SysctlForbidden`. The result is None for every other delegate.
+    """
+    if delegate is None or delegate.started or delegate.phase is not Phase.FAILED:
+        return None
+    try:
+        status = decode_delegate_status(delegate.status)
+    except (msgspec.DecodeError, UnicodeError, RecursionError):
+        return None
+    is_permanent = status.reason and not status.reason.startswith(_TRANSIENT_REFUSALS)
+    return status if is_permanent else None
 
 
 def find_unschedulable_message(conditions: tuple[Condition, ...]) -> str:

@@ -1,9 +1,10 @@
 """The condition that shows why a proxy is waiting, which is normally `PodScheduled`.
 
 The condition has reasons that are specific to mcs. It never has the reason `Unschedulable`, because
-that would make cluster autoscalers add nodes in the source. A local pod that moves to another
-cluster is bound to its virtual node before it has a delegate, so it uses the `Ready` condition
-instead.
+that would make cluster autoscalers add nodes in the source.
+
+A proxy that is bound or has lost its gate uses the `Ready` condition instead. The source's own
+scheduler writes `PodScheduled` for a pod without a gate, and autoscalers depend on that condition.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from typing import Final
 
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Condition, Pod
+from mcs.kubernetes.ownership import is_proxy
 from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.pods.constraints import list_non_mcs_scheduling_gates
 from mcs.kubernetes.status import delegate_status
@@ -20,6 +22,7 @@ from mcs.kubernetes.status.delegate_start import POD_SCHEDULED
 from mcs.kubernetes.status.delegate_status import DelegateStatus
 from mcs.kubernetes.status.reachability import READY
 from mcs.kubernetes.status.status_patch import build_status_patch, diff_conditions
+from mcs.names import SCHEDULER_NAME
 
 WAITING_FOR_CLUSTER: Final = "WaitingForCluster"
 WAITING_FOR_DELEGATE: Final = "WaitingForDelegate"
@@ -28,8 +31,9 @@ _MAX_MESSAGE: Final = 1000
 
 
 def build_waiting_condition(proxy: Pod, reason: str, message: str) -> Condition:
-    """Build the condition of a waiting proxy: `Ready` if it is bound, or else `PodScheduled`."""
-    type = READY if proxy.spec.node_name else POD_SCHEDULED
+    """Build the condition of a waiting proxy, which is either `PodScheduled` or `Ready`."""
+    has_no_other_scheduler = is_proxy(proxy) or proxy.spec.scheduler_name == SCHEDULER_NAME
+    type = POD_SCHEDULED if has_no_other_scheduler and not proxy.spec.node_name else READY
     return Condition(type=type, status="False", reason=reason, message=message[:_MAX_MESSAGE])
 
 

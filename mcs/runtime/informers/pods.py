@@ -31,6 +31,7 @@ from mcs.kubernetes.ownership import (
     classify_pod,
     find_delegate_owner,
     find_local_placement,
+    is_ungated,
 )
 from mcs.kubernetes.pods.constraints import extract_scheduling_constraints
 from mcs.names import ClusterName, Keys
@@ -315,8 +316,10 @@ class PodInformer:
         return True
 
     def _set_pod(self, uid: str, entry: PodWithRole) -> None:
-        if uid in self.others:
-            self._remove(uid)
+        # The source's own scheduler can bind a proxy that has lost its gate. Until that pod has a
+        # local placement, it needs and uses capacity like any pod that mcs does not manage.
+        is_ordinary = entry.role is PodRole.PROXY and is_ungated(entry.pod, self._keys)
+        self._update_usage(uid, _compute_usage(entry.pod) if is_ordinary else None)
         cached = self._by_uid.get(uid, entry)
         table, former_delegate = self._tables[entry.role], None
         before = table.get(entry.key)
@@ -326,7 +329,7 @@ class PodInformer:
             # proxy.
             before = self.proxies.pop(uid)
         elif cached.role is PodRole.LOCAL and entry.role is PodRole.PROXY:
-            # The pod was placed in its source cluster, but is now moving to another cluster. It
+            # The pod was placed in its source cluster, but now waits for another cluster. It
             # changes from a local pod back to a proxy.
             before = former_delegate = self.delegates.pop(cached.key)
         elif (cached.role, cached.key) != (entry.role, entry.key):
@@ -340,6 +343,9 @@ class PodInformer:
     def _set_usage(self, uid: str, after: PodObserved | None) -> None:
         if uid in self._by_uid:
             self._remove(uid)
+        self._update_usage(uid, after)
+
+    def _update_usage(self, uid: str, after: PodObserved | None) -> None:
         before = self.others.get(uid)
         if after is not None:
             if devices := (self.devices or {}).get(uid):
@@ -355,8 +361,8 @@ class PodInformer:
 
     def _remove(self, uid: str) -> None:
         cached = self._by_uid.pop(uid, None)
+        self._update_usage(uid, None)
         if cached is None:
-            self._set_usage(uid, None)
             return
         del self._tables[cached.role][cached.key]
         self._notify(PodEvent(cached.role, cached.owner, cached.pod, None))

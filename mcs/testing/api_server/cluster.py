@@ -196,7 +196,7 @@ class MemoryCluster:
         request = Request("create", kind, namespace, name, subresource, body)
         async with self._serve(request):
             if subresource:
-                self._registry.bind(kind, request, body)
+                self._registry.bind(kind, request, body, dry_run=dry_run)
                 return kind.type()
             body = self._registry.admissible(kind, namespace, body)
             if kind is PODS:

@@ -11,8 +11,10 @@ import ipaddress
 from collections.abc import Iterator
 from typing import Final
 
-from mcs.errors import Conflict
+from mcs.errors import Conflict, Forbidden
+from mcs.kubernetes.admission.hold_policy import HOLD_MESSAGE
 from mcs.kubernetes.kinds import PODS
+from mcs.names import HOLD
 from mcs.quantities import parse
 from mcs.testing.api_server import Json
 from mcs.testing.api_server.object_rules import build_conflict_error, build_invalid_error
@@ -177,6 +179,15 @@ def check_status(old: Json, new: Json) -> None:
                 name,
                 f"status.{field}.state: Forbidden: may not be transitioned to non-terminated state",
             )
+
+
+def check_hold(pod: Json, binding: Json) -> None:
+    """Raise `Forbidden` if the hold policy of mcs would refuse to bind a pod."""
+    metadata, exempt = pod["metadata"], (binding.get("metadata") or {}).get("labels") or {}
+    for key, value in (metadata.get("labels") or {}).items():
+        is_hold = key.endswith(f"/{HOLD}") and value.startswith(f"{metadata['uid']}.")
+        if is_hold and key not in exempt:
+            raise Forbidden(HOLD_MESSAGE, code=403)
 
 
 def apply_pod_binding(pod: Json, binding: Json, now: str) -> Json:

@@ -120,13 +120,16 @@ class ApiWriteHandler:
             StoredObject(body, msgspec.json.encode(body)) if dry_run else self._store.put(key, body)
         )
 
-    def bind(self, kind: Kind[Any], request: Request, binding: Json) -> None:
+    def bind(
+        self, kind: Kind[Any], request: Request, binding: Json, *, dry_run: bool = False
+    ) -> None:
         """Bind a pod to a node.
 
         Raises:
             NotFound: The pod does not exist, or the request is not for `pods/binding`.
             Conflict: A precondition failed, or the pod cannot be bound.
             Invalid: The binding is malformed.
+            Forbidden: The pod is held.
         """
         if kind is not PODS or request.subresource != "binding":
             raise NotFound("the server could not find the requested resource", code=404)
@@ -143,9 +146,11 @@ class ApiWriteHandler:
             metadata.get("resourceVersion", ""),
         )
         self.validate(request)
+        pod_rules.check_hold(entry.manifest, binding)
         now = object_rules.timestamp(self._clock.now())
         new = pod_rules.apply_pod_binding(entry.manifest, binding, now)
-        self._store.put(key_of(kind, request.namespace, request.name), new)
+        if not dry_run:
+            self._store.put(key_of(kind, request.namespace, request.name), new)
 
     def update(self, kind: Kind[Any], old: StoredObject, new: Json) -> StoredObject:
         """Store a modified object, or remove it if the update completes a pending deletion."""

@@ -58,7 +58,7 @@ class Source(Member):
         self.sealed = sealed(log, name)
         self.ledger = PlacementLedger.for_source(self.connection, name)
         self.originals = CopyRequestHandler(self.context(), self.ledger.ledger)
-        self.manifests = ManifestResponder(self.context(), self.ledger.ledger)
+        self.manifests = ManifestResponder(self.context(), self.ledger.ledger, lambda *_: True)
         self.questions = 0
 
     async def run(self):

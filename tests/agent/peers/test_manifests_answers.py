@@ -18,7 +18,7 @@ class Source(Member):
         super().__init__(Log(), "c1")
         self.ledger, self.republished = Ledger(), []
         context = self.context(publish_now=self.republished.append)
-        self.manifests = ManifestResponder(context, self.ledger)
+        self.manifests = ManifestResponder(context, self.ledger, lambda *_: True)
 
     async def place(self, name="a", read=True, **metadata):
         """Create an elected pod that is placed in c2, and return its uid.

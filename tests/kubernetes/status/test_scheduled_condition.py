@@ -6,6 +6,7 @@ from mcs.kubernetes.status.scheduled_condition import (
     WAITING_FOR_CLUSTER,
     build_waiting_condition_patch,
 )
+from mcs.names import SCHEDULER_NAME
 from mcs.ports import Patch
 from mcs.testing.api_server.patches import patched
 
@@ -17,6 +18,7 @@ def as_pod(document):
 
 
 def proxy(*, status=None, **spec):
+    spec = {"schedulerName": SCHEDULER_NAME, **spec}
     return {"metadata": {"uid": "u-1"}, "spec": spec, "status": status or {}}
 
 
@@ -71,3 +73,10 @@ def test_a_long_message_in_the_pod_scheduled_condition_is_truncated():
 )
 def test_a_proxy_that_is_no_longer_waiting_gets_no_waiting_condition(placed):
     assert waiting(placed) is None
+
+
+def test_a_proxy_without_a_gate_leaves_pod_scheduled_to_its_own_scheduler():
+    """Autoscalers add a node only while that condition has the reason `Unschedulable`."""
+    ungated = proxy(schedulerName="default-scheduler")
+
+    assert scheduled(ungated, waiting(ungated))["type"] == "Ready"

@@ -148,16 +148,17 @@ spec:
       || (oldObject.spec.?schedulerName.orValue('''') == ''mcs'' || oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
       == ''mcs'' || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && oldObject.spec.?tolerations.orValue([]).exists(t,
       t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?operator.orValue('''') == ''Equal''
-      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule'')) ? ((has(request.subResource)
-      ? request.subResource : '''') != '''' || (has(oldObject.spec.nodeName) && ((has(object.metadata.annotations)
-      && ''{{ .Values.domain }}/elect'' in object.metadata.annotations ? [object.metadata.annotations[''{{ .Values.domain }}/elect'']]
-      : []) != (has(oldObject.metadata.annotations) && ''{{ .Values.domain }}/elect'' in oldObject.metadata.annotations
-      ? [oldObject.metadata.annotations[''{{ .Values.domain }}/elect'']] : []) || (has(object.metadata.annotations)
-      && ''{{ .Values.domain }}/clustername'' in object.metadata.annotations ? [object.metadata.annotations[''{{ .Values.domain }}/clustername'']]
-      : []) != (has(oldObject.metadata.annotations) && ''{{ .Values.domain }}/clustername'' in oldObject.metadata.annotations
-      ? [oldObject.metadata.annotations[''{{ .Values.domain }}/clustername'']] : [])))) : ((object.spec.?schedulerName.orValue('''')
-      == ''mcs'' || object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs''
-      || object.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && object.spec.?tolerations.orValue([]).exists(t,
+      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule'') || (!has(oldObject.spec.nodeName)
+      && oldObject.metadata.?labels[?''{{ .Values.domain }}/hold''].orValue('''').startsWith(oldObject.metadata.uid
+      + ''.''))) ? ((has(request.subResource) ? request.subResource : '''') != '''' || (has(oldObject.spec.nodeName)
+      && ((has(object.metadata.annotations) && ''{{ .Values.domain }}/elect'' in object.metadata.annotations
+      ? [object.metadata.annotations[''{{ .Values.domain }}/elect'']] : []) != (has(oldObject.metadata.annotations)
+      && ''{{ .Values.domain }}/elect'' in oldObject.metadata.annotations ? [oldObject.metadata.annotations[''{{ .Values.domain }}/elect'']]
+      : []) || (has(object.metadata.annotations) && ''{{ .Values.domain }}/clustername'' in object.metadata.annotations
+      ? [object.metadata.annotations[''{{ .Values.domain }}/clustername'']] : []) != (has(oldObject.metadata.annotations)
+      && ''{{ .Values.domain }}/clustername'' in oldObject.metadata.annotations ? [oldObject.metadata.annotations[''{{ .Values.domain }}/clustername'']]
+      : [])))) : ((object.spec.?schedulerName.orValue('''') == ''mcs'' || object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
+      == ''mcs'' || object.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && object.spec.?tolerations.orValue([]).exists(t,
       t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?operator.orValue('''') == ''Equal''
       && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule''))'
   variables:
@@ -166,8 +167,9 @@ spec:
       || (oldObject.spec.?schedulerName.orValue('''') == ''mcs'' || oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
       == ''mcs'' || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && oldObject.spec.?tolerations.orValue([]).exists(t,
       t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?operator.orValue('''') == ''Equal''
-      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule'')) ? (has(request.subResource)
-      ? request.subResource : '''') : ''election'''
+      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule'') || (!has(oldObject.spec.nodeName)
+      && oldObject.metadata.?labels[?''{{ .Values.domain }}/hold''].orValue('''').startsWith(oldObject.metadata.uid
+      + ''.''))) ? (has(request.subResource) ? request.subResource : '''') : ''election'''
   validations:
   - expression: variables.change != 'ephemeralcontainers'
     message: cannot add a debug container to a proxy pod. Add it to the delegate instead, whose cluster
@@ -256,13 +258,14 @@ spec:
     expression: request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
       && (object.metadata.?annotations[?'{{ .Values.domain }}/creator'].hasValue() || object.metadata.?annotations[?'{{ .Values.domain }}/creator-groups'].hasValue()
       || object.metadata.?annotations[?'{{ .Values.domain }}/placement'].hasValue() || object.metadata.?labels[?'{{ .Values.domain }}/proxy-uid'].hasValue()
-      || object.metadata.?labels[?'{{ .Values.domain }}/attempt'].hasValue() || object.metadata.?labels[?'{{ .Values.domain }}/source'].hasValue())
+      || object.metadata.?labels[?'{{ .Values.domain }}/attempt'].hasValue() || object.metadata.?labels[?'{{ .Values.domain }}/source'].hasValue()
+      || object.metadata.?labels[?'{{ .Values.domain }}/hold'].hasValue())
   variables: []
   validations:
   - expression: 'false'
     message: only mcs writes the annotations {{ .Values.domain }}/creator, {{ .Values.domain }}/creator-groups,
       {{ .Values.domain }}/placement and the labels {{ .Values.domain }}/proxy-uid, {{ .Values.domain }}/attempt,
-      {{ .Values.domain }}/source. Remove them from the Binding
+      {{ .Values.domain }}/source, {{ .Values.domain }}/hold. Remove them from the Binding
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -287,7 +290,7 @@ spec:
     - apiGroups: ['']
       apiVersions: [v1]
       operations: [UPDATE]
-      resources: [pods]
+      resources: [pods, pods/status]
       scope: Namespaced
   matchConditions:
   - name: not-by-mcs
@@ -301,7 +304,8 @@ spec:
       oldObject.spec.?nodeSelector[?'virtual-kubelet.io/provider'].orValue('') == 'mcs' || oldObject.spec.?nodeName.orValue('').startsWith('mcs-'))
       && oldObject.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('') == 'virtual-kubelet.io/provider'
       && t.?operator.orValue('') == 'Equal' && t.?value.orValue('') == 'mcs' && t.?effect.orValue('')
-      == 'NoSchedule'))))
+      == 'NoSchedule') || oldObject.metadata.?labels[?'{{ .Values.domain }}/hold'].orValue('').startsWith(oldObject.metadata.uid
+      + '.'))) || (object.metadata.?labels[?'{{ .Values.domain }}/hold'] != oldObject.metadata.?labels[?'{{ .Values.domain }}/hold']))
   variables:
   - name: forced
     expression: object.metadata.?annotations[?'{{ .Values.domain }}/force-local'].orValue('') == 'true'
@@ -322,9 +326,16 @@ spec:
       || oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs'' || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-''))
       && oldObject.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('''') == ''virtual-kubelet.io/provider''
       && t.?operator.orValue('''') == ''Equal'' && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''')
-      == ''NoSchedule''))) || variables.forced'
+      == ''NoSchedule'') || oldObject.metadata.?labels[?''{{ .Values.domain }}/hold''].orValue('''').startsWith(oldObject.metadata.uid
+      + ''.''))) || variables.forced'
     message: this update removes the finalizer {{ .Values.domain }}/delegate from a pod that may be starting
       in another cluster. Keep the finalizer, or delete the pod first
+    reason: Forbidden
+  - expression: '!(object.metadata.?labels[?''{{ .Values.domain }}/hold''] != oldObject.metadata.?labels[?''{{ .Values.domain }}/hold''])
+      || variables.forced'
+    message: 'only mcs changes the label {{ .Values.domain }}/hold, which keeps this pod from running twice:
+      here and in another cluster. Leave the label unchanged. To start the pod here without mcs, a cluster
+      administrator can add the annotation {{ .Values.domain }}/force-local=true in the same update'
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -354,9 +365,10 @@ spec:
   matchConditions:
   - name: forced
     expression: object.metadata.?annotations[?'{{ .Values.domain }}/force-local'].orValue('') == 'true'
-      && oldObject.metadata.?annotations[?'{{ .Values.domain }}/force-local'].orValue('') != 'true' && !has(oldObject.metadata.deletionTimestamp)
+      && oldObject.metadata.?annotations[?'{{ .Values.domain }}/force-local'].orValue('') != 'true' && (!has(oldObject.metadata.deletionTimestamp)
       && oldObject.spec.?schedulingGates.orValue([]).exists(g, g.name == 'multicluster-scheduler/placement')
       && !object.spec.?schedulingGates.orValue([]).exists(g, g.name == 'multicluster-scheduler/placement')
+      || object.metadata.?labels[?'{{ .Values.domain }}/hold'] != oldObject.metadata.?labels[?'{{ .Values.domain }}/hold'])
   variables: []
   validations:
   - expression: 'false'
@@ -372,6 +384,53 @@ metadata:
 spec:
   policyName: mcs-gate-warning
   validationActions: [Warn]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-hold
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: '{{ .Values.domain }}/hold'
+        operator: DoesNotExist
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [pods/binding, bindings]
+      scope: Namespaced
+  matchConditions:
+  - name: is-held
+    expression: params.metadata.name == object.metadata.name && params.metadata.?labels[?'{{ .Values.domain }}/hold'].orValue('').startsWith(params.metadata.uid
+      + '.')
+  variables: []
+  validations:
+  - expression: 'false'
+    message: mcs holds this pod, because the pod may start in another cluster. mcs ends the hold when
+      the pod may run in this cluster
+    reason: Forbidden
+  paramKind:
+    apiVersion: v1
+    kind: Pod
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-hold
+spec:
+  policyName: mcs-hold
+  validationActions: [Deny]
+  paramRef:
+    selector:
+      matchExpressions:
+      - key: '{{ .Values.domain }}/hold'
+        operator: Exists
+    parameterNotFoundAction: Allow
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -462,12 +521,17 @@ spec:
       && request.namespace != ''{{ .Release.Namespace }}'' : oldObject.metadata.?labels[?''{{ .Values.domain }}/proxy-uid''].orValue('''')
       != '''' || (request.operation == ''UPDATE'' && request.?subResource.orValue('''') == '''' ? (oldObject.spec.?schedulingGates.orValue([]).exists(g,
       g.name == ''multicluster-scheduler/placement'') || oldObject.metadata.?annotations[?''{{ .Values.domain }}/placement''].orValue('''')
-      != '''') && object.spec.?containers.orValue([]) == oldObject.spec.?containers.orValue([]) && object.spec.?initContainers.orValue([])
-      == oldObject.spec.?initContainers.orValue([]) && object.spec.?volumes.orValue([]) == oldObject.spec.?volumes.orValue([])
-      : (oldObject.spec.?schedulerName.orValue('''') == ''mcs'' || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-'')
-      || oldObject.spec.?schedulingGates.orValue([]).exists(g, g.name == ''multicluster-scheduler/placement'')
-      || oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') != '''' || ''{{ .Values.domain }}/delegate''
-      in oldObject.metadata.?finalizers.orValue([])))'
+      != '''' || oldObject.metadata.?labels[?''{{ .Values.domain }}/hold''].orValue('''').startsWith(oldObject.metadata.uid
+      + ''.'') || (has(oldObject.metadata.annotations) && ''{{ .Values.domain }}/elect'' in oldObject.metadata.annotations
+      && !(oldObject.metadata.annotations[''{{ .Values.domain }}/elect''].trim().lowerAscii() in [''0'',
+      ''false'', ''no'', ''off'']) && !has(oldObject.spec.nodeName) && namespaceObject.metadata.?labels[?''multicluster-scheduler''].orValue('''')
+      == ''enabled'')) && object.spec.?containers.orValue([]) == oldObject.spec.?containers.orValue([])
+      && object.spec.?initContainers.orValue([]) == oldObject.spec.?initContainers.orValue([]) && object.spec.?volumes.orValue([])
+      == oldObject.spec.?volumes.orValue([]) : (oldObject.spec.?schedulerName.orValue('''') == ''mcs''
+      || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-'') || oldObject.spec.?schedulingGates.orValue([]).exists(g,
+      g.name == ''multicluster-scheduler/placement'') || (oldObject.metadata.?annotations[?''{{ .Values.domain }}/placement''].orValue('''')
+      != '''' && !has(oldObject.spec.nodeName)) || oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
+      != '''' || ''{{ .Values.domain }}/delegate'' in oldObject.metadata.?finalizers.orValue([])))'
     message: the agent of mcs may create only delegates, in namespaces that opted in, and may change only
       elected pods, delegates and pods on virtual nodes
     reason: Forbidden

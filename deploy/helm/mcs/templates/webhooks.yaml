@@ -63,15 +63,14 @@ webhooks:
     expression: request.operation != 'CREATE' || !(has(object.metadata.annotations) && '{{ .Values.domain }}/elect'
       in object.metadata.annotations && !(object.metadata.annotations['{{ .Values.domain }}/elect'].trim().lowerAscii()
       in ['0', 'false', 'no', 'off']) && object.metadata.?annotations[?'{{ .Values.domain }}/clustername'].orValue('').trim()
-      in ['', '{{ .Values.agent.cluster }}'] && !(object.spec.?schedulingGates.orValue([]).exists(g, g.name
-      == 'multicluster-scheduler/placement') || ((object.spec.?schedulerName.orValue('') == 'mcs' || object.spec.?nodeSelector[?'virtual-kubelet.io/provider'].orValue('')
+      in ['', '{{ .Values.agent.cluster }}'] && !((object.spec.?schedulerName.orValue('') == 'mcs' || object.spec.?nodeSelector[?'virtual-kubelet.io/provider'].orValue('')
       == 'mcs' || object.spec.?nodeName.orValue('').startsWith('mcs-')) && object.spec.?tolerations.orValue([]).exists(t,
       t.?key.orValue('') == 'virtual-kubelet.io/provider' && t.?operator.orValue('') == 'Equal' && t.?value.orValue('')
-      == 'mcs' && t.?effect.orValue('') == 'NoSchedule'))) && !(object.spec.?nodeSelector.orValue({}).exists(k,
+      == 'mcs' && t.?effect.orValue('') == 'NoSchedule')) && !(object.spec.?nodeSelector.orValue({}).exists(k,
       ',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},'.contains(',' + k + '=')) || object.spec.?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution.?nodeSelectorTerms.orValue([]).exists(t,
       t.?matchExpressions.orValue([]).exists(e, ',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},'.contains(','
       + e.key + '=') && (e.operator != 'NotIn' || e.?values.orValue([]).exists(v, ',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},'.contains(','
-      + e.key + '=' + v + ',')))))))
+      + e.key + '=' + v + ',')))))) && !object.metadata.?annotations[?'{{ .Values.domain }}/group-size'].hasValue())
   {{- end }}
 {{- end }}
 {{- if and (has "source" .Values.agent.roles) (has "target" .Values.agent.roles) (not .Values.agent.refuseWhileAway) }}
@@ -105,15 +104,14 @@ webhooks:
     expression: has(object.metadata.annotations) && '{{ .Values.domain }}/elect' in object.metadata.annotations
       && !(object.metadata.annotations['{{ .Values.domain }}/elect'].trim().lowerAscii() in ['0', 'false',
       'no', 'off']) && object.metadata.?annotations[?'{{ .Values.domain }}/clustername'].orValue('').trim()
-      in ['', '{{ .Values.agent.cluster }}'] && !(object.spec.?schedulingGates.orValue([]).exists(g, g.name
-      == 'multicluster-scheduler/placement') || ((object.spec.?schedulerName.orValue('') == 'mcs' || object.spec.?nodeSelector[?'virtual-kubelet.io/provider'].orValue('')
+      in ['', '{{ .Values.agent.cluster }}'] && !((object.spec.?schedulerName.orValue('') == 'mcs' || object.spec.?nodeSelector[?'virtual-kubelet.io/provider'].orValue('')
       == 'mcs' || object.spec.?nodeName.orValue('').startsWith('mcs-')) && object.spec.?tolerations.orValue([]).exists(t,
       t.?key.orValue('') == 'virtual-kubelet.io/provider' && t.?operator.orValue('') == 'Equal' && t.?value.orValue('')
-      == 'mcs' && t.?effect.orValue('') == 'NoSchedule'))) && !(object.spec.?nodeSelector.orValue({}).exists(k,
+      == 'mcs' && t.?effect.orValue('') == 'NoSchedule')) && !(object.spec.?nodeSelector.orValue({}).exists(k,
       ',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},'.contains(',' + k + '=')) || object.spec.?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution.?nodeSelectorTerms.orValue([]).exists(t,
       t.?matchExpressions.orValue([]).exists(e, ',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},'.contains(','
       + e.key + '=') && (e.operator != 'NotIn' || e.?values.orValue([]).exists(v, ',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},'.contains(','
-      + e.key + '=' + v + ','))))))
+      + e.key + '=' + v + ',')))))) && !object.metadata.?annotations[?'{{ .Values.domain }}/group-size'].hasValue()
 {{- end }}
 {{- if has "source" .Values.agent.roles }}
 - name: workloads.{{ .Values.domain }}
@@ -233,9 +231,9 @@ webhooks:
       oldObject.spec.?nodeSelector[?'virtual-kubelet.io/provider'].orValue('') == 'mcs' || oldObject.spec.?nodeName.orValue('').startsWith('mcs-'))
       && oldObject.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('') == 'virtual-kubelet.io/provider'
       && t.?operator.orValue('') == 'Equal' && t.?value.orValue('') == 'mcs' && t.?effect.orValue('')
-      == 'NoSchedule')))) && !object.metadata.?annotations[?'{{ .Values.domain }}/placement'].hasValue()
-      && !(object.metadata.?annotations[?'{{ .Values.domain }}/force-local'].orValue('') == 'true' && oldObject.metadata.?annotations[?'{{ .Values.domain }}/force-local'].orValue('')
-      != 'true'))
+      == 'NoSchedule') || oldObject.metadata.?labels[?'{{ .Values.domain }}/hold'].orValue('').startsWith(oldObject.metadata.uid
+      + '.')))) && !object.metadata.?annotations[?'{{ .Values.domain }}/placement'].hasValue() && !(object.metadata.?annotations[?'{{ .Values.domain }}/force-local'].orValue('')
+      == 'true' && oldObject.metadata.?annotations[?'{{ .Values.domain }}/force-local'].orValue('') != 'true'))
 {{- end }}
 {{- if has "target" .Values.agent.roles }}
 - name: eviction.{{ .Values.domain }}

@@ -1,0 +1,124 @@
+"""Verification that the API server refuses to bind a held pod.
+
+The API server enforces a hold from its own cache of pods, so a hold takes effect with a delay. A
+Binding that was admitted just before that can also be stored a little later. A delegate may
+therefore be created only after these steps:
+
+1. The API server refuses a dry run of a Binding.
+2. `SETTLE_S` pass, in which other API servers catch up and admitted Bindings are stored.
+3. A fresh read shows that the pod is still held and has no node.
+
+The namespace controller of Kubernetes waits for the same reason before it empties a namespace.
+"""
+
+from __future__ import annotations
+
+import logging
+from dataclasses import dataclass
+from typing import Final
+
+from mcs.errors import Conflict, Forbidden
+from mcs.kubernetes.admission.hold_policy import HOLD_MESSAGE, HOLD_POLICY
+from mcs.kubernetes.kinds import PODS, Pod
+from mcs.kubernetes.nodes.virtual_nodes import build_binding
+from mcs.kubernetes.ownership import find_hold, is_gated
+from mcs.names import Keys
+from mcs.ports import Clock, Cluster
+from mcs.runtime.pod_writes import bind_to_virtual_node, get_pod_key
+
+SETTLE_S: Final = 2.0
+# The delay between two dry runs.
+RETRY_S: Final = 0.25
+# If dry runs succeed for this long, the admission policy is not installed.
+ENFORCEMENT_TIMEOUT_S: Final = 15.0
+
+_logger = logging.getLogger(__name__)
+
+
+@dataclass
+class _Verification:
+    """The progress of verifying one hold. The times are monotonic."""
+
+    hold: str
+    started_s: float
+    refused_s: float | None = None
+    is_complete: bool = False
+
+
+class HoldVerifier:
+    """A record of the holds that the API server is known to enforce, by pod uid."""
+
+    def __init__(self, cluster: Cluster, clock: Clock, keys: Keys) -> None:
+        self._cluster = cluster
+        self._clock = clock
+        self._keys = keys
+        self._verifications: dict[str, _Verification] = {}
+
+    def is_verified(self, uid: str, hold: str) -> bool:
+        """Return whether the source cannot bind a pod as long as the pod has this hold."""
+        known = self._verifications.get(uid)
+        return known is not None and known.hold == hold and known.is_complete
+
+    def forget(self, uid: str) -> None:
+        """Forget the hold of a pod, before that hold is removed."""
+        self._verifications.pop(uid, None)
+
+    async def verify(self, pod: Pod, hold: str, virtual_node: str) -> float | None:
+        """Take the next step in verifying a hold, and return the seconds until the following one.
+
+        Args:
+            pod: The held pod.
+            hold: The value of its hold label.
+            virtual_node: The virtual node of the cluster in which the pod is placed.
+
+        Raises:
+            ClusterError: A request failed. A retry may succeed.
+        """
+        uid, now_s = pod.metadata.uid, self._clock.monotonic()
+        known = self._verifications.get(uid)
+        if known is None or known.hold != hold:
+            known = self._verifications[uid] = _Verification(hold, now_s, is_complete=is_gated(pod))
+        if known.is_complete:
+            return None
+        if known.refused_s is None:
+            if await self._is_binding_refused(pod, virtual_node):
+                known.refused_s = self._clock.monotonic()
+                return SETTLE_S
+            if now_s - known.started_s >= ENFORCEMENT_TIMEOUT_S:
+                await self._bind_instead(pod, virtual_node)
+            return RETRY_S
+        if (remaining_s := known.refused_s + SETTLE_S - now_s) > 0:
+            return remaining_s
+        meta = pod.metadata
+        current = await self._cluster.get(PODS, meta.name, namespace=meta.namespace)
+        known.is_complete = not current.spec.node_name and find_hold(current, self._keys) == hold
+        return None
+
+    async def _is_binding_refused(self, pod: Pod, node: str) -> bool:
+        meta = pod.metadata
+        try:
+            await self._cluster.create(
+                PODS,
+                build_binding(pod, node),
+                namespace=meta.namespace,
+                name=meta.name,
+                subresource="binding",
+                dry_run=True,
+            )
+        except Forbidden as error:
+            if HOLD_MESSAGE not in error.message:
+                raise
+            return True
+        except Conflict:
+            # The pod was bound or deleted, which the pod watch will report.
+            return False
+        return False
+
+    async def _bind_instead(self, pod: Pod, virtual_node: str) -> None:
+        """Bind a pod to its target's virtual node, which also keeps the pod from running here."""
+        _logger.warning(
+            "pod %s cannot be held, because the admission policy %s is missing, so the pod is "
+            "bound to %s and can try no other cluster; apply the output of `mcs manifests agent`",
+            *(get_pod_key(pod), HOLD_POLICY, virtual_node),
+        )
+        await bind_to_virtual_node(self._cluster, self._keys, pod, virtual_node)
