@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from collections.abc import Set as AbstractSet
 from enum import Enum
 from typing import Final, NamedTuple
+
+import msgspec
 
 from mcs.errors import BadName
 from mcs.kubernetes.kinds import Gate, Node, Pod, TolerationSpec
@@ -96,15 +99,45 @@ def is_proxy(pod: Pod) -> bool:
 
     Only mcs sets these fields. In namespaces where the webhook is not called, an admission policy
     refuses them.
+
+    A broad toleration can replace the toleration of mcs, but counts here only together with the
+    scheduler name. DaemonSet pods and debug pods on virtual nodes have broad tolerations too. Other
+    proxies with a broad toleration are recognized by their waiting mark (see `classify_pod`).
     """
     if is_gated(pod):
         return True
-    is_routed_to_mcs = (
+    if pod.spec.scheduler_name == SCHEDULER_NAME and has_broad_toleration(pod):
+        return True
+    return is_routed_to_mcs(pod) and has_proxy_toleration(pod)
+
+
+def is_routed_to_mcs(pod: Pod) -> bool:
+    """Return whether a pod names the scheduler of mcs, or selects or names a virtual node."""
+    return (
         pod.spec.scheduler_name == SCHEDULER_NAME
         or (pod.spec.node_selector or {}).get(VIRTUAL_NODE_TAINT) == PROVIDER
         or is_virtual_node_name(pod.spec.node_name)
     )
-    return is_routed_to_mcs and has_proxy_toleration(pod)
+
+
+def has_broad_toleration(pod: Pod) -> bool:
+    """Return whether a pod has a toleration into which an API server may merge that of mcs."""
+    return contains_broad_toleration(map(msgspec.to_builtins, pod.spec.tolerations or ()))
+
+
+def contains_broad_toleration(tolerations: Iterable[Mapping[str, object]]) -> bool:
+    """Return whether a toleration other than that of mcs matches the taint of virtual nodes."""
+    own = msgspec.to_builtins(_TOLERATION)
+    return any(
+        item != own
+        and item.get("effect") in {None, "", "NoSchedule"}
+        and (
+            item.get("key") in {None, "", VIRTUAL_NODE_TAINT}
+            if item.get("operator") == "Exists"
+            else (item.get("key"), item.get("value")) == (VIRTUAL_NODE_TAINT, PROVIDER)
+        )
+        for item in tolerations
+    )
 
 
 def has_proxy_toleration(pod: Pod) -> bool:
@@ -128,7 +161,9 @@ def is_ungated(pod: Pod, keys: Keys) -> bool:
 
     Only a hold keeps such a pod from being bound.
     """
-    return has_waiting_mark(pod, keys) and not is_proxy(pod)
+    if not has_waiting_mark(pod, keys) or is_proxy(pod):
+        return False
+    return not (is_routed_to_mcs(pod) and has_broad_toleration(pod))
 
 
 def is_bound_locally(pod: Pod, keys: Keys) -> bool:

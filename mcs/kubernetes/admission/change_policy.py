@@ -8,6 +8,7 @@ from mcs.kubernetes.admission.hold_policy import build_cel_is_held
 from mcs.kubernetes.admission.policies import (
     build_admission_policy,
     build_cel_is_gated,
+    build_cel_is_marked_proxy,
     build_cel_is_ungated_proxy,
     build_refusing_validation,
     build_resource_rule,
@@ -56,6 +57,7 @@ def build_unsupported_changes_policy(keys: Keys) -> Json:
         f"{build_cel_is_gated('oldObject')} || {build_cel_is_ungated_proxy('oldObject')}",
         build_cel_is_ungated_proxy("object"),
     )
+    was_proxy += f" || {build_cel_is_marked_proxy('oldObject', keys)}"
     # A held pod counts as a proxy, because its delegate may exist.
     was_proxy += f" || (!has(oldObject.spec.nodeName) && {build_cel_is_held('oldObject', keys)})"
     return build_admission_policy(

@@ -18,6 +18,7 @@ from mcs.kubernetes.admission.policies import (
     build_cel_annotation_value,
     build_cel_has_annotation,
     build_cel_is_gated,
+    build_cel_is_marked_proxy,
     build_cel_is_ungated_proxy,
     build_refusing_validation,
     build_resource_rule,
@@ -126,6 +127,7 @@ def _cel_removes_finalizer(keys: Keys) -> str:
     return (
         f"{old} && !{new} && {_NOT_DELETED} && !has(oldObject.spec.nodeName) && "
         f"({build_cel_is_gated('oldObject')} || {build_cel_is_ungated_proxy('oldObject')} || "
+        f"{build_cel_is_marked_proxy('oldObject', keys)} || "
         f"{build_cel_is_held('oldObject', keys)})"
     )
 

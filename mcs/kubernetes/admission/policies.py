@@ -30,6 +30,7 @@ from mcs.names import (
     VIRTUAL_NODE_PREFIX,
     VIRTUAL_NODE_TAINT,
     Keys,
+    format_waiting_mark,
 )
 
 PROXIES_POLICY: Final = "mcs-proxies"
@@ -212,12 +213,37 @@ def build_cel_is_ungated_proxy(variable: str) -> str:
         f"t.?{field}.orValue('') == {quote_cel(str(value))}"
         for field, value in tolerations.PROXY_TOLERATIONS[0].items()
     )
+    # This is the CEL version of `ownership.contains_broad_toleration`.
+    taint = quote_cel(VIRTUAL_NODE_TAINT)
+    is_broad = (
+        "t.?effect.orValue('') in ['', 'NoSchedule'] && (t.?operator.orValue('') == 'Exists' ? "
+        f"t.?key.orValue('') in ['', {taint}] : "
+        f"t.?key.orValue('') == {taint} && t.?value.orValue('') == {quote_cel(PROVIDER)})"
+    )
+    declared = f"{spec}.?tolerations.orValue([])"
     return (
-        f"({spec}.?schedulerName.orValue('') == {quote_cel(SCHEDULER_NAME)} || "
-        f"{spec}.?nodeSelector[?{quote_cel(VIRTUAL_NODE_TAINT)}].orValue('') == "
-        f"{quote_cel(PROVIDER)} || "
-        f"{spec}.?nodeName.orValue('').startsWith({quote_cel(VIRTUAL_NODE_PREFIX)})) && "
-        f"{spec}.?tolerations.orValue([]).exists(t, {is_ours})"
+        f"({spec}.?schedulerName.orValue('') == {quote_cel(SCHEDULER_NAME)} ? "
+        f"{declared}.exists(t, {is_broad}) : "
+        f"{_cel_is_for_virtual_node(variable)} && {declared}.exists(t, {is_ours}))"
+    )
+
+
+def build_cel_is_marked_proxy(variable: str, keys: Keys) -> str:
+    """Return CEL that is true if the agent has marked a pod and sent it to a virtual node.
+
+    This also matches a proxy that has lost the toleration of mcs to a broad toleration.
+    """
+    mark = build_cel_annotation_value(variable, keys.placement_annotation)
+    expected = f"{variable}.metadata.uid + {quote_cel(format_waiting_mark(''))}"
+    return f"({_cel_is_for_virtual_node(variable)} && {mark} == {expected})"
+
+
+def _cel_is_for_virtual_node(variable: str) -> str:
+    """Return CEL that is true if a pod selects virtual nodes or is bound to a virtual node."""
+    selected = f"{variable}.spec.?nodeSelector[?{quote_cel(VIRTUAL_NODE_TAINT)}].orValue('')"
+    return (
+        f"({selected} == {quote_cel(PROVIDER)} || "
+        f"{variable}.spec.?nodeName.orValue('').startsWith({quote_cel(VIRTUAL_NODE_PREFIX)}))"
     )
 
 

@@ -38,6 +38,7 @@ from mcs.kubernetes.admission.policies import (
     build_cel_has_annotation,
     build_cel_is_elected,
     build_cel_is_gated,
+    build_cel_is_marked_proxy,
     build_cel_is_ungated_proxy,
     build_named_cel_expressions,
     build_resource_rule,
@@ -317,6 +318,7 @@ def _cel_needs_election(keys: Keys) -> str:
         build_cel_is_ungated_proxy("oldObject"),
         build_cel_is_gated("oldObject"),
     )
+    was_proxy += f" || {build_cel_is_marked_proxy('oldObject', keys)}"
     is_elected = (
         f"({build_cel_is_elected('object.metadata', keys)}) || {build_cel_is_gated('object')} || "
         f"({is_proxy})"

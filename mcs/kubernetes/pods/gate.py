@@ -21,12 +21,15 @@ from typing import Final, cast
 
 import msgspec
 
-from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.nodes.virtual_nodes import build_binding
-from mcs.kubernetes.ownership import find_hold, find_local_placement, is_gated
-from mcs.kubernetes.pods.proxy import add_proxy_tolerations, restore_toleration_seconds
-from mcs.kubernetes.pods.tolerations import contains_proxy_toleration
+from mcs.kubernetes.ownership import find_hold, find_local_placement, has_broad_toleration, is_gated
+from mcs.kubernetes.pods.proxy import (
+    add_proxy_tolerations,
+    has_proxy_tolerations,
+    restore_toleration_seconds,
+)
 from mcs.names import GATE, PROVIDER, VIRTUAL_NODE_TAINT, Keys, PlacementId, format_waiting_mark
 
 _REMOVE_GATE: Final[Json] = {"schedulingGates": [{"$patch": "delete", "name": GATE}]}
@@ -107,6 +110,10 @@ def _build_waiting_mark(pod: Pod, keys: Keys) -> dict[str, str]:
 def build_run_remote_patch(pod: Pod, keys: Keys) -> Json:
     """Return the patch that removes a pod's gate and restricts the pod to virtual nodes."""
     patch = _build_tolerations_patch(pod, keys)
+    if has_broad_toleration(pod):
+        # The API server may drop the toleration of mcs, so the spec would not identify the proxy.
+        metadata = cast(Json, patch["metadata"])
+        metadata["annotations"] = get_dict(metadata, "annotations") | _build_waiting_mark(pod, keys)
     selector = {VIRTUAL_NODE_TAINT: PROVIDER}
     return {
         **patch,
@@ -134,7 +141,8 @@ def build_remote_binding(
     # the pod, which ends a local placement.
     labels = {keys.hold_label: hold} if (hold := find_hold(pod, keys)) else {}
     if find_local_placement(pod, keys):
-        annotations = {**(annotations or {}), keys.placement_annotation: ""}
+        mark = format_waiting_mark(pod.metadata.uid) if has_broad_toleration(pod) else ""
+        annotations = {**(annotations or {}), keys.placement_annotation: mark}
     return build_binding(pod, virtual_node, labels, annotations)
 
 
@@ -163,7 +171,8 @@ def _build_tolerations_patch(pod: Pod, keys: Keys) -> Json:
     """Return the patch that gives an existing pod the tolerations of a proxy."""
     current = _get_tolerations(pod)
     metadata: Json = {"uid": pod.metadata.uid}
-    if contains_proxy_toleration(current):
+    saved = (pod.metadata.annotations or {}).get(keys.removed_fields_annotation, "")
+    if has_proxy_tolerations(current, saved):
         return {"metadata": metadata, "spec": {}}
     tolerations, aside = add_proxy_tolerations(current)
     if aside:

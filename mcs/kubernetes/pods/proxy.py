@@ -28,7 +28,8 @@ from typing import Final, cast
 import msgspec
 
 from mcs.errors import BadManifest
-from mcs.kubernetes.json_data import Json, get_list
+from mcs.kubernetes.json_data import Json, get_dict, get_list
+from mcs.kubernetes.ownership import contains_broad_toleration
 from mcs.kubernetes.pods import tolerations
 from mcs.names import GATE, PROVIDER, SCHEDULER_NAME, VIRTUAL_NODE_TAINT, is_virtual_node_name
 
@@ -74,9 +75,45 @@ def add_proxy_tolerations(declared: Sequence[Json]) -> tuple[list[Json], Json]:
         The new tolerations, and the fields to set aside.
     """
     hidden = tolerations.select_tolerations_to_save(declared)
-    return tolerations.remove_unreachable_time_limits(declared), {
-        "tolerations": hidden
-    } if hidden else {}
+    # With a broad toleration, the list is saved even if it is empty (see `has_proxy_tolerations`).
+    must_save = hidden or contains_broad_toleration(declared)
+    aside: Json = {"tolerations": hidden} if must_save else {}
+    return tolerations.remove_unreachable_time_limits(declared), aside
+
+
+def has_proxy_tolerations(current: Sequence[Json], removed_fields_json: str) -> bool:
+    """Return whether `add_proxy_tolerations` has already produced a pod's tolerations.
+
+    If a broad toleration has replaced that of mcs, only the saved fields show this.
+    """
+    return tolerations.contains_proxy_toleration(current) or (
+        bool(removed_fields_json) and contains_broad_toleration(current)
+    )
+
+
+def keep_virtual_node_selector(wanted: Json, current: Mapping[str, object]) -> Json:
+    """Return the spec `wanted` with the selector for virtual nodes, if the current spec has it.
+
+    Server-side apply replaces a node selector as a whole, which the API server would refuse.
+    """
+    if not _selects_virtual_nodes(get_dict(current, "nodeSelector")):
+        return wanted
+    selector = {**get_dict(wanted, "nodeSelector"), VIRTUAL_NODE_TAINT: PROVIDER}
+    return {**wanted, "nodeSelector": selector}
+
+
+def omit_merged_tolerations(wanted: Json, current: Mapping[str, object]) -> Json:
+    """Return the spec `wanted` without the tolerations that were merged away in a proxy's spec.
+
+    If the webhook added them again, the API server would remove them on each later update of the
+    pod, and would refuse that removal while the webhook is unavailable.
+    """
+    if "tolerations" not in wanted or not is_spec_routed_to_mcs(current):
+        return wanted
+    needed = tolerations.remove_merged_tolerations(
+        get_list(wanted, "tolerations"), get_list(current, "tolerations")
+    )
+    return {**wanted, "tolerations": needed}
 
 
 def restore_toleration_seconds(lifted: Sequence[Json], removed_fields_json: str) -> list[Json]:
@@ -121,19 +158,33 @@ def build_proxy_spec(spec: Mapping[str, object]) -> tuple[Json, Json]:
 
 
 def tolerates_virtual_nodes(spec: Mapping[str, object]) -> bool:
-    """Return whether a pod spec has the toleration that mcs gives to proxies."""
-    return tolerations.contains_proxy_toleration(get_list(spec, "tolerations"))
+    """Return whether a pod spec has the toleration of a proxy, or a broad one in its place."""
+    declared = get_list(spec, "tolerations")
+    return tolerations.contains_proxy_toleration(declared) or (
+        is_spec_routed_to_mcs(spec) and contains_broad_toleration(declared)
+    )
+
+
+def is_spec_routed_to_mcs(spec: Mapping[str, object]) -> bool:
+    """Return whether a pod spec names the scheduler of mcs, or selects or names a virtual node."""
+    return (
+        spec.get("schedulerName") == SCHEDULER_NAME
+        or _selects_virtual_nodes(cast(Json, spec.get("nodeSelector") or {}))
+        or is_virtual_node_name(cast(str, spec.get("nodeName")))
+    )
 
 
 def is_proxy_spec(spec: Mapping[str, object]) -> bool:
-    """Return whether a pod spec is that of a proxy, or was cloned from a proxy."""
-    selector = cast(Json, spec.get("nodeSelector") or {})
-    is_routed_to_mcs = (
-        spec.get("schedulerName") == SCHEDULER_NAME
-        or _selects_virtual_nodes(selector)
-        or is_virtual_node_name(cast(str, spec.get("nodeName")))
-    )
-    return has_gate(spec) or (is_routed_to_mcs and tolerates_virtual_nodes(spec))
+    """Return whether a pod spec is that of a proxy, or was cloned from a proxy.
+
+    This is the version of `ownership.is_proxy` for admission requests.
+    """
+    if has_gate(spec):
+        return True
+    if spec.get("schedulerName") == SCHEDULER_NAME:
+        return tolerates_virtual_nodes(spec)
+    declared = get_list(spec, "tolerations")
+    return is_spec_routed_to_mcs(spec) and tolerations.contains_proxy_toleration(declared)
 
 
 def restore_user_spec(
@@ -150,7 +201,8 @@ def restore_user_spec(
     result = dict(spec)
     had_gate = _drop_gate(result) or ungated
     declared = list(get_list(spec, "tolerations"))
-    if tolerates_virtual_nodes(spec):
+    is_remote_only = spec.get("schedulerName") == SCHEDULER_NAME
+    if is_remote_only or has_proxy_tolerations(declared, removed_fields_json):
         declared = tolerations.to_user_tolerations(declared, aside.tolerations, lifted=had_gate)
     if had_gate:
         # Remove the default tolerations that Kubernetes added to the pod. mcs rewrote the whole

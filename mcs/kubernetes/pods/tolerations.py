@@ -10,6 +10,10 @@ Two taints evict pods from a virtual node:
 A proxy always declares the toleration of `unreachable`. Otherwise, DefaultTolerationSeconds would
 add one with a limit of 300 seconds, and the shortest limit of all matching tolerations applies
 (`getMinTolerationTime` in pkg/controller/tainteviction).
+
+The admission plugin PodTolerationRestriction, which AKS enables, removes each toleration that
+another one covers (`MergeTolerations` in pkg/util/tolerations). A proxy with a *broad toleration*,
+such as that of all taints, can therefore lack the tolerations of mcs.
 """
 
 from __future__ import annotations
@@ -17,6 +21,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final, cast
 
+from mcs.kubernetes.ownership import contains_broad_toleration
 from mcs.names import PROVIDER, VIRTUAL_NODE_TAINT
 
 Toleration = Mapping[str, object]
@@ -143,6 +148,25 @@ def make_toleration_key(toleration: Toleration) -> frozenset[tuple[str, object]]
 def contains_proxy_toleration(tolerations: Sequence[Toleration]) -> bool:
     """Return whether a list contains the toleration of virtual nodes that every proxy gets."""
     return PROXY_TOLERATIONS[0] in tolerations
+
+
+def remove_merged_tolerations(
+    wanted: Sequence[Toleration], stored: Sequence[Toleration]
+) -> list[Toleration]:
+    """Return `wanted` without the tolerations of mcs that were merged into others in `stored`."""
+    never_evicted = any(
+        _tolerates_unreachable(item)
+        and item.get("operator") == "Exists"
+        and not _limits_unreachable(item)
+        for item in stored
+    )
+    is_covered = (contains_broad_toleration(stored), never_evicted)
+    merged = [
+        item
+        for item, covered in zip(PROXY_TOLERATIONS, is_covered, strict=True)
+        if covered and item not in stored
+    ]
+    return [item for item in wanted if item not in merged]
 
 
 def _remove_time_limit(toleration: Toleration) -> dict[str, object]:

@@ -13,7 +13,7 @@ from typing import Final
 
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Condition, Pod
-from mcs.kubernetes.ownership import is_proxy
+from mcs.kubernetes.ownership import is_gated, is_routed_to_mcs
 from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.pods.constraints import list_non_mcs_scheduling_gates
 from mcs.kubernetes.status import delegate_status
@@ -22,7 +22,6 @@ from mcs.kubernetes.status.delegate_start import POD_SCHEDULED
 from mcs.kubernetes.status.delegate_status import DelegateStatus
 from mcs.kubernetes.status.reachability import READY
 from mcs.kubernetes.status.status_patch import build_status_patch, diff_conditions
-from mcs.names import SCHEDULER_NAME
 
 WAITING_FOR_CLUSTER: Final = "WaitingForCluster"
 WAITING_FOR_DELEGATE: Final = "WaitingForDelegate"
@@ -32,7 +31,7 @@ _MAX_MESSAGE: Final = 1000
 
 def build_waiting_condition(proxy: Pod, reason: str, message: str) -> Condition:
     """Build the condition of a waiting proxy, which is either `PodScheduled` or `Ready`."""
-    has_no_other_scheduler = is_proxy(proxy) or proxy.spec.scheduler_name == SCHEDULER_NAME
+    has_no_other_scheduler = is_gated(proxy) or is_routed_to_mcs(proxy)
     type = POD_SCHEDULED if has_no_other_scheduler and not proxy.spec.node_name else READY
     return Condition(type=type, status="False", reason=reason, message=message[:_MAX_MESSAGE])
 

@@ -23,11 +23,14 @@ spec:
       scope: Namespaced
   matchConditions:
   - name: is-a-proxy
-    expression: object.spec.?schedulingGates.orValue([]).exists(g, g.name == 'multicluster-scheduler/placement')
-      || ((object.spec.?schedulerName.orValue('') == 'mcs' || object.spec.?nodeSelector[?'virtual-kubelet.io/provider'].orValue('')
-      == 'mcs' || object.spec.?nodeName.orValue('').startsWith('mcs-')) && object.spec.?tolerations.orValue([]).exists(t,
-      t.?key.orValue('') == 'virtual-kubelet.io/provider' && t.?operator.orValue('') == 'Equal' && t.?value.orValue('')
-      == 'mcs' && t.?effect.orValue('') == 'NoSchedule'))
+    expression: 'object.spec.?schedulingGates.orValue([]).exists(g, g.name == ''multicluster-scheduler/placement'')
+      || ((object.spec.?schedulerName.orValue('''') == ''mcs'' ? object.spec.?tolerations.orValue([]).exists(t,
+      t.?effect.orValue('''') in ['''', ''NoSchedule''] && (t.?operator.orValue('''') == ''Exists'' ?
+      t.?key.orValue('''') in ['''', ''virtual-kubelet.io/provider''] : t.?key.orValue('''') == ''virtual-kubelet.io/provider''
+      && t.?value.orValue('''') == ''mcs'')) : (object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
+      == ''mcs'' || object.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && object.spec.?tolerations.orValue([]).exists(t,
+      t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?operator.orValue('''') == ''Equal''
+      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule'')))'
   variables: []
   validations:
   - expression: 'false'
@@ -145,11 +148,15 @@ spec:
   matchConditions:
   - name: cannot-be-carried-over
     expression: '(oldObject.spec.?schedulingGates.orValue([]).exists(g, g.name == ''multicluster-scheduler/placement'')
-      || (oldObject.spec.?schedulerName.orValue('''') == ''mcs'' || oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
+      || (oldObject.spec.?schedulerName.orValue('''') == ''mcs'' ? oldObject.spec.?tolerations.orValue([]).exists(t,
+      t.?effect.orValue('''') in ['''', ''NoSchedule''] && (t.?operator.orValue('''') == ''Exists'' ?
+      t.?key.orValue('''') in ['''', ''virtual-kubelet.io/provider''] : t.?key.orValue('''') == ''virtual-kubelet.io/provider''
+      && t.?value.orValue('''') == ''mcs'')) : (oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
       == ''mcs'' || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && oldObject.spec.?tolerations.orValue([]).exists(t,
       t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?operator.orValue('''') == ''Equal''
-      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule'') || (!has(oldObject.spec.nodeName)
-      && oldObject.metadata.?labels[?''{{ .Values.domain }}/hold''].orValue('''').startsWith(oldObject.metadata.uid
+      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule'')) || ((oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
+      == ''mcs'' || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && oldObject.metadata.?annotations[?''{{ .Values.domain }}/placement''].orValue('''')
+      == oldObject.metadata.uid + ''.waiting'') || (!has(oldObject.spec.nodeName) && oldObject.metadata.?labels[?''{{ .Values.domain }}/hold''].orValue('''').startsWith(oldObject.metadata.uid
       + ''.''))) ? ((has(request.subResource) ? request.subResource : '''') != '''' || (has(oldObject.spec.nodeName)
       && ((has(object.metadata.annotations) && ''{{ .Values.domain }}/elect'' in object.metadata.annotations
       ? [object.metadata.annotations[''{{ .Values.domain }}/elect'']] : []) != (has(oldObject.metadata.annotations)
@@ -157,18 +164,25 @@ spec:
       : []) || (has(object.metadata.annotations) && ''{{ .Values.domain }}/clustername'' in object.metadata.annotations
       ? [object.metadata.annotations[''{{ .Values.domain }}/clustername'']] : []) != (has(oldObject.metadata.annotations)
       && ''{{ .Values.domain }}/clustername'' in oldObject.metadata.annotations ? [oldObject.metadata.annotations[''{{ .Values.domain }}/clustername'']]
-      : [])))) : ((object.spec.?schedulerName.orValue('''') == ''mcs'' || object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
+      : [])))) : ((object.spec.?schedulerName.orValue('''') == ''mcs'' ? object.spec.?tolerations.orValue([]).exists(t,
+      t.?effect.orValue('''') in ['''', ''NoSchedule''] && (t.?operator.orValue('''') == ''Exists'' ?
+      t.?key.orValue('''') in ['''', ''virtual-kubelet.io/provider''] : t.?key.orValue('''') == ''virtual-kubelet.io/provider''
+      && t.?value.orValue('''') == ''mcs'')) : (object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
       == ''mcs'' || object.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && object.spec.?tolerations.orValue([]).exists(t,
       t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?operator.orValue('''') == ''Equal''
-      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule''))'
+      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule'')))'
   variables:
   - name: change
     expression: '(oldObject.spec.?schedulingGates.orValue([]).exists(g, g.name == ''multicluster-scheduler/placement'')
-      || (oldObject.spec.?schedulerName.orValue('''') == ''mcs'' || oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
+      || (oldObject.spec.?schedulerName.orValue('''') == ''mcs'' ? oldObject.spec.?tolerations.orValue([]).exists(t,
+      t.?effect.orValue('''') in ['''', ''NoSchedule''] && (t.?operator.orValue('''') == ''Exists'' ?
+      t.?key.orValue('''') in ['''', ''virtual-kubelet.io/provider''] : t.?key.orValue('''') == ''virtual-kubelet.io/provider''
+      && t.?value.orValue('''') == ''mcs'')) : (oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
       == ''mcs'' || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && oldObject.spec.?tolerations.orValue([]).exists(t,
       t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?operator.orValue('''') == ''Equal''
-      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule'') || (!has(oldObject.spec.nodeName)
-      && oldObject.metadata.?labels[?''{{ .Values.domain }}/hold''].orValue('''').startsWith(oldObject.metadata.uid
+      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule'')) || ((oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
+      == ''mcs'' || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && oldObject.metadata.?annotations[?''{{ .Values.domain }}/placement''].orValue('''')
+      == oldObject.metadata.uid + ''.waiting'') || (!has(oldObject.spec.nodeName) && oldObject.metadata.?labels[?''{{ .Values.domain }}/hold''].orValue('''').startsWith(oldObject.metadata.uid
       + ''.''))) ? (has(request.subResource) ? request.subResource : '''') : ''election'''
   validations:
   - expression: variables.change != 'ephemeralcontainers'
@@ -294,18 +308,23 @@ spec:
       scope: Namespaced
   matchConditions:
   - name: not-by-mcs
-    expression: request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
+    expression: 'request.userInfo.username != ''system:serviceaccount:{{ .Release.Namespace }}:mcs-agent''
       && ((!has(oldObject.metadata.deletionTimestamp) && oldObject.spec.?schedulingGates.orValue([]).exists(g,
-      g.name == 'multicluster-scheduler/placement') && !object.spec.?schedulingGates.orValue([]).exists(g,
-      g.name == 'multicluster-scheduler/placement')) || (('{{ .Values.domain }}/delegate' in oldObject.metadata.?finalizers.orValue([]))
-      && !('{{ .Values.domain }}/delegate' in object.metadata.?finalizers.orValue([])) && !has(oldObject.metadata.deletionTimestamp)
+      g.name == ''multicluster-scheduler/placement'') && !object.spec.?schedulingGates.orValue([]).exists(g,
+      g.name == ''multicluster-scheduler/placement'')) || ((''{{ .Values.domain }}/delegate'' in oldObject.metadata.?finalizers.orValue([]))
+      && !(''{{ .Values.domain }}/delegate'' in object.metadata.?finalizers.orValue([])) && !has(oldObject.metadata.deletionTimestamp)
       && !has(oldObject.spec.nodeName) && (oldObject.spec.?schedulingGates.orValue([]).exists(g, g.name
-      == 'multicluster-scheduler/placement') || (oldObject.spec.?schedulerName.orValue('') == 'mcs' ||
-      oldObject.spec.?nodeSelector[?'virtual-kubelet.io/provider'].orValue('') == 'mcs' || oldObject.spec.?nodeName.orValue('').startsWith('mcs-'))
-      && oldObject.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('') == 'virtual-kubelet.io/provider'
-      && t.?operator.orValue('') == 'Equal' && t.?value.orValue('') == 'mcs' && t.?effect.orValue('')
-      == 'NoSchedule') || oldObject.metadata.?labels[?'{{ .Values.domain }}/hold'].orValue('').startsWith(oldObject.metadata.uid
-      + '.'))) || (object.metadata.?labels[?'{{ .Values.domain }}/hold'] != oldObject.metadata.?labels[?'{{ .Values.domain }}/hold']))
+      == ''multicluster-scheduler/placement'') || (oldObject.spec.?schedulerName.orValue('''') == ''mcs''
+      ? oldObject.spec.?tolerations.orValue([]).exists(t, t.?effect.orValue('''') in ['''', ''NoSchedule'']
+      && (t.?operator.orValue('''') == ''Exists'' ? t.?key.orValue('''') in ['''', ''virtual-kubelet.io/provider'']
+      : t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?value.orValue('''') == ''mcs''))
+      : (oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs'' || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-''))
+      && oldObject.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('''') == ''virtual-kubelet.io/provider''
+      && t.?operator.orValue('''') == ''Equal'' && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''')
+      == ''NoSchedule'')) || ((oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
+      == ''mcs'' || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && oldObject.metadata.?annotations[?''{{ .Values.domain }}/placement''].orValue('''')
+      == oldObject.metadata.uid + ''.waiting'') || oldObject.metadata.?labels[?''{{ .Values.domain }}/hold''].orValue('''').startsWith(oldObject.metadata.uid
+      + ''.''))) || (object.metadata.?labels[?''{{ .Values.domain }}/hold''] != oldObject.metadata.?labels[?''{{ .Values.domain }}/hold'']))'
   variables:
   - name: forced
     expression: object.metadata.?annotations[?'{{ .Values.domain }}/force-local'].orValue('') == 'true'
@@ -323,10 +342,15 @@ spec:
       !(''{{ .Values.domain }}/delegate'' in object.metadata.?finalizers.orValue([])) && !has(oldObject.metadata.deletionTimestamp)
       && !has(oldObject.spec.nodeName) && (oldObject.spec.?schedulingGates.orValue([]).exists(g, g.name
       == ''multicluster-scheduler/placement'') || (oldObject.spec.?schedulerName.orValue('''') == ''mcs''
-      || oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs'' || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-''))
+      ? oldObject.spec.?tolerations.orValue([]).exists(t, t.?effect.orValue('''') in ['''', ''NoSchedule'']
+      && (t.?operator.orValue('''') == ''Exists'' ? t.?key.orValue('''') in ['''', ''virtual-kubelet.io/provider'']
+      : t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?value.orValue('''') == ''mcs''))
+      : (oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs'' || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-''))
       && oldObject.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('''') == ''virtual-kubelet.io/provider''
       && t.?operator.orValue('''') == ''Equal'' && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''')
-      == ''NoSchedule'') || oldObject.metadata.?labels[?''{{ .Values.domain }}/hold''].orValue('''').startsWith(oldObject.metadata.uid
+      == ''NoSchedule'')) || ((oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
+      == ''mcs'' || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && oldObject.metadata.?annotations[?''{{ .Values.domain }}/placement''].orValue('''')
+      == oldObject.metadata.uid + ''.waiting'') || oldObject.metadata.?labels[?''{{ .Values.domain }}/hold''].orValue('''').startsWith(oldObject.metadata.uid
       + ''.''))) || variables.forced'
     message: this update removes the finalizer {{ .Values.domain }}/delegate from a pod that may be starting
       in another cluster. Keep the finalizer, or delete the pod first
@@ -452,20 +476,23 @@ spec:
       scope: Namespaced
   matchConditions:
   - name: has-cluster-rule
-    expression: has(object.metadata.annotations) && '{{ .Values.domain }}/elect' in object.metadata.annotations
-      && !(object.metadata.annotations['{{ .Values.domain }}/elect'].trim().lowerAscii() in ['0', 'false',
-      'no', 'off']) && !object.spec.?schedulingGates.orValue([]).exists(g, g.name == 'multicluster-scheduler/placement')
-      && !((object.spec.?schedulerName.orValue('') == 'mcs' || object.spec.?nodeSelector[?'virtual-kubelet.io/provider'].orValue('')
-      == 'mcs' || object.spec.?nodeName.orValue('').startsWith('mcs-')) && object.spec.?tolerations.orValue([]).exists(t,
-      t.?key.orValue('') == 'virtual-kubelet.io/provider' && t.?operator.orValue('') == 'Equal' && t.?value.orValue('')
-      == 'mcs' && t.?effect.orValue('') == 'NoSchedule')) && !has(object.spec.nodeName) && !object.metadata.?ownerReferences.orValue([]).exists(o,
-      o.kind == 'DaemonSet' && o.?controller.orValue(false)) && (object.spec.?nodeSelector.orValue({}).exists(k,
-      (',' + params.metadata.?annotations[?'{{ .Values.domain }}/cluster-labels'].orValue('') + ',').contains(','
-      + k + '=')) || object.spec.?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution.?nodeSelectorTerms.orValue([]).exists(t,
-      t.?matchExpressions.orValue([]).exists(e, (',' + params.metadata.?annotations[?'{{ .Values.domain }}/cluster-labels'].orValue('')
-      + ',').contains(',' + e.key + '=') && (e.operator != 'NotIn' || e.?values.orValue([]).exists(v,
-      (',' + params.metadata.?annotations[?'{{ .Values.domain }}/cluster-labels'].orValue('') + ',').contains(','
-      + e.key + '=' + v + ','))))))
+    expression: 'has(object.metadata.annotations) && ''{{ .Values.domain }}/elect'' in object.metadata.annotations
+      && !(object.metadata.annotations[''{{ .Values.domain }}/elect''].trim().lowerAscii() in [''0'', ''false'',
+      ''no'', ''off'']) && !object.spec.?schedulingGates.orValue([]).exists(g, g.name == ''multicluster-scheduler/placement'')
+      && !((object.spec.?schedulerName.orValue('''') == ''mcs'' ? object.spec.?tolerations.orValue([]).exists(t,
+      t.?effect.orValue('''') in ['''', ''NoSchedule''] && (t.?operator.orValue('''') == ''Exists'' ?
+      t.?key.orValue('''') in ['''', ''virtual-kubelet.io/provider''] : t.?key.orValue('''') == ''virtual-kubelet.io/provider''
+      && t.?value.orValue('''') == ''mcs'')) : (object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
+      == ''mcs'' || object.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && object.spec.?tolerations.orValue([]).exists(t,
+      t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?operator.orValue('''') == ''Equal''
+      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule''))) && !has(object.spec.nodeName)
+      && !object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == ''DaemonSet'' && o.?controller.orValue(false))
+      && (object.spec.?nodeSelector.orValue({}).exists(k, ('','' + params.metadata.?annotations[?''{{ .Values.domain }}/cluster-labels''].orValue('''')
+      + '','').contains('','' + k + ''='')) || object.spec.?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution.?nodeSelectorTerms.orValue([]).exists(t,
+      t.?matchExpressions.orValue([]).exists(e, ('','' + params.metadata.?annotations[?''{{ .Values.domain }}/cluster-labels''].orValue('''')
+      + '','').contains('','' + e.key + ''='') && (e.operator != ''NotIn'' || e.?values.orValue([]).exists(v,
+      ('','' + params.metadata.?annotations[?''{{ .Values.domain }}/cluster-labels''].orValue('''') + '','').contains('',''
+      + e.key + ''='' + v + '',''))))))'
   variables: []
   validations:
   - expression: 'false'

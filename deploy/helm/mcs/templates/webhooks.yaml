@@ -42,35 +42,50 @@ webhooks:
       in object.metadata.annotations && !(object.metadata.annotations[''{{ .Values.domain }}/elect''].trim().lowerAscii()
       in [''0'', ''false'', ''no'', ''off''])) || object.spec.?schedulingGates.orValue([]).exists(g, g.name
       == ''multicluster-scheduler/placement'') || ((object.spec.?schedulerName.orValue('''') == ''mcs''
-      || object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs'' || object.spec.?nodeName.orValue('''').startsWith(''mcs-''))
+      ? object.spec.?tolerations.orValue([]).exists(t, t.?effect.orValue('''') in ['''', ''NoSchedule'']
+      && (t.?operator.orValue('''') == ''Exists'' ? t.?key.orValue('''') in ['''', ''virtual-kubelet.io/provider'']
+      : t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?value.orValue('''') == ''mcs''))
+      : (object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs'' || object.spec.?nodeName.orValue('''').startsWith(''mcs-''))
       && object.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('''') == ''virtual-kubelet.io/provider''
       && t.?operator.orValue('''') == ''Equal'' && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''')
-      == ''NoSchedule'')) : (oldObject.spec.?schedulingGates.orValue([]).exists(g, g.name == ''multicluster-scheduler/placement'')
+      == ''NoSchedule''))) : (oldObject.spec.?schedulingGates.orValue([]).exists(g, g.name == ''multicluster-scheduler/placement'')
       ? (object.metadata.?annotations[?''{{ .Values.domain }}/creator''] != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator'']
       || object.metadata.?annotations[?''{{ .Values.domain }}/creator-groups''] != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator-groups''])
-      : (((object.spec.?schedulerName.orValue('''') == ''mcs'' || object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
+      : (((object.spec.?schedulerName.orValue('''') == ''mcs'' ? object.spec.?tolerations.orValue([]).exists(t,
+      t.?effect.orValue('''') in ['''', ''NoSchedule''] && (t.?operator.orValue('''') == ''Exists'' ?
+      t.?key.orValue('''') in ['''', ''virtual-kubelet.io/provider''] : t.?key.orValue('''') == ''virtual-kubelet.io/provider''
+      && t.?value.orValue('''') == ''mcs'')) : (object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
       == ''mcs'' || object.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && object.spec.?tolerations.orValue([]).exists(t,
       t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?operator.orValue('''') == ''Equal''
-      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule'')) || ((oldObject.spec.?schedulerName.orValue('''')
-      == ''mcs'' || oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs''
-      || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && oldObject.spec.?tolerations.orValue([]).exists(t,
-      t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?operator.orValue('''') == ''Equal''
-      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule''))) && (object.spec
-      != oldObject.spec || object.metadata.?annotations[?''{{ .Values.domain }}/creator''] != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator'']
-      || object.metadata.?annotations[?''{{ .Values.domain }}/creator-groups''] != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator-groups'']))'
+      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule''))) || ((oldObject.spec.?schedulerName.orValue('''')
+      == ''mcs'' ? oldObject.spec.?tolerations.orValue([]).exists(t, t.?effect.orValue('''') in ['''',
+      ''NoSchedule''] && (t.?operator.orValue('''') == ''Exists'' ? t.?key.orValue('''') in ['''', ''virtual-kubelet.io/provider'']
+      : t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?value.orValue('''') == ''mcs''))
+      : (oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs'' || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-''))
+      && oldObject.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('''') == ''virtual-kubelet.io/provider''
+      && t.?operator.orValue('''') == ''Equal'' && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''')
+      == ''NoSchedule'')) || ((oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
+      == ''mcs'' || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && oldObject.metadata.?annotations[?''{{ .Values.domain }}/placement''].orValue('''')
+      == oldObject.metadata.uid + ''.waiting''))) && (object.spec != oldObject.spec || object.metadata.?annotations[?''{{ .Values.domain }}/creator'']
+      != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator''] || object.metadata.?annotations[?''{{ .Values.domain }}/creator-groups'']
+      != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator-groups'']))'
   {{- if and (has "target" .Values.agent.roles) (not .Values.agent.refuseWhileAway) }}
   - name: runs-elsewhere
-    expression: request.operation != 'CREATE' || !(has(object.metadata.annotations) && '{{ .Values.domain }}/elect'
-      in object.metadata.annotations && !(object.metadata.annotations['{{ .Values.domain }}/elect'].trim().lowerAscii()
-      in ['0', 'false', 'no', 'off']) && object.metadata.?annotations[?'{{ .Values.domain }}/clustername'].orValue('').trim()
-      in ['', '{{ .Values.agent.cluster }}'] && !((object.spec.?schedulerName.orValue('') == 'mcs' || object.spec.?nodeSelector[?'virtual-kubelet.io/provider'].orValue('')
-      == 'mcs' || object.spec.?nodeName.orValue('').startsWith('mcs-')) && object.spec.?tolerations.orValue([]).exists(t,
-      t.?key.orValue('') == 'virtual-kubelet.io/provider' && t.?operator.orValue('') == 'Equal' && t.?value.orValue('')
-      == 'mcs' && t.?effect.orValue('') == 'NoSchedule')) && !(object.spec.?nodeSelector.orValue({}).exists(k,
-      ',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},'.contains(',' + k + '=')) || object.spec.?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution.?nodeSelectorTerms.orValue([]).exists(t,
-      t.?matchExpressions.orValue([]).exists(e, ',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},'.contains(','
-      + e.key + '=') && (e.operator != 'NotIn' || e.?values.orValue([]).exists(v, ',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},'.contains(','
-      + e.key + '=' + v + ',')))))) && !object.metadata.?annotations[?'{{ .Values.domain }}/group-size'].hasValue())
+    expression: 'request.operation != ''CREATE'' || !(has(object.metadata.annotations) && ''{{ .Values.domain }}/elect''
+      in object.metadata.annotations && !(object.metadata.annotations[''{{ .Values.domain }}/elect''].trim().lowerAscii()
+      in [''0'', ''false'', ''no'', ''off'']) && object.metadata.?annotations[?''{{ .Values.domain }}/clustername''].orValue('''').trim()
+      in ['''', ''{{ .Values.agent.cluster }}''] && !((object.spec.?schedulerName.orValue('''') == ''mcs''
+      ? object.spec.?tolerations.orValue([]).exists(t, t.?effect.orValue('''') in ['''', ''NoSchedule'']
+      && (t.?operator.orValue('''') == ''Exists'' ? t.?key.orValue('''') in ['''', ''virtual-kubelet.io/provider'']
+      : t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?value.orValue('''') == ''mcs''))
+      : (object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs'' || object.spec.?nodeName.orValue('''').startsWith(''mcs-''))
+      && object.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('''') == ''virtual-kubelet.io/provider''
+      && t.?operator.orValue('''') == ''Equal'' && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''')
+      == ''NoSchedule''))) && !(object.spec.?nodeSelector.orValue({}).exists(k, '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('',''
+      + k + ''='')) || object.spec.?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution.?nodeSelectorTerms.orValue([]).exists(t,
+      t.?matchExpressions.orValue([]).exists(e, '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('',''
+      + e.key + ''='') && (e.operator != ''NotIn'' || e.?values.orValue([]).exists(v, '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('',''
+      + e.key + ''='' + v + '','')))))) && !object.metadata.?annotations[?''{{ .Values.domain }}/group-size''].hasValue())'
   {{- end }}
 {{- end }}
 {{- if and (has "source" .Values.agent.roles) (has "target" .Values.agent.roles) (not .Values.agent.refuseWhileAway) }}
@@ -101,17 +116,21 @@ webhooks:
     scope: Namespaced
   matchConditions:
   - name: may-run-here
-    expression: has(object.metadata.annotations) && '{{ .Values.domain }}/elect' in object.metadata.annotations
-      && !(object.metadata.annotations['{{ .Values.domain }}/elect'].trim().lowerAscii() in ['0', 'false',
-      'no', 'off']) && object.metadata.?annotations[?'{{ .Values.domain }}/clustername'].orValue('').trim()
-      in ['', '{{ .Values.agent.cluster }}'] && !((object.spec.?schedulerName.orValue('') == 'mcs' || object.spec.?nodeSelector[?'virtual-kubelet.io/provider'].orValue('')
-      == 'mcs' || object.spec.?nodeName.orValue('').startsWith('mcs-')) && object.spec.?tolerations.orValue([]).exists(t,
-      t.?key.orValue('') == 'virtual-kubelet.io/provider' && t.?operator.orValue('') == 'Equal' && t.?value.orValue('')
-      == 'mcs' && t.?effect.orValue('') == 'NoSchedule')) && !(object.spec.?nodeSelector.orValue({}).exists(k,
-      ',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},'.contains(',' + k + '=')) || object.spec.?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution.?nodeSelectorTerms.orValue([]).exists(t,
-      t.?matchExpressions.orValue([]).exists(e, ',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},'.contains(','
-      + e.key + '=') && (e.operator != 'NotIn' || e.?values.orValue([]).exists(v, ',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},'.contains(','
-      + e.key + '=' + v + ',')))))) && !object.metadata.?annotations[?'{{ .Values.domain }}/group-size'].hasValue()
+    expression: 'has(object.metadata.annotations) && ''{{ .Values.domain }}/elect'' in object.metadata.annotations
+      && !(object.metadata.annotations[''{{ .Values.domain }}/elect''].trim().lowerAscii() in [''0'', ''false'',
+      ''no'', ''off'']) && object.metadata.?annotations[?''{{ .Values.domain }}/clustername''].orValue('''').trim()
+      in ['''', ''{{ .Values.agent.cluster }}''] && !((object.spec.?schedulerName.orValue('''') == ''mcs''
+      ? object.spec.?tolerations.orValue([]).exists(t, t.?effect.orValue('''') in ['''', ''NoSchedule'']
+      && (t.?operator.orValue('''') == ''Exists'' ? t.?key.orValue('''') in ['''', ''virtual-kubelet.io/provider'']
+      : t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?value.orValue('''') == ''mcs''))
+      : (object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs'' || object.spec.?nodeName.orValue('''').startsWith(''mcs-''))
+      && object.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('''') == ''virtual-kubelet.io/provider''
+      && t.?operator.orValue('''') == ''Equal'' && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''')
+      == ''NoSchedule''))) && !(object.spec.?nodeSelector.orValue({}).exists(k, '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('',''
+      + k + ''='')) || object.spec.?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution.?nodeSelectorTerms.orValue([]).exists(t,
+      t.?matchExpressions.orValue([]).exists(e, '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('',''
+      + e.key + ''='') && (e.operator != ''NotIn'' || e.?values.orValue([]).exists(v, '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('',''
+      + e.key + ''='' + v + '','')))))) && !object.metadata.?annotations[?''{{ .Values.domain }}/group-size''].hasValue()'
 {{- end }}
 {{- if has "source" .Values.agent.roles }}
 - name: workloads.{{ .Values.domain }}
@@ -215,25 +234,34 @@ webhooks:
     scope: Namespaced
   matchConditions:
   - name: drops-marks
-    expression: object.metadata.?annotations[?'{{ .Values.domain }}/creator'] != oldObject.metadata.?annotations[?'{{ .Values.domain }}/creator']
-      || object.metadata.?annotations[?'{{ .Values.domain }}/creator-groups'] != oldObject.metadata.?annotations[?'{{ .Values.domain }}/creator-groups']
-      || (oldObject.metadata.?annotations[?'{{ .Values.domain }}/placement'].hasValue() && !object.metadata.?annotations[?'{{ .Values.domain }}/placement'].hasValue())
+    expression: 'object.metadata.?annotations[?''{{ .Values.domain }}/creator''] != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator'']
+      || object.metadata.?annotations[?''{{ .Values.domain }}/creator-groups''] != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator-groups'']
+      || (oldObject.metadata.?annotations[?''{{ .Values.domain }}/placement''].hasValue() && !object.metadata.?annotations[?''{{ .Values.domain }}/placement''].hasValue())
       || (((!has(oldObject.metadata.deletionTimestamp) && oldObject.spec.?schedulingGates.orValue([]).exists(g,
-      g.name == 'multicluster-scheduler/placement') && !object.spec.?schedulingGates.orValue([]).exists(g,
-      g.name == 'multicluster-scheduler/placement') && !((object.spec.?schedulerName.orValue('') == 'mcs'
-      || object.spec.?nodeSelector[?'virtual-kubelet.io/provider'].orValue('') == 'mcs' || object.spec.?nodeName.orValue('').startsWith('mcs-'))
-      && object.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('') == 'virtual-kubelet.io/provider'
-      && t.?operator.orValue('') == 'Equal' && t.?value.orValue('') == 'mcs' && t.?effect.orValue('')
-      == 'NoSchedule'))) || (('{{ .Values.domain }}/delegate' in oldObject.metadata.?finalizers.orValue([]))
-      && !('{{ .Values.domain }}/delegate' in object.metadata.?finalizers.orValue([])) && !has(oldObject.metadata.deletionTimestamp)
+      g.name == ''multicluster-scheduler/placement'') && !object.spec.?schedulingGates.orValue([]).exists(g,
+      g.name == ''multicluster-scheduler/placement'') && !((object.spec.?schedulerName.orValue('''') ==
+      ''mcs'' ? object.spec.?tolerations.orValue([]).exists(t, t.?effect.orValue('''') in ['''', ''NoSchedule'']
+      && (t.?operator.orValue('''') == ''Exists'' ? t.?key.orValue('''') in ['''', ''virtual-kubelet.io/provider'']
+      : t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?value.orValue('''') == ''mcs''))
+      : (object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs'' || object.spec.?nodeName.orValue('''').startsWith(''mcs-''))
+      && object.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('''') == ''virtual-kubelet.io/provider''
+      && t.?operator.orValue('''') == ''Equal'' && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''')
+      == ''NoSchedule'')))) || ((''{{ .Values.domain }}/delegate'' in oldObject.metadata.?finalizers.orValue([]))
+      && !(''{{ .Values.domain }}/delegate'' in object.metadata.?finalizers.orValue([])) && !has(oldObject.metadata.deletionTimestamp)
       && !has(oldObject.spec.nodeName) && (oldObject.spec.?schedulingGates.orValue([]).exists(g, g.name
-      == 'multicluster-scheduler/placement') || (oldObject.spec.?schedulerName.orValue('') == 'mcs' ||
-      oldObject.spec.?nodeSelector[?'virtual-kubelet.io/provider'].orValue('') == 'mcs' || oldObject.spec.?nodeName.orValue('').startsWith('mcs-'))
-      && oldObject.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('') == 'virtual-kubelet.io/provider'
-      && t.?operator.orValue('') == 'Equal' && t.?value.orValue('') == 'mcs' && t.?effect.orValue('')
-      == 'NoSchedule') || oldObject.metadata.?labels[?'{{ .Values.domain }}/hold'].orValue('').startsWith(oldObject.metadata.uid
-      + '.')))) && !object.metadata.?annotations[?'{{ .Values.domain }}/placement'].hasValue() && !(object.metadata.?annotations[?'{{ .Values.domain }}/force-local'].orValue('')
-      == 'true' && oldObject.metadata.?annotations[?'{{ .Values.domain }}/force-local'].orValue('') != 'true'))
+      == ''multicluster-scheduler/placement'') || (oldObject.spec.?schedulerName.orValue('''') == ''mcs''
+      ? oldObject.spec.?tolerations.orValue([]).exists(t, t.?effect.orValue('''') in ['''', ''NoSchedule'']
+      && (t.?operator.orValue('''') == ''Exists'' ? t.?key.orValue('''') in ['''', ''virtual-kubelet.io/provider'']
+      : t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?value.orValue('''') == ''mcs''))
+      : (oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs'' || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-''))
+      && oldObject.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('''') == ''virtual-kubelet.io/provider''
+      && t.?operator.orValue('''') == ''Equal'' && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''')
+      == ''NoSchedule'')) || ((oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
+      == ''mcs'' || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && oldObject.metadata.?annotations[?''{{ .Values.domain }}/placement''].orValue('''')
+      == oldObject.metadata.uid + ''.waiting'') || oldObject.metadata.?labels[?''{{ .Values.domain }}/hold''].orValue('''').startsWith(oldObject.metadata.uid
+      + ''.'')))) && !object.metadata.?annotations[?''{{ .Values.domain }}/placement''].hasValue() && !(object.metadata.?annotations[?''{{ .Values.domain }}/force-local''].orValue('''')
+      == ''true'' && oldObject.metadata.?annotations[?''{{ .Values.domain }}/force-local''].orValue('''')
+      != ''true''))'
 {{- end }}
 {{- if has "target" .Values.agent.roles }}
 - name: eviction.{{ .Values.domain }}
