@@ -8,6 +8,8 @@ import json
 
 import pytest
 
+from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
+from mcs.names import SCHEDULER_NAME
 from tests.control_planes.pods import path, plain, pod
 from tools.cluster.api import ApiError
 from tools.cluster.commands import Options
@@ -143,3 +145,78 @@ async def test_a_pod_runs_with_the_default_tolerations_of_its_namespace(
     await source.apply([pod("p", namespace=namespace, cluster=target)])
 
     assert await wait_for_real_node(federation, namespace, "p", "c1", target) == "reserved-0"
+
+
+ALL_TAINTS = {"operator": "Exists"}
+BROAD_TOLERATIONS = {"all": ALL_TAINTS, "no-schedule": {**ALL_TAINTS, "effect": "NoSchedule"}}
+
+
+async def assert_works_as_proxy(federation, manifest):
+    """Check that a pod of c1 runs in c2, follows changes, is guarded, and can be deleted."""
+    source, target = federation.planes["c1"], federation.planes["c2"]
+    name, namespace = manifest["metadata"]["name"], manifest["metadata"]["namespace"]
+    delegate_path = path(namespace, f"c1-{namespace}-{name}")
+    proxy = await source.api.wait_pod(name, "Running", namespace=namespace)
+    assert proxy["spec"]["nodeName"] == "mcs-c2"
+    assert PROXY_TOLERATIONS[0] not in proxy["spec"]["tolerations"]
+
+    await source.apply([manifest | {"metadata": manifest["metadata"] | {"labels": {"a": "b"}}}])
+    delegate = await target.api.wait(delegate_path, lambda pod: "a" in pod["metadata"]["labels"])
+    assert delegate["spec"]["schedulerName"] == "default-scheduler"
+    assert PROXY_TOLERATIONS[1] not in delegate["spec"]["tolerations"]
+
+    debug = {"spec": {"ephemeralContainers": [{"name": "debug", "image": "busybox"}]}}
+    with pytest.raises(ApiError, match="cannot add a debug container to a proxy pod"):
+        await source.api.merge(f"{path(namespace, name)}/ephemeralcontainers", debug)
+
+    await source.api.delete(path(namespace, name))
+    await source.api.wait_gone(path(namespace, name))
+    await target.api.wait_gone(delegate_path)
+
+
+@pytest.mark.parametrize(
+    "route", ["pinned", "gated", pytest.param("waited locally", marks=pytest.mark.soak)]
+)
+async def test_a_pod_with_a_broad_toleration_stays_a_proxy_when_its_tolerations_are_merged(
+    federation, namespace, route
+):
+    source, selector = federation.planes["c1"], {"rack": namespace}
+    manifests = [
+        pod(
+            name,
+            namespace=namespace,
+            cluster="c2" if route == "pinned" else "",
+            nodeSelector=selector,
+            tolerations=[toleration],
+        )
+        for name, toleration in BROAD_TOLERATIONS.items()
+    ]
+    if route == "waited locally":
+        await source.apply(manifests)
+        for name in BROAD_TOLERATIONS:
+            await source.api.wait(
+                path(namespace, name), lambda pod: "schedulingGates" not in pod["spec"]
+            )
+    await federation.planes["c2"].add_nodes(1, prefix=namespace, labels=selector)
+    if route != "waited locally":
+        await source.apply(manifests)
+
+    for manifest in manifests:
+        await assert_works_as_proxy(federation, manifest)
+
+
+async def test_a_broad_toleration_does_not_turn_other_pods_into_proxies(federation, namespace):
+    source = federation.planes["c1"]
+    by_hand = plain("by-hand", namespace, nodeName="mcs-c2", tolerations=[ALL_TAINTS])
+    # The plugin does not merge the tolerations of a pod without requests, so more can be added.
+    best_effort = plain("named", namespace, cpu="0", schedulerName=SCHEDULER_NAME)
+    _, named = await source.apply([by_hand, best_effort])
+    added = {"spec": {"tolerations": [*named["spec"]["tolerations"], ALL_TAINTS]}}
+
+    failed = await source.api.wait_pod("by-hand", "Failed", namespace=namespace)
+    assert "finalizers" not in failed["metadata"]
+    with pytest.raises(ApiError, match="an existing pod cannot become a proxy"):
+        await source.api.merge(path(namespace, "named"), added)
+    outside = plain("p", "kube-public", schedulerName=SCHEDULER_NAME, tolerations=[ALL_TAINTS])
+    with pytest.raises(ApiError, match="this pod looks like a proxy"):
+        await source.apply([outside])

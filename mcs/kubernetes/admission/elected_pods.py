@@ -32,15 +32,24 @@ from mcs.kubernetes.pods.proxy import (
     build_proxy_spec,
     has_gate,
     is_proxy_spec,
+    is_spec_routed_to_mcs,
+    keep_virtual_node_selector,
+    omit_merged_tolerations,
     remove_gate,
     restore_user_spec,
     tolerates_virtual_nodes,
 )
-from mcs.kubernetes.pods.tolerations import is_default_toleration, make_toleration_key
-from mcs.names import GATE, SCHEDULER_NAME, VIRTUAL_NODE_PREFIX, Keys
+from mcs.kubernetes.pods.tolerations import (
+    is_default_toleration,
+    make_toleration_key,
+)
+from mcs.kubernetes.status.mirrored_values import MAX_ANNOTATION_BYTES
+from mcs.names import GATE, SCHEDULER_NAME, VIRTUAL_NODE_PREFIX, Keys, format_waiting_mark
 
 _TOO_LARGE: Final = 413
 _INVALID: Final = 422
+_RESERVED_ANNOTATION_BYTES: Final = 2048
+"""The space that mcs needs for the annotations that it adds to a pod or to its delegate."""
 _LIFETIME_LOG_BYTES: Final = 3000
 """The size of all events in the life of a small pod (see docs/reference/performance.md)."""
 _encoder: Final = msgspec.json.Encoder(order="deterministic")
@@ -116,7 +125,10 @@ def admit_pod(
         bool(home) and pinned_to in {"", home} and not needs_cluster_labels(user_spec, labels)
     )
     trusted = (creator or RequestingUser()).to_annotations(keys)
-    if reason := _explain_not_elected(metadata, user_spec.get("nodeName"), keys):
+    reason = _explain_not_elected(metadata, user_spec.get("nodeName"), keys)
+    if may_stay and keys.group_size_annotation not in annotations:
+        reason = reason or _explain_lack_of_annotation_space(annotations)
+    if reason:
         patch = _patch_to_ordinary_pod(metadata, spec, user_spec, keys, {})
         return PodAdmission(operations=patch, warnings=(f"pod {name} is not elected: {reason}",))
     if away and may_stay and keys.group_size_annotation not in annotations:
@@ -124,6 +136,21 @@ def admit_pod(
         patch = _patch_to_ordinary_pod(metadata, spec, user_spec, keys, trusted)
         warning = f"pod {name} is not elected: {away}, so it runs in this cluster if it fits"
         return PodAdmission(operations=patch, warnings=(warning,))
+    return _admit_as_proxy(pod, user_spec, keys, name, trusted, may_stay=may_stay)
+
+
+def _admit_as_proxy(
+    pod: Mapping[str, object],
+    user_spec: Json,
+    keys: Keys,
+    name: str,
+    trusted: Mapping[str, str],
+    *,
+    may_stay: bool,
+) -> PodAdmission | PodRefusal:
+    """Turn a new elected pod into a proxy, or refuse it if it is too large or has a bad group."""
+    metadata, spec = get_dict(pod, "metadata"), get_dict(pod, "spec")
+    is_copy = is_proxy_spec(spec)
     user_pod = _decode_with_spec(pod, user_spec)
     description = extract_scheduling_constraints(user_pod.spec), list_pod_dependencies(user_spec)
     if problem := check_observation_size(description):
@@ -138,7 +165,7 @@ def admit_pod(
         operations=(
             *_annotate_group_name(user_pod, group, keys),
             *_patch_proxy_metadata(metadata, aside, keys, trusted),
-            *_patch_spec(spec, wanted),
+            *_patch_spec(spec, omit_merged_tolerations(wanted, spec)),
         ),
         warnings=(
             *_warn_about_missing_group_size(name, unsized_group, keys),
@@ -186,7 +213,7 @@ def _admit_update(
         trusted[keys.placement_annotation] = annotations.get(
             keys.placement_annotation, str(old_annotations[keys.placement_annotation])
         )
-    if has_gate(old_spec) or not (is_proxy_spec(spec) or is_proxy_spec(old_spec)):
+    if has_gate(old_spec) or not (is_proxy_spec(spec) or _was_proxy(old, keys)):
         annotation_patch = tuple(
             _patch_annotations(metadata, trusted, remove=keys.get_creator_annotation_keys())
         )
@@ -221,13 +248,21 @@ def _admit_update(
         # tolerations of Kubernetes, so add them back.
         defaults = filter(is_default_toleration, get_list(spec, "tolerations"))
         tolerations, aside = add_proxy_tolerations([*get_list(user_spec, "tolerations"), *defaults])
-        wanted = {**spec, "tolerations": tolerations}
+        wanted = keep_virtual_node_selector({**spec, "tolerations": tolerations}, old_spec)
     return PodAdmission(
         operations=(
             *_patch_proxy_metadata(metadata, aside, keys, trusted),
-            *_patch_spec(spec, wanted),
+            *_patch_spec(spec, omit_merged_tolerations(wanted, old_spec)),
         ),
     )
+
+
+def _was_proxy(old: Mapping[str, object], keys: Keys) -> bool:
+    """Return whether a stored pod has the spec of a proxy, or is a marked pod for virtual nodes."""
+    metadata, spec = get_dict(old, "metadata"), get_dict(old, "spec")
+    mark = get_dict(metadata, "annotations").get(keys.placement_annotation)
+    is_marked = mark == format_waiting_mark(str(metadata.get("uid")))
+    return is_proxy_spec(spec) or (is_marked and is_spec_routed_to_mcs(spec))
 
 
 def _opens_gate_on_purpose(
@@ -311,6 +346,17 @@ def _explain_not_elected(metadata: Json, node_name: object, keys: Keys) -> str:
             "template"
         )
     return ""
+
+
+def _explain_lack_of_annotation_space(annotations: Mapping[str, str]) -> str:
+    """Return why the annotations of mcs do not fit on a pod, or "" if they do."""
+    used_bytes = sum(len(key.encode()) + len(value.encode()) for key, value in annotations.items())
+    if used_bytes + _RESERVED_ANNOTATION_BYTES <= MAX_ANNOTATION_BYTES:
+        return ""
+    return (
+        f"its annotations leave less than {_RESERVED_ANNOTATION_BYTES} bytes for those of mcs. To "
+        "let mcs place it, shorten its annotations"
+    )
 
 
 def _is_controlled_by(kind: str, metadata: Json) -> bool:
