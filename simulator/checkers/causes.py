@@ -3,7 +3,8 @@
 - I1: A pod is placed again only if its last delegate never ran. That delegate was rejected, was
   never created, or was withdrawn or refused by the kubelet before it started.
 - I7: A placement is withdrawn only if its proxy was deleted or its source was removed, or if it has
-  not started and its delegate or a member of its pod group cannot start.
+  not started and its delegate or a member of its pod group cannot start. A remote placement is also
+  withdrawn if the source has bound the proxy to one of its own nodes.
 - I7: A proxy is evicted only if a user deleted its delegate.
 - I7: A proxy is released only if it was deleted and has no live placement, or if an operator
   released it or removed its source or target.
@@ -70,6 +71,7 @@ class CauseChecker:
         """The source of each proxy, and the last resync that reported the proxy."""
         self._deleted_proxies: set[str] = set()
         self._grouped: set[str] = set()
+        self._bound_locally: set[str] = set()
         self._last_placements: dict[str, str] = {}
 
         # The following attributes are keyed by placement.
@@ -158,6 +160,8 @@ class CauseChecker:
                     }
             case ProxyObserved():
                 self._proxies[event.uid] = (source, self._resyncs.get(source, 0))
+                if event.local_node:
+                    self._bound_locally.add(event.uid)
                 if event.group is not None:
                     self._grouped.add(event.uid)
             case ProxyDeleting() | ProxyGone():
@@ -218,6 +222,8 @@ class CauseChecker:
         return ""
 
     def _check_placement(self, event: PodPlaced) -> str:
+        if event.already_bound and event.uid not in self._bound_locally:
+            return f"records {event.placement} as bound, but its source reported no node"
         if not self.may_have_run(event.uid):
             return ""
         return f"places {event.placement}, though {self._last_placements[event.uid]} may have run"
@@ -243,6 +249,8 @@ class CauseChecker:
             )
             if event.placement in self._started or not stuck:
                 return f"{action} as unable to start, but it started or reported no problem"
+        elif event.uid in self._bound_locally and event.target != event.source:
+            return ""
         elif event.uid not in self._deleted_proxies and event.source not in self._removed:
             return f"{action}, but its proxy was not deleted"
         return ""
