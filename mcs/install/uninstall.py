@@ -50,7 +50,7 @@ from mcs.kubernetes.kinds import (
 )
 from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES, GATEWAY_MANAGER, MANAGED_BY_LABEL
 from mcs.kubernetes.objects.task_results import RESULTS_ROLE
-from mcs.kubernetes.ownership import PodRole, classify_pod
+from mcs.kubernetes.ownership import PodRole, classify_pod, find_hold, is_ungated
 from mcs.names import NAMESPACE_LABEL, PROVIDER, VIRTUAL_NODE_TAINT, Keys
 
 _VIRTUAL_NODE_SELECTOR: Final = f"{VIRTUAL_NODE_TAINT}={PROVIDER}"
@@ -118,7 +118,11 @@ async def _list_pods_by_role(site: InstallationSite) -> dict[PodRole, list[Pod]]
     }
     by_role: dict[PodRole, list[Pod]] = {each: [] for each in PodRole}
     for pod in (await site.api.list(PODS)).items:
-        by_role[classify_pod(pod, Keys(site.domain), virtual_nodes=nodes)].append(pod)
+        keys = Keys(site.domain)
+        # A proxy without a gate or a hold has no delegate, and can run without mcs.
+        is_ordinary = is_ungated(pod, keys) and not find_hold(pod, keys)
+        role = PodRole.LOCAL if is_ordinary else classify_pod(pod, keys, virtual_nodes=nodes)
+        by_role[role].append(pod)
     return by_role
 
 

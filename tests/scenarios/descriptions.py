@@ -212,9 +212,7 @@ def write_text(verb, kind, namespace, name, subresource, body):
     if verb == "delete":
         grace = "" if body["grace_s"] is None else f" grace {body['grace_s']}s"
         return word + grace + (" as last read" if body["as_read"] else "")
-    if verb == "patch" and "schedulingGates" in (body.get("spec") or {}):
-        return f"{'leave' if 'nodeSelector' in body['spec'] else 'open'} {path}"
-    if verb == "patch" and kind is PODS and not subresource and (change := _hold_change(body)):
+    if verb == "patch" and kind is PODS and not subresource and (change := _gate_change(body)):
         return f"{change} {path}"
     if kind is PODS and subresource == "status":
         return f"show {path}: {', '.join(_status(body)) or 'nothing'}"
@@ -269,8 +267,10 @@ def pod_text(found):
     )
 
 
-def _hold_change(patch):
-    """Return a verb for a patch that changes a pod's hold or waiting mark, or else ""."""
+def _gate_change(patch):
+    """Return a verb for a patch that changes a pod's gate, hold or waiting mark, or else ""."""
+    if "schedulingGates" in (patch.get("spec") or {}):
+        return "leave" if "nodeSelector" in patch["spec"] else "open"
     keys, metadata = Keys(), patch.get("metadata") or {}
     labels, annotations = metadata.get("labels") or {}, metadata.get("annotations") or {}
     if keys.hold_label in labels:

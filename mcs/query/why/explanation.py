@@ -90,7 +90,9 @@ class ProxyExplanationBuilder:
         """
         first = state.decided.sequence + 1
         for sequence in range(first, first + frame.count):
-            if line := self.decisions.get(sequence):
+            line = self.decisions.get(sequence)
+            # The scheduler compared no clusters for a pod that its own cluster had already bound.
+            if line and not (isinstance(line.event, PodPlaced) and line.event.already_bound):
                 self.last_decision = VerdictsAtLogPosition(
                     line=line,
                     position=StreamPositions.from_state(state),
@@ -197,12 +199,20 @@ def describe_pod_state(state: State, uid: str) -> StyledText:
         return build_text("it has ended: ", style_phase(latest.phase), *where)
     if latest is not None and latest.live:
         return _describe_placement(state, proxy, latest)
+    return _describe_unplaced(state, proxy)
+
+
+def _describe_unplaced(state: State, proxy: Proxy) -> StyledText:
+    """Describe a pod that has no live placement."""
+    if proxy.local_node and not proxy.ended:
+        return build_text("its own cluster has bound it to node ", node(proxy.local_node))
     if gates := proxy.blocking_scheduling_gates:
         return build_text(wait(f"it is gated by {', '.join(gates)}"))
     if proxy.is_awaiting_placement:
-        ahead = [entry[2] for entry in state.backlog.queue.waiting].index(uid)
+        ahead = [entry[2] for entry in state.backlog.queue.waiting].index(proxy.uid)
         others = f", behind {ahead} other{'s' if ahead > 1 else ''}" if ahead else ""
-        return build_text(wait("it waits to be placed"), others)
+        scale_up = ", and its own cluster is adding a node for it" if proxy.awaits_node else ""
+        return build_text(wait("it waits to be placed"), others, scale_up)
     return build_text("it has ended")
 
 

@@ -1,0 +1,264 @@
+"""Pods wait in their source without a gate, and are held before another cluster may start them.
+
+The tests use in-memory clusters. c1 is a source and a target without nodes, and c2 is a
+target with 4 CPUs.
+"""
+
+import asyncio
+
+import msgspec
+import pytest
+
+from mcs.agent.local_wait.holds import ENFORCEMENT_TIMEOUT_S
+from mcs.decisions.local_wait import AUTOSCALER_REACTION_S, NO_DECISION_S, UNGATE_AFTER_S
+from mcs.errors import Conflict, Unreachable
+from mcs.events.decisions import Policy
+from mcs.kubernetes.kinds import NODES, PODS
+from mcs.kubernetes.nodes.virtual_nodes import build_binding
+from mcs.kubernetes.ownership import find_hold, find_local_placement, is_gated, is_ungated
+from mcs.ports import Patch
+from mcs.scheduler.scheduler import Scheduler
+from mcs.settings import SOURCE, TARGET, SchedulerSettings
+from mcs.testing.api_server import pod_rules
+from mcs.testing.kubelet import Kubelet, PodStartFailure
+from mcs.testing.webhook import build_proxy_mutator
+from tests.agent import test_controllers
+from tests.support.members import KEYS
+from tools.polling import eventually
+
+GANG = {KEYS.group_annotation: "g", KEYS.group_size_annotation: "2"}
+
+
+class Federation(test_controllers.Federation):
+    """A federation whose source has no kube-scheduler, so that a test decides about bindings."""
+
+    def __init__(self, policy=None, **settings):
+        super().__init__()
+        self.policy, self.settings = policy or Policy(), settings
+        self.source.mutators = [build_proxy_mutator(KEYS, home="c1")]
+
+    def agent(self, cluster, *roles):
+        agent = super().agent(cluster, *((SOURCE, TARGET) if cluster is self.source else roles))
+        # These tests wait for many seconds, which frequent heartbeats would make expensive.
+        agent.settings = msgspec.structs.replace(agent.settings, heartbeat_s=5.0, **self.settings)
+        return agent
+
+    def _scheduler(self):
+        connection, settings = self.broker.connect(), SchedulerSettings(policy=self.policy)
+        return Scheduler(
+            connection, connection, self.clock, settings, draw_id=lambda: next(self.ids)
+        )
+
+    async def create(self, cpu="6", annotations=None, **spec):
+        metadata = {"name": "a", "annotations": {KEYS.elect_annotation: "", **(annotations or {})}}
+        container = {"name": "main", "image": "busybox", "resources": {"requests": {"cpu": cpu}}}
+        manifest = {"metadata": metadata, "spec": {"containers": [container], **spec}}
+        await self.source.create(PODS, manifest, namespace="default")
+
+    async def wait_for(self, check, timeout_s=120):
+        async def holds():
+            pod = await self.proxy()
+            return check(pod) and pod
+
+        return await eventually(holds, timeout_s=timeout_s)
+
+    async def wait_until_ungated(self):
+        return await self.wait_for(lambda pod: is_ungated(pod, KEYS) and not find_hold(pod, KEYS))
+
+    async def kill_scheduler(self):
+        await asyncio.sleep(5)
+        await self.kill("scheduler")
+
+    async def grow_target(self):
+        status = {"status": {"allocatable": {"cpu": "8"}}}
+        await self.target.patch(NODES, "n1", status, subresource="status", type=Patch.STRATEGIC)
+
+    async def bind_locally(self):
+        binding = build_binding(await self.proxy(), "local")
+        await self.source.create(
+            PODS, binding, namespace="default", name="a", subresource="binding"
+        )
+
+    async def reject_all_delegates(self):
+        await self.kill("kubelet")
+        kubelet = Kubelet(self.target, self.clock, {"n1"})
+        kubelet.trouble = PodStartFailure.FORBIDDEN
+        self.tasks["kubelet"] = asyncio.create_task(kubelet.run())
+
+
+async def test_a_deferred_pod_loses_its_gate_and_its_finalizer_after_a_short_wait():
+    async with Federation().running() as world:
+        await world.create()
+        await asyncio.sleep(UNGATE_AFTER_S - 1)
+        assert is_gated(await world.proxy())
+
+        pod = await world.wait_until_ungated()
+
+        assert not pod.metadata.finalizers
+
+
+async def test_a_pod_keeps_its_gate_until_it_may_cause_a_scale_up():
+    async with Federation(Policy(grow_after_s=60)).running() as world:
+        await world.create()
+        await asyncio.sleep(60)
+        assert is_gated(await world.proxy())
+
+        await world.wait_until_ungated()
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [{"annotations": GANG}, {"nodeSelector": {"cluster.clusterset.k8s.io": "c2"}}],
+    ids=["gang", "cluster rule"],
+)
+@pytest.mark.parametrize("scheduler_runs", [True, False])
+async def test_a_pod_that_must_not_start_on_its_own_keeps_its_gate(fields, scheduler_runs):
+    async with Federation().running() as world:
+        if not scheduler_runs:
+            await world.kill_scheduler()
+        await world.create(**fields)
+
+        await asyncio.sleep(3 * NO_DECISION_S)
+
+        assert is_gated(await world.proxy())
+
+
+async def test_a_pod_is_held_while_its_source_is_cordoned():
+    async with Federation().running() as world:
+        await world.create()
+        await world.wait_until_ungated()
+
+        await world.source.patch(NODES, "mcs-c1", {"spec": {"unschedulable": True}})
+        await world.wait_for(lambda pod: find_hold(pod, KEYS))
+        await world.source.patch(NODES, "mcs-c1", {"spec": {"unschedulable": False}})
+
+        await world.wait_until_ungated()
+
+
+async def test_a_pod_that_its_source_binds_becomes_a_local_pod():
+    async with Federation().running() as world:
+        await world.create()
+        await world.wait_until_ungated()
+
+        await world.bind_locally()
+
+        await world.wait_for(lambda pod: find_local_placement(pod, KEYS))
+
+
+async def test_no_delegate_is_created_for_a_pod_that_is_bound_just_after_it_was_held(monkeypatch):
+    """The API server admits a Binding a moment before it stores the Binding."""
+    async with Federation().running() as world:
+        await world.create()
+        await world.wait_until_ungated()
+        await world.grow_target()
+        await world.wait_for(lambda pod: find_hold(pod, KEYS))
+        await asyncio.sleep(1)
+        with monkeypatch.context() as patch:
+            patch.setattr(pod_rules, "check_hold", lambda *_: None)
+            await world.bind_locally()
+        created = []
+        world.target.before = lambda request: asyncio.sleep(0, created.append(request))
+
+        pod = await world.wait_for(lambda pod: find_local_placement(pod, KEYS))
+
+        assert not [each for each in created if (each.verb, each.kind) == ("create", PODS)]
+        assert not (pod.metadata.finalizers or find_hold(pod, KEYS))
+
+
+async def test_a_late_request_to_remove_the_gate_cannot_release_a_pod_that_has_a_delegate():
+    world, late = Federation(), []
+    send_patch = world.source.patch
+
+    async def delay_ungating(kind, name, patch, **options):
+        if "schedulingGates" in patch.get("spec", {}):
+            late.append(patch)
+            raise Unreachable("the request timed out")
+        return await send_patch(kind, name, patch, **options)
+
+    world.source.patch = delay_ungating
+    async with world.running():
+        await world.kill("kubelet")
+        await world.create()
+        await eventually(lambda: late)
+        await world.grow_target()
+        await eventually(world.delegate)
+
+        for patch in late:
+            with pytest.raises(Conflict):
+                await send_patch(PODS, "a", patch, namespace="default", type=Patch.STRATEGIC)
+
+
+async def test_without_the_hold_policy_a_pod_is_bound_before_its_delegate_is_created(monkeypatch):
+    monkeypatch.setattr(pod_rules, "check_hold", lambda *_: None)
+    async with Federation().running() as world:
+        await world.create()
+        await world.wait_until_ungated()
+        await world.grow_target()
+        await asyncio.sleep(ENFORCEMENT_TIMEOUT_S - 1)
+        assert await world.delegate() is None
+
+        await eventually(world.delegate)
+
+        assert (await world.proxy()).spec.node_name == "mcs-c2"
+        await world.shows("Running")
+
+
+@pytest.mark.parametrize("falls_back", [True, False])
+async def test_a_gated_pod_falls_back_without_a_scheduler_unless_that_is_turned_off(falls_back):
+    async with Federation(falls_back=falls_back).running() as world:
+        await world.kill_scheduler()
+        await world.create(cpu="1")
+
+        await asyncio.sleep(2 * NO_DECISION_S)
+
+        assert is_gated(await world.proxy()) is not falls_back
+
+
+async def test_a_gated_pod_can_be_deleted_without_a_scheduler():
+    async with Federation().running() as world:
+        await world.kill_scheduler()
+        await world.create(annotations=GANG)
+
+        await world.source.delete(PODS, "a", namespace="default")
+
+        await world.both_gone()
+
+
+async def test_the_gate_of_mcs_stays_while_kueue_holds_the_pod():
+    async with Federation().running() as world:
+        await world.create(schedulingGates=[{"name": "kueue.x-k8s.io/admission"}])
+
+        await asyncio.sleep(3 * UNGATE_AFTER_S)
+
+        assert is_gated(await world.proxy())
+
+
+async def test_a_pod_that_the_webhook_missed_is_adopted_and_placed():
+    async with Federation().running() as world:
+        world.source.mutators = []
+
+        await world.create(cpu="1")
+
+        assert (await world.shows("Running")).spec.node_name == "mcs-c2"
+
+
+async def test_a_pinned_pod_fails_with_the_reason_of_the_kubelet():
+    async with Federation().running() as world:
+        await world.reject_all_delegates()
+
+        await world.create(cpu="1", annotations={KEYS.clustername_annotation: "c2"})
+
+        assert (await world.shows("Failed")).status.reason == "SysctlForbidden"
+        await world.source.delete(PODS, "a", namespace="default")
+        await world.both_gone()
+
+
+async def test_a_rejected_pod_fails_only_after_the_autoscaler_of_its_source_had_its_chance():
+    async with Federation().running() as world:
+        await world.reject_all_delegates()
+        await world.create(cpu="1")
+        await world.wait_until_ungated()
+        await asyncio.sleep(AUTOSCALER_REACTION_S - 2)
+        assert (await world.proxy()).status.phase == "Pending"
+
+        assert (await world.shows("Failed")).status.reason == "SysctlForbidden"
