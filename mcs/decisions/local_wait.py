@@ -240,4 +240,5 @@ def _format_idle_hold(pod: Pod) -> str:
 
 
 def _after(delay_s: float, step: WaitStep) -> WaitStep:
-    return CheckAgain(delay_s) if delay_s > 0 else step
+    # A delay that is only a rounding error would not advance the clock, and cause a busy loop.
+    return CheckAgain(delay_s) if delay_s > 0.001 else step

@@ -88,7 +88,7 @@ class HoldVerifier:
                 await self._bind_instead(pod, virtual_node)
             return RETRY_S
         if (remaining_s := known.refused_s + SETTLE_S - now_s) > 0:
-            return remaining_s
+            return max(remaining_s, RETRY_S)
         meta = pod.metadata
         current = await self._cluster.get(PODS, meta.name, namespace=meta.namespace)
         known.is_complete = not current.spec.node_name and find_hold(current, self._keys) == hold
