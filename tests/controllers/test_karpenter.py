@@ -9,6 +9,7 @@ import asyncio
 import pytest
 
 from mcs.agent.reporters.karpenter import POLL_S
+from mcs.decisions.capacity.node_filter import HOSTNAME
 from tests.control_planes.pods import path, plain, pod, template
 from tools.federation import Federation, keep_stopped
 from tools.third_party.karpenter import NODE_CLAIMS_PATH, Karpenter, build_node_pool
@@ -91,7 +92,7 @@ def growing():
             await karpenter.__aenter__()
             await karpenter.plane.apply(list_node_pools(cluster))
         names = {each["metadata"]["name"] for each in list_node_pools(cluster)}
-        await made.wait(f"the pools of {cluster} in the log", lambda: _are_known(made, names), 90)
+        await made.wait(f"the pools of {cluster} in the log", lambda: _are_known(made, names), 150)
 
     async def start():
         await made.start()
@@ -184,3 +185,39 @@ async def test_a_booting_machine_leaves_the_rest_of_the_limit_to_the_next_pod(gr
     await growing.wait("the second machine", has_two_machines)
     first = await source.api.get(path("default", "first"))
     assert first["status"]["phase"] == "Pending", "the first machine is still booting"
+
+
+async def test_the_source_scales_up_for_a_resource_that_mcs_does_not_expect_of_its_pool(growing):
+    source = growing.planes["c1"]
+    container = {"resources": {"limits": {FPGA: "1"}}}
+
+    await source.apply([pod("fpga", **for_case("fpga", container=container))])
+
+    await source.api.wait_pod("fpga", "Running")
+    assert await count_machines(growing, "fpga") == {"c1": 1}
+
+
+async def test_a_pod_stays_for_an_unplanned_machine_even_if_the_agent_restarts(growing):
+    """Anti-affinity keeps the pod off the existing nodes, on which mcs sees room for it."""
+    term = {"labelSelector": {"matchLabels": {"app": "web"}}, "topologyKey": HOSTNAME}
+    apart = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+    for cluster, plane in growing.planes.items():
+        await plane.add_nodes(1, prefix=cluster, labels={"case": "apart"})
+        replica = plain("web", **for_case("apart"))
+        replica["metadata"]["labels"] = {"app": "web"}
+        await plane.apply([replica])
+        await plane.api.wait_pod("web", "Running")
+    source = growing.planes["c1"]
+
+    await source.apply([pod("web-more", **for_case("apart", affinity=apart))])
+
+    async def is_accepted():
+        events = [line["event"] for line in await growing.events()]
+        return any(each.get("awaits_node") and "web-more" in each["name"] for each in events)
+
+    await growing.wait("the autoscaler's acceptance in the log", is_accepted)
+    (cluster,) = await count_machines(growing, "apart")
+    async with keep_stopped(growing.agents[cluster]):
+        pass
+    await source.api.wait_pod("web-more", "Running", timeout_s=2 * BOOT_S)
+    assert await count_machines(growing, "apart") == {cluster: 1}

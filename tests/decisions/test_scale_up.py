@@ -200,6 +200,17 @@ def test_the_scale_up_timeout_depends_on_the_autoscalers_answer(requested_gpus, 
     assert get_scale_up_timeout_s(world.state, world.state.ledger.placements["u1.1"]) == timeout_s
 
 
+def test_a_delegate_stays_for_15_minutes_if_an_autoscaler_adds_a_node_that_mcs_did_not_plan():
+    world = federation()
+    ((target, _),) = placed(world, proxy("u1")).values()
+    world.delegates(target, "c1", waiting("u1.1", awaits_node=True))
+    world.tick(890)
+    assert world.cycle() == ()
+    world.tick(20)
+
+    assert [type(event) for event in world.cycle()] == [PlacementWithdrawn]
+
+
 def refused(world):
     """Make the autoscaler of c2 refuse a node for u1, so that the pod is withdrawn."""
     placed(world, gpus("u1"))

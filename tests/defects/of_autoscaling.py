@@ -6,13 +6,7 @@ from tests.defects.defect import Defect, Edit
 HAS_NO_PATIENCE = Defect(
     "a pod is moved to another cluster while its new node still boots",
     ("I11",),
-    (
-        Edit(
-            relocation._is_late,
-            "policy.grow_within_s if waits_for_node(state, placement) else policy.stuck_after_s",
-            "policy.stuck_after_s",
-        ),
-    ),
+    (Edit(relocation._is_late, "get_scale_up_timeout_s(state, placement)", "0"),),
 )
 
 OF_AUTOSCALING = (HAS_NO_PATIENCE,)

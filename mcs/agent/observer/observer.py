@@ -29,14 +29,14 @@ from mcs.agent.observer.usage import NodeRequestTotals
 from mcs.events import SCHEMA, subjects
 from mcs.events.node_pools import NodePoolObserved
 from mcs.events.observations import ResyncCompleted, ResyncStarted
-from mcs.kubernetes.kinds import Node, Pod
+from mcs.kubernetes.kinds import Node
 from mcs.kubernetes.nodes.cluster_summary import ClusterSummary, summarize_cluster
 from mcs.kubernetes.observations import is_unschedulable
 from mcs.kubernetes.pods.constraints import extract_scheduling_constraints
 from mcs.kubernetes.pods.resource_requests import compute_pod_requests
 from mcs.log.cluster_status import ClusterStatus
 from mcs.log.placement_ledger import PlacementLedger
-from mcs.names import SCHEDULER_NAME, Keys
+from mcs.names import Keys
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.devices import DeviceInformer
 from mcs.runtime.informers.nodes import NodeInformer
@@ -322,18 +322,16 @@ class ClusterObserver:
             self.proxies.on_pod(event)
         if self.delegates is not None:
             self.delegates.on_pod(event)
-        # The report of a new node is delayed while a Pending delegate or an ungated proxy is
-        # waiting for that node. `set_pending_pod` can end the delay and publish the node. Call it
-        # last, so that the pod's binding is published first and the node does not look empty.
-        pending = None
-        if event.after is not None and _needs_real_node(event.after):
-            spec = event.after.spec
-            pending = PendingPod(compute_pod_requests(spec), extract_scheduling_constraints(spec))
-        self.capacity.new_nodes.set_pending_pod(event.pod.metadata.uid, pending)
-
-
-def _needs_real_node(pod: Pod) -> bool:
-    """Return whether a scheduler of this cluster has tried and failed to find a node for a pod."""
-    # mcs itself marks the proxies as unschedulable that no other scheduler can see.
-    is_hidden = pod.spec.scheduling_gates or pod.spec.scheduler_name == SCHEDULER_NAME
-    return not is_hidden and is_unschedulable(pod)
+        # The report of a new node is delayed while a Pending delegate is waiting for that node.
+        # `set_pending_pod` can end the delay and publish the node. Call it last, so that the
+        # delegate's binding is published first and the node does not look empty. A local pod that
+        # has become an ungated proxy is reported as an unmanaged pod instead.
+        uid = event.pod.metadata.uid
+        if event.owner is not None and uid not in self._pods.others:
+            pending = None
+            if event.after is not None and is_unschedulable(event.after):
+                spec = event.after.spec
+                pending = PendingPod(
+                    compute_pod_requests(spec), extract_scheduling_constraints(spec)
+                )
+            self.capacity.new_nodes.set_pending_pod(uid, pending)

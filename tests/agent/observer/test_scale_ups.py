@@ -5,11 +5,13 @@ import pytest
 from mcs.agent.observer.scale_ups import MAX_LIST_S
 from mcs.errors import Forbidden
 from mcs.events.node_pools import NODE_PROVISION_TIMEOUT_S
-from mcs.events.observations import DelegateObserved
+from mcs.events.observations import DelegateObserved, NodeObserved, ProxyObserved
 from mcs.kubernetes.kinds import EVENTS
+from mcs.names import format_waiting_mark
 from mcs.runtime.timestamps import format_metav1_time
 from tests.agent.observer.test_observer import TO_C1, Target
 from tests.support.clocks import turns
+from tests.support.members import KEYS
 from tools.polling import eventually
 
 UNSCHEDULABLE = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
@@ -27,6 +29,19 @@ class AutoscaledTarget(Target):
         pod = await self.delegate("d", "u1")
         await self.status("d", conditions=[UNSCHEDULABLE])
         return pod
+
+    async def ungated_proxy(self, *, was_local=False):
+        pod = await self.pod("p", annotations={KEYS.elect_annotation: ""})
+        await self.status("p", conditions=[UNSCHEDULABLE])
+        marks = [f"{pod.metadata.uid}.1"] if was_local else []
+        for mark in (*marks, format_waiting_mark(pod.metadata.uid)):
+            await self.patch("p", {"annotations": {KEYS.placement_annotation: mark}})
+        await turns()
+        return pod
+
+    async def is_proxy_awaiting_node(self):
+        await self.settled()
+        return self.published("proxy", ProxyObserved)[-1].awaits_node
 
     async def report(self, pod, event, *, age_s=0):
         component, reason, message = event
@@ -126,6 +141,41 @@ async def test_a_restart_does_not_extend_an_acceptance():
         assert (await target.answers())[-1] == "accepted"
         await target.clock.advance(20)
         assert (await target.answers())[-1] == ""
+
+
+@pytest.mark.parametrize("roles", [("source",), ("source", "target")])
+async def test_an_ungated_proxy_awaits_a_node_until_a_refusal_or_for_15_minutes(roles):
+    target = AutoscaledTarget(roles=roles)
+    pod = await target.ungated_proxy()
+    await target.report(pod, TRIGGERED, age_s=60)
+    async with target.running():
+        assert await target.is_proxy_awaiting_node(), "the acceptance precedes the agent's start"
+        for event, awaits in (NOT_TRIGGERED, False), (TRIGGERED, True):
+            await target.clock.advance(60)
+            await target.report(pod, event)
+            assert await target.is_proxy_awaiting_node() == awaits
+        await target.clock.advance(NODE_PROVISION_TIMEOUT_S + 1)
+        assert not await target.is_proxy_awaiting_node()
+
+
+@pytest.mark.parametrize("was_local", [False, True])
+async def test_a_new_node_is_held_back_for_an_ungated_proxy(was_local):
+    async with AutoscaledTarget().running() as target:
+        await target.ungated_proxy(was_local=was_local)
+        await target.node("new")
+        await target.settled()
+
+    assert not target.published("capacity", NodeObserved)
+
+
+async def test_a_new_node_is_not_held_back_for_a_gated_proxy():
+    async with AutoscaledTarget().running() as target:
+        await target.proxy("p")
+        await target.status("p", conditions=[UNSCHEDULABLE])
+        await target.node("new")
+        await target.settled()
+
+    assert target.published("capacity", NodeObserved)
 
 
 async def test_an_agent_starts_even_if_it_may_not_list_events():
