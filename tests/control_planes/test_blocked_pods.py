@@ -1,6 +1,7 @@
 """Requests that an admission policy keeps refusing are shown on the pod and by the commands."""
 
 import contextlib
+import json
 
 import pytest
 
@@ -11,6 +12,7 @@ from mcs.kubernetes.admission.policies import (
     build_resource_rule,
 )
 from tests.control_planes.pods import DOMAIN, condition, path, pod
+from tests.control_planes.replayed_log import replayed_log
 from tools.cluster.api import ApiError
 from tools.polling import eventually
 
@@ -85,4 +87,23 @@ async def test_a_pinned_pod_whose_namespace_lost_its_label_says_so_and_starts_wi
 
     for plane in (source, target):
         await plane.kubectl("label", "namespace", namespace, "multicluster-scheduler=enabled")
+    await source.api.wait_pod("p", "Running", namespace=namespace)
+
+
+async def test_a_pod_pinned_to_its_source_starts_although_its_namespace_lost_its_label(
+    federation, namespace
+):
+    source = federation.planes["c1"]
+    gate = {"name": "example.com/later"}
+    await source.apply([pod("p", namespace=namespace, cluster="c1", schedulingGates=[gate])])
+    await source.kubectl("label", "namespace", namespace, "multicluster-scheduler-")
+    async with replayed_log(federation) as log:
+        await log.read_to(
+            "the lost label",
+            lambda state: state.objects.get("c1", "Namespace", namespace, namespace) is None,
+        )
+
+    opened = {"spec": {"schedulingGates": [{"$patch": "delete", **gate}]}}
+    await source.kubectl("patch", "pod", "p", "-n", namespace, "--patch", json.dumps(opened))
+
     await source.api.wait_pod("p", "Running", namespace=namespace)
