@@ -48,6 +48,7 @@ nav:
       - concepts/README.md
       - concepts/how-it-works.md
       - concepts/scheduling.md
+      - concepts/guarantee.md
       - concepts/networking.md
       - concepts/event-log.md
       - concepts/failures.md
