@@ -249,7 +249,8 @@ class ReferenceState:
         placed = [event for event in events if isinstance(event, PodPlaced)]
         # Capacity that one placement frees by preemption is available to all placements that the
         # cycle puts on the same node.
-        for event in placed:
+        # A placement that only records a Binding reserves nothing, whatever the node's state is.
+        for event in (each for each in placed if not each.already_bound):
             on_same_node = [
                 other
                 for other in placed
