@@ -7,6 +7,9 @@ devices.
 CEL expressions select the devices of a class. This module evaluates only comparisons with a
 constant, which is the form that drivers install, and treats anything else as true. The counts are
 therefore upper bounds, and kube-scheduler makes the final decision.
+
+A shared device counts once for each claim that it could serve, and every partition counts as a
+device (see `device_sharing`). Shares and partitions that no longer fit count as used.
 """
 
 from __future__ import annotations
@@ -17,9 +20,18 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-import msgspec
-
 from mcs.kubernetes.kinds import CamelCaseStruct, Kind, Object, TaintSpec
+from mcs.kubernetes.objects.device_sharing import (
+    CounterName,
+    CounterSetSpec,
+    DeviceCapacitySpec,
+    Quantity,
+    SharedCapacity,
+    count_free_shares,
+    parse_counters,
+    parse_shared_capacities,
+    parse_thousandths,
+)
 from mcs.quantities import Resources
 
 DEVICE_CLASS_PREFIX: Final = "deviceclass.resource.kubernetes.io/"
@@ -35,6 +47,8 @@ _COMPARISON: Final = re.compile(
 )
 _UNSUPPORTED_SYNTAX: Final = re.compile(r"\\|//|\|\||\?")
 """Escapes, comments and alternatives, which make the whole expression count as true."""
+_BLOCKING_EFFECTS: Final = ("NoSchedule", "NoExecute")
+"""The effects of device taints that prevent allocation. Kubernetes ignores all other effects."""
 
 
 class _Expression(CamelCaseStruct, frozen=True, kw_only=True):
@@ -61,6 +75,9 @@ class _Device(CamelCaseStruct, frozen=True, kw_only=True):
     attributes: dict[str, dict[str, Any]] | None = None
     taints: tuple[TaintSpec, ...] | None = None
     node_name: str | None = None
+    allow_multiple_allocations: bool | None = None
+    capacity: dict[str, DeviceCapacitySpec] | None = None
+    consumes_counters: tuple[CounterSetSpec, ...] | None = None
 
 
 class _Pool(CamelCaseStruct, frozen=True, kw_only=True):
@@ -73,6 +90,7 @@ class _SliceSpec(CamelCaseStruct, frozen=True, kw_only=True):
     pool: _Pool = _Pool()
     node_name: str | None = None
     devices: tuple[_Device, ...] | None = None
+    shared_counters: tuple[CounterSetSpec, ...] | None = None
 
 
 class ResourceSlice(Object, frozen=True, kw_only=True):
@@ -86,7 +104,7 @@ class _Result(CamelCaseStruct, frozen=True, kw_only=True):
     pool: str = ""
     device: str = ""
     admin_access: bool | None = None
-    share_id: str | None = msgspec.field(name="shareID", default=None)
+    consumed_capacity: dict[str, Quantity] | None = None
 
 
 class _Results(CamelCaseStruct, frozen=True, kw_only=True):
@@ -138,11 +156,22 @@ class Device(NamedTuple):
         id: The identity of the device.
         node: The node that has the device, or an empty string if several nodes can reach it.
         attributes: The attributes by qualified name, and the driver under the empty key.
+        capacities: The capacities that claims share, or None if only one claim can use the device.
+        consumes: The counters that the device consumes while it is allocated.
+        pool_counters: The totals of the counters in its pool. `select_current_devices` sets them.
     """
 
     id: DeviceId
     node: str
     attributes: Mapping[str, object]
+    capacities: tuple[SharedCapacity, ...] | None
+    consumes: Mapping[CounterName, int]
+    pool_counters: Mapping[CounterName, int] = {}
+
+    @property
+    def shares(self) -> int:
+        """The most claims that can use the device at the same time."""
+        return 1 if self.capacities is None else count_free_shares(self.capacities, {})
 
 
 class ResourceSliceDevices(NamedTuple):
@@ -152,11 +181,13 @@ class ResourceSliceDevices(NamedTuple):
         pool: The driver and the name of the slice's pool.
         generation: The pool generation. Only the slices with a pool's highest generation count.
         devices: The devices that are not tainted.
+        counters: The totals of the counters that the slice defines for its whole pool.
     """
 
     pool: tuple[str, str]
     generation: int
     devices: tuple[Device, ...]
+    counters: Mapping[CounterName, int]
 
 
 class DeviceSelector(NamedTuple):
@@ -172,17 +203,17 @@ class DeviceSelector(NamedTuple):
 
 
 class DeviceWithClasses(NamedTuple):
-    """The node of a device, and the resource names of all DeviceClasses that select the device."""
+    """A device, and the resource names of all DeviceClasses that select it."""
 
-    node: str
+    device: Device
     names: frozenset[str]
 
 
 class DeviceAllocation(NamedTuple):
-    """The devices that are allocated to the pod with the UID `pod`."""
+    """The devices of the pod with the UID `pod`, each with the capacity that the pod consumes."""
 
     pod: str
-    devices: tuple[DeviceId, ...]
+    devices: tuple[tuple[DeviceId, Mapping[str, int]], ...]
 
 
 def parse_device_class(item: DeviceClass) -> DeviceSelector:
@@ -206,11 +237,16 @@ def parse_resource_slice(item: ResourceSlice) -> ResourceSliceDevices:
             DeviceId(driver, pool, sys.intern(device.name)),
             sys.intern(item.spec.node_name or device.node_name or ""),
             dict(_list_attributes(driver, device)),
+            parse_shared_capacities(device.capacity or {})
+            if device.allow_multiple_allocations
+            else None,
+            parse_counters(device.consumes_counters or ()),
         )
         for device in item.spec.devices or ()
-        if all(taint.effect == "None" for taint in device.taints or ())
+        if not any(taint.effect in _BLOCKING_EFFECTS for taint in device.taints or ())
     )
-    return ResourceSliceDevices((driver, pool), item.spec.pool.generation, usable)
+    counters = parse_counters(item.spec.shared_counters or ())
+    return ResourceSliceDevices((driver, pool), item.spec.pool.generation, usable, counters)
 
 
 def select_current_devices(slices: Iterable[ResourceSliceDevices]) -> Iterator[Device]:
@@ -221,10 +257,13 @@ def select_current_devices(slices: Iterable[ResourceSliceDevices]) -> Iterator[D
     all_slices, highest = list(slices), dict[tuple[str, str], int]()
     for item in all_slices:
         highest[item.pool] = max(item.generation, highest.get(item.pool, 0))
+    current = [item for item in all_slices if item.generation == highest[item.pool]]
+    counters: defaultdict[tuple[str, str], dict[CounterName, int]] = defaultdict(dict)
+    for item in current:
+        counters[item.pool].update(item.counters)
     return (
-        device
-        for item in all_slices
-        if item.generation == highest[item.pool]
+        device._replace(pool_counters=counters[item.pool]) if device.consumes else device
+        for item in current
         for device in item.devices
     )
 
@@ -232,16 +271,22 @@ def select_current_devices(slices: Iterable[ResourceSliceDevices]) -> Iterator[D
 def parse_resource_claim(item: ResourceClaim) -> DeviceAllocation | None:
     """Return the devices that are allocated to a ResourceClaim, or None if there are none.
 
-    If several pods share the claim, the devices count for the first pod. Devices that several
-    claims share, or that are claimed for admin access, stay free.
+    If several pods share the claim, the devices count for the first pod. Devices that are claimed
+    for admin access stay free.
     """
     allocation, pods = item.status.allocation, item.status.reserved_for
     if allocation is None or not pods:
         return None
     taken = tuple(
-        DeviceId(result.driver, result.pool, result.device)
+        (
+            DeviceId(result.driver, result.pool, result.device),
+            {
+                name: parse_thousandths(each)
+                for name, each in (result.consumed_capacity or {}).items()
+            },
+        )
         for result in allocation.devices.results or ()
-        if not (result.admin_access or result.share_id)
+        if not result.admin_access
     )
     return DeviceAllocation(pods[0].uid, taken) if taken else None
 
@@ -249,13 +294,13 @@ def parse_resource_claim(item: ResourceClaim) -> DeviceAllocation | None:
 def match_devices_to_classes(
     devices: Iterable[Device], classes: Sequence[DeviceSelector]
 ) -> dict[DeviceId, DeviceWithClasses]:
-    """Return the node and the resource names of each device.
+    """Return the resource names of each device.
 
     A device that is moving to another slice can be in both slices, but is returned only once.
     """
     return {
         device.id: DeviceWithClasses(
-            device.node,
+            device,
             frozenset(
                 name
                 for selector in classes
@@ -269,19 +314,33 @@ def match_devices_to_classes(
 
 def count_devices_by_node(devices: Mapping[DeviceId, DeviceWithClasses]) -> dict[str, Resources]:
     """Return the device counts by node name, with devices that nodes share under the key ""."""
-    return _count_by_holder((offer.node, offer) for offer in devices.values())
+    return _count_by_holder(
+        (offer.device.node, offer, offer.device.shares) for offer in devices.values()
+    )
 
 
 def count_devices_by_pod(
     devices: Mapping[DeviceId, DeviceWithClasses], allocations: Iterable[DeviceAllocation]
 ) -> dict[str, Resources]:
-    """Return the counts of allocated devices for each pod UID."""
-    return _count_by_holder(
-        (allocation.pod, devices[device])
-        for allocation in allocations
-        for device in allocation.devices
-        if device in devices
-    )
+    """Return the counts of used devices for each pod UID.
+
+    Allocations can leave too little for other shares or partitions. These shares and partitions
+    count for one of the pods that block them, so that the capacity of a node stays constant.
+    """
+    holders: defaultdict[DeviceId, list[str]] = defaultdict(list)
+    consumed: defaultdict[DeviceId, Counter[str]] = defaultdict(Counter)
+    for allocation in allocations:
+        for id, amounts in allocation.devices:
+            if id in devices:
+                holders[id].append(allocation.pod)
+                consumed[id].update(amounts)
+    used = [(pod, devices[id], 1) for id, pods in holders.items() for pod in pods]
+    for id, pods in holders.items():
+        device = devices[id].device
+        if device.capacities is not None:
+            blocked = device.shares - len(pods) - count_free_shares(device.capacities, consumed[id])
+            used.append((min(pods), devices[id], max(0, blocked)))
+    return _count_by_holder([*used, *_list_blocked_partitions(devices, holders)])
 
 
 def select_device_requests(requests: Resources) -> Resources:
@@ -289,10 +348,28 @@ def select_device_requests(requests: Resources) -> Resources:
     return {name: count for name, count in requests.items() if name.startswith(DEVICE_CLASS_PREFIX)}
 
 
-def _count_by_holder(pairs: Iterable[tuple[str, DeviceWithClasses]]) -> dict[str, Resources]:
+def _list_blocked_partitions(
+    devices: Mapping[DeviceId, DeviceWithClasses], holders: Mapping[DeviceId, Sequence[str]]
+) -> Iterator[tuple[str, DeviceWithClasses, int]]:
+    """Yield (blocking pod, device, shares) for each unallocated device that lacks a counter."""
+    consumed = Counter[tuple[str, str, CounterName]]()
+    first_pods: dict[tuple[str, str, CounterName], str] = {}
+    for id in sorted(holders):
+        for name, amount in devices[id].device.consumes.items():
+            consumed[id.driver, id.pool, name] += amount
+            first_pods.setdefault((id.driver, id.pool, name), min(holders[id]))
+    for id, offer in devices.items() if consumed else ():
+        for name, amount in offer.device.consumes.items() if id not in holders else ():
+            key, total = (id.driver, id.pool, name), offer.device.pool_counters.get(name)
+            if key in first_pods and total and consumed[key] + amount > total:
+                yield first_pods[key], offer, offer.device.shares
+                break
+
+
+def _count_by_holder(items: Iterable[tuple[str, DeviceWithClasses, int]]) -> dict[str, Resources]:
     counts: defaultdict[str, Counter[str]] = defaultdict(Counter)
-    for holder, offer in pairs:
-        counts[holder].update(offer.names)
+    for holder, offer, shares in items:
+        counts[holder].update(dict.fromkeys(offer.names, shares))
     return {holder: dict(sorted(count.items())) for holder, count in counts.items() if count}
 
 

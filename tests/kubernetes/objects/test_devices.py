@@ -3,6 +3,7 @@
 import msgspec
 import pytest
 
+from mcs.kubernetes.objects.device_sharing import MAX_SHARES
 from mcs.kubernetes.objects.devices import (
     DeviceClass,
     ResourceClaim,
@@ -136,10 +137,17 @@ def test_a_tainted_device_is_not_counted():
     assert counted(resource_slice(broken, noted), device_class("all")) == {"n1": {"all": 1}}
 
 
-def used(*claims):
+def test_a_device_taint_with_an_unknown_effect_is_ignored():
+    noted = {"name": "gpu-0", "taints": [{"key": "slow", "effect": "PreferNoSchedule"}]}
+    drained = {"name": "gpu-1", "taints": [{"key": "drain", "effect": "NoExecute"}]}
+
+    assert counted(resource_slice(noted, drained), device_class("all")) == {"n1": {"all": 1}}
+
+
+def used(*claims, devices=GPUS):
     classes = [device_class("gpu", NVIDIA.format("gpu")), device_class("all")]
     found = count_devices_by_pod(
-        match_devices_to_classes(GPUS, classes), [each for each in claims if each]
+        match_devices_to_classes(devices, classes), [each for each in claims if each]
     )
     return {
         uid: {name.removeprefix(PREFIX): count for name, count in amounts.items()}
@@ -155,10 +163,104 @@ def test_a_resource_claim_that_several_pods_share_is_counted_once():
     assert used(claim("mig-0", pods=("p2", "p1"))) == {"p2": {"all": 1}}
 
 
-def test_shared_and_admin_access_devices_do_not_count_as_used():
-    assert used(claim("gpu-0", adminAccess=True), claim("gpu-0", shareID="a")) == {}
+def test_a_device_with_admin_access_does_not_count_as_used():
+    assert used(claim("gpu-0", adminAccess=True)) == {}
 
 
 def test_a_resource_claim_without_allocated_devices_uses_no_capacity():
     assert parse_resource_claim(ResourceClaim()) is None
     assert used(claim("gpu-0", pods=()), claim("gone")) == {}
+
+
+def shared(**memory):
+    """Return a device with 80Gi of memory that several claims can share."""
+    capacity = {"memory": {"value": "80Gi", **memory}}
+    return resource_slice({"name": "d", "allowMultipleAllocations": True, "capacity": capacity})
+
+
+def share(pod, memory):
+    return claim("d", pods=(pod,), shareID=pod, consumedCapacity={"memory": memory})
+
+
+@pytest.mark.parametrize(
+    ("policy", "count"),
+    [
+        (None, MAX_SHARES),
+        ({"default": "20Gi"}, MAX_SHARES),
+        ({"default": "20Gi", "validValues": ["10Gi", "20Gi"]}, 8),
+        ({"default": "20Gi", "validRange": {"min": "5Gi", "step": "5Gi"}}, 16),
+        ({"default": "0", "validRange": {"min": "0"}}, MAX_SHARES),
+    ],
+)
+def test_a_shared_device_counts_as_often_as_its_smallest_share_fits(policy, count):
+    assert counted(shared(requestPolicy=policy), device_class("all")) == {"n1": {"all": count}}
+
+
+def test_a_shared_device_without_capacity_serves_any_number_of_claims():
+    found = resource_slice({"name": "d", "allowMultipleAllocations": True})
+
+    assert counted(found, device_class("all")) == {"n1": {"all": MAX_SHARES}}
+    assert used(claim("d", shareID="a"), devices=found) == {"p1": {"all": 1}}
+
+
+def test_each_claim_uses_one_share_of_a_device_that_has_capacity_left():
+    claims = share("p1", "10Gi"), share("p2", "60Gi")
+
+    assert used(*claims, devices=shared()) == {"p1": {"all": 1}, "p2": {"all": 1}}
+
+
+def test_all_shares_of_a_device_are_used_once_its_capacity_is_consumed():
+    claims = share("p2", "20Gi"), share("p1", "60Gi")
+
+    assert used(*claims, devices=shared()) == {"p1": {"all": MAX_SHARES - 1}, "p2": {"all": 1}}
+
+
+def test_a_large_share_leaves_only_the_shares_that_still_fit():
+    found = shared(requestPolicy={"default": "10Gi", "validValues": ["10Gi", "60Gi"]})
+
+    assert used(share("p1", "60Gi"), devices=found) == {"p1": {"all": 6}}
+
+
+def partitions(*gpus):
+    """Return the devices of GPUs that can each be used whole or as two halves.
+
+    As in Kubernetes 1.35 and later, the counters are in a slice of their own.
+    """
+
+    def part(gpu, name, kind, **counters):
+        amounts = {key: {"value": value} for key, value in counters.items()}
+        consumes = [{"counterSet": gpu, "counters": amounts}]
+        return device(f"{gpu}-{name}", type=kind) | {"consumesCounters": consumes}
+
+    totals = {"left": {"value": "1"}, "right": {"value": "1"}, "memory": {"value": "80Gi"}}
+    slices = [published(sharedCounters=[{"name": gpu, "counters": totals} for gpu in gpus])]
+    slices += [
+        published(
+            part(gpu, "whole", "gpu", left="1", right="1", memory="80Gi"),
+            part(gpu, "left", "mig", left="1", memory="40Gi"),
+            part(gpu, "right", "mig", right="1", memory="40Gi"),
+        )
+        for gpu in gpus
+    ]
+    return [*select_current_devices(slices)]
+
+
+def test_a_whole_gpu_also_uses_its_partitions_but_not_those_of_another_gpu():
+    assert used(claim("a-whole"), devices=partitions("a", "b")) == {"p1": {"all": 3, "gpu": 1}}
+
+
+def test_a_partition_also_uses_the_whole_gpu_but_not_the_other_partition():
+    assert used(claim("a-left"), devices=partitions("a")) == {"p1": {"all": 2, "gpu": 1}}
+
+
+def test_a_device_that_two_partitions_block_counts_once():
+    claims = claim("a-left"), claim("a-right", pods=("p2",))
+
+    assert used(*claims, devices=partitions("a")) == {"p1": {"all": 2, "gpu": 1}, "p2": {"all": 1}}
+
+
+def test_a_counter_that_the_pool_does_not_define_blocks_no_device():
+    consumes = [{"counterSet": "unknown", "counters": {"memory": {"value": "1"}}}]
+    found = resource_slice(*({"name": name, "consumesCounters": consumes} for name in "ab"))
+
+    assert used(claim("a"), devices=found) == {"p1": {"all": 1}}
