@@ -49,6 +49,8 @@ class QueueQuotaController:
         self._keys = context.keys
         self._targets = targets
         self._warned = set[str]()
+        # The names of all resources that any target has reported since this controller started.
+        self._known_resources = set[str]()
 
     async def run(self) -> None:
         """Update the quotas periodically until cancelled."""
@@ -85,18 +87,19 @@ class QueueQuotaController:
         """Return the total capacity of all targets that are not lost, including possible scale-up.
 
         The result is empty while a newly started agent has not listed its nodes yet, so that quotas
-        do not shrink temporarily.
+        do not shrink temporarily. A resource that is no longer available has the amount 0.
         """
         total: Resources = {}
         for name, heartbeat in self._targets.get_current_targets(
             self._cluster_status.removed
         ).items():
+            self._known_resources.update(heartbeat.allocatable, heartbeat.growth)
             if name in self._cluster_status.lost:
                 continue
             if not heartbeat.allocatable and subjects.CAPACITY not in heartbeat.resyncs:
                 return {}
             total = add(total, add(heartbeat.allocatable, heartbeat.growth))
-        return total
+        return dict.fromkeys(self._known_resources, 0) | total if total else {}
 
     def _warn_once(self, message: str) -> None:
         """Log a warning unless the same message was logged before."""

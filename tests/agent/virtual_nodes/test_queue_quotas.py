@@ -88,6 +88,25 @@ async def test_a_kueue_cluster_queue_gets_its_percentage_of_the_capacity_of_all_
         assert source.applied == applied, "nothing is written twice"
 
 
+async def test_the_quota_drops_to_zero_when_the_last_node_with_a_resource_is_gone(source):
+    await source.queue("all", "100%")
+    source.beat("c2", 4000)
+    source.beat("c3", 0, growth={"memory": 1}, resyncs={"capacity": 1})
+    async with source.running(source.targets, source.quotas):
+        await eventually(lambda: _has(source, "all", "4"))
+        source.beat("c2", 0, resyncs={"capacity": 1})
+        await eventually(lambda: _has(source, "all", "0"))
+
+
+async def test_a_starting_agent_counts_the_resources_of_a_lost_cluster_as_zero(source):
+    await source.queue("all", "100%")
+    source.beat("c2", 4000)
+    source.beat("c3", 0, growth={"memory": 1}, resyncs={"capacity": 1})
+    source.log.decide(ClusterLost(cluster="c2"), target="", source="")
+    async with source.running(source.targets, source.quotas):
+        await eventually(lambda: _has(source, "all", "0"))
+
+
 async def test_a_missing_cluster_queue_permission_logs_no_warning(source, caplog):
     await source.queue("all", "100%")
     source.refused = True

@@ -65,14 +65,27 @@ def test_a_cluster_queue_is_not_patched_if_its_quota_differs_only_in_notation():
     )
 
 
-def test_a_resource_that_no_cluster_has_gets_a_quota_of_zero():
-    assert quotas(build_quota_patch(queue("100%", {"amd.com/gpu": "4"}), CAPACITY, KEYS)) == {
-        "amd.com/gpu": "0"
+def test_a_resource_that_no_cluster_reports_keeps_its_quota():
+    """Kueue counts devices and transformed resources under names that nodes do not have."""
+    had = queue("100%", {"cpu": "1", "example.com/gpu": "8"})
+
+    assert quotas(build_quota_patch(had, CAPACITY, KEYS)) == {
+        "cpu": "10500m",
+        "example.com/gpu": "8",
     }
 
 
-def test_a_cluster_queue_with_several_flavors_is_not_patched():
-    assert build_quota_patch(queue("100%", {"cpu": "1"}, {"cpu": "2"}), CAPACITY, KEYS) is None
+def test_a_cluster_queue_with_several_flavors_in_one_group_is_refused():
+    with pytest.raises(BadSettings, match="has 2 ResourceFlavors"):
+        build_quota_patch(queue("100%", {"cpu": "1"}, {"cpu": "2"}), CAPACITY, KEYS)
+
+
+def test_a_cluster_queue_with_one_flavor_in_each_of_several_groups_is_refused():
+    had, gpus = queue("100%", {"cpu": "1"}), queue("100%", {"nvidia.com/gpu": "2"})
+    had["spec"]["resourceGroups"] += gpus["spec"]["resourceGroups"]
+
+    with pytest.raises(BadSettings, match="has 2 ResourceFlavors"):
+        build_quota_patch(had, CAPACITY, KEYS)
 
 
 @pytest.mark.parametrize("share", ["", "half", "101%", "-1%", "50"])
