@@ -14,6 +14,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import ipaddress
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
 from importlib import resources
 from typing import Final
@@ -59,7 +60,6 @@ _HEADERS: Final = {
 # The size limit of a request body. It equals the Kubernetes API server's limit for an object.
 _BODY_MAX: Final = 3 * 1024 * 1024
 _BODIES_MAX: Final = MAX_STREAMING_REQUESTS * _BODY_MAX
-_LOOPBACK: Final = frozenset({"127.0.0.1", "localhost", "::1"})
 
 
 @contextlib.asynccontextmanager
@@ -85,7 +85,7 @@ async def serve_web_ui(
     Raises:
         BadSettings: The server cannot listen on the address.
     """
-    app = web.Application(middlewares=[_create_origin_guard(is_loopback=host in _LOOPBACK)])
+    app = web.Application(middlewares=[_create_origin_guard(is_loopback=_is_loopback(host))])
     folder = resources.files("mcs.ui") / "static"
     for file in folder.iterdir():
         path = "/" if file.name == "index.html" else f"/{file.name}"
@@ -117,13 +117,28 @@ async def serve_web_ui(
 def _create_origin_guard(*, is_loopback: bool) -> Middleware:
     @web.middleware
     async def guard(request: web.Request, handler: Handler) -> web.StreamResponse:
-        if is_loopback and request.url.host not in _LOOPBACK:
+        if is_loopback and not _is_addressed_to_loopback(request):
             raise web.HTTPForbidden(text="the web UI is served only to localhost\n")
         if request.path.startswith("/api/") and _is_cross_origin(request):
             raise web.HTTPForbidden(text="cross-origin requests are not allowed\n")
         return await handler(request)
 
     return guard
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        return host == "localhost" or ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return False
+
+
+def _is_addressed_to_loopback(request: web.Request) -> bool:
+    try:
+        return _is_loopback(request.url.host or "")
+    except ValueError:
+        # The Host header is malformed.
+        return False
 
 
 def _is_cross_origin(request: web.Request) -> bool:

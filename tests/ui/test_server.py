@@ -37,14 +37,17 @@ async def test_the_server_serves_static_files_json_and_events():
         assert await live.content.read() == b"event: now\ndata: {}\n\n"
 
 
-async def test_a_server_on_loopback_rejects_requests_with_a_non_local_host_header():
+@pytest.mark.parametrize("address", ["127.0.0.1", "127.0.0.2"])
+async def test_a_server_on_loopback_rejects_requests_with_a_non_local_host_header(address):
     """Any website could otherwise read the log through DNS rebinding."""
     async with (
-        serve_web_ui("127.0.0.1", 0, {"moment": moment}, updates) as port,
-        aiohttp.ClientSession(f"http://127.0.0.1:{port}") as client,
+        serve_web_ui(address, 0, {"moment": moment}, updates) as port,
+        aiohttp.ClientSession(f"http://{address}:{port}") as client,
     ):
         for host, status in (
             ("localhost:1", 200),
+            (f"{address}:{port}", 200),
+            ("a:b", 403),
             ("evil.example", 403),
             (f"evil.example:{port}", 403),
         ):
