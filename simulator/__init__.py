@@ -15,6 +15,8 @@ modules are:
     faulty_cluster         a faulty connection to an API server
     nats                   an in-memory NATS server for the real NATS adapter
     checkers               independent checks of the invariants I1 to I11
+    hidden_rules           a cluster with rules that mcs does not know
+    guarantee              predicts the outcome of pods in such clusters, and checks I12
 
 The `mcs` package never imports the simulator, and the wheel does not contain it.
 """

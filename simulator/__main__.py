@@ -164,7 +164,7 @@ def _explain_failure(console: Console, result: RunResult, *, shrinking: bool) ->
 
 
 def _print_totals(console: Console, total: SeedBlock, duration_s: float) -> None:
-    """Print the totals of a campaign, the count of each fault, and the violated invariants."""
+    """Print the totals of a campaign, the counts of faults and mechanisms, and the violations."""
     count = total.end - total.begin
     rate = count / duration_s
     console.print(
@@ -172,14 +172,18 @@ def _print_totals(console: Console, total: SeedBlock, duration_s: float) -> None
         f"{total.simulated_s / 3600:.1f} simulated hours, {total.events} frames, "
         f"{total.pods} pods, {sum(total.fault_counts.values())} faults"
     )
-    table = Table("fault", "times", box=None)
-    for kind, times in sorted(total.fault_counts.items(), key=lambda item: (-item[1], item[0])):
-        table.add_row(kind, str(times))
-    console.print(table)
+    for headings, counts in (
+        (("fault", "times"), total.fault_counts),
+        (("mechanism", "seeds"), total.mechanism_counts),
+    ):
+        table = Table(*headings, box=None)
+        for name, times in sorted(counts.items(), key=lambda item: (-item[1], item[0])):
+            table.add_row(name, str(times))
+        console.print(table)
     violated = Counter(failure.invariant for failure in total.failures)
     if violated:
-        counts = ", ".join(f"{name}: {times}" for name, times in sorted(violated.items()))
-        console.print(f"[bold red]{len(total.failures)} seeds failed[/] ({counts})")
+        summary = ", ".join(f"{name}: {times}" for name, times in sorted(violated.items()))
+        console.print(f"[bold red]{len(total.failures)} seeds failed[/] ({summary})")
     else:
         console.print("[green]every invariant held[/]")
 

@@ -44,6 +44,7 @@ class SeedBlock(msgspec.Struct, kw_only=True):
         events: The total number of frames in their logs.
         pods: The total number of proxies.
         fault_counts: How often each kind of fault occurred.
+        mechanism_counts: How many seeds reached each mechanism of the guarantee.
     """
 
     begin: int
@@ -53,6 +54,7 @@ class SeedBlock(msgspec.Struct, kw_only=True):
     events: int = 0
     pods: int = 0
     fault_counts: dict[str, int] = {}
+    mechanism_counts: dict[str, int] = {}
 
     def add(self, other: SeedBlock) -> None:
         """Add the failures and counts of another block to this block."""
@@ -62,6 +64,8 @@ class SeedBlock(msgspec.Struct, kw_only=True):
         self.pods += other.pods
         for kind, count in other.fault_counts.items():
             self.fault_counts[kind] = self.fault_counts.get(kind, 0) + count
+        for name, count in other.mechanism_counts.items():
+            self.mechanism_counts[name] = self.mechanism_counts.get(name, 0) + count
 
 
 @contextmanager
@@ -98,6 +102,7 @@ def run_block(begin: int, end: int) -> SeedBlock:
                 events=result.events,
                 pods=result.pods,
                 fault_counts=result.fault_counts,
+                mechanism_counts=dict.fromkeys(result.mechanisms, 1),
             )
         )
     return block

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from copy import copy
 from random import Random
 from typing import Final
 
@@ -26,6 +27,7 @@ from mcs.testing.kubelet import Kubelet
 from mcs.testing.nodes import add_node
 from mcs.testing.webhook import build_proxy_mutator
 from simulator.plan import ClusterPlan
+from simulator.policy_cache import PolicyCache
 
 NAMESPACE: Final = "work"
 """The namespace in which users create their pods."""
@@ -50,6 +52,8 @@ NEW_NODE_RESOURCES: Final = {"cpu": f"{NEW_NODE_MILLI}m", "memory": "4Gi", "pods
 
 KUBE_SCHEDULER_DELAY_S: Final = 1.0
 """Delay of the kube-scheduler in a cluster with an autoscaler, which models pod back-off."""
+POLICY_CACHE_DELAY_S: Final = 0.9
+"""Maximum delay until the admission policies of the API server see a change of a pod."""
 CLEANUP_INTERVAL_S: Final = 1.0
 """Interval between two rounds of pod garbage collection and eviction."""
 ORPHAN_GC_DELAY_S: Final = 5.0
@@ -71,6 +75,10 @@ class SimulatedCluster:
     def __init__(self, plan: ClusterPlan, clock: Clock, keys: Keys, random: Random) -> None:
         self.plan, self.name = plan, plan.name
         self.api = MemoryCluster(plan.name, clock, random)
+        # The cache gets a copy of the generator, so that its reads do not change later UIDs.
+        cache = PolicyCache(clock, copy(random), POLICY_CACHE_DELAY_S)
+        self.api.observers.append(cache.on_write)
+        self.api.set_policy_cache(cache.read)
         self._keys = keys
         self.upgrade_webhook()
         self.sizes: dict[str, int] = {}

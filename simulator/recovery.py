@@ -11,7 +11,6 @@ from mcs.errors import LogLost, McsError
 from mcs.kubernetes.kinds import PODS
 from simulator.checkers import Violation
 from simulator.checkers.object_history import list_other_gates
-from simulator.guarantee import GuaranteeChecker
 from simulator.losses import MessageLoss
 from simulator.users import ENDED, Users
 from simulator.world import World
@@ -103,15 +102,14 @@ async def _check_guarantee(world: World, users: Users) -> None:
         Violation: A probe has a wrong outcome or has missed its deadline (I12), or the federation
             did not settle (I2).
     """
-    checkers = world.checkers
-    guarantee = GuaranteeChecker(world.plan, checkers.history, checkers.violations)
     earliest_s = max((probe.at_s + WANDER_S for probe in world.plan.probes), default=0)
-    while guarantee.list_undecided() or users.jobs or world.clock.monotonic() < earliest_s:
-        checkers.violations.check()
+    await asyncio.sleep(earliest_s - world.clock.monotonic())
+    # The periodic checks update `undecided`, and end the run if a probe misses its deadline.
+    while world.guarantee.undecided or users.jobs:  # noqa: ASYNC110 (simulated time)
         await asyncio.sleep(POLL_INTERVAL_S)
     await users.delete_probes()
     await _wait_until_settled(world, users)
-    guarantee.check_starts()
+    world.guarantee.check()
 
 
 async def _wait_until_settled(world: World, users: Users) -> None:

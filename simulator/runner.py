@@ -44,6 +44,7 @@ class RunResult(msgspec.Struct, kw_only=True):
         events: The number of frames in the log.
         pods: The number of proxies that were created.
         fault_counts: How often each kind of fault occurred.
+        mechanisms: The mechanisms of the guarantee that the run has reached.
         notes: The trace entries that are not in the log. Set only if the run failed or was traced.
         log: The messages of both streams. Set only if the run failed or was traced.
     """
@@ -56,6 +57,7 @@ class RunResult(msgspec.Struct, kw_only=True):
     events: int = 0
     pods: int = 0
     fault_counts: dict[str, int] = {}
+    mechanisms: list[str] = []
     notes: list[TraceNote] = []
     log: list[StoredMessage] = []
 
@@ -87,6 +89,7 @@ async def _run(plan: Plan, *, keep_trace: bool) -> RunResult:
         result.invariant = error.invariant if isinstance(error, Violation) else "crash"
     result.duration_s = world.clock.monotonic()
     result.fault_counts = dict(sorted(world.faults.counts.items()))
+    result.mechanisms = sorted(world.mechanisms.reached)
     result.digest = _compute_digest(world)
     result.events = sum(stream.last for stream in world.broker.streams.values())
     result.pods = world.checkers.pods
@@ -173,6 +176,7 @@ async def _check_regularly(world: World) -> None:
         ):
             if scheduler.active:
                 checkers.compare_with_replay(name, scheduler.state)
+        world.guarantee.check()
         checkers.check()
 
 

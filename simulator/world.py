@@ -35,7 +35,9 @@ from simulator.checkers import Checkers
 from simulator.clusters import NAMESPACE, POD_MARKER, SECRET, SimulatedCluster
 from simulator.faulty_cluster import connect_faulty_cluster
 from simulator.faulty_log import FaultyLog, FaultySnapshots, SkewedClock
+from simulator.guarantee import GuaranteeChecker
 from simulator.hidden_rules import ClusterWithHiddenRules, WebhookUnavailable
+from simulator.mechanisms import MechanismRecorder
 from simulator.nats.server import MemoryNats
 from simulator.older_agents import create_older_controllers
 from simulator.plan import AutoscalerKind, ClusterPlan, Plan, Upgrade, list_process_names
@@ -84,6 +86,8 @@ class World:
             # mcs cannot avoid a second scale-up if the first autoscaler reports nothing.
             if cluster.plan.autoscaler is AutoscalerKind.REPORTING:
                 cluster.on_scale_up = partial(self.checkers.scale_ups.check_scale_up, name)
+        self.guarantee = GuaranteeChecker(plan, self.checkers.history, self.checkers.violations)
+        self.mechanisms = MechanismRecorder(self.checkers.history, self.keys)
         self.observer: ProcessObserver = self.checkers
         self.notes: list[TraceNote] = []
         self.snapshots: dict[str, bytes] = {}
@@ -399,6 +403,7 @@ class World:
             controllers=controllers,
         )
         self.agents[name] = agent
+        self.mechanisms.record_start(name)
 
         def disconnect() -> None:
             log.disconnect()

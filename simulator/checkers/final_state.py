@@ -65,7 +65,9 @@ class FinalStateChecker:
             finalizers = proxy.manifest["metadata"].get("finalizers")
             yield f"is still being deleted, with finalizers {finalizers}"
         elif proxy.ended:
-            yield from self._compare_result(proxy)
+            # A pod that its source bound while it waited can end before it gets a placement.
+            if not (proxy.waits_locally and proxy.on_real_node):
+                yield from self._compare_result(proxy)
             for delegate in running:
                 yield f"has ended, and its delegate {delegate} could run ({delegate.phase})"
         elif not proxy.node and proxy.local:

@@ -36,7 +36,7 @@ class FreeCapacity:
             if pod.cluster != cluster or not pod.node or pod.gone or pod.ended:
                 continue
             node = self._history.nodes[cluster].get(pod.node)
-            if pod.elected or (node is not None and is_virtual(node)):
+            if not pod.on_real_node or (node is not None and is_virtual(node)):
                 continue
             _add(
                 total.setdefault(pod.node, {}),

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from mcs.kubernetes.kinds import NODES, PODS
-from mcs.names import GATE, PROVIDER, SCHEDULER_NAME, VIRTUAL_NODE_TAINT, Keys
+from mcs.names import GATE, PROVIDER, SCHEDULER_NAME, VIRTUAL_NODE_PREFIX, VIRTUAL_NODE_TAINT, Keys
 from mcs.ports import WatchEventType
 from mcs.testing.api_server import Json
 from mcs.testing.api_server.cluster import MemoryCluster
@@ -34,7 +34,10 @@ class TrackedPod:
         elected: Whether the pod is currently a proxy.
         local: Whether the pod is an elected pod that runs in its source cluster as its own
             delegate.
-        was_local: Whether the pod was placed locally, but became a proxy again before it started.
+        was_local: Whether the pod was placed locally, but an older agent gave that placement up
+            by binding the pod to a virtual node.
+        waits_locally: Whether the pod is a proxy that mcs has left to the schedulers of its source.
+        held: Whether the pod has the hold label.
         gone: Whether the pod has been removed from the API server.
         phases: Every phase that the pod has had, in order.
     """
@@ -51,6 +54,8 @@ class TrackedPod:
     elected: bool = False
     local: bool = False
     was_local: bool = False
+    waits_locally: bool = False
+    held: bool = False
     gone: bool = False
     phases: list[str] = field(default_factory=list)
 
@@ -73,6 +78,11 @@ class TrackedPod:
     def node(self) -> str:
         """The name of the node that the pod is bound to, or empty if it is not bound."""
         return str(self.manifest["spec"].get("nodeName") or "")
+
+    @property
+    def on_real_node(self) -> bool:
+        """Whether the pod is bound to a node that is not a virtual node."""
+        return bool(self.node) and not self.node.startswith(VIRTUAL_NODE_PREFIX)
 
     @property
     def started(self) -> bool:
@@ -108,7 +118,8 @@ class ObjectHistory:
 
     Attributes:
         pods: Every pod that has ever existed, by UID.
-        proxies: Every pod that was created as a proxy, by UID, unless a user removed its mcs gate.
+        proxies: Every pod that was created or adopted as a proxy, by UID, unless a user removed its
+            mcs gate.
         delegates: Every delegate that a proxy has ever had, by proxy UID.
         names: The most recent pod with each cluster, namespace and name.
         nodes: The manifests of the existing nodes, by cluster and name.
@@ -187,32 +198,44 @@ class ObjectHistory:
         if pod is None:
             pod = self._add_pod(cluster, manifest)
         pod.manifest, pod.gone = manifest, change is WatchEventType.DELETED
-        placement = (metadata.get("annotations") or {}).get(self._keys.placement_annotation)
-        uid, _, attempt = (placement or "").rpartition(".")
-        if uid == pod.uid and not pod.local:
-            # The proxy was placed in its source cluster, so it becomes its own delegate.
-            pod.elected, pod.local = False, True
-            pod.proxy_uid, pod.attempt = uid, attempt
-            pod.source = cluster
-            self.delegates.setdefault(pod.proxy_uid, []).append(pod)
-        elif (
-            pod.uid in self.ungated_by_user
-            and before
-            and _is_ungated(before["spec"], manifest["spec"])
-        ):
-            # A user removed the mcs gate, so the proxy becomes an ordinary pod.
-            pod.elected = False
-            del self.proxies[pod.uid]
-        elif pod.local and not placement:
-            # The local placement was given up, so the pod becomes a proxy again.
-            pod.elected, pod.local, pod.was_local = True, False, True
-            self.delegates[pod.proxy_uid].remove(pod)
-            pod.proxy_uid = pod.attempt = pod.source = ""
+        pod.held = self._keys.hold_label in (metadata.get("labels") or {})
+        self._update_role(pod, before)
         phase = (manifest.get("status") or {}).get("phase") or "Pending"
         if phase != pod.phase or not pod.phases:
             pod.phases.append(phase)
         for listener in self.pod_listeners:
             listener(change, pod, before)
+
+    def _update_role(self, pod: TrackedPod, before: Json | None) -> None:
+        """Update whether a changed pod is a proxy, a local pod or an ordinary pod."""
+        manifest = pod.manifest
+        annotations = manifest["metadata"].get("annotations") or {}
+        uid, _, attempt = annotations.get(self._keys.placement_annotation, "").rpartition(".")
+        pod.waits_locally = (uid, attempt) == (pod.uid, "waiting")
+        is_local = uid == pod.uid and not pod.waits_locally
+        if is_local and not pod.local:
+            # The proxy was placed in its source cluster, so it becomes its own delegate.
+            pod.elected, pod.local = False, True
+            pod.proxy_uid, pod.attempt, pod.source = uid, attempt, pod.cluster
+            self.delegates.setdefault(pod.proxy_uid, []).append(pod)
+        elif (
+            pod.uid in self.ungated_by_user
+            and before
+            and not pod.waits_locally
+            and _is_ungated(before["spec"], manifest["spec"])
+        ):
+            # A user removed the mcs gate, so the proxy becomes an ordinary pod.
+            pod.elected = False
+            del self.proxies[pod.uid]
+        elif pod.local and not is_local:
+            # The local placement was given up, so the pod becomes a proxy again.
+            pod.elected, pod.local, pod.was_local = True, False, not pod.waits_locally
+            self.delegates[pod.proxy_uid].remove(pod)
+            pod.proxy_uid = pod.attempt = pod.source = ""
+        elif pod.waits_locally and not pod.elected:
+            # The agent has adopted a pod that became an ordinary pod during an outage.
+            pod.elected = True
+            self.proxies[pod.uid] = pod
 
     def _add_pod(self, cluster: str, manifest: Json) -> TrackedPod:
         """Start the history of a new pod, and classify it as a delegate, a proxy or neither."""

@@ -24,7 +24,7 @@ from simulator.checkers.object_history import (
 )
 
 REASONS: Final = {"WaitingForCluster", "WaitingForDelegate", "DelegateRejected"}
-"""The valid values of `reason` in the PodScheduled condition of a waiting proxy."""
+"""The valid values of `reason` in the condition that explains why a proxy waits."""
 # These patterns must match the text that mcs writes into the status of a proxy.
 _REASONS_PREFIX: Final = "no cluster takes the pod: "
 _NO_CLUSTER: Final = "no cluster has joined the federation"
@@ -57,14 +57,16 @@ class WaitingReasonChecker:
         if list_other_gates(proxy.manifest["spec"]):
             return
         conditions = (proxy.manifest.get("status") or {}).get("conditions") or ()
-        condition: Json = next((each for each in conditions if each["type"] == "PodScheduled"), {})
+        # The source's own scheduler writes the PodScheduled condition of a proxy without a gate.
+        type = "Ready" if proxy.waits_locally else "PodScheduled"
+        condition: Json = next((each for each in conditions if each["type"] == type), {})
         reason, message = condition.get("reason", ""), condition.get("message", "")
         delegates = self._history.delegates.get(proxy.uid, [])
         starting = any(each.could_run and not each.started for each in delegates)
         if any(each.could_run and each.started for each in delegates):
             yield "waits, though its delegate has started"
         elif condition.get("status") != "False" or reason not in REASONS:
-            yield f"waits without a reason (PodScheduled {condition.get('status')}, {reason!r})"
+            yield f"waits without a reason ({type} {condition.get('status')}, {reason!r})"
         elif starting:
             # A delegate is about to start, so the message may still describe the previous attempt.
             return

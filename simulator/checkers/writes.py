@@ -2,14 +2,15 @@
 
 - I1: The delegate of a placement is created only once, unless it was deleted before any agent
   reported it. Two delegates of a proxy can never run at the same time, in any clusters. A proxy is
-  not bound to a real node while one of its delegates could run.
+  not bound to a real node while one of its delegates could run. A proxy that waits without a gate
+  is held for as long as one of its delegates could run.
 - I2: The phase of a proxy never moves backwards, and is never ahead of its delegate's phase. A
   proxy is bound to a virtual node only after its delegate has started or the target was lost.
 - I7: mcs creates a delegate only for a placement, and deletes it only after the placement was
   withdrawn or released. A withdrawal that is limited to unstarted delegates does not allow deleting
   a delegate that has started.
 - I7: mcs deletes a proxy only after it was evicted or released, and removes its finalizer only
-  after a release or after all delegates have ended.
+  after a release, after all delegates have ended, or to let the proxy wait without a delegate.
 - I7: mcs deletes a virtual node only after its cluster was removed and no proxy is bound to it.
   Apart from its own Secret copies, DelegateSets, Events and Leases, it deletes nothing else.
 """
@@ -44,15 +45,33 @@ class WriteChecker:
     def on_pod_change(self, change: WatchEventType, pod: TrackedPod, before: Json | None) -> None:
         """Check the creation of a delegate, or a change to a proxy's finalizer, phase or node."""
         if pod.proxy_uid:
-            had_gate = before is not None and before["spec"].get("schedulingGates")
-            # A local pod counts as a new delegate when its scheduling gate is removed.
-            if change is WatchEventType.ADDED or (pod.local and had_gate):
+            # A local pod counts as a new delegate when it gets its placement.
+            if before is None or (pod.local and self._get_placement(before) != pod.placement):
                 self._check_creation(pod)
+            if before is None and (proxy := self._history.proxies.get(pod.proxy_uid)):
+                self._check_exclusive(proxy)
         elif pod.elected and before is not None:
             self._check_finalizer(change, pod, before)
             if change is WatchEventType.MODIFIED:
                 self._check_phase(pod, before)
                 self._check_binding(pod, before)
+                self._check_exclusive(pod)
+
+    def _get_placement(self, manifest: Json) -> str:
+        annotations = manifest["metadata"].get("annotations") or {}
+        return str(annotations.get(self._keys.placement_annotation, ""))
+
+    def _check_exclusive(self, proxy: TrackedPod) -> None:
+        """Check that the source cannot run a proxy without a gate while a delegate could run."""
+        if not proxy.waits_locally or proxy.gone:
+            return
+        can_be_bound = proxy.could_run and not proxy.node and not proxy.held
+        if not can_be_bound and not proxy.on_real_node:
+            return
+        for other in self._history.delegates.get(proxy.uid, []):
+            if other.could_run and not self._logged.is_released(other.placement):
+                state = "is not held" if can_be_bound else f"is on node {proxy.node}"
+                self._report("I1", f"proxy {proxy} {state} while {other} could run")
 
     def _check_creation(self, pod: TrackedPod) -> None:
         if pod.placement not in self._logged.placed:
@@ -75,6 +94,10 @@ class WriteChecker:
         # An object is deleted by the write that removes its last finalizer.
         if not had_finalizer or (has_finalizer and change is not WatchEventType.DELETED):
             return
+        delegates = self._history.delegates.get(pod.uid, [])
+        if pod.waits_locally and not any(each.could_run for each in delegates):
+            # The pod gets the finalizer back together with its next hold.
+            return
         logged = self._logged
         placements = logged.list_placements(pod.uid)
         all_ended = placements and all(each.placement in logged.ends for each in placements)
@@ -90,6 +113,9 @@ class WriteChecker:
             return
         if old_phase in ENDED or _PHASE_ORDER.get(new_phase, 0) < _PHASE_ORDER.get(old_phase, 0):
             self._report("I2", f"proxy {pod} went back from {old_phase} to {new_phase}")
+        if pod.on_real_node:
+            # A kubelet of the source runs the pod, and reports its phase.
+            return
         delegates = self._history.delegates.get(pod.uid, [])
         if new_phase == "Running" and not any({"Running", *ENDED} & {*d.phases} for d in delegates):
             self._report("I2", f"proxy {pod} is Running, but none of its delegates ever ran")
@@ -100,14 +126,14 @@ class WriteChecker:
         if before["spec"].get("nodeName") or not pod.node:
             return
         delegates = self._history.delegates.get(pod.uid, [])
-        if not pod.node.startswith(VIRTUAL_NODE_PREFIX):
+        if pod.on_real_node:
             if other := next((each for each in delegates if each.could_run), None):
                 self._report(
                     "I1", f"proxy {pod} was bound to node {pod.node} while {other} could run"
                 )
             return
-        # A pod that gives up its local placement has no scheduling gate. mcs binds it to a virtual
-        # node right away, because the kube-scheduler could otherwise start it on a real node.
+        # An older agent cannot hold a pod that gives up its local placement. It binds the pod to a
+        # virtual node right away, because kube-scheduler could otherwise start it on a real node.
         if pod.was_local:
             return
         target = pod.node.removeprefix(VIRTUAL_NODE_PREFIX)

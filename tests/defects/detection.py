@@ -16,12 +16,12 @@ from typing import NamedTuple
 import click
 
 from simulator.campaign import suppress_logging
-from simulator.plan_generator import generate_plan
+from simulator.plan_generator import FIRST_HIDDEN_RULES_SEED, generate_plan
 from simulator.runner import run
 from tests.defects.table import DEFECTS
 
 BUDGET = 640
-"""Seeds from 1 to this number, of which one must catch a defect."""
+"""The number of seeds of which one must catch a defect."""
 
 FOUND = Path(__file__).parent / "found.json"
 
@@ -51,9 +51,10 @@ def caught(defect, seed):
         return run(plan).invariant
 
 
-def first_catch(name, seeds=range(1, BUDGET + 1)):
-    """Return the first of the seeds that catches a defect, or None."""
-    for seed in seeds:
+def first_catch(name, preferred=()):
+    """Return the first seed that catches a defect, or None. The preferred seeds are tried first."""
+    first = FIRST_HIDDEN_RULES_SEED if DEFECTS[name].needs_hidden_rules else 1
+    for seed in (*preferred, *range(first, first + BUDGET)):
         if invariant := caught(DEFECTS[name], seed):
             return Catch(seed, invariant)
     return None

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from simulator.campaign import run_block
+from simulator.plan_generator import FIRST_HIDDEN_RULES_SEED
 
 FOUND = [
     int(line.split()[0])
@@ -15,7 +16,7 @@ FOUND = [
     if line and not line.startswith("#")
 ]
 BLOCK = 25
-# Every planted defect is caught by a seed below this number.
+# Every planted defect is caught by one of this many first seeds of its family.
 SEEDS = 500
 
 
@@ -25,6 +26,19 @@ def told(failures):
 
 def test_simulations_with_the_first_few_seeds_violate_no_invariant():
     assert told(run_block(1, 6).failures) == []
+
+
+def test_simulations_with_the_first_few_hidden_rules_violate_no_invariant():
+    assert told(run_block(FIRST_HIDDEN_RULES_SEED, FIRST_HIDDEN_RULES_SEED + 10).failures) == []
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("offset", range(0, SEEDS, 100))
+def test_simulations_with_hundreds_of_hidden_rules_violate_no_invariant(offset):
+    begin = FIRST_HIDDEN_RULES_SEED + offset
+    block = run_block(begin, begin + 100)
+    assert told(block.failures) == []
+    assert block.mechanism_counts["a hold refused a Binding"] > 0
 
 
 @pytest.mark.soak

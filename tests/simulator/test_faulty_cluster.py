@@ -1,5 +1,6 @@
 """The faulty connection to an API server fails requests before or after they are executed."""
 
+import asyncio
 from collections import Counter
 
 import pytest
@@ -44,6 +45,27 @@ def test_an_injected_fault_fails_pod_creation_either_before_or_after_the_pod_is_
         with pytest.raises(Unreachable):
             await fixture.cluster.create(PODS, pod, namespace="default")
         assert len((await fixture.cluster.list(PODS)).items) == created
+
+    run_virtually(main())
+
+
+def test_a_late_write_takes_effect_after_its_request_has_timed_out():
+    async def main():
+        fixture, timed_out = ProcessFixture(), set()
+        pod = {"metadata": {"name": "a"}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
+        await fixture.cluster.create(PODS, pod, namespace="default")
+        fixture.faults.late_writes_s["c1"] = 100
+        for key in "abcdefgh":
+            try:
+                patch = {"metadata": {"labels": {key: ""}}}
+                await fixture.cluster.patch(PODS, "a", patch, namespace="default")
+            except Unreachable:
+                timed_out.add(key)
+
+        assert timed_out
+        assert timed_out.isdisjoint(fixture.api.objects(PODS)[0]["metadata"]["labels"])
+        await asyncio.sleep(100)
+        assert set(fixture.api.objects(PODS)[0]["metadata"]["labels"]) == set("abcdefgh")
 
     run_virtually(main())
 

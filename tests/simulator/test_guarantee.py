@@ -103,6 +103,14 @@ def test_the_expected_outcome_follows_from_all_allowed_clusters(probe, outcome):
     assert predict_elected_outcome(probe, (C1, C2)) is outcome
 
 
+def test_a_local_pod_that_no_scheduler_handles_starts_in_another_cluster():
+    larger_source = msgspec.structs.replace(C1, nodes=(1000,))
+    result = run(build_plan(build_probe(c1="no-scheduler"), larger_source, C2))
+
+    assert result.failure == ""
+    assert "a local pod returned to the queue" in result.mechanisms
+
+
 async def check(probe, *pods, late=False):
     """Create pods from tuples of cluster, name, node and phase, and return the violations."""
     world, plan = CheckedWorld("c1", "c2"), build_plan(probe)
@@ -113,7 +121,7 @@ async def check(probe, *pods, late=False):
         await world.status(name, phase, cluster=cluster, reason="OutOfcpu")
     world.now_ns = int((compute_deadline_s(probe, plan) + (1 if late else -1)) * 1e9)
     violations = world.checkers.violations
-    GuaranteeChecker(plan, world.checkers.history, violations).list_undecided()
+    GuaranteeChecker(plan, world.checkers.history, violations).check()
     return " ".join(each.text for each in violations.found if each.invariant == "I12")
 
 

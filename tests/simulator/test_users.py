@@ -80,7 +80,7 @@ def test_an_elected_pod_runs_remotely_if_ordinary_pods_fill_its_source_cluster_f
         await asyncio.sleep(30)
         nodes = {name: pod.spec.node_name for name, pod in (await pods(world, "c1")).items()}
         assert nodes == {"b-0": "mcs-c2", "r-0": "c1-n1", "r-1": "c1-n1"}
-        assert [pod.was_local for pod in world.checkers.history.proxies.values()] == [True]
+        assert "a local pod returned to the queue" in world.mechanisms.reached
 
     sizes = {"c1": 2000, "c2": 1000}
     clusters = tuple(ClusterPlan(name=name, nodes=(size,)) for name, size in sizes.items())

@@ -108,6 +108,10 @@ class MemoryCluster:
         """Drop the change history, so that a watch from an older resourceVersion gets `Expired`."""
         self._store.compact()
 
+    def set_policy_cache(self, read: Callable[[Json], Json]) -> None:
+        """Make the hold policy see the version of a pod that `read` returns for the stored pod."""
+        self._registry.read_cached_pod = read
+
     def dump(self) -> list[bytes]:
         """Return every stored object as JSON, in a deterministic order."""
         return self._store.everything()

@@ -36,6 +36,7 @@ class ApiWriteHandler:
 
     def __init__(self, store: Store, clock: Clock, random: Random) -> None:
         self.validators: list[Validator] = []
+        self.read_cached_pod: Callable[[Json], Json] = lambda pod: pod
         self._store = store
         self._clock = clock
         self._random = random
@@ -146,7 +147,7 @@ class ApiWriteHandler:
             metadata.get("resourceVersion", ""),
         )
         self.validate(request)
-        pod_rules.check_hold(entry.manifest, binding)
+        pod_rules.check_hold(self.read_cached_pod(entry.manifest), binding)
         now = object_rules.timestamp(self._clock.now())
         new = pod_rules.apply_pod_binding(entry.manifest, binding, now)
         if not dry_run:

@@ -18,7 +18,7 @@ from mcs.kubernetes.kinds import NODES, PODS, SECRETS
 from mcs.names import PROVIDER, VIRTUAL_NODE_TAINT, format_virtual_node_name
 from mcs.testing.api_server.registry import Request
 from tests.log_builder import delegate
-from tests.simulator.checkers.checked_world import AGENT, CheckedWorld
+from tests.simulator.checkers.checked_world import AGENT, KEYS, CheckedWorld, container
 
 DELEGATES = subjects.delegate_channel("c1")
 PLACE = {"source": "c1", "namespace": "default", "name": "p"}
@@ -301,3 +301,47 @@ async def test_i2_binding_a_proxy_before_its_delegate_starts_is_a_violation():
 
     (text,) = world.write_violations()
     assert text.startswith("I2: ") and "was bound to mcs-c2 before" in text
+
+
+async def set_metadata(world, **metadata):
+    await world.clusters["c1"].patch(PODS, "p", {"metadata": metadata}, namespace="default")
+
+
+async def create_waiting_proxy(*, held):
+    """Return a world with a placed proxy that waits without its gate, and the proxy's UID."""
+    world = CheckedWorld("c1", "c2")
+    manifest = {"metadata": {"name": "p"}, "spec": {"containers": [container("200m")]}}
+    uid = (await world.clusters["c1"].create(PODS, manifest, namespace="default")).metadata.uid
+    await set_metadata(
+        world,
+        annotations={KEYS.placement_annotation: f"{uid}.waiting"},
+        labels={KEYS.hold_label: f"{uid}.1"} if held else {},
+    )
+    world.checkers.logged.placed[f"{uid}.1"] = placed(uid, target="c2")
+    return world, uid
+
+
+async def test_a_delegate_must_not_be_created_for_a_waiting_proxy_that_is_not_held():
+    world, uid = await create_waiting_proxy(held=False)
+    await world.delegate(uid, cluster="c2", node="")
+
+    assert "is not held while" in world.found()[0]
+
+
+async def test_a_delegate_must_not_be_created_for_a_proxy_that_its_source_has_bound():
+    world, uid = await create_waiting_proxy(held=False)
+    await world.bind("p", "n1")
+    await world.status("p", "Running")
+    assert world.found() == []
+
+    await world.delegate(uid, cluster="c2", node="")
+    assert "is on node n1 while" in world.found()[0]
+
+
+async def test_a_hold_must_last_until_the_delegate_is_gone():
+    world, uid = await create_waiting_proxy(held=True)
+    await world.delegate(uid, cluster="c2", node="")
+    assert world.found() == []
+
+    await set_metadata(world, labels={KEYS.hold_label: None})
+    assert "is not held while" in world.found()[0]

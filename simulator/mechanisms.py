@@ -1,0 +1,70 @@
+"""Records which of the mechanisms that uphold the guarantee (I12) a run has reached.
+
+A campaign without violations says little about a mechanism that none of its runs reached.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from mcs.names import GATE, Keys
+from mcs.ports import WatchEventType
+from mcs.testing.api_server import Json
+from simulator.checkers.object_history import ObjectHistory, TrackedPod
+
+
+class MechanismRecorder:
+    """A listener that derives the mechanisms from the changes of pods.
+
+    Attributes:
+        reached: The descriptions of the mechanisms, which are stored in campaign journals.
+    """
+
+    def __init__(self, history: ObjectHistory, keys: Keys) -> None:
+        self.reached: set[str] = set()
+        self._history, self._keys = history, keys
+        self._tried: dict[str, set[str]] = {}
+        history.pod_listeners.append(self._on_pod_change)
+
+    def record_start(self, process: str) -> None:
+        """Record whether an agent starts while a pod of its cluster is held."""
+        for pod in self._history.proxies.values():
+            if pod.held and not pod.node and process.startswith(f"agent-{pod.cluster}-"):
+                self.reached.add("an agent restarted during a hold")
+
+    def _on_pod_change(self, _: WatchEventType, pod: TrackedPod, before: Json | None) -> None:
+        if pod.proxy_uid:
+            tried = self._tried.setdefault(pod.proxy_uid, set())
+            tried.add(pod.cluster)
+            if len(tried) > 2:
+                self.reached.add("a pod tried a third cluster")
+        if pod.elected and pod.phase == "Failed" and not (pod.node or pod.deleting):
+            self.reached.add("a pod failed before it got a node")
+        if pod.waits_locally and before is not None:
+            self.reached.update(self._describe_change(pod, before))
+
+    def _describe_change(self, pod: TrackedPod, before: Json) -> Iterator[str]:
+        """Yield the mechanisms that a change of a proxy without a gate shows."""
+        placement = (before["metadata"].get("annotations") or {}).get(
+            self._keys.placement_annotation
+        )
+        if {"name": GATE} in (before["spec"].get("schedulingGates") or ()):
+            yield "a pod lost its gate to wait locally"
+        elif not placement:
+            yield "a pod was adopted after an outage"
+        elif not placement.endswith(".waiting"):
+            yield "a local pod returned to the queue"
+        was_held = self._keys.hold_label in (before["metadata"].get("labels") or {})
+        if pod.held:
+            yield "a pod was held"
+            if "DefaultBinder" in str(pod.manifest["status"].get("conditions")):
+                yield "a hold refused a Binding"
+        elif was_held and not pod.node:
+            yield "a hold was undone"
+        if pod.node and not before["spec"].get("nodeName"):
+            if not pod.on_real_node:
+                yield "a held pod was bound to a virtual node"
+            elif "-pool-" in pod.node:
+                yield "a waiting pod got a new node in its source"
+            else:
+                yield "a waiting pod got an existing node in its source"
