@@ -120,6 +120,11 @@ class Keys(msgspec.Struct, frozen=True):
         return self.key("set-aside")
 
     @property
+    def runtime_class_labels_annotation(self) -> str:
+        """The proxy annotation that lists the node selector keys of the source's RuntimeClass."""
+        return self.key("runtime-class-labels")
+
+    @property
     def creator_annotation(self) -> str:
         """The proxy and delegate annotation that names the user who created the pod."""
         return self.key("creator")

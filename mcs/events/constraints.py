@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from mcs.events import groups
-from mcs.events.event import Count, EventPart
+from mcs.events.event import Count, EventPart, SinceSchema7
 
 
 class Toleration(EventPart, frozen=True, kw_only=True):
@@ -90,12 +90,15 @@ class Constraints(EventPart, frozen=True, kw_only=True):
             required node affinity.
         tolerations: The pod's tolerations.
         preferred: The preferred node affinity.
+        overhead: The part of the pod's requests that the RuntimeClass in its source added. Each
+            target adds the overhead of its own RuntimeClass instead.
     """
 
     selector: dict[str, str] = {}
     affinity: tuple[NodeSelectorTerm, ...] | None = None
     tolerations: tuple[Toleration, ...] = ()
     preferred: tuple[Preference, ...] = ()
+    overhead: SinceSchema7[dict[str, Count]] = {}
 
 
 class Dependency(EventPart, frozen=True, kw_only=True, order=True):

@@ -79,7 +79,11 @@ class ResyncCompleted(Event, tag="resync.completed", frozen=True, kw_only=True):
 
 
 class NodeObserved(Event, tag="node.observed", frozen=True, kw_only=True):
-    """A report that a real node was added or changed."""
+    """A report that a real node was added or changed.
+
+    `dra_resources` names the extended resources in `allocatable`, such as `nvidia.com/gpu`, that a
+    DRA driver provides in place of a device plugin.
+    """
 
     name: str
     allocatable: dict[str, Count]
@@ -88,6 +92,7 @@ class NodeObserved(Event, tag="node.observed", frozen=True, kw_only=True):
     ready: bool = True
     cordoned: bool = False
     pool: str = "default"
+    dra_resources: SinceSchema7[tuple[str, ...]] = ()
 
 
 class NodeGone(Event, tag="node.gone", frozen=True, kw_only=True):

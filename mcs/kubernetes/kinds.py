@@ -218,6 +218,8 @@ class PodStatus(CamelCaseStruct, frozen=True, kw_only=True):
     ephemeral_container_statuses: Raw = NOTHING
     pod_ip: str | None = msgspec.field(name="podIP", default=None)
     pod_ips: Raw = msgspec.field(name="podIPs", default=NOTHING)
+    resources: ResourceRequirements | None = None
+    allocated_resources: dict[str, str | int | float] | None = None
 
 
 class RawProxyFields(msgspec.Struct, frozen=True, kw_only=True):
@@ -421,6 +423,26 @@ class PriorityClass(Object, frozen=True, kw_only=True):
     preemption_policy: str | None = None
 
 
+class RuntimeClassScheduling(CamelCaseStruct, frozen=True, kw_only=True):
+    """The node selector and tolerations that a RuntimeClass adds to its pods."""
+
+    node_selector: dict[str, str] | None = None
+    tolerations: tuple[TolerationSpec, ...] | None = None
+
+
+class RuntimeClassOverhead(CamelCaseStruct, frozen=True, kw_only=True):
+    """The resources that a RuntimeClass adds to the requests of its pods."""
+
+    pod_fixed: dict[str, str | int | float] | None = None
+
+
+class RuntimeClass(Object, frozen=True, kw_only=True):
+    """A Kubernetes RuntimeClass (`node.k8s.io/v1`)."""
+
+    scheduling: RuntimeClassScheduling = RuntimeClassScheduling()
+    overhead: RuntimeClassOverhead = RuntimeClassOverhead()
+
+
 class NetworkPolicy(Object, frozen=True, kw_only=True):
     """A Kubernetes NetworkPolicy, with its `spec` as a plain dict."""
 
@@ -511,7 +533,7 @@ PRIORITY_CLASSES: Final = Kind(
     PriorityClass, "PriorityClass", "priorityclasses", api="scheduling.k8s.io/v1", namespaced=False
 )
 RUNTIME_CLASSES: Final = Kind(
-    MetadataOnlyObject, "RuntimeClass", "runtimeclasses", api="node.k8s.io/v1", namespaced=False
+    RuntimeClass, "RuntimeClass", "runtimeclasses", api="node.k8s.io/v1", namespaced=False
 )
 STORAGE_CLASSES: Final = Kind(
     MetadataOnlyObject, "StorageClass", "storageclasses", api="storage.k8s.io/v1", namespaced=False

@@ -32,6 +32,7 @@ class NodeState(msgspec.Struct, gc=False):
     cordoned: bool
     pool: str
     resync: int = 0
+    dra_resources: tuple[str, ...] = ()
 
     @classmethod
     def from_observation(cls, cluster: str, event: NodeObserved, resync: int = 0) -> NodeState:
@@ -46,6 +47,7 @@ class NodeState(msgspec.Struct, gc=False):
             cordoned=event.cordoned,
             pool=event.pool,
             resync=resync,
+            dra_resources=event.dra_resources,
         )
 
 
