@@ -30,6 +30,10 @@ class Exclusion(StrEnum):
         INVALID_POD: No cluster can run the pod. The detail says what is wrong with it.
         TAINT: The nodes have a taint that the pod does not tolerate. The detail is its key.
         NODE_SELECTOR: The nodes do not match the node selector. The detail is the label's key.
+        POD_TOPOLOGY: A topology spread constraint, pod affinity or pod anti-affinity excludes the
+            cluster. The detail is the topology key.
+        REMOTE_REPLICA: The source would break a required pod affinity or anti-affinity, because its
+            own scheduler cannot see a replica in another cluster. The detail is the topology key.
     """
 
     PINNED_ELSEWHERE = "pinned-elsewhere"
@@ -57,6 +61,8 @@ class Exclusion(StrEnum):
     TAINT = "untolerated-taint"
     NODE_SELECTOR = "unmatched-node-selector"
     NODE_AFFINITY = "unmatched-node-affinity"
+    POD_TOPOLOGY = "unmatched-pod-topology"
+    REMOTE_REPLICA = "conflict-with-remote-replica"
 
 
 class TerminationCause(StrEnum):

@@ -14,13 +14,13 @@ import msgspec
 import numpy as np
 
 from mcs.decisions.capacity.node_columns import CapacityColumns, ClusterTotals
-from mcs.decisions.capacity.node_filter import NodeFilter, add_required_affinity_term
+from mcs.decisions.capacity.node_filter import NO_NODE, NodeFilter, add_required_affinity_term
 from mcs.decisions.capacity.shapes import EligibleNodes, PassFlags, PodShapeCapacity
 from mcs.decisions.policies.candidates import Candidates, Column, Scoring
 from mcs.decisions.policies.sums import ReplicaScoreFormula
 from mcs.events.constraints import Constraints
 from mcs.events.decisions import Excluded, Exclusion, Fits, Verdict
-from mcs.projections.nodes import NodeTable
+from mcs.projections.nodes import NodeState, NodeTable
 from mcs.quantities import Resources
 
 EXCLUDED: Final = -1
@@ -205,6 +205,19 @@ class ClusterScores:
         if node_filter is None:
             node_filter = self._node_filter[rules] = NodeFilter(constraints, self._columns.kinds)
         return node_filter
+
+    def list_node_examples(self, constraints: Constraints, cluster: str) -> list[NodeState]:
+        """Return at least one node for each kind of node in a cluster that passes the filters.
+
+        An example can belong to another cluster, so use only its labels.
+        """
+        columns, node_filter = self._columns, self._get_node_filter(constraints)
+        number, by_kind = columns.numbers[cluster], node_filter.pass_flags_by_node_kind
+        if by_kind is None:
+            nodes = columns.nodes[columns.rows[number]]
+            return [n for n in nodes if n and not node_filter.find_exclusion(n, NO_NODE)]
+        kinds = (kind for kind in columns.present[number] if by_kind[kind])
+        return [node for kind in kinds if (node := columns.kinds.examples[kind])]
 
     def get_affinity_weights(self, constraints: Constraints) -> PreferenceWeights:
         """Return each cluster's summed weights for the pod's preferred node affinity terms."""
