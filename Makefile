@@ -18,7 +18,7 @@ FAST = $(PYTEST) -p no:rerunfailures --dist worksteal
 SLOW = $(PYTEST) -n $(WORKERS) --dist loadfile --no-loadscope-reorder \
 	--reruns 1 --rerun-show-tracebacks -r aR --durations 20 --durations-min 5
 
-.PHONY: help demo demo-kubernetes docs docs-serve lint lock check test test-e2e test-soak test-all test-kubernetes sim chaos parts chart image wheel plugin release bench bench-full clean
+.PHONY: help demo demo-kubernetes docs docs-serve lint lock check test test-e2e test-soak test-all test-kubernetes sim chaos differential parts chart image wheel plugin release bench bench-full clean
 
 help:
 	@echo "make demo             show mcs with two simulated clusters in this terminal"
@@ -33,6 +33,7 @@ help:
 	@echo "make test-kubernetes VERSION=1.33   run the cluster tests on another Kubernetes version"
 	@echo "make sim SEEDS=1000   run or resume the simulator on many seeds (FROM=… sets the first seed)"
 	@echo "make chaos SEED=7     kill and pause real processes at random (SECONDS=… sets the duration)"
+	@echo "make differential SEED=7 CASES=300   compare plain and elected pods on three control planes"
 	@echo "make chart            regenerate the Helm chart after changing manifests or options"
 	@echo "make image            build a reproducible image for amd64 and arm64 (IMAGE=… pushes it)"
 	@echo "make plugin URL=…     build the Krew archive and manifest for this platform in dist/"
@@ -88,6 +89,10 @@ test-kubernetes: $(VENV)/ready
 
 chaos: $(VENV)/ready
 	MCS_CHAOS_SECONDS=$(or $(SECONDS),120) MCS_CHAOS_SEED=$(or $(SEED),1) $(PYTEST) tests/chaos
+
+differential: $(VENV)/ready
+	MCS_DIFFERENTIAL_SEED=$(or $(SEED),1) MCS_DIFFERENTIAL_FROM=$(FROM) \
+		MCS_DIFFERENTIAL_CASES=$(or $(CASES),300) $(PYTEST) -s tests/differential/test_differential.py
 
 sim: $(VENV)/ready
 	$(BIN)/python -m simulator --from $(FROM) --seeds $(SEEDS) --journal .sim/$(FROM)-$(SEEDS).jsonl $(ARGS)

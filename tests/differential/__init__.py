@@ -1,0 +1,1 @@
+"""A differential test, which runs generated workloads with and without the `elect` annotation."""
