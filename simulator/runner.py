@@ -8,6 +8,7 @@ clusters must agree with the log.
 from __future__ import annotations
 
 import asyncio
+import gc
 import hashlib
 import itertools
 from collections.abc import Coroutine
@@ -70,7 +71,14 @@ def run(plan: Plan, *, keep_trace: bool = False) -> RunResult:
         keep_trace: Whether to keep the trace even if the run passes. The trace then also includes
             every write to an API server.
     """
-    return run_virtually(_run(plan, keep_trace=keep_trace))
+    # Most objects of a run live until its end, so collecting garbage earlier would waste a fifth of
+    # the CPU time. Afterward, all of these objects are still in the youngest generation.
+    gc.disable()
+    try:
+        return run_virtually(_run(plan, keep_trace=keep_trace))
+    finally:
+        gc.collect(0)
+        gc.enable()
 
 
 async def _run(plan: Plan, *, keep_trace: bool) -> RunResult:
