@@ -16,6 +16,7 @@ from mcs.agent.copies.shared_services import TOPIC as SERVICES
 from mcs.agent.copies.shared_services import ServiceCopyController, ServiceRequestHandler
 from mcs.agent.executor.executor import PlacementExecutor
 from mcs.agent.feedback.feedback import ProxyFeedbackController
+from mcs.agent.feedback.gang_evictions import GangEvictor
 from mcs.agent.local_wait.controller import LocalWaitController
 from mcs.agent.peers.evictions import ProxyEvictor
 from mcs.agent.peers.manifests import MANIFESTS_TOPIC, ManifestResponder
@@ -53,11 +54,14 @@ async def run_proxy_controllers(context: AgentContext) -> None:
     local_wait = LocalWaitController(context, feedback)
     manifests = ManifestResponder(context, feedback.ledger, local_wait.may_send_manifest)
     services = ServiceRequestHandler(context, feedback.ledger, feedback.services, feedback.ready)
+    gangs = GangEvictor(context, feedback.ledger, feedback.ready)
     feedback.subscribe(manifests.on_ledger_changed)
+    feedback.subscribe(gangs.on_ledger_changed)
     async with EndlessTaskGroup() as tasks:
         tasks.create_task(feedback.run())
         tasks.create_task(local_wait.run())
         tasks.create_task(ProxyEvictor(context).run())
+        tasks.create_task(gangs.run())
         tasks.create_task(context.sealed.answer(TOPIC, originals.handle_request))
         tasks.create_task(context.sealed.answer(MANIFESTS_TOPIC, manifests.handle_request))
         tasks.create_task(context.sealed.answer(SERVICES, services.handle_request))

@@ -123,4 +123,6 @@ def _restate(placement: Placement) -> PlacementRestated:
         deleting=placement.deleting,
         evicted=placement.evicted,
         end=placement.end,
+        gang=placement.gang,
+        gang_failure=placement.gang_failure,
     )

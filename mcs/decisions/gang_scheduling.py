@@ -1,32 +1,39 @@
 """Decides whether a pod group is complete, whether it fits, and where its members go.
 
-A cycle evaluates a group once, when its first waiting member reaches the head of the queue. Until
-the group has as many placed members as its size, the missing members are placed together or not at
-all. Later members follow one by one to the cluster where the others run, unless the group may
-spread.
+A cycle evaluates each run of a group once, when its first waiting member reaches the head of the
+queue. Until the run has as many placed members as its size, the missing members are placed together
+or not at all. Later members follow one by one to the cluster where the others run, unless the group
+may spread.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
+import msgspec
+
 from mcs.decisions.capacity.selection import ClusterSelector, NodeChoice
+from mcs.decisions.gang_capacity import FreeGangCapacity
 from mcs.decisions.gang_placement import (
     GangCapacity,
     GangMember,
+    MemberPlacement,
     choose_group_cluster,
     count_needed_members,
     place_gang,
 )
 from mcs.decisions.preemption import PreemptionPlanner
+from mcs.decisions.retry_order import list_search_stages
 from mcs.decisions.scale_up import may_scale_up
-from mcs.events.decisions import Fits, GroupIncomplete, GroupTooLarge
+from mcs.events.decisions import Fits, GroupIncomplete, GroupTooLarge, PodPlaced
+from mcs.events.groups import GangStart
 from mcs.events.observations import End, Phase
 from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster, WaitingReasons
 from mcs.projections.groups import GroupKey, GroupMembers
 from mcs.projections.placement import Placement
+from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.projections.tables import SCHEMA_WITH_GUARANTEE
 
@@ -42,44 +49,14 @@ class GangOutcome(NamedTuple):
         waiting_for: The reason why the whole group waits, regardless of capacity.
         fits: False if the group does not fit.
         group_cluster: The cluster that members must follow, if any.
+        starts: Whether the gang starts with `places`, because none of its members runs.
     """
 
     places: dict[str, NodeChoice] = {}
     waiting_for: WaitingReasons | None = None
     fits: bool = True
     group_cluster: str = ""
-
-
-class FreeGangCapacity:
-    """The capacity that a pod group can reserve without preempting other pods.
-
-    Real nodes come first. If `grows` is true, prospective nodes are used as well.
-    """
-
-    def __init__(self, selection: ClusterSelector, *, grows: bool) -> None:
-        self._selection = selection
-        growth = selection.scale_up_selector if grows else None
-        self._selectors = [selection] if growth is None else [selection, growth]
-
-    def count_replicas(self, shape: EquivalenceClass, cluster: str) -> int:
-        """Return how many more pods of an equivalence class fit in a cluster."""
-        return sum(each.count_replicas(shape, cluster) for each in self._selectors)
-
-    def choose_cluster(self, shape: EquivalenceClass, clusters: Sequence[str]) -> str:
-        """Return the cluster that the policy chooses for one pod, or "" if the pod fits in none."""
-        choices = (each.choose(shape, tuple(clusters)) for each in self._selectors)
-        return next((choice.target for choice in choices if choice is not None), "")
-
-    def reserve(self, shape: EquivalenceClass, cluster: str) -> str:
-        """Reserve capacity for one pod in a cluster where it fits, and return the node's name."""
-        fits = (each.compute_class_fit(shape, cluster) for each in self._selectors)
-        node = next(fit.node for fit in fits if fit.node)
-        self._selection.reserve(NodeChoice(cluster, node), shape.requests)
-        return node
-
-    def cancel_reservation(self, shape: EquivalenceClass, cluster: str, node: str) -> None:
-        """Cancel the reservation for one pod on a node."""
-        self._selection.cancel_reservation(NodeChoice(cluster, node), shape.requests)
+    starts: bool = False
 
 
 def place_group(
@@ -87,66 +64,146 @@ def place_group(
 ) -> GangOutcome:
     """Evaluate a pod group, and reserve nodes for its members if it fits.
 
-    Free capacity is tried first, then preemption, and then scaling up.
+    Clusters in which the group has not failed come first. Among those, free capacity is tried
+    first, then preemption, and then scaling up.
     """
-    members = state.backlog.queue.groups[gang]
-    waiting = [uid for *_, uid in members.waiting]
-    count = count_needed_members(
-        members.size, placed=_count_placed_members(state, members), waiting=len(waiting)
-    )
-    if count is None:
+    members, queue = state.backlog.queue.groups[gang], state.backlog.queue
+    waiting, active = [uid for *_, uid in members.waiting], list_active_placements(state, members)
+    placed = _count_placed_members(state, members, active)
+    count = count_needed_members(members.size, placed=placed, waiting=len(waiting))
+    if count is None or (has_lost_member_before_start(active) and not members.may_span_clusters):
         return GangOutcome(waiting_for=WaitingReasons({}, GroupIncomplete(size=members.size)))
-    group_cluster = "" if members.may_span_clusters else _find_group_cluster(state, members)
-    if not count:
+    group_cluster = "" if members.may_span_clusters else _find_group_cluster(state, members, active)
+    is_current = state.schema >= SCHEMA_WITH_GUARANTEE
+    if count == 0 or (count == 1 and is_current):
         return GangOutcome(group_cluster=group_cluster)
-    classes = [
-        pods
-        for uid in waiting[:count]
-        if (pods := state.backlog.queue.get_equivalence_class(uid)) is not None
+    classes = [pods for uid in waiting[:count] if (pods := queue.get_equivalence_class(uid))]
+    taken = [
+        (members.declared[each.uid].conflict, NodeChoice(each.target, each.seen.node or each.node))
+        for each in active
+        if each.seen is not None
     ]
-    candidates = [
-        GangMember(shape=pods, clusters=_list_allowed_clusters(selection, pods, group_cluster))
-        for pods in classes
-    ]
-    places = place_gang(
-        candidates, FreeGangCapacity(selection, grows=False), spread=members.may_span_clusters
-    )
-    if places is None and preemption.may_preempt(classes[0]):
-        places = place_gang(candidates, preemption, spread=members.may_span_clusters)
-    if (
-        places is None
-        and selection.scale_up_selector
-        and may_scale_up(state, state.backlog.proxies[waiting[0]])
-    ):
-        places = place_gang(
-            candidates, FreeGangCapacity(selection, grows=True), spread=members.may_span_clusters
+    grows = may_scale_up(state, state.backlog.proxies[waiting[0]])
+    for excluded in _list_clusters_to_skip(selection, classes, group_cluster):
+        for capacity in _list_capacities(selection, preemption, classes[0], taken, grows=grows):
+            places = _reserve(selection, classes, excluded, capacity, members.may_span_clusters)
+            if places is not None:
+                chosen = [NodeChoice(place.cluster, place.node) for place in places]
+                reserved = dict(zip(waiting[:count], chosen, strict=True))
+                return GangOutcome(places=reserved, starts=is_current and not active)
+    return GangOutcome(fits=False, group_cluster=group_cluster)
+
+
+def _list_clusters_to_skip(
+    selection: ClusterSelector, classes: Sequence[EquivalenceClass], group_cluster: str
+) -> Iterator[set[str]]:
+    """Yield the clusters that each stage of the search skips (see `retry_order`)."""
+    clusters = set(selection.filter.clusters)
+    others = clusters - {group_cluster} if group_cluster else set()
+    # The members of a gang fail together, so the oldest member knows all failures.
+    oldest = max(classes, key=lambda pods: len(pods.key.tried))
+    for stage in list_search_stages(oldest):
+        yield (
+            others
+            if stage is oldest
+            else others | (clusters - set(selection.list_allowed_clusters(stage)))
         )
-    if places is None:
-        return GangOutcome(fits=False, group_cluster=group_cluster)
-    chosen = [NodeChoice(place.cluster, place.node) for place in places]
-    return GangOutcome(places=dict(zip(waiting[:count], chosen, strict=True)))
+
+
+def _list_capacities(
+    selection: ClusterSelector,
+    preemption: PreemptionPlanner,
+    first: EquivalenceClass,
+    taken: Sequence[tuple[str, NodeChoice]],
+    *,
+    grows: bool,
+) -> Iterator[GangCapacity[EquivalenceClass]]:
+    yield FreeGangCapacity(selection, grows=False, taken=taken)
+    if preemption.may_preempt(first):
+        yield preemption
+    if selection.scale_up_selector and grows:
+        yield FreeGangCapacity(selection, grows=True, taken=taken)
+
+
+def _reserve(
+    selection: ClusterSelector,
+    classes: Sequence[EquivalenceClass],
+    excluded: Collection[str],
+    capacity: GangCapacity[EquivalenceClass],
+    spread: bool,
+) -> tuple[MemberPlacement, ...] | None:
+    """Reserve nodes for one pod of each class outside the excluded clusters, or return None."""
+    conflicts = Counter(pods.key.conflict for pods in classes)
+    # The preemption planner does not know which members conflict. At least rule out the clusters
+    # that would have too few nodes even if they were empty.
+    counts_nodes = isinstance(capacity, PreemptionPlanner) and not spread
+
+    def is_allowed(pods: EquivalenceClass, cluster: str) -> bool:
+        if cluster in excluded or not (counts_nodes and pods.key.conflict):
+            return cluster not in excluded
+        nodes = selection.scores.list_nodes_with_room({}, pods.constraints, cluster)
+        return len(nodes) >= conflicts[pods.key.conflict]
+
+    members = {
+        pods: GangMember(
+            shape=pods,
+            clusters=tuple(n for n in selection.list_allowed_clusters(pods) if is_allowed(pods, n)),
+        )
+        for pods in dict.fromkeys(classes)
+    }
+    return place_gang([members[pods] for pods in classes], capacity, spread=spread)
 
 
 def reserve_in_other_cluster(
     selection: ClusterSelector,
     pods: Sequence[EquivalenceClass],
-    target: str,
+    excluded: Collection[str],
     capacity: GangCapacity[EquivalenceClass],
 ) -> str:
-    """Reserve nodes for all pods in one cluster other than `target`.
+    """Reserve nodes for all pods in one cluster that is not `excluded`.
 
     Returns:
         The name of that cluster, or an empty string if the pods fit in no other cluster.
     """
-    candidates = [
-        GangMember(
-            shape=pod,
-            clusters=tuple(n for n in selection.list_allowed_clusters(pod) if n != target),
-        )
-        for pod in pods
-    ]
-    places = place_gang(candidates, capacity, spread=False)
+    places = _reserve(selection, pods, excluded, capacity, spread=False)
     return places[0].cluster if places else ""
+
+
+def mark_gang_start(state: State, outcome: GangOutcome, events: list[PodPlaced]) -> list[PodPlaced]:
+    """Return the placements of a group, with `gang` set if the gang starts with them."""
+    if not outcome.starts:
+        return events
+    members = state.backlog.queue.groups[state.backlog.proxies[events[0].uid].group_key]
+    # A member of a spread gang can move on its own, so it does not wait for the other delegates.
+    start = GangStart(
+        id=events[0].placement,
+        size=len(events),
+        at_ms=state.elapsed_ms,
+        gated=not members.may_span_clusters,
+    )
+    return [msgspec.structs.replace(event, gang=start) for event in events]
+
+
+def has_lost_member_before_start(active: Sequence[Placement]) -> bool:
+    """Return whether a gang has lost one of its first members, and can still be withdrawn."""
+    if any(each.started or each.is_bound_locally for each in active):
+        return False
+    starts = Counter(each.gang for each in active if each.gang is not None)
+    return any(count < start.size for start, count in starts.items())
+
+
+def choose_source_without_node(
+    state: State, selection: ClusterSelector, pods: EquivalenceClass, proxy: Proxy
+) -> NodeChoice | None:
+    """Return a local placement without a node for a group member that fits nowhere, if allowed.
+
+    The source's schedulers and autoscalers can then see the pod. Unlike a pod that only loses its
+    gate, the member has a placement, which keeps the rest of its group in the same cluster.
+    """
+    if not (proxy.can_be_held and proxy.can_run_locally and may_scale_up(state, proxy)):
+        return None
+    is_allowed = proxy.source in selection.list_allowed_clusters(pods)
+    return NodeChoice(proxy.source, "") if is_allowed else None
 
 
 def pin_to_group_cluster(pods: EquivalenceClass, cluster: str) -> EquivalenceClass:
@@ -163,16 +220,6 @@ def mark_group_too_large(reasons: VerdictsByCluster) -> VerdictsByCluster:
     return {name: GroupTooLarge() if why == Fits() else why for name, why in reasons.items()}
 
 
-def _list_allowed_clusters(
-    selection: ClusterSelector, pods: EquivalenceClass, group_cluster: str
-) -> tuple[str, ...]:
-    return tuple(
-        name
-        for name in selection.list_allowed_clusters(pods)
-        if not group_cluster or name == group_cluster
-    )
-
-
 def list_active_placements(state: State, members: GroupMembers) -> list[Placement]:
     """Return the placements of the members that run or are about to run, sorted by UID."""
     uids = sorted(members.served.keys() - members.ended)
@@ -180,7 +227,7 @@ def list_active_placements(state: State, members: GroupMembers) -> list[Placemen
     return [each for each in placements if each is not None and not each.deleting]
 
 
-def _count_placed_members(state: State, members: GroupMembers) -> int:
+def _count_placed_members(state: State, members: GroupMembers, active: Sequence[Placement]) -> int:
     """Return the number of members that count toward the size of their group.
 
     A member that has succeeded counts, because nothing replaces it. A member that has failed counts
@@ -188,7 +235,7 @@ def _count_placed_members(state: State, members: GroupMembers) -> int:
     """
     if state.schema < SCHEMA_WITH_GUARANTEE:
         return len(members.served)
-    running = sum(each.should_delegate_run for each in list_active_placements(state, members))
+    running = sum(each.should_delegate_run for each in active)
     ended = (state.ledger.get_latest_placement(uid) for uid in members.ended)
     return running + sum(
         each is None or _has_succeeded(each) or (running > 0 and not each.deleting)
@@ -200,10 +247,8 @@ def _has_succeeded(placement: Placement) -> bool:
     return placement.phase is Phase.SUCCEEDED or placement.end is End.SUCCEEDED
 
 
-def _find_group_cluster(state: State, members: GroupMembers) -> str:
+def _find_group_cluster(state: State, members: GroupMembers, active: Sequence[Placement]) -> str:
     """Return the target in which the most members of a group run, or "" if no member runs."""
-    if state.schema >= SCHEMA_WITH_GUARANTEE:
-        placements = list_active_placements(state, members)
-    else:
-        placements = list(filter(None, map(state.ledger.get_live_placement, members.declared)))
-    return choose_group_cluster(Counter(placement.target for placement in placements))
+    if state.schema < SCHEMA_WITH_GUARANTEE:
+        active = list(filter(None, map(state.ledger.get_live_placement, members.declared)))
+    return choose_group_cluster(Counter(placement.target for placement in active))

@@ -25,6 +25,8 @@ from mcs.decisions.capacity.selection import ClusterSelector, NodeChoice
 from mcs.decisions.cycle_budget import CycleBudget
 from mcs.decisions.gang_scheduling import (
     GangOutcome,
+    choose_source_without_node,
+    mark_gang_start,
     mark_group_too_large,
     pin_to_group_cluster,
     place_group,
@@ -212,7 +214,8 @@ class PlacementCycle:
         event = self._build_decision(proxy, choice)
         if not self._budget.try_add_decision(event):
             return False
-        self.selection.reserve(choice, event.requests)
+        if choice.node:
+            self.selection.reserve(choice, event.requests)
         if proxy.group is not None:
             self._pin_group(proxy, choice.target)
         self._placed_uids.add(uid)
@@ -227,6 +230,8 @@ class PlacementCycle:
             growth = None if choice or proxy.awaits_node else self.selection.scale_up_selector
             if growth is not None and may_scale_up(self._state, proxy):
                 choice = growth.choose(stage)
+            if choice is None and proxy.group is not None:
+                choice = choose_source_without_node(self._state, self.selection, stage, proxy)
             if choice is not None:
                 return choice
         return None
@@ -247,6 +252,7 @@ class PlacementCycle:
         events = [
             self._build_decision(proxies[uid], choice) for uid, choice in outcome.places.items()
         ]
+        events = mark_gang_start(self._state, outcome, events)
         if events and not self._budget.try_add_all_decisions(events):
             for uid, choice in outcome.places.items():
                 self.selection.cancel_reservation(choice, proxies[uid].requests)

@@ -9,7 +9,8 @@ withdrawn local pod is not deleted, but becomes a waiting proxy again.
   within seconds when the cause is fixed.
 - Each attempt in a cluster gets twice as much time as the previous attempt in that cluster, so a
   pod that is only slow to start eventually gets enough time.
-- A group that must share one cluster moves as a whole or not at all.
+- A group that must share one cluster moves as a whole or not at all. For a gang of which some
+  members have already started, see `gang_recovery`.
 - A pod that has no node can also move to a cluster where it preempts other pods, or that scales up.
 - A pod that waits for a new node gets more time, unless an autoscaler refuses to add the node.
 
@@ -23,8 +24,14 @@ from typing import Final
 
 from mcs.decisions.capacity.selection import ClusterSelector
 from mcs.decisions.cycle_budget import CycleBudget
+from mcs.decisions.gang_capacity import FreeGangCapacity
 from mcs.decisions.gang_placement import GangCapacity
-from mcs.decisions.gang_scheduling import FreeGangCapacity, reserve_in_other_cluster
+from mcs.decisions.gang_recovery import end_failed_gang_starts
+from mcs.decisions.gang_scheduling import (
+    choose_source_without_node,
+    list_active_placements,
+    reserve_in_other_cluster,
+)
 from mcs.decisions.preemption import PreemptionPlanner
 from mcs.decisions.scale_up import get_scale_up_timeout_s, may_scale_up
 from mcs.decisions.withdrawals import build_withdrawal
@@ -48,12 +55,17 @@ def relocate_stuck_pods(
 ) -> bool:
     """Withdraw stuck delegates that may start elsewhere. Return False if the cycle is full."""
     proxies, queue = state.backlog.proxies, state.backlog.queue
+    withdrawn_gangs = end_failed_gang_starts(state, selection, budget)
+    if withdrawn_gangs is None:
+        return False
     done: set[str] = set()
     # The kinds of stuck pods for which this cycle found no capacity in another cluster. Further
     # pods of the same equivalence class in the same target are skipped without a new search.
     unmovable: set[object] = set()
     for placement in _find_candidates(state):
         proxy = proxies[placement.uid]
+        if proxy.group_key in withdrawn_gangs or placement.gang_failure is not None:
+            continue
         if _returns_to_source(state, proxy, placement):
             if not budget.try_add_all_decisions(_build_withdrawals(state, [placement], "")):
                 return False
@@ -67,7 +79,10 @@ def relocate_stuck_pods(
             continue
         moving = _list_moving_together(state, placement)
         done.update(each.uid for each in moving)
-        classes = [queue.compute_equivalence_class(proxies[each.uid]) for each in moving]
+        # The members of a group of size 1 do not wait for each other, so room for one is enough.
+        stays_together = _only_stays_together(state, proxy)
+        needed = [placement] if stays_together else moving
+        classes = [queue.compute_equivalence_class(proxies[each.uid]) for each in needed]
         capacities: list[GangCapacity[EquivalenceClass]] = [
             FreeGangCapacity(selection, grows=False)
         ]
@@ -76,10 +91,17 @@ def relocate_stuck_pods(
         if grows:
             capacities.append(FreeGangCapacity(selection, grows=True))
         destinations = (
-            reserve_in_other_cluster(selection, classes, placement.target, each)
+            reserve_in_other_cluster(selection, classes, (placement.target,), each)
             for each in capacities
         )
         destination = next(filter(None, destinations), "") if moving else ""
+        if (
+            moving
+            and stays_together
+            and not destination
+            and _may_try_source(state, selection, proxy, placement)
+        ):
+            destination = proxy.source
         if not destination:
             unmovable.add(key)
             continue
@@ -98,6 +120,22 @@ def _returns_to_source(state: State, proxy: Proxy, placement: Placement) -> bool
     source = state.membership.members.get(proxy.source)
     is_open = source is not None and not (source.cordoned or source.cordons.get(source.name))
     return is_open and may_scale_up(state, proxy)
+
+
+def _only_stays_together(state: State, proxy: Proxy) -> bool:
+    """Return whether a pod is in a group whose members do not have to start at the same time."""
+    if proxy.group is None or state.schema < SCHEMA_WITH_GUARANTEE:
+        return False
+    return state.backlog.queue.groups[proxy.group_key].size == 1
+
+
+def _may_try_source(
+    state: State, selection: ClusterSelector, proxy: Proxy, placement: Placement
+) -> bool:
+    """Return whether a stuck remote group member could wait for a node in its source instead."""
+    pods = state.backlog.queue.compute_equivalence_class(proxy)
+    is_remote = placement.target != proxy.source
+    return is_remote and choose_source_without_node(state, selection, pods, proxy) is not None
 
 
 def _build_withdrawals(
@@ -134,7 +172,7 @@ def _find_candidates(state: State) -> Iterator[Placement]:
         proxy = state.backlog.proxies.get(placement.uid)
         if not placement.is_delegate_stuck or proxy is None or _is_leaving(state, proxy, placement):
             continue
-        if _is_bound_locally(placement):
+        if placement.is_bound_locally:
             continue
         if placement.intent is PlacementDesiredState.WITHDRAWN_IF_UNSTARTED:
             yield placement
@@ -142,11 +180,6 @@ def _find_candidates(state: State) -> Iterator[Placement]:
             late.append(placement)
     begin = state.cycle * MAX_PODS % len(late) if len(late) > MAX_PODS else 0
     yield from (late[begin:] + late[:begin])[:MAX_PODS]
-
-
-def _is_bound_locally(placement: Placement) -> bool:
-    """Return whether a local pod is bound to a real node, from which it cannot be moved."""
-    return placement.runs_locally and placement.seen is not None and bool(placement.seen.node)
 
 
 def _is_late(state: State, placement: Placement) -> bool:
@@ -183,8 +216,11 @@ def _list_moving_together(state: State, placement: Placement) -> list[Placement]
     proxy = state.backlog.proxies[placement.uid]
     if proxy.group is None or state.backlog.queue.groups[proxy.group_key].may_span_clusters:
         return [placement]
-    members = sorted(state.backlog.queue.groups[proxy.group_key].declared)
-    placements = [
-        live for uid in members if (live := state.ledger.get_live_placement(uid)) is not None
-    ]
-    return [] if any(each.started or _is_bound_locally(each) for each in placements) else placements
+    members = state.backlog.queue.groups[proxy.group_key]
+    if state.schema >= SCHEMA_WITH_GUARANTEE:
+        placements = list_active_placements(state, members)
+    else:
+        placements = list(
+            filter(None, map(state.ledger.get_live_placement, sorted(members.declared)))
+        )
+    return [] if any(each.started or each.is_bound_locally for each in placements) else placements

@@ -5,6 +5,7 @@ from __future__ import annotations
 from enum import StrEnum
 
 from mcs.events.event import Count, Event, EventPart
+from mcs.events.groups import GangFailure, GangStart
 from mcs.events.observations import DelegateObserved, End
 
 
@@ -230,10 +231,12 @@ class PodPlaced(PlacementDecision, tag="pod.placed", frozen=True, kw_only=True):
 
     Attributes:
         digest: The digest of the user's pod, which the target fetches from the source.
-        node: The node on which the requests are reserved until the delegate is bound.
+        node: The node on which the requests are reserved until the delegate is bound. It is empty
+            for a group member that fits nowhere, and waits for a node in its source.
         requests: The resource requests of the pod.
         victims: The lower-priority pods that the target's kube-scheduler has to preempt on that
             node. Pods of mcs are listed by placement id, and other pods by UID.
+        gang: The start of the pod's gang, if the pod is one of the members that start together.
         already_bound: Whether the source's own scheduler had bound the pod to `node`, so that the
             decision only records that fact.
     """
@@ -242,6 +245,7 @@ class PodPlaced(PlacementDecision, tag="pod.placed", frozen=True, kw_only=True):
     node: str
     requests: dict[str, Count] = {}
     victims: tuple[str, ...] = ()
+    gang: GangStart | None = None
     already_bound: bool = False
 
     @property
@@ -271,12 +275,14 @@ class PlacementWithdrawn(PlacementDecision, tag="placement.withdrawn", frozen=Tr
         unstarted_only: Whether the withdrawal applies only if the delegate has not started.
         node: For a local pod whose agent cannot hold it, the virtual node to bind the pod to.
             Without a node, a withdrawn local pod becomes a waiting proxy again.
+        gang_failure: The reason, if the pod is withdrawn because its gang cannot start as a whole.
     """
 
     reason: TerminationCause
     grace_s: Count | None = None
     unstarted_only: bool = False
     node: str = ""
+    gang_failure: GangFailure | None = None
 
 
 class DelegateUpdated(PlacementDecision, tag="delegate.updated", frozen=True, kw_only=True):
@@ -380,6 +386,8 @@ class PlacementRestated(PlacementDecision, tag="placement.restated", frozen=True
     deleting: bool = False
     evicted: bool = False
     end: End | None = None
+    gang: GangStart | None = None
+    gang_failure: GangFailure | None = None
 
 
 class CompactionCompleted(Event, tag="compaction.completed", frozen=True, kw_only=True):

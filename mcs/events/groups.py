@@ -14,14 +14,44 @@ class Group(EventPart, frozen=True, kw_only=True):
         spread: Whether the group may span clusters.
         owner: The workload that created this member, as `<kind>/<identity>`, or "" for a bare pod.
             It separates the runs of a group whose name is reused.
+        conflict: If set, this member cannot share a node with a member that has the same value.
     """
 
     name: str
     size: Count
     spread: bool = False
     owner: SinceSchema7[str] = ""
+    conflict: SinceSchema7[str] = ""
 
     @property
     def owner_kind(self) -> str:
         """The kind of the workload that created this member, or "" for a bare pod."""
         return self.owner.partition("/")[0]
+
+
+class GangStart(EventPart, frozen=True, kw_only=True):
+    """The set of placements with which a gang starts. Each of these placements has a copy.
+
+    Attributes:
+        id: The id of the first placement.
+        size: The number of placements.
+        at_ms: The log time of the decision.
+        gated: Whether the target holds all delegates until it has admitted each of them.
+    """
+
+    id: str
+    size: Count
+    at_ms: Count = 0
+    gated: bool = False
+
+
+class GangFailure(EventPart, frozen=True, kw_only=True):
+    """The reason why all members of a gang are withdrawn.
+
+    Attributes:
+        problem: The member that cannot start, and the cause, as shown to the user.
+        evicts: Whether the source must evict the pod, because it is too late to withdraw it.
+    """
+
+    problem: str
+    evicts: bool = False

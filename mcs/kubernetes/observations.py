@@ -36,7 +36,7 @@ from mcs.kubernetes.pods.constraints import (
     list_non_mcs_scheduling_gates,
 )
 from mcs.kubernetes.pods.mirror_record import get_unmirrored_annotations, remove_mirrored_conditions
-from mcs.kubernetes.pods.pod_groups import parse_pod_group_leniently
+from mcs.kubernetes.pods.pod_groups import add_node_conflict, parse_pod_group_leniently
 from mcs.kubernetes.pods.resource_requests import compute_bound_pod_requests, compute_pod_requests
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.kubernetes.status import delegate_status
@@ -182,6 +182,7 @@ def observe_proxy(pod: Pod, keys: Keys, labels: Mapping[str, str] = {}) -> Proxy
                 user.pod.spec, user.pod.admitted_tolerations
             ),
             dependencies=(*list_pod_dependencies(user.spec), *list_task_result_dependencies(pod)),
+            group=add_node_conflict(identity.group, pod, user.spec),
             pinned_to=_find_pinned_cluster(pod, keys),
             # Another webhook or a queue can add a cluster label to the pod's node selector after
             # the pod was gated. No real node has that label, so the pod then needs a delegate.

@@ -116,6 +116,11 @@ def fold_simulated_observations(
 def decide_until_stable(state: State) -> list[Decision]:
     """Run scheduling cycles until nothing is left to decide, and return the folded decisions."""
     decisions: list[Decision] = []
+    # A simulated cluster has no scheduler of its own, so it cannot start a group member that is
+    # placed without a node. Only the agents that can hold a pod get such placements.
+    for members in state.backlog.queue.groups.values():
+        for *_, uid in members.waiting:
+            state.backlog.proxies[uid].can_be_held = False
     while True:
         events, complete = decide(state)
         state.cycle += 1

@@ -26,6 +26,7 @@ from mcs.events.decisions import (
 )
 from mcs.names import VIRTUAL_NODE_PREFIX
 from mcs.projections.backoff import SCHEMA_WITH_DELAYS, NodePoolBackoffKey
+from mcs.projections.failed_gangs import record_gang_failure
 from mcs.projections.tables import SCHEMA_WITH_AUTOSCALING, ProjectionTables
 
 
@@ -52,8 +53,9 @@ def _fold_placements(state: ProjectionTables, events: Sequence[PodPlaced], seque
     for event in events:
         state.ledger.apply(event, sequence=sequence, elapsed_ms=state.elapsed_ms)
     for event in events:
-        place = (event.target, event.node)
-        state.inventory.allocate(event.placement, *place, event.requests, booking=True)
+        if event.node:
+            place = (event.target, event.node)
+            state.inventory.allocate(event.placement, *place, event.requests, booking=True)
     for event in events:
         state.backlog.mark_placed(event.uid)
 
@@ -114,6 +116,10 @@ def _withdraw(state: ProjectionTables, event: PlacementWithdrawn) -> None:
         is_refused = placement.seen is not None and placement.seen.refused
         if not (is_refused and state.inventory.prospects.is_tailored_to_pods(event.target, pool)):
             state.back_off(NodePoolBackoffKey(event.target, pool), placement.problem)
+    proxy, failure = state.backlog.proxies.get(event.uid), event.gang_failure
+    if proxy is not None and failure is not None and failure.evicts:
+        record_gang_failure(state, proxy, event.target, failure.problem)
+    state.backlog.queue.note_placement_change(event.uid)
     if event.node:
         state.backlog.pin_to_target(event.uid, event.node.removeprefix(VIRTUAL_NODE_PREFIX))
     state.backlog.refresh_phase_and_indexes(event.uid, changed=False)

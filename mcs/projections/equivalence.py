@@ -41,6 +41,7 @@ class EquivalenceKey(NamedTuple):
         shape: Their requests and constraints, encoded as JSON.
         blocked: The clusters that are backed off, each with the reason and `Backoff.known_objects`.
         group: The name of their group, if any.
+        conflict: The value that keeps them off the nodes of other members (see `Group.conflict`).
         led: Whether `pin` is set because their group already runs in that cluster.
         needs: The objects that their target must have.
         missing: The objects that their source lacks.
@@ -61,6 +62,7 @@ class EquivalenceKey(NamedTuple):
     problem: str = ""
     tried: tuple[str, ...] = ()
     awaits_node: bool = False
+    conflict: str = ""
 
     @property
     def key_without_group_name(self) -> EquivalenceKey:

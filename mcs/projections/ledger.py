@@ -122,6 +122,7 @@ class Ledger:
                 placement.node = event.node
                 placement.requests = event.requests
                 placement.decided = sequence
+                placement.gang = event.gang
             case DelegateUpdated():
                 placement.digest = event.digest
             case PlacementWithdrawn():
@@ -294,6 +295,7 @@ def _withdraw(placement: Placement, event: PlacementWithdrawn) -> None:
         placement.grace_s = event.grace_s
     if event.node:
         placement.node = event.node
+    placement.gang_failure = event.gang_failure or placement.gang_failure
     # An agent that starts late may read the withdrawal without having read the `PodPlaced` event,
     # so copy the cluster and pod names from the withdrawal too.
     _copy_names(placement, event)
@@ -321,6 +323,8 @@ def _restate(placement: Placement, event: PlacementRestated) -> None:
     placement.deleting = placement.deleting or event.deleting
     placement.evicted = placement.evicted or event.evicted
     placement.end = placement.end or event.end
+    placement.gang = event.gang
+    placement.gang_failure = event.gang_failure
 
 
 def _observe(placement: Placement, event: DelegateObserved, now_ms: int) -> None:

@@ -43,6 +43,7 @@ from mcs.events.observations import (
 from mcs.names import split_placement_id
 from mcs.projections.backoff import SCHEMA_WITH_DELAYS, NodePoolBackoffKey, TargetBackoffKey
 from mcs.projections.failed_attempts import record_failed_attempt
+from mcs.projections.failed_gangs import inherit_gang_failures
 from mcs.projections.group_runs import choose_run, join_run
 from mcs.projections.ledger import DelegateEvent
 from mcs.projections.placement import ENDED, Placement
@@ -204,6 +205,7 @@ def _observe_proxy(
     can_be_held = min(frame.schema, state.schema) >= SCHEMA_WITH_GUARANTEE
     backlog.observe(frame.cluster, event, resync, can_be_held=can_be_held)
     if run is not None:
+        inherit_gang_failures(state, backlog.proxies[event.uid])
         join_run(backlog, backlog.proxies[event.uid], run)
 
 
@@ -222,6 +224,7 @@ def _fold_delegate(
         state.rests.end(TargetBackoffKey(target, known.source, known.namespace))
     placement = state.ledger.apply(event, elapsed_ms=state.elapsed_ms)
     assert placement is not None
+    state.backlog.queue.note_placement_change(placement.uid)
     match event:
         case DelegateDelayed():
             state.back_off(TargetBackoffKey(target, known.source, known.namespace), event.message)

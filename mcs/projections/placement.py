@@ -10,6 +10,7 @@ from enum import IntEnum
 
 import msgspec
 
+from mcs.events.groups import GangFailure, GangStart
 from mcs.events.observations import DelegateObserved, End, Phase
 from mcs.projections.added_fields import mark_fields_always_hashed
 
@@ -81,6 +82,8 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
         end: The way in which the delegate ended, once the stage is `GONE`.
         evicted: Whether the proxy was evicted.
         orphaned: Whether the target cluster was removed. Only schedulers know this.
+        gang: The start of the pod's gang, if this placement is a part of it.
+        gang_failure: The reason, if the placement was withdrawn together with its gang.
     """
 
     id: str
@@ -107,11 +110,26 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
     end: End | None = None
     evicted: bool = False
     orphaned: bool = False
+    gang: GangStart | None = None
+    gang_failure: GangFailure | None = None
 
     @property
     def runs_locally(self) -> bool:
         """Whether the pod runs locally as its own delegate, so that no second pod is created."""
         return bool(self.name) and (self.source, self.name) == (self.target, self.delegate)
+
+    @property
+    def is_bound_locally(self) -> bool:
+        """Whether a local pod is bound to a real node, from which it cannot be moved."""
+        return self.runs_locally and self.seen is not None and bool(self.seen.node)
+
+    @property
+    def is_due_for_eviction(self) -> bool:
+        """Whether the source must evict the pod, because its gang has started only in part."""
+        if self.gang_failure is None or not self.gang_failure.evicts:
+            return False
+        is_running = self.stage < ENDED and self.intent is WITHDRAWN_IF_UNSTARTED
+        return is_running and not self.deleting
 
     @property
     def should_delegate_run(self) -> bool:
@@ -171,6 +189,8 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
     @property
     def problem(self) -> str:
         """The last observed reason why the delegate cannot be created or started."""
+        if self.gang_failure is not None:
+            return self.gang_failure.problem
         if self.seen is not None:
             return self.seen.problem
         return "" if self.stage is REJECTED else self.message

@@ -86,6 +86,11 @@ class SchedulingQueue:
         self._requeue(uid, proxy)
         self._regroup(uid, proxy)
 
+    def note_placement_change(self, uid: str) -> None:
+        """Record that a proxy's placement has changed, which can affect the rest of its group."""
+        if uid in self._group_by_uid:
+            self.version += 1
+
     def _requeue(self, uid: str, proxy: Proxy | None) -> None:
         """Move a proxy to its current equivalence class, or dequeue it if it does not wait."""
         self.version += 1
@@ -160,6 +165,7 @@ class SchedulingQueue:
             blocked=tuple(blocked),
             problem=proxy.problem,
             group=f"{proxy.group.name}/{proxy.group_run}" if proxy.group else "",
+            conflict=proxy.group.conflict if proxy.group else "",
             needs=proxy.needs,
             missing=proxy.missing,
             tried=tuple(cluster for _, cluster in sorted(tried)) if tried else (),

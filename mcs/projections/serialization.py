@@ -22,6 +22,7 @@ from mcs.projections.inventory_dump import InventoryDump
 from mcs.projections.ledger import LedgerDump
 from mcs.projections.membership import ClusterMember
 from mcs.projections.objects import ObjectsDump
+from mcs.projections.proxy import Backoff
 from mcs.projections.run_history import WorkloadPastRuns
 from mcs.projections.state import SkippedEventStatistics, State
 
@@ -39,6 +40,7 @@ _PLAIN_FIELDS: Final = (
         "compaction",
     ),
     *("skipped", "observed", "decided", "tip", "foreign", "lasts", "rests", "outdated"),
+    "failed_gangs",
 )
 """The attributes of `State` that are serialized without conversion."""
 
@@ -70,6 +72,7 @@ class _StateDump(msgspec.Struct, kw_only=True):
     lasts: dict[str, LogPosition]
     rests: BackoffTable = msgspec.field(default_factory=BackoffTable)
     outdated: bool = False
+    failed_gangs: dict[str, dict[str, Backoff]] = {}
     history: list[WorkloadPastRuns] = []
 
 

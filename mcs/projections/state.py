@@ -280,6 +280,7 @@ class State(ProjectionTables):
             # are omitted while they are unset, so that the digests in older logs still match.
             *([self.rests.known] if self.rests.known else ()),
             *([self.outdated] if self.outdated else ()),
+            *([self.failed_gangs] if self.failed_gangs else ()),
         )
         return combine_digests(
             self.membership.digest(),

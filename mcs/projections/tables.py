@@ -13,6 +13,7 @@ from mcs.projections.inventory import Inventory
 from mcs.projections.ledger import Ledger
 from mcs.projections.membership import Membership
 from mcs.projections.objects import ReferencedObjects
+from mcs.projections.proxy import Backoff
 from mcs.projections.run_history import RunHistory
 
 SCHEMA_WITH_LOCAL_PODS: Final = 3
@@ -37,6 +38,7 @@ class ProjectionTables:
 
     Attributes:
         rests: The back-offs of targets and node pools. Snapshots store them under this name.
+        failed_gangs: The back-offs of gangs that started in part, by group and then by cluster.
         rules: The activated version of the rules.
         schema: The activated schema version, which agents may write.
         outdated: Whether the active scheduler is too old to understand all events before its claim.
@@ -52,6 +54,7 @@ class ProjectionTables:
         self.inventory = Inventory()
         self.objects = ReferencedObjects()
         self.rests = BackoffTable()
+        self.failed_gangs: dict[str, dict[str, Backoff]] = {}
         self.ledger = Ledger()
         self.backlog = ProxyTable(self.ledger)
         self.history = RunHistory()

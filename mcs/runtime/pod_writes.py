@@ -53,3 +53,24 @@ async def bind_to_virtual_node(cluster: Cluster, keys: Keys, pod: Pod, node: str
     """
     await patch_pod(cluster, pod, build_local_to_remote_patch(pod, keys))
     await post_to_pod(cluster, pod, "binding", build_remote_binding(pod, node, keys))
+
+
+async def evict_pod(cluster: Cluster, pod: PodKey, uid: str, *, dry_run: bool = False) -> None:
+    """Evict the pod with this name and UID through the Eviction API.
+
+    Raises:
+        Busy: A PodDisruptionBudget forbids the eviction.
+        ClusterError: The request failed.
+    """
+    eviction: Json = {
+        "apiVersion": "policy/v1",
+        "kind": "Eviction",
+        "metadata": {"name": pod.name, "namespace": pod.namespace},
+        "deleteOptions": {
+            "preconditions": {"uid": uid},
+            **({"dryRun": ["All"]} if dry_run else {}),
+        },
+    }
+    await cluster.create(
+        PODS, eviction, namespace=pod.namespace, name=pod.name, subresource="eviction"
+    )

@@ -240,6 +240,8 @@ class CauseChecker:
 
     def _check_withdrawal(self, event: PlacementWithdrawn) -> str:
         action = f"withdraws {event.placement} ({event.namespace}/{event.name})"
+        if event.gang_failure is not None and event.gang_failure.evicts:
+            return "" if event.uid in self._grouped else f"{action} with a gang, but it has none"
         if event.unstarted_only:
             delegate = self._delegates.get(event.placement)
             stuck = (

@@ -281,7 +281,8 @@ class ReferenceState:
         self.placed[event.placement] = event
         self.live[event.uid] = event.placement
         place = (event.target, event.node)
-        self.charges[event.placement] = NodeCharge(place, event.requests, reserved=True)
+        if event.node:
+            self.charges[event.placement] = NodeCharge(place, event.requests, reserved=True)
 
     def _release(self, event: ProxyReleased) -> None:
         """End a released placement, and free its reservation if no delegate was seen on a node."""
@@ -296,6 +297,9 @@ class ReferenceState:
 
         The requests of `victims`, the pods that the cycle preempts on this node, count as free.
         """
+        if not event.node and event.in_place:
+            # A group member that fits nowhere waits for a node in its source, and reserves nothing.
+            return
         place = (event.target, event.node)
         where = f"cycle {cycle} reserves node {event.target}/{event.node} for {event.placement}"
         pool = self.pools.get((event.target, event.node[1:].rpartition("/")[0]))

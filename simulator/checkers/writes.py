@@ -11,6 +11,7 @@
   a delegate that has started.
 - I7: mcs deletes a proxy only after it was evicted or released, and removes its finalizer only
   after a release, after all delegates have ended, or to let the proxy wait without a delegate.
+- I7: mcs evicts a pod only after its gang was withdrawn for having started in part.
 - I7: mcs deletes a virtual node only after its cluster was removed and no proxy is bound to it.
   Apart from its own Secret copies, DelegateSets, Events and Leases, it deletes nothing else.
 """
@@ -145,6 +146,8 @@ class WriteChecker:
 
     def check_write(self, process: str, cluster: str, request: Request) -> None:
         """Check that the log allows a deletion that an mcs process has just made (I7)."""
+        if request.subresource == "eviction" and request.body is not None:
+            self._check_eviction(process, request.body["deleteOptions"]["preconditions"]["uid"])
         if request.verb != "delete":
             return
         if request.kind is NODES:
@@ -157,6 +160,15 @@ class WriteChecker:
             pod = self._history.names.get((cluster, request.namespace, request.name))
             if pod is not None:
                 self._check_pod_deletion(process, pod)
+
+    def _check_eviction(self, process: str, uid: str) -> None:
+        withdrawals = (
+            event
+            for placed in self._logged.list_placements(uid)
+            for event in self._logged.withdrawn.get(placed.placement, ())
+        )
+        if not any(each.gang_failure and each.gang_failure.evicts for each in withdrawals):
+            self._report("I7", f"{process} evicted pod {uid}, although its gang was not withdrawn")
 
     def _check_pod_deletion(self, process: str, pod: TrackedPod) -> None:
         logged = self._logged

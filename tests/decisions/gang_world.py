@@ -53,7 +53,8 @@ class GangWorld(World):
             self.proxies("c1", ProxyGone(uid=uid, namespace="default", name=f"pod-{uid}"))
 
     def wait(self, seconds):
-        self.tick(times=seconds)
+        self.tick(seconds=5, times=seconds // 5)
+        self.tick(times=seconds % 5)
 
     def restore_snapshot(self):
         """Continue with a state that was restored from a snapshot."""

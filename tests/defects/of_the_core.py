@@ -93,8 +93,8 @@ OF_THE_CORE = (
         (
             Edit(
                 gang_scheduling.place_group,
-                "grows=False), spread=members.may_span_clusters",
-                "grows=False), spread=True",
+                "capacity, members.may_span_clusters)",
+                "capacity, True)",
             ),
         ),
     ),
@@ -104,9 +104,8 @@ OF_THE_CORE = (
         (
             Edit(
                 gang_scheduling.place_group,
-                'group_cluster = "" if members.may_span_clusters '
-                "else _find_group_cluster(state, members)",
-                'group_cluster = ""',
+                "_find_group_cluster(state, members, active)",
+                '""',
             ),
         ),
     ),

@@ -18,6 +18,7 @@ import msgspec
 from mcs.agent.context import AgentContext
 from mcs.agent.copies.copy_controller import CopyController
 from mcs.agent.executor.delegate_sets import DelegateSetController
+from mcs.agent.executor.gang_gates import add_gang_gate
 from mcs.agent.executor.references import check_priority_class, check_referenced_objects
 from mcs.agent.executor.tolerations import find_missing_tolerations
 from mcs.agent.peers.manifests import SourcePodManifestFetcher, build_delegate
@@ -181,6 +182,7 @@ class DelegateCreator:
         objects, spec = self._context.objects, cast(Json, manifest["spec"])
         if rejection := await check_priority_class(self._cluster, objects, placement, spec):
             return self._reject(placement, rejection)
+        add_gang_gate(manifest, placement)
         metadata = msgspec.convert(manifest["metadata"], Metadata)
         owners = await self.sets.add_delegate(placement, metadata, namespace)
         raw_metadata = cast(Json, manifest["metadata"])

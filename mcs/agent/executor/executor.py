@@ -26,6 +26,7 @@ from mcs.agent.executor.creations import (
     describe_delegate,
 )
 from mcs.agent.executor.delays import CreationDelayTracker
+from mcs.agent.executor.gang_gates import GangGateOpener
 from mcs.agent.executor.local_pods import apply_or_cancel_local_pod_move
 from mcs.agent.executor.retention import EndedPlacementPruner, has_placement_ended
 from mcs.agent.executor.updates import DelegateUpdater
@@ -93,6 +94,7 @@ class PlacementExecutor:
         self._requests, self._sets = creator.requests, creator.sets
         self._delays = CreationDelayTracker(clock)
         self._blockers = DelegateBlockerReporter(context)
+        self._gang_gates = GangGateOpener(context.cluster, self._queue.add)
         self._keys = context.keys
         self._updates = DelegateUpdater(context, creator.manifests)
         # The placements whose delegate the watch has reported as deleted. The observer publishes
@@ -155,6 +157,7 @@ class PlacementExecutor:
             return
         if placement.stage.is_final:
             self._reported.discard(placement.id)
+        self._gang_gates.on_placement(placement)
         self._queue.add(placement.id)
 
     def _on_pod(self, event: PodEvent) -> None:
@@ -233,6 +236,9 @@ class PlacementExecutor:
                 return await self._creator.verify_delegate_exists(placement) if unseen else None
             case ReturnToQueue() | BindToVirtualNode() | NoActionNeeded():
                 del self._waiting[id]
+                if pod is not None and await self._gang_gates.open_gate(placement, pod):
+                    # The pod watch reports the change, which causes another reconciliation.
+                    return None
                 if pod is None or pod.metadata.uid != placement.uid:
                     return await self._update_or_forget(placement, pod)
                 await apply_or_cancel_local_pod_move(self._cluster, self._keys, pod, step)

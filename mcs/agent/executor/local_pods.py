@@ -8,7 +8,12 @@ import logging
 from mcs.decisions.delegate_reconciler import BindToVirtualNode, NoActionNeeded, ReturnToQueue
 from mcs.errors import Conflict, NotFound
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.pods.gate import build_undo_local_to_remote_patch, build_wait_locally_patch
+from mcs.kubernetes.pods.gate import (
+    build_held_return_patch,
+    build_undo_local_to_remote_patch,
+    build_wait_locally_patch,
+)
+from mcs.kubernetes.pods.pod_groups import parse_pod_group_leniently
 from mcs.names import Keys
 from mcs.ports import Cluster
 from mcs.runtime.pod_writes import bind_to_virtual_node, get_pod_key, patch_pod
@@ -31,7 +36,10 @@ async def apply_or_cancel_local_pod_move(
     # changed the pod first. Both errors can be ignored, because the pod watch reports the change.
     with contextlib.suppress(NotFound, Conflict):
         if isinstance(step, ReturnToQueue):
-            await patch_pod(cluster, pod, build_wait_locally_patch(pod, keys))
+            # A group member must not be bound on its own, so the same patch also holds it.
+            is_member = parse_pod_group_leniently(pod, keys) is not None
+            build_patch = build_held_return_patch if is_member else build_wait_locally_patch
+            await patch_pod(cluster, pod, build_patch(pod, keys))
             _logger.debug("local pod %s waits for a cluster again", get_pod_key(pod))
         elif isinstance(step, BindToVirtualNode):
             await bind_to_virtual_node(cluster, keys, pod, step.node)

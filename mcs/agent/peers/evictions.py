@@ -16,7 +16,6 @@ from mcs.agent.context import AgentContext
 from mcs.errors import Busy, ClusterError, NotFound, Unavailable
 from mcs.events import subjects
 from mcs.kubernetes.admission.eviction_review import EvictionReview, decode_eviction_review
-from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PODS, Pod
 from mcs.kubernetes.ownership import find_delegate_owner
 from mcs.kubernetes.pod_phase import get_phase
@@ -24,7 +23,7 @@ from mcs.names import Keys, format_virtual_node_name, split_placement_id
 from mcs.ports import Cluster, RequestReplyClient
 from mcs.runtime.control.responder import serve_requests
 from mcs.runtime.log_fields import get_proxy_log_fields
-from mcs.runtime.pod_writes import get_pod_key, post_to_pod
+from mcs.runtime.pod_writes import evict_pod, get_pod_key
 
 EVICTION_TOPIC: Final = "evict"
 # How long to wait for the source's response to an eviction request. It must be shorter than the API
@@ -140,19 +139,9 @@ class ProxyEvictor:
 
     async def _evict(self, proxy: Pod, *, dry_run: bool) -> str:
         """Evict a proxy, and return why that was denied, or "" on success."""
-        metadata = proxy.metadata
         subject = f"pod {get_pod_key(proxy)} of cluster {self._name}"
-        options: dict[str, object] = {"preconditions": {"uid": metadata.uid}}
-        if dry_run:
-            options["dryRun"] = ["All"]
-        eviction: Json = {
-            "apiVersion": "policy/v1",
-            "kind": "Eviction",
-            "metadata": {"name": metadata.name, "namespace": metadata.namespace},
-            "deleteOptions": options,
-        }
         try:
-            await post_to_pod(self._cluster, proxy, "eviction", eviction)
+            await evict_pod(self._cluster, get_pod_key(proxy), proxy.metadata.uid, dry_run=dry_run)
         except NotFound:
             return ""
         # The API server responds with status 429 if a budget forbids the eviction.

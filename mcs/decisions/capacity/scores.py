@@ -308,6 +308,17 @@ class ClusterScores:
             total, verdict, shape.find_best_node(number) if isinstance(verdict, Fits) else ""
         )
 
+    def list_nodes_with_room(
+        self, requests: Resources, constraints: Constraints, cluster: str
+    ) -> list[str]:
+        """Return the names of a cluster's nodes on which such a pod fits, the best node first."""
+        shape, number = (
+            self.get_shape_capacity(requests, constraints),
+            self._columns.numbers[cluster],
+        )
+        shape.update((number,))
+        return shape.list_nodes_with_room(number)
+
     def reserve(self, cluster: str, node: str, requests: Resources, sign: int = 1) -> None:
         """Reserve a pod's requests on a node until `refresh`, or free them if `sign` is -1."""
         self._columns.reserve(cluster, node, requests, sign)

@@ -110,7 +110,9 @@ class ClusterSelector:
             # waited long enough to trigger a scale-up. The next two entries make the version change
             # in these cases.
             growing and (*state.rests.get_node_pool_backoffs(state.elapsed_ms),),
-            growing and state.policy.grow_after_s > 0 and get_log_time_unix_s(state),
+            (growing or bool(state.backlog.queue.groups))
+            and state.policy.grow_after_s > 0
+            and get_log_time_unix_s(state),
             growing and [usage.change_count for usage in state.inventory.usage.values()],
         )
 

@@ -139,6 +139,14 @@ class PodShapeCapacity:
         assert node is not None, "the caller must choose a cluster in which the pod fits"
         return node.name
 
+    def list_nodes_with_room(self, cluster: int) -> list[str]:
+        """Return the names of a cluster's nodes on which the pod fits, the best node first."""
+        rows = self._columns.rows[cluster]
+        keys = self._counter.compute_node_sort_keys(rows)
+        best_first = np.argsort(-keys)[: np.count_nonzero(keys > 0)].tolist()
+        nodes = self._columns.nodes
+        return [node.name for row in best_first if (node := nodes[rows.start + row]) is not None]
+
     def get_verdict(self, cluster: int) -> Verdict:
         """Return the verdict on whether one more pod fits in a cluster."""
         if self.replicas[cluster] > 0:

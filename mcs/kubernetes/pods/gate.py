@@ -30,7 +30,15 @@ from mcs.kubernetes.pods.proxy import (
     has_proxy_tolerations,
     restore_toleration_seconds,
 )
-from mcs.names import GATE, PROVIDER, VIRTUAL_NODE_TAINT, Keys, PlacementId, format_waiting_mark
+from mcs.names import (
+    GATE,
+    PROVIDER,
+    VIRTUAL_NODE_TAINT,
+    Keys,
+    PlacementId,
+    format_placement_id,
+    format_waiting_mark,
+)
 
 _REMOVE_GATE: Final[Json] = {"schedulingGates": [{"$patch": "delete", "name": GATE}]}
 _encoder: Final = msgspec.json.Encoder(order="deterministic")
@@ -78,6 +86,13 @@ def build_hold_patch(pod: Pod, hold: str, keys: Keys, *, replace_gate: bool = Fa
         return {"metadata": metadata}
     metadata["annotations"] = _build_waiting_mark(pod, keys)
     return {"metadata": metadata, "spec": _REMOVE_GATE}
+
+
+def build_held_return_patch(pod: Pod, keys: Keys) -> Json:
+    """Return the patch that makes a local pod without a node a held proxy that has no placement."""
+    held = build_hold_patch(pod, format_placement_id(pod.metadata.uid, 0), keys)
+    annotations = {**_build_waiting_mark(pod, keys), keys.delegate_name_annotation: None}
+    return {"metadata": {**cast(Json, held["metadata"]), "annotations": annotations}}
 
 
 def build_end_hold_patch(pod: Pod, keys: Keys, *, keep_finalizer: bool) -> Json:

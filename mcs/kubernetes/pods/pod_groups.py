@@ -23,9 +23,13 @@ from __future__ import annotations
 import re
 from typing import Final
 
+import msgspec
+
 from mcs.errors import BadGroup
 from mcs.events.groups import Group
+from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Pod
+from mcs.kubernetes.pods.node_conflicts import find_node_conflict
 from mcs.names import Keys
 
 POD_GROUP_LABEL: Final = "scheduling.x-k8s.io/pod-group"
@@ -102,6 +106,14 @@ def _identify_owner(pod: Pod) -> str:
         (each for each in pod.metadata.owner_references or () if each.controller), None
     )
     return f"{controller.kind}/{controller.uid}"[:_MAX_OWNER_LENGTH] if controller else ""
+
+
+def add_node_conflict(group: Group | None, pod: Pod, user_spec: Json) -> Group | None:
+    """Return a member's group with `conflict` set, if the member needs a node of its own."""
+    if group is None or group.size == 1:
+        return group
+    conflict = find_node_conflict(user_spec, pod.metadata.namespace, pod.metadata.labels or {})
+    return msgspec.structs.replace(group, conflict=conflict)
 
 
 def find_native_group_name(pod: Pod) -> str:

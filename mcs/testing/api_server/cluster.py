@@ -195,10 +195,13 @@ class MemoryCluster:
         subresource: str = "",
         dry_run: bool = False,
     ) -> T:
-        """Create an object, or bind a pod."""
+        """Create an object, or bind or evict a pod."""
         body: Json = msgspec.json.decode(msgspec.json.encode(manifest))
         request = Request("create", kind, namespace, name, subresource, body)
         async with self._serve(request):
+            if kind is PODS and subresource == "eviction":
+                self._registry.evict(request, body)
+                return kind.type()
             if subresource:
                 self._registry.bind(kind, request, body, dry_run=dry_run)
                 return kind.type()

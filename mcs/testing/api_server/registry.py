@@ -164,6 +164,23 @@ class ApiWriteHandler:
             return StoredObject(new, msgspec.json.encode(new))
         return self._store.put(key, new)
 
+    def evict(self, request: Request, eviction: Json) -> None:
+        """Delete a pod as the Eviction API does if no PodDisruptionBudget selects the pod.
+
+        Raises:
+            NotFound: The pod does not exist.
+            Conflict: The pod has another UID than the precondition.
+        """
+        entry, options = (
+            self.entry(PODS, request.namespace, request.name),
+            eviction["deleteOptions"],
+        )
+        uid = options["preconditions"]["uid"]
+        object_rules.check_preconditions(PODS, entry.manifest["metadata"], uid, "")
+        self.validate(request)
+        if not options.get("dryRun"):
+            self.delete(PODS, entry, None)
+
     def delete(self, kind: Kind[Any], entry: StoredObject, asked_s: int | None) -> None:
         """Delete an object, or mark it as being deleted."""
         metadata = entry.manifest["metadata"]

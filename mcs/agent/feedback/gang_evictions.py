@@ -1,0 +1,80 @@
+"""Evicts the running members of a gang that the scheduler has withdrawn after a partial start.
+
+The source evicts the user's own pod, whether that is a local pod or a proxy. The Eviction API
+respects PodDisruptionBudgets, and gives the pod the condition `DisruptionTarget`, which the
+`podFailurePolicy` of a Job can ignore.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import Final
+
+from mcs.agent.context import AgentContext
+from mcs.decisions.user_messages import MAX_MESSAGE, ProxyNotice
+from mcs.errors import Busy, Conflict, NotFound
+from mcs.events import Decision, Observation
+from mcs.names import PodKey
+from mcs.ports import StoredMessage
+from mcs.projections.ledger import Ledger
+from mcs.projections.placement import Placement
+from mcs.runtime.log_fields import get_placement_log_fields
+from mcs.runtime.pod_writes import evict_pod
+from mcs.runtime.workqueue import WorkQueue
+
+RETRY_S: Final = 10.0
+"""The delay before an eviction that a PodDisruptionBudget has denied is requested again."""
+_logger = logging.getLogger(__name__)
+
+
+class GangEvictor:
+    """The controller that evicts the pods whose placement is due for eviction.
+
+    Args:
+        context: The agent's context.
+        ledger: The placements of this source. Pass each change of it to `on_ledger_changed`.
+        ready: An event that is set once the ledger has read the log to the end.
+    """
+
+    def __init__(self, context: AgentContext, ledger: Ledger, ready: asyncio.Event) -> None:
+        self._context = context
+        self._ledger = ledger
+        self._ready = ready
+        self._queue = WorkQueue(self._evict, context.clock, name="gang evictions", workers=8)
+
+    async def run(self) -> None:
+        """Evict pods until cancelled."""
+        await self._ready.wait()
+        await self._queue.run()
+
+    def on_ledger_changed(
+        self, _stored: StoredMessage, _event: Decision | Observation, placement: Placement | None
+    ) -> None:
+        """Queue the eviction of a pod if an event has made that eviction due."""
+        if placement is not None and placement.is_due_for_eviction:
+            self._queue.add(placement.id)
+
+    async def _evict(self, id: str) -> float | None:
+        placement = self._ledger.placements.get(id)
+        if placement is None or not placement.is_due_for_eviction:
+            return None
+        pod = PodKey(placement.namespace, placement.name)
+        try:
+            await evict_pod(self._context.cluster, pod, placement.uid)
+        except (NotFound, Conflict):
+            # A conflict means that another pod has taken the name.
+            return None
+        except Busy as error:
+            self._warn(placement, f"cannot be evicted yet ({error.message}), although")
+            return RETRY_S
+        self._warn(placement, "evicted, because")
+        fields = get_placement_log_fields(placement)
+        _logger.info("evicted pod %s, whose gang started only in part", pod, extra=fields)
+        return None
+
+    def _warn(self, placement: Placement, introduction: str) -> None:
+        message = f"{introduction} {placement.problem}"[:MAX_MESSAGE]
+        notice = ProxyNotice(type="Warning", reason="GangIncomplete", message=message)
+        pod, now_s = PodKey(placement.namespace, placement.name), self._context.clock.now()
+        self._context.recorder.record(pod, placement.uid, notice, at_s=now_s)

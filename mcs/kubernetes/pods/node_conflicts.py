@@ -1,0 +1,62 @@
+"""Detection of pods that cannot share a node with other pods of the same kind.
+
+The rules follow the plugins `InterPodAffinity` and `NodePorts` of kube-scheduler. Only the common
+cases are detected. A gang with any other conflict is still all or nothing (see `gang_recovery`).
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping
+from typing import Final, cast
+
+import msgspec
+
+from mcs.events.constraints import Requirement
+from mcs.kubernetes.json_data import Json, get_dict, get_list
+
+_HOSTNAME_LABEL: Final = "kubernetes.io/hostname"
+_encoder: Final = msgspec.json.Encoder(order="sorted")
+
+
+def find_node_conflict(spec: Json, namespace: str, labels: Mapping[str, str]) -> str:
+    """Return a key such that two pods with the same key cannot run on one node, or "".
+
+    Args:
+        spec: The spec of a pod that the API server has stored.
+        namespace: The namespace of the pod.
+        labels: The labels of the pod.
+    """
+    anti_affinity = get_dict(get_dict(spec, "affinity"), "podAntiAffinity")
+    for term in get_list(anti_affinity, "requiredDuringSchedulingIgnoredDuringExecution"):
+        if term.get("topologyKey") == _HOSTNAME_LABEL and _selects(term, namespace, labels):
+            keys = cast(list[str], term.get("matchLabelKeys") or [])
+            selector = (term["labelSelector"], [labels.get(key) for key in keys])
+            return hashlib.blake2b(_encoder.encode(selector), digest_size=8).hexdigest()
+    # With `hostNetwork`, the API server sets the `hostPort` of every declared port.
+    ports = (
+        f"{port.get('hostIP', '')}:{port['hostPort']}/{port.get('protocol', 'TCP')}"
+        for container in get_list(spec, "containers")
+        for port in get_list(container, "ports")
+        if port.get("hostPort")
+    )
+    return min(ports, default="")
+
+
+def _selects(term: Json, namespace: str, labels: Mapping[str, str]) -> bool:
+    """Return whether a pod affinity term certainly selects pods with these labels."""
+    if term.get("labelSelector") is None or term.get("mismatchLabelKeys"):
+        return False
+    namespaces = cast(list[str], term.get("namespaces") or [])
+    # An empty `namespaceSelector` selects every namespace. Without one, an empty list of namespaces
+    # stands for the pod's own namespace.
+    by_selector = term.get("namespaceSelector")
+    if not (
+        namespace in namespaces or by_selector == {} or (by_selector is None and not namespaces)
+    ):
+        return False
+    selector = get_dict(term, "labelSelector")
+    return get_dict(selector, "matchLabels").items() <= labels.items() and all(
+        msgspec.convert(each, Requirement).holds(labels)
+        for each in get_list(selector, "matchExpressions")
+    )

@@ -1,0 +1,61 @@
+"""Detection of gang members that cannot share a node."""
+
+import pytest
+
+from mcs.kubernetes.pods.node_conflicts import find_node_conflict
+
+LABELS = {"app": "train", "run": "1"}
+OWN = {"matchLabels": {"app": "train"}}
+
+
+def repel(labels=LABELS, **fields):
+    term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": OWN, **fields}
+    affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+    return find_node_conflict({"affinity": affinity}, "team", labels)
+
+
+def listen(**port):
+    return find_node_conflict({"containers": [{"ports": [port]}]}, "team", LABELS)
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {},
+        {"labelSelector": {}},
+        {"labelSelector": {"matchExpressions": [{"key": "app", "operator": "Exists"}]}},
+        {"namespaces": ["other", "team"]},
+        {"namespaces": ["other"], "namespaceSelector": {}},
+    ],
+)
+def test_anti_affinity_by_host_to_the_pods_own_labels_is_a_conflict(fields):
+    assert repel(**fields)
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"labelSelector": None},
+        {"labelSelector": {"matchLabels": {"app": "web"}}},
+        {"labelSelector": {"matchExpressions": [{"key": "app", "operator": "DoesNotExist"}]}},
+        {"topologyKey": "topology.kubernetes.io/zone"},
+        {"namespaces": ["other"]},
+        {"namespaceSelector": {"matchLabels": {"tier": "web"}}},
+        {"mismatchLabelKeys": ["run"]},
+    ],
+)
+def test_anti_affinity_that_may_not_select_the_other_members_is_no_conflict(fields):
+    assert not repel(**fields)
+
+
+def test_pods_conflict_only_if_the_values_of_their_match_label_keys_are_equal():
+    other = {**LABELS, "run": "2"}
+
+    assert repel() == repel(other)
+    assert repel(matchLabelKeys=["run"]) != repel(other, matchLabelKeys=["run"])
+
+
+def test_pods_with_the_same_host_port_and_protocol_conflict():
+    assert listen(hostPort=80) == listen(hostPort=80, protocol="TCP") != ""
+    assert listen(hostPort=80) not in {listen(hostPort=81), listen(hostPort=80, protocol="UDP")}
+    assert listen(containerPort=80) == ""
