@@ -18,6 +18,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
+from itertools import chain
 from typing import Final, NamedTuple
 
 from mcs.decisions.active_queue import ActiveQueue
@@ -37,6 +38,7 @@ from mcs.decisions.refusals import exclude_too_small_clusters
 from mcs.decisions.relocation import relocate_stuck_pods
 from mcs.decisions.retry_order import list_search_stages
 from mcs.decisions.scale_up import may_scale_up
+from mcs.decisions.topology import TopologyPlanner
 from mcs.events.decisions import GroupExceedsCycleBudget, PodPlaced
 from mcs.names import PodKey, format_delegate_name
 from mcs.projections.equivalence import EquivalenceClass, QueueOrder, WaitingReasons
@@ -98,6 +100,7 @@ class PlacementCycle:
         self._end = budget.bytes + PLACING_BYTES
         self.selection = ClusterSelector(state)
         self.preemption = PreemptionPlanner(state, self.selection)
+        self._topology = TopologyPlanner(state, self.selection)
         self._names: set[tuple[str, str, str]] = set()
         self._placed_uids: set[str] = set()
         self._unplaced: list[UnplacedPods] = []
@@ -214,8 +217,14 @@ class PlacementCycle:
         event = self._build_decision(proxy, choice)
         if not self._budget.try_add_decision(event):
             return False
+<<<<<<< HEAD
         if choice.node:
             self.selection.reserve(choice, event.requests)
+=======
+        self.selection.reserve(choice, event.requests)
+        if proxy.constraints.topology:
+            self._topology.count_placement(proxy, choice)
+>>>>>>> fa422842 (Apply spread, pod affinity and namespace preferences across clusters)
         if proxy.group is not None:
             self._pin_group(proxy, choice.target)
         self._placed_uids.add(uid)
@@ -224,7 +233,10 @@ class PlacementCycle:
 
     def _choose(self, pods: EquivalenceClass, proxy: Proxy) -> NodeChoice | None:
         """Choose a node by free capacity, preemption or scale-up, preferring untried clusters."""
-        for stage in list_search_stages(pods):
+        stages = list_search_stages(pods)
+        if pods.constraints.topology:
+            stages = chain.from_iterable(map(self._topology.list_variants, stages))
+        for stage in stages:
             choice = self.selection.choose(stage) or self.preemption.choose(stage)
             # If the source's autoscaler is already adding a node, no other cluster may add one.
             growth = None if choice or proxy.awaits_node else self.selection.scale_up_selector
@@ -277,6 +289,7 @@ class PlacementCycle:
             if unplaced.pods.key.blocked:
                 first = proxies[unplaced.pods.orders[0][2]]
                 verdicts = exclude_too_small_clusters(self._state, first, verdicts)
+            verdicts = self._topology.add_exclusions(unplaced.pods, verdicts)
             if unplaced.pods.key.group:
                 verdicts = mark_group_too_large(verdicts)
             reasons = WaitingReasons(verdicts)
