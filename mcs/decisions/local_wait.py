@@ -58,6 +58,7 @@ _FORBIDDEN_LOCALLY: Final = frozenset(
         Exclusion.VIRTUAL_NODE_CORDONED,
         Exclusion.CLUSTER_REMOVED,
         Exclusion.NOT_A_TARGET,
+        Exclusion.REMOTE_REPLICA,
         # The pod could not start anyway. With its gate, it can still go to any cluster later.
         Exclusion.MISSING_AT_HOME,
     }

@@ -217,14 +217,10 @@ class PlacementCycle:
         event = self._build_decision(proxy, choice)
         if not self._budget.try_add_decision(event):
             return False
-<<<<<<< HEAD
         if choice.node:
             self.selection.reserve(choice, event.requests)
-=======
-        self.selection.reserve(choice, event.requests)
         if proxy.constraints.topology:
             self._topology.count_placement(proxy, choice)
->>>>>>> fa422842 (Apply spread, pod affinity and namespace preferences across clusters)
         if proxy.group is not None:
             self._pin_group(proxy, choice.target)
         self._placed_uids.add(uid)

@@ -3,9 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Final, Literal
 
 from mcs.events import groups
 from mcs.events.event import Count, EventPart, SinceSchema7
+
+TopologyKind = Literal["spread", "affinity", "anti-affinity"]
+MAX_TOPOLOGY_RULES: Final = 8
+"""The most topology rules of one pod that the scheduler applies."""
 
 
 class Toleration(EventPart, frozen=True, kw_only=True):
@@ -81,6 +86,27 @@ class Preference(EventPart, frozen=True, kw_only=True):
     term: NodeSelectorTerm
 
 
+class TopologyRule(EventPart, frozen=True, kw_only=True):
+    """A topology spread constraint or a pod affinity term that affects the choice of a cluster.
+
+    Attributes:
+        kind: The type of the rule.
+        key: The `topologyKey`.
+        selector: The digest of the label selector. Pods of one source and namespace that have the
+            same digest are replicas of each other. It is empty for an affinity to other pods.
+        weight: The weight of a preferred rule, or 0 if the rule is required.
+        max_skew: The `maxSkew` of a spread constraint.
+        min_domains: The `minDomains` of a spread constraint.
+    """
+
+    kind: TopologyKind
+    key: str
+    selector: str = ""
+    weight: Count = 0
+    max_skew: Count = 1
+    min_domains: Count = 1
+
+
 class Constraints(EventPart, frozen=True, kw_only=True):
     """The requirements and preferences that a pod has for its node.
 
@@ -92,6 +118,7 @@ class Constraints(EventPart, frozen=True, kw_only=True):
         preferred: The preferred node affinity.
         overhead: The part of the pod's requests that the RuntimeClass in its source added. Each
             target adds the overhead of its own RuntimeClass instead.
+        topology: The rules that relate the pod's location to the locations of other pods.
     """
 
     selector: dict[str, str] = {}
@@ -99,6 +126,7 @@ class Constraints(EventPart, frozen=True, kw_only=True):
     tolerations: tuple[Toleration, ...] = ()
     preferred: tuple[Preference, ...] = ()
     overhead: SinceSchema7[dict[str, Count]] = {}
+    topology: SinceSchema7[tuple[TopologyRule, ...]] = ()
 
 
 class Dependency(EventPart, frozen=True, kw_only=True, order=True):

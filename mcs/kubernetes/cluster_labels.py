@@ -1,4 +1,4 @@
-"""Cluster labels, which node selectors and node affinity match as if every node had them.
+"""Cluster labels, which a pod's scheduling rules can use as if every node had them.
 
 Real nodes do not have these labels. Requirements that a cluster satisfies are therefore removed
 from the delegates in that cluster. For the same reason, a pod that requires a cluster label cannot
@@ -8,13 +8,13 @@ run unchanged in its source cluster.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from itertools import islice
 from typing import Final, cast
 
 from mcs.errors import BadName
-from mcs.events.constraints import NodeSelectorTerm, Preference, Requirement
+from mcs.events.constraints import Constraints, NodeSelectorTerm, Preference, Requirement
 from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import CamelCaseStruct, Kind, Object
 from mcs.names import parse_cluster_name
@@ -28,6 +28,12 @@ _LABEL_VALUE: Final = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?
 _MAX_PROPERTIES: Final = 32
 _MAX_PREFERRED: Final = 16
 _REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
+_SPREAD: Final = "topologySpreadConstraints"
+_POLICY_WEIGHT: Final = 100
+"""The weight of a preference that counts as much as the whole score of the placement policy."""
+_LOCATION_LABELS: Final = frozenset(
+    {CLUSTER_NAME_LABEL, "topology.kubernetes.io/region", "topology.kubernetes.io/zone"}
+)
 
 
 class _PropertySpec(CamelCaseStruct, frozen=True, kw_only=True):
@@ -80,7 +86,7 @@ def parse_preferred_clusters(text: str) -> tuple[Preference, ...]:
         )
     return tuple(
         Preference(
-            weight=100 * (len(names) - rank),
+            weight=_POLICY_WEIGHT * (len(names) - rank),
             term=NodeSelectorTerm(
                 labels=(Requirement(key=CLUSTER_NAME_LABEL, operator="In", values=(name,)),)
             ),
@@ -89,19 +95,54 @@ def parse_preferred_clusters(text: str) -> tuple[Preference, ...]:
     )
 
 
+def combine_preferences(
+    constraints: Constraints, of_namespace: Sequence[Preference], labels: Mapping[str, str]
+) -> tuple[Preference, ...]:
+    """Return a pod's preferred node affinity together with the preferences of its namespace.
+
+    The weights are scaled so that each of these levels outweighs all later levels together:
+
+    1. the pod's preferences for clusters, regions and zones
+    2. the order of clusters in the namespace's list
+    3. the pod's other preferences, and the placement policy
+
+    Args:
+        constraints: The constraints of the pod.
+        of_namespace: The result of `parse_preferred_clusters` for the pod's namespace.
+        labels: The labels of the pod's source cluster.
+    """
+    keys = _LOCATION_LABELS | labels.keys()
+    for_clusters: list[Preference] = []
+    for_nodes: list[Preference] = []
+    for each in constraints.preferred:
+        is_about_clusters = any(requirement.key in keys for requirement in each.term.labels)
+        (for_clusters if is_about_clusters else for_nodes).append(each)
+    lowest = _POLICY_WEIGHT + sum(each.weight for each in for_nodes)
+    lowest += sum(rule.weight for rule in constraints.topology)
+    listed = [
+        Preference(weight=each.weight // _POLICY_WEIGHT * lowest, term=each.term)
+        for each in of_namespace
+    ]
+    factor = lowest + max((each.weight for each in listed), default=0)
+    scaled = (Preference(weight=each.weight * factor, term=each.term) for each in for_clusters)
+    return (*scaled, *listed, *for_nodes)
+
+
 def requires_any_label(spec: Json, labels: Mapping[str, str]) -> bool:
-    """Return whether a pod's node selector or required affinity uses any of these label keys."""
+    """Return whether a pod's node selector, required affinity or spread uses these label keys."""
     terms = get_list(_get_required_affinity(spec), "nodeSelectorTerms")
     keys = {
         str(expression.get("key"))
         for term in terms
         for expression in get_list(term, "matchExpressions")
     }
+    keys.update(str(each.get("topologyKey")) for each in _list_objects(spec, _SPREAD))
+    keys.update(str(each.get("topologyKey")) for each in _list_pod_terms(spec, "podAffinity"))
     return not labels.keys().isdisjoint(keys | get_dict(spec, "nodeSelector").keys())
 
 
 def needs_cluster_labels(spec: Json, labels: Mapping[str, str]) -> bool:
-    """Return whether a pod's node rules would mean something else on nodes without these labels.
+    """Return whether a pod's required rules mean something else on nodes without these labels.
 
     Such a pod cannot run unchanged in the cluster that has the labels. A rule that only excludes
     other values, such as `country NotIn [de]` in France, holds with and without the label.
@@ -113,7 +154,13 @@ def needs_cluster_labels(spec: Json, labels: Mapping[str, str]) -> bool:
         for expression in get_list(term, "matchExpressions")
         if expression.get("key") in labels
     )
-    return not labels.keys().isdisjoint(get_dict(spec, "nodeSelector")) or any(
+    topology = (
+        *(e for e in get_list(spec, _SPREAD) if e.get("whenUnsatisfiable") != "ScheduleAnyway"),
+        *_list_pod_terms(spec, "podAffinity"),
+        *_list_pod_terms(spec, "podAntiAffinity"),
+    )
+    keys = (*get_dict(spec, "nodeSelector"), *(each.get("topologyKey") for each in topology))
+    return not labels.keys().isdisjoint(keys) or any(
         each.operator != "NotIn" or not each.holds(labels) for each in requirements
     )
 
@@ -121,7 +168,7 @@ def needs_cluster_labels(spec: Json, labels: Mapping[str, str]) -> bool:
 def remove_satisfied_requirements(
     spec: Json, labels: Mapping[str, str], nodes: Iterable[Mapping[str, str]] = ()
 ) -> Json:
-    """Return the pod spec without the node requirements that the cluster's labels satisfy.
+    """Return the pod spec without the requirements that the choice of this cluster satisfies.
 
     Args:
         spec: The spec of the pod.
@@ -135,7 +182,7 @@ def remove_satisfied_requirements(
     for node_labels in nodes:
         for key in values.keys() & node_labels.keys():
             values[key].add(node_labels[key])
-    result = dict(spec)
+    result = _remove_topology_rules(spec, {key for key in values if len(values[key]) == 1})
     selector = get_dict(spec, "nodeSelector")
     result["nodeSelector"] = {
         key: value for key, value in selector.items() if values.get(key) != {value}
@@ -152,8 +199,36 @@ def remove_satisfied_requirements(
             affinity[_REQUIRED] = {
                 "nodeSelectorTerms": [remaining for remaining in terms if remaining is not None]
             }
-        result["affinity"] = {**get_dict(spec, "affinity"), "nodeAffinity": affinity}
+        result["affinity"] = {**get_dict(result, "affinity"), "nodeAffinity": affinity}
     return result
+
+
+def _remove_topology_rules(spec: Json, keys: AbstractSet[str]) -> Json:
+    """Return a copy of a pod spec without its spread and required pod affinity over these keys.
+
+    kube-scheduler would reject every node for such a rule, because nodes lack the label. Pod
+    anti-affinity can stay, because it allows a node without the label.
+    """
+    result = dict(spec)
+    if spread := _list_objects(spec, _SPREAD):
+        result[_SPREAD] = [each for each in spread if str(each.get("topologyKey")) not in keys]
+    if terms := _list_pod_terms(spec, "podAffinity"):
+        affinity = get_dict(spec, "affinity")
+        kept = [each for each in terms if str(each.get("topologyKey")) not in keys]
+        pod_affinity = {**get_dict(affinity, "podAffinity"), _REQUIRED: kept}
+        result["affinity"] = {**affinity, "podAffinity": pod_affinity}
+    return result
+
+
+def _list_pod_terms(spec: Json, kind: str) -> Sequence[Json]:
+    """Return the required terms of a pod's `podAffinity` or `podAntiAffinity`."""
+    return _list_objects(get_dict(get_dict(spec, "affinity"), kind), _REQUIRED)
+
+
+def _list_objects(parent: Json, key: str) -> list[Json]:
+    """Return the JSON objects in a list, even if the manifest of another cluster is malformed."""
+    value = parent.get(key)
+    return [each for each in value if isinstance(each, dict)] if isinstance(value, list) else []
 
 
 def _get_required_affinity(spec: Json) -> Json:

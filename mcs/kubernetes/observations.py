@@ -38,6 +38,7 @@ from mcs.kubernetes.pods.constraints import (
 from mcs.kubernetes.pods.mirror_record import get_unmirrored_annotations, remove_mirrored_conditions
 from mcs.kubernetes.pods.pod_groups import add_node_conflict, parse_pod_group_leniently
 from mcs.kubernetes.pods.resource_requests import compute_bound_pod_requests, compute_pod_requests
+from mcs.kubernetes.pods.topology_rules import extract_topology_rules
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.kubernetes.status import delegate_status
 from mcs.kubernetes.status.delegate_start import (
@@ -173,13 +174,14 @@ def observe_proxy(pod: Pod, keys: Keys, labels: Mapping[str, str] = {}) -> Proxy
                 identity, requests=requests, constraints=node_constraints
             )
         user = reconstruct_user_pod(pod, keys)
+        rules = extract_topology_rules(user.spec, identity.namespace, pod.metadata.labels or {})
         observed = msgspec.structs.replace(
             identity,
             digest="" if is_local or ended else user.digest,
             gates=list_non_mcs_scheduling_gates(pod.spec),
             requests=compute_pod_requests(user.pod.spec),
             constraints=extract_scheduling_constraints(
-                user.pod.spec, user.pod.admitted_tolerations
+                user.pod.spec, user.pod.admitted_tolerations, rules
             ),
             dependencies=(*list_pod_dependencies(user.spec), *list_task_result_dependencies(pod)),
             group=add_node_conflict(identity.group, pod, user.spec),

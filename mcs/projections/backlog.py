@@ -25,6 +25,7 @@ from mcs.projections.proxy import (
     Proxy,
     encode_scheduling_gates,
 )
+from mcs.projections.replicas import ReplicaIndex
 from mcs.projections.scheduling_queue import SchedulingQueue
 
 
@@ -45,6 +46,7 @@ class ProxyTable:
         proxies: The proxies by UID.
         users: The user who created each proxy. No decision depends on it, so it is not hashed.
         queue: The proxies that wait for a placement.
+        replicas: The proxies that topology rules relate to each other.
         leaving: The UIDs of proxies for which a withdrawal or a release may be due.
         changed: The UIDs of proxies that changed after their delegate was placed or last updated.
         bound_locally: The UIDs of proxies that their source's own scheduler has bound to a node,
@@ -55,6 +57,7 @@ class ProxyTable:
         self.proxies: dict[str, Proxy] = {}
         self.users: dict[str, str] = {}
         self.queue = SchedulingQueue(self.proxies)
+        self.replicas = ReplicaIndex()
         self.leaving: dict[str, None] = {}
         self.changed: dict[str, None] = {}
         self.bound_locally: dict[str, None] = {}
@@ -111,6 +114,11 @@ class ProxyTable:
             proxy.deferred_group = previous.deferred_group
             proxy.group_run = previous.group_run
             proxy.settles_ms = previous.settles_ms
+            if previous.constraints.topology and not event.digest:
+                # The report of a pod that is bound in its source has no topology rules, but the pod
+                # still counts as a replica.
+                rules = previous.constraints.topology
+                proxy.constraints = msgspec.structs.replace(proxy.constraints, topology=rules)
             if previous.missing and not proxy.missing:
                 # The pod referred to objects that did not exist, and those objects exist now. The
                 # missing objects might be the reason why the pod failed to start earlier. Clear the
@@ -250,7 +258,9 @@ class ProxyTable:
         proxy = self.proxies.get(uid)
         if proxy is not None:
             phase = ENDED if proxy.phase is ENDED else PLACED if live is not None else WAITING
-            if not changed and phase is proxy.phase and not proxy.gone:
+            # Any change to the placement of a replica can affect the replicas that wait.
+            is_replica = bool(proxy.constraints.topology)
+            if not changed and phase is proxy.phase and not proxy.gone and not is_replica:
                 return
             proxy.phase = phase
             if proxy.presence is GONE and live is None:
@@ -260,6 +270,8 @@ class ProxyTable:
                     del self.users[uid]
             self._digest.mark_changed(uid)
             self.queue.update(uid)
+            if is_replica or uid in self.replicas.keys:
+                self.replicas.update(uid, proxy)
             if proxy is not None and proxy.may_need_cleanup:
                 self.leaving[uid] = None
             else:

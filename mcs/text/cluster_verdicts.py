@@ -12,6 +12,7 @@ import msgspec
 from mcs.decisions.capacity.selection import ClusterSelector
 from mcs.decisions.gang_scheduling import place_group
 from mcs.decisions.preemption import PreemptionPlanner
+from mcs.decisions.topology import TopologyPlanner
 from mcs.decisions.verdict_basis import (
     FactsBehindVerdict,
     Reservation,
@@ -84,7 +85,10 @@ def explain_verdicts(
     line = state.backlog.queue.get_equivalence_class(proxy.uid)
     if line is None or proxy.source not in state.membership.members:
         return ()
-    verdicts, ranking = selector.get_verdicts(line), selector.score_clusters(line)
+    topology = TopologyPlanner(state, selector)
+    verdicts = topology.add_exclusions(line, selector.get_verdicts(line))
+    rankings = map(selector.score_clusters, topology.list_variants(line))
+    ranking = next(filter(None, rankings), dict[str, int]())
     best = min(ranking, key=lambda name: (-ranking[name], name), default="")
     weights = selector.scores.get_affinity_weights(line.constraints)
     tied = [name for name in sorted(ranking) if ranking[name] == ranking[best]]

@@ -8,6 +8,7 @@ from mcs.kubernetes.cluster_labels import (
     CLUSTER_NAME_LABEL,
     ClusterProperty,
     convert_properties_to_labels,
+    needs_cluster_labels,
     parse_preferred_clusters,
     remove_satisfied_requirements,
     requires_any_label,
@@ -109,3 +110,48 @@ def test_preferred_clusters_get_descending_weights_in_steps_of_100():
 def test_malformed_preferences_are_refused(stated):
     with pytest.raises(BadName):
         parse_preferred_clusters(stated)
+
+
+def spread(key, when="DoNotSchedule"):
+    return {"topologySpreadConstraints": [{"topologyKey": key, "whenUnsatisfiable": when}]}
+
+
+def pod_terms(kind, *keys):
+    terms = [{"topologyKey": key} for key in keys]
+    return {"affinity": {kind: {"requiredDuringSchedulingIgnoredDuringExecution": terms}}}
+
+
+@pytest.mark.parametrize(
+    ("spec", "expected"),
+    [
+        (spread(CLUSTER_NAME_LABEL), True),
+        (pod_terms("podAffinity", "price"), True),
+        (pod_terms("podAntiAffinity", "zone", CLUSTER_NAME_LABEL), True),
+        (spread(CLUSTER_NAME_LABEL, "ScheduleAnyway"), False),
+        (spread("zone"), False),
+        (pod_terms("podAntiAffinity", "zone"), False),
+    ],
+)
+def test_a_required_topology_rule_over_a_cluster_label_needs_mcs(spec, expected):
+    assert needs_cluster_labels(spec, LABELS) is expected
+
+
+def test_a_delegate_has_no_topology_rule_that_real_nodes_could_never_satisfy():
+    spec = spread("price") | pod_terms("podAffinity", "zone", CLUSTER_NAME_LABEL)
+    spec["affinity"] |= required([HERE, FAST])
+
+    result = remove_satisfied_requirements(spec, LABELS)
+
+    assert result["topologySpreadConstraints"] == []
+    assert result["affinity"] == pod_terms("podAffinity", "zone")["affinity"] | required([FAST])
+
+
+def test_a_delegate_keeps_its_spread_if_nodes_override_the_cluster_label():
+    result = remove_satisfied_requirements(spread("price"), LABELS, [{"price": "1"}])
+
+    assert result["topologySpreadConstraints"] == spread("price")["topologySpreadConstraints"]
+
+
+@pytest.mark.parametrize("value", ["price", ["price"], 3, [{"topologyKey": []}]])
+def test_malformed_topology_rules_are_left_to_the_api_server(value):
+    assert not requires_any_label({"topologySpreadConstraints": value}, LABELS)

@@ -32,7 +32,7 @@ class NamespacePreferences:
         self._warned = set[str]()
 
     def get_defaults(self, pod: Pod) -> tuple[Preference, ...]:
-        """Return the namespace's cluster preferences, which apply if the pod declares none."""
+        """Return the cluster preferences of a pod's namespace."""
         name = pod.metadata.namespace
         namespace = self._namespaces.get(name)
         annotations = (namespace.metadata.annotations if namespace else None) or {}

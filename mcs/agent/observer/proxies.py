@@ -18,6 +18,7 @@ from mcs.agent.observer.throttle import PerKeyRateLimiter
 from mcs.events import subjects
 from mcs.events.constraints import Dependency, Preference
 from mcs.events.observations import ProxyGone, ProxyObserved
+from mcs.kubernetes.cluster_labels import combine_preferences
 from mcs.kubernetes.kinds import Node, Pod
 from mcs.kubernetes.objects.claim_templates import add_device_claim_requests
 from mcs.kubernetes.objects.dependencies import CLAIM_TEMPLATE
@@ -43,7 +44,7 @@ class ProxyReporter:
     A pending proxy is published only after `missing` has looked up its dependencies.
 
     Attributes:
-        defaults: Returns the cluster preferences for a pod that declares none.
+        defaults: Returns the cluster preferences of a pod's namespace.
         is_awaiting_node: Returns whether an autoscaler is adding a node for the pod with a uid.
     """
 
@@ -126,9 +127,9 @@ class ProxyReporter:
         observed = observe_proxy(pod, self._keys, self._labels)
         if observed.ungated and not observed.local_node and self.is_awaiting_node(observed.uid):
             observed = msgspec.structs.replace(observed, awaits_node=True)
-        if observed.problem or observed.constraints.preferred:
+        if observed.problem or not (defaults := self.defaults(pod)):
             return observed
-        preferred = self.defaults(pod)
+        preferred = combine_preferences(observed.constraints, defaults, self._labels)
         constraints = msgspec.structs.replace(observed.constraints, preferred=preferred)
         return msgspec.structs.replace(observed, constraints=constraints)
 

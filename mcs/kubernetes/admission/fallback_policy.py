@@ -50,9 +50,9 @@ def build_fallback_policy(keys: Keys) -> list[Json]:
         },
         validations=[
             build_refusing_validation(
-                "the node selector or node affinity of this pod uses a cluster label, so only mcs "
-                "can place the pod, but the mcs webhook did not admit it. Create the pod again "
-                "when the mcs agent of this cluster is running"
+                "the node selector, affinity or topology spread of this pod uses a cluster label, "
+                "so only mcs can place the pod, but the mcs webhook did not admit it. Create the "
+                "pod again when the mcs agent of this cluster is running"
             )
         ],
         namespaces=OPTED_IN_SELECTOR,
@@ -67,7 +67,7 @@ def build_fallback_policy(keys: Keys) -> list[Json]:
 
 
 def build_cel_pod_uses_cluster_labels(labels: str) -> str:
-    """Return CEL that matches pods whose node selector or affinity depends on a cluster label.
+    """Return CEL that matches pods whose required scheduling rules depend on a cluster label.
 
     A requirement on a cluster label is harmless only if both the cluster and a node without the
     label satisfy it. That is the case for `NotIn` with values other than the cluster's value.
@@ -82,7 +82,15 @@ def build_cel_pod_uses_cluster_labels(labels: str) -> str:
     names_our_value = (
         f"e.?values.orValue([]).exists(v, {labels}.contains(',' + e.key + '=' + v + ','))"
     )
+    is_our_key = f"{labels}.contains(',' + t.topologyKey + '=')"
+    pod_terms = " + ".join(
+        f"object.spec.?affinity.?{kind}.?requiredDuringSchedulingIgnoredDuringExecution.orValue([])"
+        for kind in ("podAffinity", "podAntiAffinity")
+    )
     return (
+        f"object.spec.?topologySpreadConstraints.orValue([]).exists(t, "
+        f"t.whenUnsatisfiable != 'ScheduleAnyway' && {is_our_key}) || "
+        f"({pod_terms}).exists(t, {is_our_key}) || "
         f"object.spec.?nodeSelector.orValue({{}}).exists(k, {labels}.contains(',' + k + '=')) || "
         f"{terms}.exists(t, t.?matchExpressions.orValue([]).exists(e, "
         f"{labels}.contains(',' + e.key + '=') && (e.operator != 'NotIn' || {names_our_value})))"

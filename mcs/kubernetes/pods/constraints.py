@@ -1,7 +1,6 @@
 """Extraction of node constraints and scheduling gates from a pod spec.
 
-Pod affinity and topology spread constraints are not extracted. They stay in the delegate's
-manifest, where the target's kube-scheduler applies them.
+For pod affinity and topology spread constraints, see `topology_rules`.
 """
 
 from __future__ import annotations
@@ -17,6 +16,7 @@ from mcs.events.constraints import (
     Preference,
     Requirement,
     Toleration,
+    TopologyRule,
 )
 from mcs.kubernetes.kinds import (
     NodeAffinitySpec,
@@ -38,7 +38,9 @@ _encoder: Final = msgspec.json.Encoder()
 
 
 def extract_scheduling_constraints(
-    spec: PodSpec, admission_tolerations: Sequence[TolerationSpec] = ()
+    spec: PodSpec,
+    admission_tolerations: Sequence[TolerationSpec] = (),
+    topology: tuple[TopologyRule, ...] = (),
 ) -> Constraints:
     """Return the node selector, node affinity and tolerations of a pod.
 
@@ -46,6 +48,7 @@ def extract_scheduling_constraints(
         spec: The spec of the pod.
         admission_tolerations: The tolerations that admission added in the source, if `spec` omits
             them.
+        topology: The pod's topology rules, which are included in the result.
     """
     declared, implied = (
         spec.tolerations or (),
@@ -67,6 +70,7 @@ def extract_scheduling_constraints(
         else tuple(_to_term(term) for term in required.node_selector_terms or ()),
         tolerations=tuple(map(to_toleration, (*declared, *implied))),
         preferred=preferences if len(_encoder.encode(preferences)) <= MAX_PREFERENCE_BYTES else (),
+        topology=topology,
     )
 
 

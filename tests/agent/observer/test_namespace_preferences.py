@@ -1,4 +1,4 @@
-"""Tests that pods without a cluster preference inherit the one of their namespace."""
+"""Tests that pods inherit the cluster preference of their namespace."""
 
 import contextlib
 import re
@@ -36,7 +36,7 @@ def weights(proxy):
     return {each.term.labels[0].values[0]: each.weight for each in proxy.constraints.preferred}
 
 
-async def test_pods_without_a_placement_preference_inherit_the_preference_of_their_namespace():
+async def test_the_preference_of_the_namespace_is_combined_with_the_preferences_of_each_pod():
     (example,) = re.findall(
         rf"annotate namespace default {KEYS.preferred_targets_annotation}=(\S+)",
         read_page("workloads/choose-clusters.md"),
@@ -49,7 +49,10 @@ async def test_pods_without_a_placement_preference_inherit_the_preference_of_the
         await source.settled()
 
     proxies = {each.name: weights(each) for each in source.published("proxy", ProxyObserved)}
-    assert proxies == {"silent": {"kind-c1": 200, "kind-c2": 100}, "choosy": {"ssd": 5}}
+    assert proxies == {
+        "silent": {"kind-c1": 200, "kind-c2": 100},
+        "choosy": {"kind-c1": 210, "kind-c2": 105, "ssd": 5},
+    }
 
 
 async def test_a_malformed_preference_is_ignored_with_a_warning_on_each_pod():
