@@ -111,7 +111,7 @@ async def start_webhook(
         return review_argo_task_result(body)
 
     async def serve_hints(body: bytes) -> tuple[int, bytes]:
-        return review_annotation_mistakes(body, keys)
+        return review_annotation_mistakes(body, keys, await labels())
 
     evictions = EvictionAdmissionHandler(settings.cluster, cluster, keys)
     workloads = WorkloadAdmissionHandler(settings.cluster, cluster, settings.joined_networks, keys)

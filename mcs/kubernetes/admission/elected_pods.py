@@ -9,14 +9,13 @@ therefore contains only the missing changes, and is usually empty.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import islice
 from typing import Final, cast
 
 import msgspec
 
 from mcs.errors import BadGroup, BadManifest
 from mcs.events.groups import Group
-from mcs.kubernetes.admission.hints import MAX_HINTS, find_annotation_warnings
+from mcs.kubernetes.admission.hints import list_hints
 from mcs.kubernetes.admission.not_elected import has_elect_annotation
 from mcs.kubernetes.admission.review_response import RequestingUser
 from mcs.kubernetes.cluster_labels import needs_cluster_labels
@@ -136,7 +135,7 @@ def admit_pod(
         patch = _patch_to_ordinary_pod(metadata, spec, user_spec, keys, trusted)
         warning = f"pod {name} is not elected: {away}, so it runs in this cluster if it fits"
         return PodAdmission(operations=patch, warnings=(warning,))
-    return _admit_as_proxy(pod, user_spec, keys, name, trusted, may_stay=may_stay)
+    return _admit_as_proxy(pod, user_spec, keys, name, trusted, may_stay=may_stay, labels=labels)
 
 
 def _admit_as_proxy(
@@ -147,6 +146,7 @@ def _admit_as_proxy(
     trusted: Mapping[str, str],
     *,
     may_stay: bool,
+    labels: Mapping[str, str],
 ) -> PodAdmission | PodRefusal:
     """Turn a new elected pod into a proxy, or refuse it if it is too large or has a bad group."""
     metadata, spec = get_dict(pod, "metadata"), get_dict(pod, "spec")
@@ -171,17 +171,12 @@ def _admit_as_proxy(
             *_warn_about_missing_group_size(name, unsized_group, keys),
             # Skip the hints for a pod that a controller created. The user already saw the same
             # hints when creating the workload, such as a Job.
-            *(_list_hints(pod, keys) if not get_list(metadata, "ownerReferences") else ()),
+            *(() if metadata.get("ownerReferences") else list_hints("Pod", pod, keys, labels)),
         ),
         # `log_bytes` estimates how much the pod adds to the event log. The API server can call the
         # webhook twice for one pod. To count it once, use 0 if it already has a proxy's spec.
         log_bytes=0 if is_copy else _LIFETIME_LOG_BYTES + measure_encoded_size(description),
     )
-
-
-def _list_hints(pod: Mapping[str, object], keys: Keys) -> Iterator[str]:
-    """Return a limited number of warnings about misspelled or misplaced annotations."""
-    return islice(find_annotation_warnings("Pod", pod, keys), MAX_HINTS)
 
 
 def _decode_with_spec(pod: Mapping[str, object], user_spec: Json) -> Pod:

@@ -1,5 +1,6 @@
 """Warnings about mcs annotations that are misspelled, on the wrong object, or set as labels.
 
+The same webhook adds the warnings of `topology_warnings`, since it sees every elected workload.
 The webhook sees only objects with a key that resembles an mcs key, and never refuses an object.
 """
 
@@ -7,15 +8,16 @@ from __future__ import annotations
 
 import difflib
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from functools import lru_cache
-from itertools import islice
+from itertools import chain, islice
 from typing import Final
 
 import msgspec
 
 from mcs.kubernetes.admission.policies import quote_cel
 from mcs.kubernetes.admission.review_response import decode_review_request, encode_review_response
+from mcs.kubernetes.admission.topology_warnings import find_topology_warnings
 from mcs.kubernetes.json_data import Json
 from mcs.names import Keys
 
@@ -51,16 +53,28 @@ _OK: Final = 200
 _BAD_REQUEST: Final = 400
 
 
-def review_annotation_mistakes(body: bytes, keys: Keys) -> tuple[int, bytes]:
+def review_annotation_mistakes(
+    body: bytes, keys: Keys, cluster_labels: Collection[str] = ()
+) -> tuple[int, bytes]:
     """Return the HTTP status and body that allow an AdmissionReview (v1), with any warnings."""
     try:
         request = decode_review_request(body)
-        messages = find_annotation_warnings(request.kind.kind, request.object or {}, keys)
-        warnings = [*dict.fromkeys(islice(messages, MAX_HINTS))]
+        warnings = list_hints(request.kind.kind, request.object or {}, keys, cluster_labels)
     except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
         message = f"the body is not a valid AdmissionReview: {error}"
         return _BAD_REQUEST, msgspec.json.encode({"message": message})
     return _OK, encode_review_response(request.uid, warnings=warnings)
+
+
+def list_hints(
+    kind: str, manifest: Mapping[str, object], keys: Keys, cluster_labels: Collection[str] = ()
+) -> list[str]:
+    """Return a limited number of warnings about the annotations and rules of a pod or workload."""
+    messages = chain(
+        find_annotation_warnings(kind, manifest, keys),
+        find_topology_warnings(manifest, keys, cluster_labels) if kind != "DaemonSet" else (),
+    )
+    return [*dict.fromkeys(islice(messages, MAX_HINTS))]
 
 
 def find_annotation_warnings(
