@@ -24,6 +24,7 @@ from mcs.names import GATE, OPEN_NAMESPACE, VIRTUAL_NODE_TAINT, format_placement
 from mcs.runtime.pod_writes import patch_pod
 from tests.control_planes.pods import path, plain, pod
 from tests.control_planes.served_webhook import KEYS, Serving, namespace
+from tests.kubernetes.pods.test_topology_rules import required, spread, term
 from tools.cluster.api import ApiError
 from tools.cluster.controlplane import ControlPlane, KubectlFailed
 from tools.polling import eventually
@@ -264,12 +265,20 @@ CLUSTER_RULES = {
     "custom-does-not-exist": require("country", "DoesNotExist"),
     "custom-selector": {"nodeSelector": {"country": "fr"}},
     "well-known-key": require("topology.kubernetes.io/region", "NotIn", "eu"),
+    "name-spread": spread(term(CLUSTER_NAME_LABEL)),
+    "name-anti-affinity": required("podAntiAffinity", term(CLUSTER_NAME_LABEL)),
+    "custom-spread": spread(term("disk"), term("country")),
+    "custom-affinity": required("podAffinity", term("country")),
+    "custom-anti-affinity": required("podAntiAffinity", term("country")),
 }
 OTHER_RULES = {
     "none": {},
     "node-not-in": require("disk", "NotIn", "de"),
     "node-does-not-exist": require("try", "DoesNotExist"),
     "node-selector": {"nodeSelector": {"kubernetes.io/os": "linux"}},
+    "node-spread": spread(term("disk")),
+    "node-anti-affinity": required("podAntiAffinity", term("disk")),
+    "preferred-spread": spread(term(CLUSTER_NAME_LABEL), term("country"), when="ScheduleAnyway"),
 }
 AVOIDS_OTHERS = {
     "avoids-another-cluster": require(CLUSTER_NAME_LABEL, "NotIn", "c", "c2"),
