@@ -26,8 +26,8 @@ async def create_setup(api, variant, cluster):
     """Create the objects of a variant. `is_cluster_ready` reports when they can be used."""
     setup, namespace = variant.clusters[cluster], variant.namespace
     path = f"/api/v1/namespaces/{namespace}"
-    labels = OPEN_NAMESPACE
-    await api.create("/api/v1/namespaces", {"metadata": {"name": namespace, "labels": labels}})
+    metadata = {"name": namespace, "labels": OPEN_NAMESPACE}
+    await api.create("/api/v1/namespaces", {"metadata": metadata})
     with ignore_status(409):
         await api.create(f"{path}/serviceaccounts", {"metadata": {"name": "default"}})
     residents = setup.nodes if setup.is_full or setup.residents else 0
@@ -57,27 +57,20 @@ async def create_setup(api, variant, cluster):
 
 
 async def is_cluster_ready(api):
-    """Return whether all nodes of cases accept pods, and all ResourceQuotas have a status."""
-    nodes = await api.items(f"/api/v1/nodes?labelSelector={CASE_KEY},type!=virtual-kubelet")
-    taints = [taint["key"] for node in nodes for taint in node["spec"]["taints"]]
-    quotas = await api.items("/api/v1/resourcequotas")
-    return not any(key.startswith("node.kubernetes.io/") for key in taints) and all(
-        quota["status"].get("used") for quota in quotas
-    )
+    """Return whether all ResourceQuotas have a status, without which they refuse every pod."""
+    return all(quota["status"].get("used") for quota in await api.items("/api/v1/resourcequotas"))
 
 
-async def remove_setup(api, variant, cluster):
-    """Remove the objects that cost CPU time, but not the namespace, whose deletion is slow."""
-    setup, path = variant.clusters[cluster], f"/api/v1/namespaces/{variant.namespace}"
-    if setup.is_full or setup.residents:
-        await api.delete(f"{path}/pods?labelSelector=resident")
-    if setup.quota:
-        await api.delete(f"{path}/resourcequotas/{NAME}")
-    if setup.autoscaler == "karpenter":
-        await api.delete(f"{_NODE_POOLS}/{variant.namespace}")
-    await api.delete(
-        f"/api/v1/nodes?labelSelector={CASE_KEY}={variant.namespace},type!=virtual-kubelet"
-    )
+async def remove_setups(api):
+    """Remove the nodes and resident pods of all cases.
+
+    The namespaces stay, because deleting a namespace takes dozens of requests.
+    """
+    for pod in await api.items("/api/v1/pods?labelSelector=resident"):
+        metadata = pod["metadata"]
+        await api.delete(f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}")
+    await api.delete(_NODE_POOLS)
+    await api.delete(f"/api/v1/nodes?labelSelector={CASE_KEY},type!=virtual-kubelet")
 
 
 def _build_resident(variant, cluster, number):

@@ -12,6 +12,12 @@ from tools.federation import Federation
 
 POLICY = {"stuck-after": 5, "grow-within": 20, "backoff": 2, "backoff-max": 10}
 _CLIENT_QPS = 200
+# Setting up the cases takes most of the CPU time. With these flags, a node is usable as soon as it
+# is created, and a new namespace gets no ConfigMap with the CA certificate.
+_CPU_SAVING_FLAGS = {
+    "apiserver": {"disable-admission-plugins": "TaintNodesByCondition"},
+    "controller-manager": {"controllers": "*,-root-ca-certificate-publisher-controller"},
+}
 _NODE_POOL_CRD = """
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -41,12 +47,12 @@ class DifferentialFederation(Federation):
         for name, plane in self.planes.items():
             file = plane.folder / "scheduler.json"
             file.write_text(json.dumps(_build_scheduler_configuration(name, plane.folder)))
-            # Hundreds of nodes would otherwise spend much CPU time on renewing their Leases.
             plane.options = Options(
+                # Hundreds of nodes would spend much CPU time on renewing their Leases.
                 node_monitor_grace_period_s=7200,
                 node_lease_s=3600,
                 client_qps=_CLIENT_QPS,
-                flags={"scheduler": {"config": str(file)}},
+                flags={**_CPU_SAVING_FLAGS, "scheduler": {"config": str(file)}},
             )
 
     async def _add_agent(self, name):
@@ -81,7 +87,11 @@ def _build_scheduler_configuration(cluster, folder):
         "apiVersion": "kubescheduler.config.k8s.io/v1",
         "kind": "KubeSchedulerConfiguration",
         "leaderElection": {"leaderElect": False},
-        "clientConnection": {"kubeconfig": str(folder / "scheduler.kubeconfig")},
+        "clientConnection": {
+            "kubeconfig": str(folder / "scheduler.kubeconfig"),
+            "qps": _CLIENT_QPS,
+            "burst": _CLIENT_QPS,
+        },
         "profiles": [{"schedulerName": "default-scheduler"}, *profiles],
     }
 

@@ -35,10 +35,10 @@ def build_case_node(variant, cluster, number):
         extended={_WIDGETS: "4"} if setup.has_widgets else {},
         version="v1.36.0",
     )
+    node["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
     if setup.rejects_pods:
         # KWOK starts every pod, so a stand-in replaces it as the kubelet of this node.
         del node["metadata"]["annotations"]
-        node["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
     return node
 
 

@@ -5,6 +5,7 @@ import contextlib
 import itertools
 import time
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 
 from tests.differential.admission import serve_webhooks
@@ -12,7 +13,7 @@ from tests.differential.case_setup import (
     create_setup,
     ignore_status,
     is_cluster_ready,
-    remove_setup,
+    remove_setups,
 )
 from tests.differential.cases import SOURCE, Case, Variant
 from tests.differential.comparison import Outcome, list_shortfalls, list_violations, summarize_pods
@@ -37,8 +38,11 @@ LIMIT_S = 150.0
 With the federation's policy, two detours take at most 50 s, and the source's turn begins after at
 most 30 s. The rest of the time is for the stand-ins and for a busy machine.
 """
-QUIET_S = 20.0
-"""The time without progress after which a workload counts as Pending."""
+QUIET_S = 15.0
+"""The time without progress after which a workload counts as Pending.
+
+kube-scheduler retries a pod within ten seconds of a change in the cluster.
+"""
 # Most workloads are on their way when the outage starts, and the others are created during it.
 OUTAGE_STARTS_S = 0.7 * MAX_DELAY_S
 # Agents notice a missing scheduler after 20 s. A new agent also has to wait for the old Lease.
@@ -46,6 +50,7 @@ OUTAGE_DURATIONS_S = {"scheduler": 25.0, "agent-c1": 5.0, "agent-c2": 5.0}
 # Each `mcs why` reads the whole event log, which would starve the cases that are still running.
 MAX_EXPLANATIONS = 10
 _POLL_S = 1.0
+_CONCURRENT_REQUESTS = 24
 
 
 @dataclass
@@ -104,7 +109,7 @@ class RunningVariant:
         for stand_ins in self._stand_ins:
             await stand_ins.reconcile(self._history.list_existing_pods(self.namespace))
         outcome = summarize_pods(self._history.list_pods(self.namespace), self._refusal)
-        if outcome != self.outcome:
+        if outcome != self.outcome or self._is_plain_workload_on_its_way():
             self.outcome, self._changed_s = outcome, time.monotonic()
 
     def is_settled(self, since_s):
@@ -118,6 +123,17 @@ class RunningVariant:
         path = f"{format_collection_path(self._kind, self.namespace)}/{NAME}"
         with ignore_status(404):
             await self._api.delete(path, {"propagationPolicy": "Background"})
+
+    def _is_plain_workload_on_its_way(self):
+        """Return whether a plain workload waits for a controller, which may be slow under load."""
+        if self._variant.is_elected:
+            return False
+        pods = self._history.list_existing_pods(self.namespace)
+        return (
+            not pods
+            or self._stand_ins[0].is_scaling_up
+            or any(pod.phase == "Pending" and not _is_blocked(pod) for pod in pods)
+        )
 
     async def _try_create(self, path, manifest):
         try:
@@ -146,7 +162,7 @@ class Runner:
             await eventually(lambda api=plane.api: is_cluster_ready(api), interval_s=_POLL_S)
         outage = self._cause_outage(cases[0].outage)
         *results, _ = await asyncio.gather(*map(self._run_case, cases), outage)
-        await asyncio.gather(*itertools.starmap(remove_setup, setups))
+        await asyncio.gather(*(remove_setups(plane.api) for plane in self._planes.values()))
         return results
 
     async def _cause_outage(self, name):
@@ -236,6 +252,14 @@ class Runner:
         return evidence
 
 
+def _is_blocked(pod):
+    """Return whether the source's schedulers have rejected a Pending pod, or ignore it."""
+    name = pod.manifest["spec"]["schedulerName"]
+    has_scheduler = name == "default-scheduler" or SOURCE in name
+    is_rejected = pod.is_unschedulable and "nominatedNodeName" not in pod.manifest["status"]
+    return is_rejected or not (has_scheduler or pod.node)
+
+
 def list_variants(cases):
     return [Variant(case, is_elected) for case in cases for is_elected in (False, True)]
 
@@ -244,6 +268,8 @@ def list_variants(cases):
 async def start_runner(cases):
     """Start a federation that can run these cases, and yield it with a runner."""
     variants = list_variants(cases)
+    # Each API request occupies a thread, and the default pool has only a few threads.
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(_CONCURRENT_REQUESTS))
     async with DifferentialFederation(variants) as federation, serve_webhooks(federation, variants):
         history = PodHistory(federation.planes)
         history.begin()

@@ -32,6 +32,10 @@ class StandIns:
         self._boot_ends_s = None
         self._first_seen_s = {}
 
+    @property
+    def is_scaling_up(self):
+        return self._boot_ends_s is not None
+
     async def reconcile(self, pods):
         """Take the steps that are due for the existing pods of the variant."""
         pods = [pod for pod in pods if pod.cluster == self._cluster]

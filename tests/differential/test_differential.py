@@ -27,7 +27,9 @@ pytestmark = [
 ]
 
 
-async def test_an_elected_workload_is_never_worse_off_than_a_plain_workload():
+async def test_an_elected_workload_is_never_worse_off_than_a_plain_workload(monkeypatch):
+    # The control planes use more memory and less CPU time if Go collects garbage less often.
+    monkeypatch.setenv("GOGC", "400")
     cases = [generate_case(SEED, number) for number in range(FIRST, FIRST + CASES)]
     results = []
 
