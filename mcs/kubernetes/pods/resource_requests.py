@@ -12,7 +12,8 @@ rules are documented as part of the API:
 
 Limits do not count, because the API server has already copied them to missing requests. For a bound
 pod, each container counts with the maximum of its requested, allocated and actual resources
-(`UseStatusResources`), so a pod that is being resized counts with its peak.
+(`UseStatusResources`), so a pod that is being resized counts with its peak. The same applies to
+pod-level requests.
 """
 
 from __future__ import annotations
@@ -62,7 +63,7 @@ def compute_bound_pod_requests(pod: Pod) -> Resources:
         for status in _container_resources.decode(raw) or ()
         if status.resources is not None
     }
-    if not granted:
+    if not granted and pod.status.resources is None:
         return _compute_total(pod.spec, _parse_requests)
     infeasible = any(
         condition.type == "PodResizePending" and condition.reason == "Infeasible"
@@ -74,24 +75,38 @@ def compute_bound_pod_requests(pod: Pod) -> Resources:
         container.name for container in pod.spec.init_containers or () if _is_sidecar(container)
     }
 
-    def compute_peak(container: Container) -> Resources:
+    def compute_peak(
+        requested: Resources, actual: ResourceRequirements, allocated: _Amounts | None
+    ) -> Resources:
+        parts = [_parse_amounts(actual.requests), _parse_amounts(allocated)]
+        # An infeasible resize will never be granted, so the new requests do not count.
+        return maximum(parts if infeasible else [requested, *parts])
+
+    def compute_container_peak(container: Container) -> Resources:
         status = granted.get(container.name) if container.name in long_running else None
         if status is None or status.resources is None:
             return _parse_requests(container)
-        parts = [
-            _parse_amounts(status.resources.requests),
-            _parse_amounts(status.allocated_resources),
-        ]
-        # An infeasible resize will never be granted, so the new requests do not count.
-        return maximum(parts if infeasible else [_parse_requests(container), *parts])
+        return compute_peak(
+            _parse_requests(container), status.resources, status.allocated_resources
+        )
 
-    return _compute_total(pod.spec, compute_peak)
+    pod_level = None
+    if pod.spec.resources is not None and pod.status.resources is not None:
+        pod_level = compute_peak(
+            _parse_amounts(pod.spec.resources.requests),
+            pod.status.resources,
+            pod.status.allocated_resources,
+        )
+    return _compute_total(pod.spec, compute_container_peak, pod_level)
 
 
-def _compute_total(spec: PodSpec, requests: Callable[[Container], Resources]) -> Resources:
+def _compute_total(
+    spec: PodSpec, requests: Callable[[Container], Resources], pod_level: Resources | None = None
+) -> Resources:
     """Compute a pod's total requests from its containers, init containers and overhead.
 
-    The module docstring describes the rules.
+    The module docstring describes the rules. If `pod_level` is given, its amounts replace those of
+    the pod-level requests in `spec`.
     """
     running = _sum_resources(requests(container) for container in spec.containers)
     sidecars: Resources = {}
@@ -108,7 +123,7 @@ def _compute_total(spec: PodSpec, requests: Callable[[Container], Resources]) ->
     if spec.resources is not None:
         for name, amount in _parse_amounts(spec.resources.requests).items():
             if name in _POD_LEVEL or name.startswith(_HUGE_PAGES):
-                total[name] = amount
+                total[name] = amount if pod_level is None else pod_level.get(name, 0)
     if spec.overhead:
         total = add(total, _parse_amounts(spec.overhead))
     return clamp_amounts({name: amount for name, amount in total.items() if amount})

@@ -203,6 +203,32 @@ def test_a_bound_pod_uses_the_maximum_of_requested_and_allocated_resources(case)
     assert compute_bound_pod_requests(pod) == {"cpu": cpu}
 
 
+@pytest.mark.parametrize(
+    ("requested", "actual", "allocated", "conditions", "expected"),
+    [
+        ("1", "8", "1", [], 8000),
+        ("1", "1", "8", [], 8000),
+        ("8", "1", "1", [], 8000),
+        ("64", "1", "2", [INFEASIBLE], 2000),
+    ],
+)
+def test_a_pod_that_is_resized_at_the_pod_level_uses_its_peak(
+    requested, actual, allocated, conditions, expected
+):
+    fields = {
+        "containers": [container(memory="1Mi")],
+        "resources": {"requests": {"cpu": requested}},
+    }
+    status = {
+        "resources": {"requests": {"cpu": actual, "memory": "1Gi"}},
+        "allocatedResources": {"cpu": allocated},
+        "conditions": conditions,
+    }
+    pod = msgspec.json.decode(msgspec.json.encode({"spec": fields, "status": status}), type=Pod)
+
+    assert compute_bound_pod_requests(pod) == {"cpu": expected, "memory": MI}
+
+
 def test_requests_beyond_64_bits_are_capped():
     asked = {"name": "c", "resources": {"requests": {"memory": "8Ei"}}}
     spec = msgspec.convert({"containers": [asked, asked, asked]}, PodSpec)
