@@ -6,6 +6,8 @@ the lowest priority of the highest-priority victim, and then the fewest victims.
 preempts nothing after all, the pod is moved like any other that cannot start (see `relocation`).
 
 A pod's priority in a cluster is the value that its PriorityClass has in that cluster.
+
+kube-scheduler does not preempt pods to free DRA devices, so a victim's devices count as still used.
 """
 
 from __future__ import annotations
@@ -19,11 +21,14 @@ from typing import Final, NamedTuple
 
 from mcs.decisions.capacity.selection import ClusterSelector, NodeChoice
 from mcs.decisions.node_fit import DEFAULT_PODS, find_node_exclusion
+from mcs.decisions.runtime_classes import RuntimeClassResolver
 from mcs.events.constraints import Dependency
 from mcs.events.object_values import ReportedPriorityClass
 from mcs.kubernetes.objects.dependencies import PRIORITY_CLASS
+from mcs.kubernetes.objects.devices import select_device_requests
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.state import State
+from mcs.projections.tables import SCHEMA_WITH_GUARANTEE
 from mcs.quantities import PODS, Resources
 
 MAX_PODS: Final = 20_000
@@ -87,6 +92,7 @@ class PreemptionPlanner:
     def __init__(self, state: State, selection: ClusterSelector) -> None:
         self._state = state
         self._selection = selection
+        self._resolve = RuntimeClassResolver(state).resolve
         self._priority_classes: dict[str, dict[str, ReportedPriorityClass]] = {}
         self._resolved: dict[tuple[str, str], ResolvedPriority | None] = {}
         self._priorities: dict[tuple[str, str], dict[str, int]] = {}
@@ -142,7 +148,7 @@ class PreemptionPlanner:
         if cluster not in self._get_priorities(shape) or not self._has_lower(shape, cluster):
             return 0
         required, nodes = (
-            _get_required(shape.requests),
+            _get_required(self._resolve(shape, cluster).requests),
             self._state.inventory.nodes.get(cluster, {}),
         )
         self._examined_nodes += len(nodes)
@@ -169,13 +175,14 @@ class PreemptionPlanner:
         option = self._find_option(shape, (cluster,))
         assert option is not None, "the caller must choose a cluster in which the pod fits"
         self._accept(option)
-        self._selection.reserve(option.choice, shape.requests)
+        self._selection.reserve(option.choice, self._resolve(shape, cluster).requests)
         return option.choice.node
 
     def cancel_reservation(self, shape: EquivalenceClass, cluster: str, node: str) -> None:
         """Cancel the reservation for one pod on a node, and the preemptions planned for it."""
         self._victims[NodeChoice(cluster, node)].pop()
-        self._selection.cancel_reservation(NodeChoice(cluster, node), shape.requests)
+        requests = self._resolve(shape, cluster).requests
+        self._selection.cancel_reservation(NodeChoice(cluster, node), requests)
         self._reserved_nodes[cluster].append(node)
 
     def _accept(self, option: PreemptionOption) -> None:
@@ -232,7 +239,10 @@ class PreemptionPlanner:
         node_capacity = self._inspect_node(pods, cluster, node)
         if node_capacity is None:
             return None
-        (free, lower), required = node_capacity, _get_required(pods.requests)
+        (free, lower), required = (
+            node_capacity,
+            _get_required(self._resolve(pods, cluster).requests),
+        )
         # Pods that were reserved on this node earlier might already require the preemption of other
         # pods. Those victims will be preempted in any case, so they are not counted as a cost of
         # placing the current pod.
@@ -256,6 +266,7 @@ class PreemptionPlanner:
 
         The result is None if the pod could not run on the node even if it were empty.
         """
+        pods = self._resolve(pods, cluster)
         node, required = self._state.inventory.nodes[cluster][name], _get_required(pods.requests)
         offered = {PODS: DEFAULT_PODS} | node.allocatable
         if any(offered.get(each, 0) < amount for each, amount in required.items()):
@@ -268,7 +279,12 @@ class PreemptionPlanner:
         )
         free = {each: offered.get(each, 0) - used.get(each, 0) for each in required}
         on_node = self._get_candidates(cluster).get(name, ())
-        return free, [each for each in on_node if each.priority < priority]
+        lower = [each for each in on_node if each.priority < priority]
+        devices = {*select_device_requests(required), *(required.keys() & node.dra_resources)}
+        if devices and self._state.schema >= SCHEMA_WITH_GUARANTEE:
+            kept = dict.fromkeys(devices, 0)
+            lower = [each._replace(requests=each.requests | kept) for each in lower]
+        return free, lower
 
     def _has_lower(self, pods: EquivalenceClass, cluster: str) -> bool:
         """Return whether any pod in a cluster has a lower priority than the waiting `pods`."""

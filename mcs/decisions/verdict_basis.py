@@ -10,6 +10,7 @@ import msgspec
 
 from mcs.decisions.capacity.selection import ClusterSelector
 from mcs.decisions.node_fit import find_node_exclusion
+from mcs.decisions.runtime_classes import resolve_runtime_class
 from mcs.events.decisions import Excluded, Exclusion, Fits, GroupTooLarge, Insufficient, Verdict
 from mcs.names import format_placement_id
 from mcs.projections.proxy import Proxy
@@ -93,6 +94,7 @@ def get_free_capacity_by_node(
     state: State, selection: ClusterSelector, proxy: Proxy, cluster: str, resource: str
 ) -> dict[str, int]:
     """Return the free amount of a resource on each eligible node."""
+    proxy = resolve_runtime_class(state, proxy, cluster)
     return {
         name: node.allocatable.get(resource, 0)
         - selection.scores.get_used_resources(cluster, name).get(resource, 0)
@@ -140,6 +142,7 @@ def _list_exclusion_facts(
     if excluded.reason is Exclusion.BACKOFF:
         tried = [each for each in state.ledger.list_attempts(proxy.uid) if each.target == cluster]
         return (("charge", tried[-1].id),) if tried else ()
+    proxy = resolve_runtime_class(state, proxy, cluster)
     nodes = [
         ("node", cluster, name)
         for name, node in state.inventory.nodes.get(cluster, {}).items()

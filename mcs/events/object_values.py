@@ -6,6 +6,7 @@ It depends on the kind of the object:
     Namespace                               c1,c3;restricted
     ServiceAccount, PersistentVolumeClaim   c1,c3
     PriorityClass                           100;Never;default;only=c1,c3
+    RuntimeClass                            {"selector":{"pool":"sandbox"},"overhead":{"cpu":250}}
 
 Agents write these values in `mcs.kubernetes.objects`.
 """
@@ -19,6 +20,8 @@ from typing import Final
 
 import msgspec
 
+from mcs.events.constraints import Toleration
+from mcs.events.event import Count, EventPart
 from mcs.names import ALL_SOURCES
 
 _PRIORITY_CLASS: Final = re.compile(
@@ -62,6 +65,26 @@ class ReportedPriorityClass(msgspec.Struct, frozen=True, kw_only=True):
     def is_open_to(self, source: str) -> bool:
         """Return whether pods of the source cluster may use this PriorityClass."""
         return source not in self.refused and (self.only is None or source in self.only)
+
+
+class ReportedRuntimeClass(EventPart, frozen=True, kw_only=True):
+    """The node selector, tolerations and overhead that a RuntimeClass adds to its pods."""
+
+    selector: dict[str, str] = {}
+    tolerations: tuple[Toleration, ...] = ()
+    overhead: dict[str, Count] = {}
+
+
+@lru_cache(maxsize=1024)
+def parse_runtime_class(value: str) -> ReportedRuntimeClass:
+    """Parse the text in which an agent reports a RuntimeClass.
+
+    Empty or malformed text gives a class that adds nothing to its pods.
+    """
+    try:
+        return msgspec.json.decode(value, type=ReportedRuntimeClass)
+    except (msgspec.DecodeError, UnicodeError, RecursionError):
+        return ReportedRuntimeClass()
 
 
 @lru_cache(maxsize=1024)

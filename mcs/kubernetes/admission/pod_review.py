@@ -4,17 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import Final
+from typing import Final, cast
 
 import msgspec
 
 from mcs.kubernetes.admission.elected_pods import PodAdmission, PodRefusal, admit_pod
+from mcs.kubernetes.admission.not_elected import has_elect_annotation
 from mcs.kubernetes.admission.review_response import (
     AdmissionRequest,
     decode_review_request,
     encode_review_response,
 )
-from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.json_data import Json, get_dict
 from mcs.names import Keys
 
 _OK: Final = 200
@@ -32,6 +33,7 @@ def review_pod(
     home: str = "",
     labels: Mapping[str, str] = {},
     away: str = "",
+    class_labels: str = "",
 ) -> tuple[int, bytes]:
     """Return the HTTP status and body that respond to the AdmissionReview (v1) of a pod.
 
@@ -46,11 +48,15 @@ def review_pod(
         home: See `admit_pod`.
         labels: See `admit_pod`.
         away: See `admit_pod`.
+        class_labels: The node selector keys that a RuntimeClass gave a new pod (see
+            `runtime_classes`).
     """
     try:
         request = decode_review_request(body)
         admit = partial(admit_pod, keys=keys, home=home, labels=labels, away=away)
         decision = _decide(request, admit)
+        if class_labels and isinstance(decision, PodAdmission):
+            decision = _annotate_class_labels(decision, request.object or {}, keys, class_labels)
         if isinstance(decision, PodAdmission) and decision.log_bytes and not request.dry_run:
             reason = over_budget(request.namespace, decision.log_bytes)
             decision = PodRefusal(message=reason, code=_TOO_MANY_REQUESTS) if reason else decision
@@ -81,6 +87,19 @@ def _decide(
         old=old,
         creator=request.user_info,
     )
+
+
+def _annotate_class_labels(
+    decision: PodAdmission, pod: Json, keys: Keys, labels: str
+) -> PodAdmission:
+    """Return the decision with a patch that records the labels on an elected pod."""
+    annotations = cast(dict[str, str], get_dict(get_dict(pod, "metadata"), "annotations"))
+    key = keys.runtime_class_labels_annotation
+    if not has_elect_annotation(annotations, keys) or annotations.get(key) == labels:
+        return decision
+    path = f"/metadata/annotations/{key.replace('/', '~1')}"
+    operation: Json = {"op": "add", "path": path, "value": labels}
+    return msgspec.structs.replace(decision, operations=(*decision.operations, operation))
 
 
 def _encode_error(message: str) -> bytes:

@@ -9,6 +9,7 @@ The content of `ObjectObserved.value` depends on the kind:
 - Namespace: the same list, followed by `;` and its Pod Security level if it has one
 - ResourceQuota or LimitRange: a digest of its spec
 - PriorityClass: see `priority_classes`
+- RuntimeClass: see `runtime_classes`
 """
 
 from __future__ import annotations
@@ -34,9 +35,11 @@ from mcs.kubernetes.kinds import (
     Object,
     PriorityClass,
     QuotaOrLimitRange,
+    RuntimeClass,
 )
 from mcs.kubernetes.objects.dependencies import PRESENT_IN_EVERY_CLUSTER
 from mcs.kubernetes.objects.priority_classes import MAX_SOURCES, encode_priority_class
+from mcs.kubernetes.objects.runtime_classes import encode_runtime_class
 from mcs.names import ALL_SOURCES, NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS
 
 REPORTED_KINDS: Final[tuple[Kind[Any], ...]] = (
@@ -84,6 +87,8 @@ def observe_referenced_object(kind: Kind[Any], item: Object) -> ObjectObserved |
         value = hashlib.blake2b(item.spec, digest_size=8).hexdigest()
     if isinstance(item, PriorityClass):
         value = encode_priority_class(item)
+    if isinstance(item, RuntimeClass):
+        value = encode_runtime_class(item)
     return ObjectObserved(kind=kind.name, name=metadata.name, namespace=namespace, value=value)
 
 

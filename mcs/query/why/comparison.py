@@ -14,6 +14,7 @@ from rich.console import Group, RenderableType
 
 from mcs.decisions.capacity.selection import ClusterSelector
 from mcs.decisions.node_fit import count_replicas, find_node_exclusion, fits_empty_node
+from mcs.decisions.runtime_classes import resolve_runtime_class
 from mcs.events.decisions import Excluded, Verdict
 from mcs.projections.placement import Placement
 from mcs.projections.proxy import Proxy
@@ -83,12 +84,15 @@ class ClusterFitChange(msgspec.Struct, frozen=True, kw_only=True):
 
 def find_placement_options(state: State, proxy: Proxy) -> PlacementOptions:
     """Find where a pod would fit in a state if no other pod were waiting."""
+    resolved = {name: resolve_runtime_class(state, proxy, name) for name in state.inventory.nodes}
     fitting_nodes = {
         name: frozenset(
             node.name
             for node in nodes.values()
-            if not find_node_exclusion(proxy.constraints, node)
-            and count_replicas(proxy.requests, node, state.inventory.get_used(name, node.name))[0]
+            if not find_node_exclusion(resolved[name].constraints, node)
+            and count_replicas(
+                resolved[name].requests, node, state.inventory.get_used(name, node.name)
+            )[0]
         )
         for name, nodes in state.inventory.nodes.items()
     }
@@ -115,10 +119,11 @@ def compare_placement_options(
     for name in sorted(before.verdicts.keys() | now.verdicts.keys()):
         had, has = (each.fitting_nodes.get(name, frozenset()) for each in (before, now))
         nodes = state.inventory.nodes.get(name, {})
+        pod = resolve_runtime_class(state, proxy, name)
         occupied = {
             node
             for node in had - has
-            if node in nodes and fits_empty_node(proxy.requests, proxy.constraints, nodes[node])
+            if node in nodes and fits_empty_node(pod.requests, pod.constraints, nodes[node])
         }
         change = ClusterFitChange(
             cluster=name,

@@ -17,6 +17,7 @@ import msgspec
 from mcs.errors import BadQuantity
 from mcs.events.observations import NodeObserved
 from mcs.kubernetes.kinds import NODES, Node
+from mcs.kubernetes.objects.devices import DEVICE_CLASS_PREFIX
 from mcs.kubernetes.observations import observe_node
 from mcs.names import Keys
 from mcs.ports import Clock, Cluster
@@ -111,7 +112,10 @@ class NodeInformer(Informer[Node, CachedNode]):
         if not additional:
             return node
         amounts = dict(sorted({**node.allocatable, **additional}.items()))
-        return msgspec.structs.replace(node, allocatable=interned(amounts))
+        extended = tuple(
+            sorted(name for name in additional if not name.startswith(DEVICE_CLASS_PREFIX))
+        )
+        return msgspec.structs.replace(node, allocatable=interned(amounts), dra_resources=extended)
 
 
 def _node_name(node: CachedNode) -> str:

@@ -4,6 +4,7 @@ import pytest
 
 from mcs.errors import Forbidden, NotFound
 from mcs.events.observations import DelegateObserved, NodeObserved, PodObserved, PodsObserved
+from mcs.kubernetes.kinds import NODES
 from mcs.kubernetes.objects.devices import DEVICE_CLASSES, RESOURCE_CLAIMS, RESOURCE_SLICES
 from mcs.runtime.informers.devices import API_PROBE_INTERVAL_S, RECOUNT_INTERVAL_S
 from tests.agent.observer.test_observer import TO_C1, Target, placed
@@ -127,3 +128,20 @@ async def test_the_observer_runs_without_the_dra_api_or_permission_to_read_it(re
     before, after = target.published("capacity", NodeObserved)
     assert GPU not in before.allocatable
     assert after.allocatable[GPU] == 1
+
+
+@pytest.mark.parametrize(("from_plugin", "expected"), [("0", ("a.io/gpu",)), ("1", ())])
+async def test_a_node_names_the_extended_resources_that_dra_provides(from_plugin, expected):
+    target = Target()
+    await target.node("n1")
+    status = {"status": {"allocatable": {"a.io/gpu": from_plugin}}}
+    await target.cluster.patch(NODES, "n1", status, subresource="status")
+    await publish_devices(target.cluster, "a")
+    await target.cluster.patch(
+        DEVICE_CLASSES, "gpu", {"spec": {"extendedResourceName": "a.io/gpu"}}
+    )
+    async with target.running():
+        pass
+
+    (node,) = target.published("capacity", NodeObserved)
+    assert (node.allocatable["a.io/gpu"], node.dra_resources) == (1, expected)
