@@ -16,6 +16,7 @@ from mcs.agent.peers.evictions import EvictionAdmissionHandler
 from mcs.agent.webhook.certificates import CertificateSecret
 from mcs.agent.webhook.log_budget import EventLogRateLimiter
 from mcs.agent.webhook.registration import WebhookRegistration
+from mcs.agent.webhook.runtime_classes import fetch_class_labels
 from mcs.agent.webhook.webhook import WebhookController
 from mcs.agent.webhook.workloads import WorkloadAdmissionHandler
 from mcs.errors import BadSettings
@@ -105,6 +106,7 @@ async def start_webhook(
             home=local_target,
             labels=await labels(),
             away=unavailable_reason,
+            class_labels=await fetch_class_labels(cluster, body),
         )
 
     async def review_result(body: bytes) -> tuple[int, bytes]:

@@ -55,24 +55,26 @@ class FreeGangCapacity:
 
     def reserve(self, shape: EquivalenceClass, cluster: str) -> str:
         """Reserve capacity for one pod in a cluster where it fits, and return the node's name."""
-        pod = (shape.requests, shape.constraints, cluster)
-        node = self._selection.scores.compute_cluster_fit(*pod).node
+        shape = self._selection.runtime_classes.resolve(shape, cluster)
+        node = self._selection.compute_class_fit(shape, cluster).node
         if node and shape.key.conflict:
             node = next(iter(self._list_unshared_nodes(shape, cluster)), "")
             self._taken.add((shape.key.conflict, NodeChoice(cluster, node)))
         if not node:
             assert self._growth is not None, "the caller must choose a cluster where the pod fits"
-            node = self._growth.scores.compute_cluster_fit(*pod).node
+            node = self._growth.compute_class_fit(shape, cluster).node
         self._selection.reserve(NodeChoice(cluster, node), shape.requests)
         return node
 
     def cancel_reservation(self, shape: EquivalenceClass, cluster: str, node: str) -> None:
         """Cancel the reservation for one pod on a node."""
+        shape = self._selection.runtime_classes.resolve(shape, cluster)
         self._taken.discard((shape.key.conflict, NodeChoice(cluster, node)))
         self._selection.cancel_reservation(NodeChoice(cluster, node), shape.requests)
 
     def _list_unshared_nodes(self, shape: EquivalenceClass, cluster: str) -> list[str]:
         """Return the real nodes with room for a pod that no conflicting member has taken."""
+        shape = self._selection.runtime_classes.resolve(shape, cluster)
         nodes = self._selection.scores.list_nodes_with_room(
             shape.requests, shape.constraints, cluster
         )

@@ -141,7 +141,8 @@ def _reserve(
     def is_allowed(pods: EquivalenceClass, cluster: str) -> bool:
         if cluster in excluded or not (counts_nodes and pods.key.conflict):
             return cluster not in excluded
-        nodes = selection.scores.list_nodes_with_room({}, pods.constraints, cluster)
+        constraints = selection.runtime_classes.resolve(pods, cluster).constraints
+        nodes = selection.scores.list_nodes_with_room({}, constraints, cluster)
         return len(nodes) >= conflicts[pods.key.conflict]
 
     members = {

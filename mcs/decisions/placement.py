@@ -37,6 +37,7 @@ from mcs.decisions.preemption import PreemptionPlanner
 from mcs.decisions.refusals import exclude_too_small_clusters
 from mcs.decisions.relocation import relocate_stuck_pods
 from mcs.decisions.retry_order import list_search_stages
+from mcs.decisions.runtime_classes import resolve_runtime_class
 from mcs.decisions.scale_up import may_scale_up
 from mcs.decisions.topology import TopologyPlanner
 from mcs.events.decisions import GroupExceedsCycleBudget, PodPlaced
@@ -262,8 +263,8 @@ class PlacementCycle:
         ]
         events = mark_gang_start(self._state, outcome, events)
         if events and not self._budget.try_add_all_decisions(events):
-            for uid, choice in outcome.places.items():
-                self.selection.cancel_reservation(choice, proxies[uid].requests)
+            for event in events:
+                self.selection.cancel_reservation(outcome.places[event.uid], event.requests)
             if self._budget.fits_empty_cycle(events):
                 return None
             outcome = GangOutcome(waiting_for=WaitingReasons({}, GroupExceedsCycleBudget()))
@@ -275,6 +276,7 @@ class PlacementCycle:
         """Build the decision to place a pod, and mark its delegate's name as used in this cycle."""
         name = self._choose_delegate_name(proxy, choice.target)
         self._names.add((choice.target, proxy.namespace, name))
+        proxy = resolve_runtime_class(self._state, proxy, choice.target)
         return build_pod_placed(proxy, choice, name, self.preemption.pop_victims(choice))
 
     def _defer(self, unplaced: UnplacedPods) -> bool:

@@ -76,7 +76,7 @@ class TopologyPlanner:
     def __init__(self, state: State, selection: ClusterSelector) -> None:
         self._state = state
         self._selection = selection
-        self._applied: dict[tuple[str, str, bytes], list[_AppliedRule]] = {}
+        self._applied: dict[object, list[_AppliedRule]] = {}
         self._counts: dict[ReplicaSetKey, list[ReplicaCounts]] = defaultdict(list)
         self._replicas: dict[ReplicaSetKey, list[Replica]] = {}
         # Other caches use an equivalence class by identity, so equal variants share one object.
@@ -135,7 +135,7 @@ class TopologyPlanner:
         key, rules = pods.key, pods.constraints.topology
         if not rules or key.group or key.problem:
             return ()
-        cache_key = (key.source, key.namespace, key.shape)
+        cache_key = (key.source, key.namespace, key.shape, key.needs)
         if cache_key not in self._applied:
             applied = (self._apply_rule(pods, rule) for rule in rules[:MAX_TOPOLOGY_RULES])
             self._applied[cache_key] = sorted(
@@ -145,7 +145,10 @@ class TopologyPlanner:
         return self._applied[cache_key]
 
     def _apply_rule(self, pods: EquivalenceClass, rule: TopologyRule) -> _AppliedRule:
-        domains = DomainMap(self._selection, _remove_rules(pods.constraints), rule.key)
+        def get_constraints(cluster: str) -> Constraints:
+            return _remove_rules(self._selection.runtime_classes.resolve(pods, cluster).constraints)
+
+        domains = DomainMap(self._selection, get_constraints, rule.key)
         counts = ReplicaCounts(self._state, pods.key.source, rule, domains)
         key = (pods.key.source, pods.key.namespace, rule.selector)
         for replica in self._list_replicas(key):

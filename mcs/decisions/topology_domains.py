@@ -7,7 +7,7 @@ labels of their cluster, so the same code handles node labels and cluster labels
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple
 
 from mcs.decisions.capacity.selection import ClusterSelector
@@ -65,11 +65,14 @@ class DomainMap:
         is_too_fine: Whether a cluster has more than `MAX_DOMAINS_PER_CLUSTER` domains.
     """
 
-    def __init__(self, selection: ClusterSelector, constraints: Constraints, key: str) -> None:
+    def __init__(
+        self, selection: ClusterSelector, get_constraints: Callable[[str], Constraints], key: str
+    ) -> None:
         self.by_cluster: dict[str, frozenset[str]] = {}
         self.unknown: set[str] = set()
         growth = selection.scale_up_selector
         for cluster in selection.filter.clusters:
+            constraints = get_constraints(cluster)
             real = selection.scores.list_node_examples(constraints, cluster)
             new = growth.scores.list_node_examples(constraints, cluster) if growth else []
             values = (value for node in (*real, *new) for value in _list_values(node, key))

@@ -222,6 +222,14 @@ PERMISSIONS: Final = (
     ),
     Permission(
         PermissionScope.CLUSTER,
+        ["runtimeclasses"],
+        ["get"],
+        "keep the node selector of a RuntimeClass from following its pods to other clusters",
+        group="node.k8s.io",
+        roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
         ["networkpolicies"],
         _WATCH,
         "check which clients may connect to remote pods",

@@ -28,6 +28,7 @@ from mcs.kubernetes.kinds import Node, Pod, Raw
 from mcs.kubernetes.nodes.node_pools import KARPENTER_POOL_LABEL
 from mcs.kubernetes.objects.copies import restore_names_of_copied_objects
 from mcs.kubernetes.objects.dependencies import list_pod_dependencies
+from mcs.kubernetes.objects.runtime_classes import parse_overhead
 from mcs.kubernetes.objects.task_results import list_task_result_dependencies
 from mcs.kubernetes.ownership import find_local_placement, is_ungated, is_virtual_node
 from mcs.kubernetes.pod_phase import get_phase
@@ -191,6 +192,11 @@ def observe_proxy(pod: Pod, keys: Keys, labels: Mapping[str, str] = {}) -> Proxy
             may_stay=pod.spec.scheduler_name != SCHEDULER_NAME
             and not needs_cluster_labels(user.spec, labels),
         )
+        if overhead := user.pod.spec.overhead:
+            constraints = msgspec.structs.replace(
+                observed.constraints, overhead=parse_overhead(overhead)
+            )
+            observed = msgspec.structs.replace(observed, constraints=constraints)
     except (BadManifest, BadQuantity) as error:
         return msgspec.structs.replace(identity, problem=str(error)[:MAX_PROBLEM_LENGTH])
     problem = check_observation_size(observed)

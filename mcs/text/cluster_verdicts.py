@@ -12,6 +12,7 @@ import msgspec
 from mcs.decisions.capacity.selection import ClusterSelector
 from mcs.decisions.gang_scheduling import place_group
 from mcs.decisions.preemption import PreemptionPlanner
+from mcs.decisions.runtime_classes import resolve_runtime_class
 from mcs.decisions.topology import TopologyPlanner
 from mcs.decisions.verdict_basis import (
     FactsBehindVerdict,
@@ -136,6 +137,7 @@ def _reserve(
         return
     choice = selection.choose(line)
     if choice is not None:
+        proxy = resolve_runtime_class(state, proxy, choice.target)
         reservations.setdefault(choice.target, []).append(
             build_reservation_for_pod_ahead(proxy, choice.node)
         )
@@ -195,6 +197,7 @@ def _describe_shortage(
     state: State, selection: ClusterSelector, proxy: Proxy, name: str, resource: str
 ) -> StyledText:
     """Describe how much of a resource a pod requests, and the most that any node has free."""
+    proxy = resolve_runtime_class(state, proxy, name)
     free = get_free_capacity_by_node(state, selection, proxy, name, resource)
     summary = build_text(wait(f"not enough {resource}"))
     if not free:

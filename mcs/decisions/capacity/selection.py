@@ -9,9 +9,9 @@ reach the same results as the scheduler.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import cached_property
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 import numpy as np
 
@@ -29,6 +29,7 @@ from mcs.decisions.policies.candidates import Scoring
 from mcs.decisions.policies.preferring import POINTS, NodeAffinityBonusPolicy
 from mcs.decisions.policies.registry import parse_policy_or_default
 from mcs.decisions.policies.sums import ReplicaScoreFormula, to_replica_score_formula
+from mcs.decisions.runtime_classes import RuntimeClassResolver, resolve_runtime_class
 from mcs.decisions.scale_up import get_log_time_unix_s, list_unmet_priority_cutoffs
 from mcs.events.constraints import Constraints, NodeSelectorTerm, Requirement
 from mcs.events.decisions import Excluded, Exclusion, Fits
@@ -43,6 +44,8 @@ from mcs.projections.prospective_nodes import (
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import Resources
+
+_T = TypeVar("_T")
 
 
 class NodeChoice(NamedTuple):
@@ -73,6 +76,7 @@ class ClusterSelector:
             ClusterScores(table, clusters) if apart else ClusterScores.from_cache(table, clusters)
         )
         self._state, self._apart = state, apart
+        self.runtime_classes = RuntimeClassResolver(state)
         self._has_prospective_nodes = table is state.inventory.prospects
         # The result of `list_unmet_priority_cutoffs` for each PriorityClass name.
         self._unmet_cutoffs: dict[str, tuple[str, ...]] = {}
@@ -123,6 +127,11 @@ class ClusterSelector:
 
         If `cluster_names` is given, only those clusters are considered.
         """
+        if pods.key.needs and self.runtime_classes.group_clusters(pods, self.filter.clusters):
+            scores = self.score_clusters(pods)
+            names = scores.keys() if cluster_names is None else scores.keys() & cluster_names
+            target = min(names, key=lambda name: (-scores[name], name), default="")
+            return NodeChoice(target, self.compute_class_fit(pods, target).node) if target else None
         prepared = (
             self.prepared.get(pods)
             if cluster_names is None
@@ -139,6 +148,7 @@ class ClusterSelector:
 
     def compute_class_fit(self, pods: EquivalenceClass, cluster: str) -> ClusterFit:
         """Return how many more pods of an equivalence class fit in a cluster, and where."""
+        pods = self.runtime_classes.resolve(pods, cluster)
         return self.scores.compute_cluster_fit(pods.requests, self._get_constraints(pods), cluster)
 
     def list_allowed_clusters(self, pods: EquivalenceClass) -> tuple[str, ...]:
@@ -152,6 +162,7 @@ class ClusterSelector:
 
     def compute_cluster_fit(self, proxy: Proxy, cluster: str) -> ClusterFit:
         """Return how many such pods fit in a cluster and where, ignoring the cluster filters."""
+        proxy = resolve_runtime_class(self._state, proxy, cluster)
         return self.scores.compute_cluster_fit(proxy.requests, proxy.constraints, cluster)
 
     def cancel_reservation(self, choice: NodeChoice, requests: Resources) -> None:
@@ -165,12 +176,31 @@ class ClusterSelector:
 
     def score_clusters(self, pods: EquivalenceClass) -> dict[str, int]:
         """Return the score of each cluster that can run one more pod of an equivalence class."""
+        return self._evaluate_variants(pods, self._score_variant)
+
+    def get_verdicts(self, pods: EquivalenceClass) -> VerdictsByCluster:
+        """Return each cluster's verdict on the pods of an equivalence class."""
+        return self._evaluate_variants(pods, self._get_variant_verdicts)
+
+    def _evaluate_variants(
+        self, pods: EquivalenceClass, evaluate: Callable[[EquivalenceClass], dict[str, _T]]
+    ) -> dict[str, _T]:
+        """Return each cluster's result for the pods as that cluster's RuntimeClass changes them."""
+        results = evaluate(pods)
+        for variant, names in self.runtime_classes.group_clusters(
+            pods, self.filter.clusters
+        ).items():
+            own = {name: each for name, each in evaluate(variant).items() if name in names}
+            others = {name: each for name, each in results.items() if name not in names}
+            results = dict(sorted((others | own).items()))
+        return results
+
+    def _score_variant(self, pods: EquivalenceClass) -> dict[str, int]:
         scores = self.scores.compute_scores(*self._prepare_scoring(pods)[:2])
         pairs = zip(self.filter.clusters, scores.tolist(), strict=True)
         return {name: score for name, score in pairs if score >= 0}
 
-    def get_verdicts(self, pods: EquivalenceClass) -> VerdictsByCluster:
-        """Return each cluster's verdict on the pods of an equivalence class."""
+    def _get_variant_verdicts(self, pods: EquivalenceClass) -> VerdictsByCluster:
         reasons = self._get_real_node_verdicts(pods)
         backed_off = self._get_pool_backoff_verdicts(pods) if self._state.rests.known else {}
         if not backed_off:

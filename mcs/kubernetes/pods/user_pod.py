@@ -9,8 +9,9 @@ secrets, the node selector of a RuntimeClass, and default tolerations and reques
 
 `managedFields` identifies those values, because the API server records the fields that clients
 wrote before its plugins run. It records a node selector or a toleration list as a whole. If the
-user declared one, entries that plugins added therefore count as the user's. Removed tolerations are
-listed next to the spec, because the pod may need them (see `implied_tolerations`).
+user declared one, entries that plugins added therefore count as the user's. The exception is the
+node selector of a RuntimeClass, which the webhook records (see `runtime_classes`). Removed
+tolerations are listed next to the spec, because the pod may need them (see `implied_tolerations`).
 
 The delegate does get the containers, volumes and annotations that other webhooks add. It also gets
 later changes by clients, such as those that Kueue makes while a pod is gated.
@@ -26,6 +27,7 @@ import msgspec
 from mcs.errors import BadManifest
 from mcs.kubernetes.json_data import Json, get_list
 from mcs.kubernetes.kinds import LAST_APPLIED, OwnerReference, Pod, RawProxyFields
+from mcs.kubernetes.objects.runtime_classes import remove_class_labels
 from mcs.kubernetes.ownership import has_waiting_mark
 from mcs.kubernetes.pods.cloud_admission import remove_cloud_admission_values
 from mcs.kubernetes.pods.delegate import compute_manifest_digest
@@ -114,6 +116,7 @@ def reconstruct_user_pod(proxy: Pod, keys: Keys) -> UserPod:
         # fields.
         if written:
             _remove_admission_defaults(spec, written, limits=LIMIT_RANGER_ANNOTATION in annotations)
+        remove_class_labels(spec, annotations.get(keys.runtime_class_labels_annotation, ""))
         metadata: Json = {"name": proxy.metadata.name, "namespace": proxy.metadata.namespace}
         labels = dict(proxy.metadata.labels or {})
         labels.pop(keys.hold_label, None)

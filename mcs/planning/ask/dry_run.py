@@ -16,6 +16,7 @@ import msgspec
 
 from mcs.decisions.capacity.selection import ClusterSelector, NodeChoice
 from mcs.decisions.node_fit import fits_empty_node
+from mcs.decisions.runtime_classes import resolve_runtime_class
 from mcs.errors import BadSettings
 from mcs.events.decisions import (
     Excluded,
@@ -194,7 +195,7 @@ def _build_result(
     # run has already reserved capacity for some of these pods. Cancel those reservations, so that
     # the suggestion can use that capacity too.
     for event in started:
-        selection.cancel_reservation(NodeChoice(event.target, event.node), proxy.requests)
+        selection.cancel_reservation(NodeChoice(event.target, event.node), event.requests)
     return msgspec.structs.replace(
         answer,
         verdicts=verdicts,
@@ -230,6 +231,7 @@ def _could_run_on_empty_node(state: State, proxy: Proxy, cluster: str) -> bool:
     for (name, _), pool in state.inventory.prospects.pools.items():
         if name == cluster:
             nodes.append(build_prospective_node(cluster, pool.seen, ""))
+    proxy = resolve_runtime_class(state, proxy, cluster)
     return any(fits_empty_node(proxy.requests, proxy.constraints, node) for node in nodes)
 
 

@@ -89,6 +89,9 @@ rules:
   resourceNames: [mcs-results]
 {{- end }}
 {{- if has "source" .Values.agent.roles }}
+- apiGroups: [node.k8s.io]
+  resources: [runtimeclasses]
+  verbs: [get]
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
   verbs: [list, watch]
