@@ -487,7 +487,12 @@ spec:
       t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?operator.orValue('''') == ''Equal''
       && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule''))) && !has(object.spec.nodeName)
       && !object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == ''DaemonSet'' && o.?controller.orValue(false))
-      && (object.spec.?nodeSelector.orValue({}).exists(k, ('','' + params.metadata.?annotations[?''{{ .Values.domain }}/cluster-labels''].orValue('''')
+      && (object.spec.?topologySpreadConstraints.orValue([]).exists(t, t.whenUnsatisfiable != ''ScheduleAnyway''
+      && ('','' + params.metadata.?annotations[?''{{ .Values.domain }}/cluster-labels''].orValue('''') +
+      '','').contains('','' + t.topologyKey + ''='')) || (object.spec.?affinity.?podAffinity.?requiredDuringSchedulingIgnoredDuringExecution.orValue([])
+      + object.spec.?affinity.?podAntiAffinity.?requiredDuringSchedulingIgnoredDuringExecution.orValue([])).exists(t,
+      ('','' + params.metadata.?annotations[?''{{ .Values.domain }}/cluster-labels''].orValue('''') + '','').contains('',''
+      + t.topologyKey + ''='')) || object.spec.?nodeSelector.orValue({}).exists(k, ('','' + params.metadata.?annotations[?''{{ .Values.domain }}/cluster-labels''].orValue('''')
       + '','').contains('','' + k + ''='')) || object.spec.?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution.?nodeSelectorTerms.orValue([]).exists(t,
       t.?matchExpressions.orValue([]).exists(e, ('','' + params.metadata.?annotations[?''{{ .Values.domain }}/cluster-labels''].orValue('''')
       + '','').contains('','' + e.key + ''='') && (e.operator != ''NotIn'' || e.?values.orValue([]).exists(v,
@@ -496,9 +501,9 @@ spec:
   variables: []
   validations:
   - expression: 'false'
-    message: the node selector or node affinity of this pod uses a cluster label, so only mcs can place
-      the pod, but the mcs webhook did not admit it. Create the pod again when the mcs agent of this cluster
-      is running
+    message: the node selector, affinity or topology spread of this pod uses a cluster label, so only
+      mcs can place the pod, but the mcs webhook did not admit it. Create the pod again when the mcs agent
+      of this cluster is running
     reason: Forbidden
   paramKind:
     apiVersion: v1

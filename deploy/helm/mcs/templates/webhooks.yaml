@@ -81,7 +81,12 @@ webhooks:
       : (object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs'' || object.spec.?nodeName.orValue('''').startsWith(''mcs-''))
       && object.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('''') == ''virtual-kubelet.io/provider''
       && t.?operator.orValue('''') == ''Equal'' && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''')
-      == ''NoSchedule''))) && !(object.spec.?nodeSelector.orValue({}).exists(k, '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('',''
+      == ''NoSchedule''))) && !(object.spec.?topologySpreadConstraints.orValue([]).exists(t, t.whenUnsatisfiable
+      != ''ScheduleAnyway'' && '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('',''
+      + t.topologyKey + ''='')) || (object.spec.?affinity.?podAffinity.?requiredDuringSchedulingIgnoredDuringExecution.orValue([])
+      + object.spec.?affinity.?podAntiAffinity.?requiredDuringSchedulingIgnoredDuringExecution.orValue([])).exists(t,
+      '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('','' + t.topologyKey + ''=''))
+      || object.spec.?nodeSelector.orValue({}).exists(k, '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('',''
       + k + ''='')) || object.spec.?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution.?nodeSelectorTerms.orValue([]).exists(t,
       t.?matchExpressions.orValue([]).exists(e, '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('',''
       + e.key + ''='') && (e.operator != ''NotIn'' || e.?values.orValue([]).exists(v, '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('',''
@@ -126,7 +131,12 @@ webhooks:
       : (object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs'' || object.spec.?nodeName.orValue('''').startsWith(''mcs-''))
       && object.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('''') == ''virtual-kubelet.io/provider''
       && t.?operator.orValue('''') == ''Equal'' && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''')
-      == ''NoSchedule''))) && !(object.spec.?nodeSelector.orValue({}).exists(k, '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('',''
+      == ''NoSchedule''))) && !(object.spec.?topologySpreadConstraints.orValue([]).exists(t, t.whenUnsatisfiable
+      != ''ScheduleAnyway'' && '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('',''
+      + t.topologyKey + ''='')) || (object.spec.?affinity.?podAffinity.?requiredDuringSchedulingIgnoredDuringExecution.orValue([])
+      + object.spec.?affinity.?podAntiAffinity.?requiredDuringSchedulingIgnoredDuringExecution.orValue([])).exists(t,
+      '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('','' + t.topologyKey + ''=''))
+      || object.spec.?nodeSelector.orValue({}).exists(k, '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('',''
       + k + ''='')) || object.spec.?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution.?nodeSelectorTerms.orValue([]).exists(t,
       t.?matchExpressions.orValue([]).exists(e, '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('',''
       + e.key + ''='') && (e.operator != ''NotIn'' || e.?values.orValue([]).exists(v, '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('',''
