@@ -88,7 +88,7 @@ def _generate_rule_clusters(dice, rule):
 
 def _generate_cluster(dice, workload, is_source):
     def provide(is_needed, otherwise=0.1):
-        return dice.roll((0.96 if is_source else 0.6) if is_needed else otherwise)
+        return dice.roll((0.96 if is_source else 0.8) if is_needed else otherwise)
 
     obstacle = 0.04 if is_source else 0.3
     autoscaler = dice.pick(
@@ -110,7 +110,7 @@ def _generate_cluster(dice, workload, is_source):
     return ClusterSetup(
         has_namespace=is_source or dice.roll(0.92),
         nodes=0 if is_empty else dice.choice((1, 1, 2)),
-        cpus=dice.choice((2, 4, 8) if is_source else (2, 8, 16)),
+        cpus=dice.choice((2, 4, 8) if is_source else (2, 16, 16, 32)),
         is_full=is_full,
         has_ssd=provide(needs_ssd),
         is_dedicated=dice.roll(0.7 if workload.tolerates_dedicated else obstacle / 3),
