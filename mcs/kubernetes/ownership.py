@@ -102,7 +102,7 @@ def is_proxy(pod: Pod) -> bool:
 
     A broad toleration can replace the toleration of mcs, but counts here only together with the
     scheduler name. DaemonSet pods and debug pods on virtual nodes have broad tolerations too. Other
-    proxies with a broad toleration are recognized by their waiting mark (see `classify_pod`).
+    proxies without the toleration of mcs are recognized by their waiting mark (see `classify_pod`).
     """
     if is_gated(pod):
         return True
@@ -161,9 +161,7 @@ def is_ungated(pod: Pod, keys: Keys) -> bool:
 
     Only a hold keeps such a pod from being bound.
     """
-    if not has_waiting_mark(pod, keys) or is_proxy(pod):
-        return False
-    return not (is_routed_to_mcs(pod) and has_broad_toleration(pod))
+    return has_waiting_mark(pod, keys) and not (is_gated(pod) or is_routed_to_mcs(pod))
 
 
 def is_bound_locally(pod: Pod, keys: Keys) -> bool:

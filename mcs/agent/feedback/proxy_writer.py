@@ -21,6 +21,7 @@ from mcs.decisions.proxy_reconciler import (
     ShowDelegateStatus,
     ShowWaitReason,
 )
+from mcs.errors import Forbidden, Invalid
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PODS, Condition, Pod
 from mcs.kubernetes.ownership import is_gated, is_ungated
@@ -28,6 +29,7 @@ from mcs.kubernetes.pods.gate import (
     build_local_to_remote_patch,
     build_remote_binding,
     build_run_remote_patch,
+    omit_virtual_node_toleration,
 )
 from mcs.kubernetes.pods.scale_down import build_deletion_cost_annotation
 from mcs.kubernetes.status import proxy_status, scheduled_condition
@@ -150,7 +152,13 @@ class ProxyWriter:
     async def _bind(self, proxy: Pod, node: str) -> Pod:
         if is_gated(proxy) or is_ungated(proxy, self._keys):
             build = build_run_remote_patch if is_gated(proxy) else build_local_to_remote_patch
-            patched = await patch_pod(self._cluster, proxy, build(proxy, self._keys))
+            patch = build(proxy, self._keys)
+            try:
+                patched = await patch_pod(self._cluster, proxy, patch)
+            except (Forbidden, Invalid):
+                # The delegate runs already, so a policy on tolerations must not stop the binding.
+                patch = omit_virtual_node_toleration(patch, proxy, self._keys)
+                patched = await patch_pod(self._cluster, proxy, patch)
             proxy = self._remember(proxy, patched)
         # The API server copies the annotations of a Binding to the pod, which saves a request.
         is_remote = node != format_virtual_node_name(self._pods.home)

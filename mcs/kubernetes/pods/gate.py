@@ -21,7 +21,7 @@ from typing import Final, cast
 
 import msgspec
 
-from mcs.kubernetes.json_data import Json, get_dict
+from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.nodes.virtual_nodes import build_binding
 from mcs.kubernetes.ownership import find_hold, find_local_placement, has_broad_toleration, is_gated
@@ -30,6 +30,7 @@ from mcs.kubernetes.pods.proxy import (
     has_proxy_tolerations,
     restore_toleration_seconds,
 )
+from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
 from mcs.names import (
     GATE,
     PROVIDER,
@@ -145,6 +146,28 @@ def build_local_to_remote_patch(pod: Pod, keys: Keys) -> Json:
     return {
         **patch,
         "metadata": {**cast(Json, patch["metadata"]), "finalizers": [keys.proxy_finalizer]},
+    }
+
+
+def omit_virtual_node_toleration(patch: Json, pod: Pod, keys: Keys) -> Json:
+    """Return a patch for a remote pod with the waiting mark instead of the toleration of mcs.
+
+    This is for namespaces whose admission policy allows only some tolerations. A Binding ignores
+    taints, so the toleration only serves to identify a proxy.
+    """
+    metadata, spec = get_dict(patch, "metadata"), get_dict(patch, "spec")
+    if "tolerations" not in spec:
+        return patch
+    annotations = {
+        # Even if it is empty, this annotation shows that mcs has changed the tolerations.
+        keys.removed_fields_annotation: "{}",
+        **get_dict(metadata, "annotations"),
+        **_build_waiting_mark(pod, keys),
+    }
+    allowed = [item for item in get_list(spec, "tolerations") if item != PROXY_TOLERATIONS[0]]
+    return {
+        "metadata": {**metadata, "annotations": annotations},
+        "spec": {**spec, "tolerations": allowed},
     }
 
 

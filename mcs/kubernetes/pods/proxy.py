@@ -84,10 +84,11 @@ def add_proxy_tolerations(declared: Sequence[Json]) -> tuple[list[Json], Json]:
 def has_proxy_tolerations(current: Sequence[Json], removed_fields_json: str) -> bool:
     """Return whether `add_proxy_tolerations` has already produced a pod's tolerations.
 
-    If a broad toleration has replaced that of mcs, only the saved fields show this.
+    If the pod lacks the toleration of virtual nodes, only the saved fields show this.
     """
+    is_lifted = contains_broad_toleration(current) or tolerations.PROXY_TOLERATIONS[1] in current
     return tolerations.contains_proxy_toleration(current) or (
-        bool(removed_fields_json) and contains_broad_toleration(current)
+        bool(removed_fields_json) and is_lifted
     )
 
 
@@ -110,9 +111,12 @@ def omit_merged_tolerations(wanted: Json, current: Mapping[str, object]) -> Json
     """
     if "tolerations" not in wanted or not is_spec_routed_to_mcs(current):
         return wanted
-    needed = tolerations.remove_merged_tolerations(
-        get_list(wanted, "tolerations"), get_list(current, "tolerations")
-    )
+    stored = get_list(current, "tolerations")
+    needed = tolerations.remove_merged_tolerations(get_list(wanted, "tolerations"), stored)
+    is_marked = current.get("schedulerName") != SCHEDULER_NAME
+    if is_marked and not tolerations.contains_proxy_toleration(stored):
+        # An admission policy has refused this toleration, and would refuse the user's update too.
+        needed = [item for item in needed if item != tolerations.PROXY_TOLERATIONS[0]]
     return {**wanted, "tolerations": needed}
 
 
@@ -202,7 +206,8 @@ def restore_user_spec(
     had_gate = _drop_gate(result) or ungated
     declared = list(get_list(spec, "tolerations"))
     is_remote_only = spec.get("schedulerName") == SCHEDULER_NAME
-    if is_remote_only or has_proxy_tolerations(declared, removed_fields_json):
+    is_remote = is_remote_only or (is_spec_routed_to_mcs(spec) and not has_gate(spec))
+    if is_remote or has_proxy_tolerations(declared, removed_fields_json):
         declared = tolerations.to_user_tolerations(declared, aside.tolerations, lifted=had_gate)
     if had_gate:
         # Remove the default tolerations that Kubernetes added to the pod. mcs rewrote the whole
