@@ -19,6 +19,7 @@ are placed by the rules of their group instead.
 
 from __future__ import annotations
 
+import math
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from itertools import chain, islice, product
@@ -131,7 +132,7 @@ class TopologyPlanner:
         return result
 
     def _apply_rules(self, pods: EquivalenceClass) -> Sequence[_AppliedRule]:
-        """Return the rules of an equivalence class, starting with the coarsest topology key."""
+        """Return the rules of an equivalence class. The last rule is the first to be widened."""
         key, rules = pods.key, pods.constraints.topology
         if not rules or key.group or key.problem:
             return ()
@@ -140,7 +141,7 @@ class TopologyPlanner:
             applied = (self._apply_rule(pods, rule) for rule in rules[:MAX_TOPOLOGY_RULES])
             self._applied[cache_key] = sorted(
                 (e for e in applied if e.rule.kind == "affinity" or not e.domains.is_too_fine),
-                key=lambda each: len(frozenset().union(*each.domains.by_cluster.values())),
+                key=_rank_rule,
             )
         return self._applied[cache_key]
 
@@ -201,6 +202,16 @@ class TopologyPlanner:
         if key not in self._variants:
             self._variants[key] = EquivalenceClass(key, pods.requests, constraints)
         return self._variants[key]
+
+
+def _rank_rule(applied: _AppliedRule) -> float:
+    """Return a sort key that puts regions before zones, and pod affinity last.
+
+    Trying the source first is only a guess, which must not weaken a spread constraint.
+    """
+    if applied.rule.kind == "affinity":
+        return math.inf
+    return len(frozenset().union(*applied.domains.by_cluster.values()))
 
 
 def _remove_rules(constraints: Constraints) -> Constraints:

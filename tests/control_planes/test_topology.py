@@ -11,6 +11,7 @@ from collections import Counter
 import pytest
 import yaml
 
+from mcs.decisions.local_wait import UNGATE_AFTER_S
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.kubernetes.pods.topology_rules import HOSTNAME_LABEL
 from tests.control_planes.conftest import opt_in
@@ -31,7 +32,9 @@ _numbers = itertools.count(1)
 async def start(federation):
     await federation.start()
     for name, plane in federation.planes.items():
-        await plane.add_nodes(4 if name == "c2" else 1, prefix=name, labels={REGION: f"r-{name}"})
+        await plane.add_nodes(
+            4 if name == "c2" else 1, prefix=name, labels={REGION: f"r-{name}", "planet": "earth"}
+        )
     async with replayed_log(federation) as log:
         await log.read_to(
             "the nodes", lambda state: sum(len(nodes(state, c)) for c in federation.planes) == 6
@@ -130,6 +133,18 @@ async def test_the_documented_anti_affinity_keeps_replicas_in_different_regions(
     # kube-scheduler's message shows that the fourth replica also had its chance in the source.
     reasons = ("unmatched pod topology", "didn't match pod anti-affinity rules")
     assert await wait_for_clusters(federation, namespace, 3, reasons) == ONE_EACH
+
+
+async def test_a_replica_does_not_start_in_its_source_next_to_a_remote_replica(
+    federation, namespace
+):
+    await deploy(federation, namespace, 2, required("podAntiAffinity", term("planet", app="web")))
+    await wait_for_clusters(federation, namespace, 1, ["conflict with remote replica"])
+
+    # Any other deferred pod would lose its gate in this time, and then start in c1.
+    await asyncio.sleep(UNGATE_AFTER_S + 3)
+
+    assert await wait_for_clusters(federation, namespace, 1) == {"c2": 1}
 
 
 @pytest.mark.parametrize(("key", "running"), [(CLUSTER_NAME_LABEL, 3), ("tier", 1)])

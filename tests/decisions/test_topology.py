@@ -245,6 +245,12 @@ def test_a_pod_with_affinity_to_other_pods_tries_its_source_first():
     assert count_targets(events) == {"c1": 2, "c2": 1}
 
 
+def test_trying_the_source_first_does_not_weaken_a_spread():
+    events = create(federation(), 3, rule("affinity", selector=""), rule())
+
+    assert count_targets(events) == {"c1": 1, "c2": 1, "c3": 1}
+
+
 def test_replicas_with_affinity_to_each_other_stay_in_one_cluster():
     world = federation(c1=1, c2=3, c3=2)
     world.capacity("c1", pod("other", "n", 1000))
