@@ -25,7 +25,7 @@ from mcs.kubernetes.pods.constraints import (
     extract_scheduling_constraints,
     list_non_mcs_scheduling_gates,
 )
-from mcs.kubernetes.pods.pod_groups import parse_pod_group
+from mcs.kubernetes.pods.pod_groups import add_node_conflict, parse_pod_group
 from mcs.kubernetes.pods.resource_requests import compute_pod_requests
 from mcs.names import Keys
 
@@ -90,7 +90,7 @@ class PodTemplate(NamedTuple):
             dependencies=list_pod_dependencies(spec),
             pinned_to=pinned,
             may_stay=pinned in {"", source},
-            group=parse_pod_group(pod, keys),
+            group=add_node_conflict(parse_pod_group(pod, keys), pod, spec),
         )
         return add_device_claim_requests(proxy, self.claims)
 

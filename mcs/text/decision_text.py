@@ -150,7 +150,10 @@ def _describe_placement(
         case PodPlaced():
             pool = get_pool_of_prospective_node(event.node)
             where: list[TextPiece] = [" on ", cluster(event.target)]
-            where += [f", a new node of pool {pool}"] if pool else [" node ", node(event.node)]
+            if pool or not event.node:
+                where += [f", a new node of pool {pool}" if pool else ", to wait for a node there"]
+            else:
+                where += [" node ", node(event.node)]
             where += [", which its own cluster chose"] if event.already_bound else []
             requests = (
                 build_text(", requesting ", format_amounts(event.requests))
@@ -170,6 +173,8 @@ def _describe_placement(
             )
         case PlacementWithdrawn():
             unless = ", unless it has started" if event.unstarted_only else ""
+            if failure := event.gang_failure:
+                unless = f"{', to be evicted' if failure.evicts else unless} ({failure.problem})"
             where = [" from ", cluster(event.target), quiet(_format_attempt(event.placement))]
             return build_text(
                 verb("withdrew "), name, *where, f": {format_reason(event.reason)}{unless}"

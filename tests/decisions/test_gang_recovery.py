@@ -3,9 +3,11 @@
 import pytest
 
 from mcs.events.decisions import GroupTooLarge, PlacementWithdrawn
+from mcs.events.node_pools import NodePoolObserved
 from mcs.events.observations import DelegateGone, DelegateRejected, End, Phase
+from mcs.text.decision_text import describe_decision
 from tests.decisions.gang_world import GangWorld, all_in
-from tests.log_builder import deleted, node
+from tests.log_builder import deleted, node, pod
 
 ALL = "a0 a1 a2 a3"
 UNSCHEDULABLE = {"phase": Phase.PENDING, "node": "", "problem": "0/2 nodes are available"}
@@ -82,6 +84,39 @@ def test_members_that_cannot_share_a_node_wait_for_enough_nodes(spread):
     world.capacity("c2", *(node(f"more-{number}") for number in range(1 if spread else 3)))
 
     assert len(world.place()) == 4
+
+
+def test_members_that_cannot_share_a_node_preempt_only_where_there_are_enough_nodes():
+    world = GangWorld(0)
+    world.join("c2", node(cpu=800), pod("low", "n1", 800, priority=-9))
+    names = [f"n{number}" for number in range(4)]
+    world.join("c3", *(node(name, cpu=200) for name in names))
+    world.capacity("c3", *(pod(name, name, 200, priority=-1) for name in names))
+    world.create(ALL, group={"conflict": "port"})
+
+    assert world.place() == all_in("c3", ALL)
+
+
+def test_members_that_cannot_share_a_node_cause_a_scale_up_for_the_missing_nodes():
+    world = GangWorld(0, 9)
+    world.capacity(
+        "c2", NodePoolObserved(name="p", nodes=1, allocatable={"cpu": 1800, "pods": 110})
+    )
+    world.create(ALL, group={"conflict": "port"})
+
+    assert world.place() == all_in("c2", ALL)
+    assert [each.node for each in world.state.ledger.placements.values()].count("n1") == 1
+
+
+def test_mcs_log_says_why_a_member_is_evicted():
+    world = start_in_part(0, 30, 4)
+    world.wait(31)
+    world.settle()
+    delete_delegates(world, "a2 a3")
+
+    text = str(describe_decision(world.settle()[-1]))
+
+    assert "to be evicted (pod pod-a2 of its gang cannot start: 0/2 nodes" in text
 
 
 def test_a_member_without_the_conflict_can_share_a_node():

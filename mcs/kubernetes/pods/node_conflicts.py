@@ -23,10 +23,18 @@ def find_node_conflict(spec: Json, namespace: str, labels: Mapping[str, str]) ->
     """Return a key such that two pods with the same key cannot run on one node, or "".
 
     Args:
-        spec: The spec of a pod that the API server has stored.
+        spec: The spec of the pod. If it is malformed, the result is "".
         namespace: The namespace of the pod.
         labels: The labels of the pod.
     """
+    try:
+        return _find_conflict(spec, namespace, labels)
+    except (msgspec.ValidationError, AttributeError, TypeError):
+        # The spec can come from a file or an annotation, which no API server has validated.
+        return ""
+
+
+def _find_conflict(spec: Json, namespace: str, labels: Mapping[str, str]) -> str:
     anti_affinity = get_dict(get_dict(spec, "affinity"), "podAntiAffinity")
     for term in get_list(anti_affinity, "requiredDuringSchedulingIgnoredDuringExecution"):
         if term.get("topologyKey") == _HOSTNAME_LABEL and _selects(term, namespace, labels):

@@ -2,8 +2,11 @@
 
 import pytest
 
+from mcs.kubernetes.pod_templates import PodTemplate
 from mcs.kubernetes.pods.node_conflicts import find_node_conflict
+from mcs.names import Keys
 
+KEYS = Keys()
 LABELS = {"app": "train", "run": "1"}
 OWN = {"matchLabels": {"app": "train"}}
 
@@ -42,6 +45,7 @@ def test_anti_affinity_by_host_to_the_pods_own_labels_is_a_conflict(fields):
         {"namespaces": ["other"]},
         {"namespaceSelector": {"matchLabels": {"tier": "web"}}},
         {"mismatchLabelKeys": ["run"]},
+        {"labelSelector": {"matchExpressions": ["malformed"]}},
     ],
 )
 def test_anti_affinity_that_may_not_select_the_other_members_is_no_conflict(fields):
@@ -59,3 +63,13 @@ def test_pods_with_the_same_host_port_and_protocol_conflict():
     assert listen(hostPort=80) == listen(hostPort=80, protocol="TCP") != ""
     assert listen(hostPort=80) not in {listen(hostPort=81), listen(hostPort=80, protocol="UDP")}
     assert listen(containerPort=80) == ""
+
+
+def test_mcs_ask_sees_the_conflict_in_a_pod_template():
+    annotations = {KEYS.group_annotation: "train", KEYS.group_size_annotation: "2"}
+    spec = {"containers": [{"name": "main", "ports": [{"hostPort": 80}]}]}
+    template = PodTemplate(name="Job/a", pods=2, metadata={"annotations": annotations}, spec=spec)
+
+    proxy = template.observe_proxy(KEYS, number=0, source="c1", created="")
+
+    assert proxy.group.conflict == listen(hostPort=80)
