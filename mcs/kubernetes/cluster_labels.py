@@ -165,6 +165,16 @@ def needs_cluster_labels(spec: Json, labels: Mapping[str, str]) -> bool:
     )
 
 
+def excludes_cluster(spec: Json, labels: Mapping[str, str]) -> bool:
+    """Return whether a pod's node selector or node affinity rules out a cluster by its labels."""
+    selector = get_dict(spec, "nodeSelector")
+    values = {key: {value} for key, value in labels.items()}
+    terms = get_list(_get_required_affinity(spec), "nodeSelectorTerms")
+    return any(labels.get(key, value) != value for key, value in selector.items()) or (
+        bool(terms) and all(_reduce_term(term, values) is None for term in terms)
+    )
+
+
 def remove_satisfied_requirements(
     spec: Json, labels: Mapping[str, str], nodes: Iterable[Mapping[str, str]] = ()
 ) -> Json:

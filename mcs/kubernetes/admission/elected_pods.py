@@ -18,7 +18,7 @@ from mcs.events.groups import Group
 from mcs.kubernetes.admission.hints import list_hints
 from mcs.kubernetes.admission.not_elected import has_elect_annotation
 from mcs.kubernetes.admission.review_response import RequestingUser
-from mcs.kubernetes.cluster_labels import needs_cluster_labels
+from mcs.kubernetes.cluster_labels import excludes_cluster, needs_cluster_labels
 from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.objects.dependencies import list_pod_dependencies
@@ -123,6 +123,11 @@ def admit_pod(
     may_stay = (
         bool(home) and pinned_to in {"", home} and not needs_cluster_labels(user_spec, labels)
     )
+    is_excluded = bool(home) and (
+        pinned_to not in {"", home} or excludes_cluster(user_spec, labels)
+    )
+    if is_excluded and user_spec.get("nodeName") and has_elect_annotation(annotations, keys):
+        return PodRefusal(message=_describe_excluded_node(name, user_spec, home), code=_INVALID)
     trusted = (creator or RequestingUser()).to_annotations(keys)
     reason = _explain_not_elected(metadata, user_spec.get("nodeName"), keys)
     if may_stay and keys.group_size_annotation not in annotations:
@@ -325,6 +330,14 @@ def _describe_incomplete_copy(name: str, error: BadManifest, keys: Keys) -> str:
         f"pod {name} is a copy of an elected pod, but lacks a valid annotation "
         f"{keys.removed_fields_annotation} ({error}). Copy that annotation too (kubectl debug "
         "--keep-annotations), or create the pod from its original manifest"
+    )
+
+
+def _describe_excluded_node(name: str, spec: Json, cluster: str) -> str:
+    return (
+        f"pod {name} is bound to node {spec['nodeName']} of cluster {cluster}, but its cluster "
+        "rules exclude that cluster. Remove the rules or spec.nodeName, which another webhook may "
+        "have set"
     )
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.kubernetes.admission.elected_pods import RequestingUser, admit_pod
+from mcs.kubernetes.admission.elected_pods import PodRefusal, RequestingUser, admit_pod
 from mcs.kubernetes.pods.proxy import has_gate
 from mcs.ports import Patch
 from mcs.testing.api_server.patches import patched
@@ -59,3 +59,32 @@ def test_a_pod_loses_its_gate_and_finalizer_if_a_later_webhook_sets_its_node():
     ordinary = admit(gated)
 
     assert not (has_gate(ordinary["spec"]) or ordinary["metadata"]["finalizers"])
+
+
+@pytest.mark.parametrize(
+    "manifest",
+    [
+        pod(annotations=ELECTED | {KEYS.clustername_annotation: "c2"}),
+        pod(nodeSelector={"country": "de"}),
+        requiring("NotIn", "fr"),
+        requiring("DoesNotExist"),
+    ],
+)
+@pytest.mark.parametrize("by_later_webhook", [False, True])
+def test_a_pod_with_a_node_in_a_cluster_that_its_rules_exclude_is_refused(
+    manifest, by_later_webhook
+):
+    manifest = admit(manifest) if by_later_webhook else manifest
+    bound = {**manifest, "spec": {**manifest["spec"], "nodeName": "n1"}}
+
+    answer = admit_pod(bound, KEYS, home="c1", labels=LABELS)
+
+    assert isinstance(answer, PodRefusal)
+    assert "node n1 of cluster c1" in answer.message
+
+
+@pytest.mark.parametrize("manifest", [requiring("NotIn", "de"), requiring("In", "fr")])
+def test_a_pod_with_a_node_in_a_cluster_that_its_rules_allow_is_an_ordinary_pod(manifest):
+    bound = {**manifest, "spec": {**manifest["spec"], "nodeName": "n1"}}
+
+    assert admit(bound) == bound
