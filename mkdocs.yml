@@ -70,6 +70,7 @@ nav:
       - workloads/README.md
       - workloads/jobs-and-deployments.md
       - workloads/gpus.md
+      - workloads/runtime-classes.md
       - workloads/choose-clusters.md
       - workloads/gang-scheduling.md
       - workloads/priority-and-preemption.md

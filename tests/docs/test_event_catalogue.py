@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from mcs.decisions.cycle_budget import get_decision_subject
-from mcs.events import constraints, decisions, observations
+from mcs.events import constraints, decisions, groups, node_pools, observations
 from mcs.events.decisions import (
     Decision,
     Exclusion,
@@ -35,7 +35,7 @@ PAGE = "reference/events.md"
 EVENTS = [*get_args(Observation), *get_args(Decision)]
 PARTS = [
     part
-    for module in (observations, decisions, constraints)
+    for module in (observations, decisions, constraints, groups, node_pools)
     for name, part in vars(module).items()
     if isinstance(part, type)
     and name == part.__name__
