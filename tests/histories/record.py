@@ -31,12 +31,13 @@ from mcs.events.constraints import (
     Requirement,
     Taint,
     Toleration,
+    TopologyRule,
 )
 from mcs.events.decisions import Policy, PolicyActivated, SchedulerClaimed
 from mcs.events.event import LogPosition
 from mcs.events.frames import SCHEMA, digest
 from mcs.events.groups import Group
-from mcs.events.node_pools import NodePoolGone, NodePoolObserved
+from mcs.events.node_pools import LabelChoices, NodePoolGone, NodePoolObserved
 from mcs.events.observations import (
     ClusterLeft,
     DelegateConnected,
@@ -118,6 +119,8 @@ def story():
     _leave_home(world)
     _grow(world)
     _make_room(world)
+    _wait_in_source(world)
+    _start_gang_and_replicas(world)
     _compact(world)
     world.mark()
     return world
@@ -202,6 +205,49 @@ def _make_room(world):
     world.capacity("c2", closed)
     world.proxies("c1", proxy("v2", cpu=400, constraints=there, dependencies=(system,)))
     world.cycle()
+
+
+def _wait_in_source(world):
+    """Let a pod that fits nowhere lose its gate, and let its source add a node and bind it."""
+    large = {"cpu": 64_000, "may_stay": True}
+    for facts in {}, {"ungated": True, "awaits_node": True}, {"ungated": True, "local_node": "big"}:
+        world.proxies("c1", proxy("w1", **large, **facts))
+        world.cycle()
+    choices = LabelChoices(prefixes=("karpenter.sh/",))
+    pool = NodePoolObserved(
+        name="any", nodes=0, allocatable={"fpga": 1, "cpu": 1000}, choices=choices, min_priority=-10
+    )
+    world.capacity("c2", pool)
+    world.proxies("c1", proxy("w2", requests={"fpga": 1}))
+    world.cycle()
+    world.delegates("c2", "c1", delegate("w2.1", problem="no node", awaits_node=True))
+    world.delegates("c2", "c1", delegate("t2.1", node="tpu-1", blocker="cannot be updated"))
+    world.cycle()
+
+
+def _start_gang_and_replicas(world):
+    """Spread two replicas, and withdraw a gang of which one member cannot start."""
+    for cluster in "c1", "c2":
+        world.heartbeat(cluster, decision=world.read())
+        labels, more = {"region": cluster}, {"gpu": 4}
+        world.capacity(cluster, node("g1", labels=labels, more=more, dra_resources=("gpu",)))
+        world.capacity(cluster, node("g2", labels=labels, more=more))
+    spread = Constraints(topology=(TopologyRule(kind="spread", key="region", selector="web"),))
+    gang = Group(name="train", size=2, owner="Job/j1", conflict="port")
+    world.proxies(
+        "c1", *(proxy(uid, requests={"gpu": 1}, constraints=spread) for uid in ("r1", "r2"))
+    )
+    world.proxies("c1", *(proxy(uid, requests={"gpu": 1}, group=gang) for uid in ("m1", "m2")))
+    for _ in range(3):
+        world.cycle()
+    target = world.state.ledger.get_latest_placement("m1").target
+    world.delegates(target, "c1", delegate("m1.1", node="g1", phase=Phase.RUNNING))
+    world.delegates(target, "c1", delegate("m2.1", problem="0/2 nodes"))
+    for _ in range(3):
+        world.tick(4)
+        for cluster in "c1", "c2":
+            world.heartbeat(cluster, decision=world.read())
+        world.cycle()
 
 
 def _run_and_end(world):

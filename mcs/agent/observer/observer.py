@@ -85,17 +85,14 @@ class ClusterObserver:
         self.usage = NodeRequestTotals()
         self.capacity = CapacityReporter(publisher, self.usage, clock, pools, labels or {})
         self.objects = ReferencedObjectReporter(publisher, objects) if objects is not None else None
-        self.proxies = (
-            ProxyReporter(publisher, keys, pods, cluster, clock, labels=labels or {})
-            if source
-            else None
-        )
-        if self.proxies is not None and preferences is not None:
-            self.proxies.defaults = preferences.get_defaults
         self._scale_ups = ScaleUpTracker(cluster, clock, pods)
         self._scale_ups.on_change = self._on_autoscaler_answer
-        if self.proxies is not None:
+        self.proxies = None
+        if source:
+            self.proxies = ProxyReporter(publisher, keys, pods, cluster, clock, labels=labels or {})
             self.proxies.is_awaiting_node = self._scale_ups.is_accepted
+            if preferences is not None:
+                self.proxies.defaults = preferences.get_defaults
         self.delegates = None
         if placements is not None:
             self.delegates = DelegateReporter(

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from mcs.kubernetes.admission.hold_policy import build_cel_hold_changed
 from mcs.kubernetes.admission.policies import (
     build_admission_policy,
     build_cel_annotation_changed,
@@ -43,20 +44,28 @@ def build_annotations_policy(agent_user: str, keys: Keys) -> Json:
     )
     protected = (*keys.get_creator_annotation_keys(), keys.placement_annotation)
     changed = " || ".join(map(build_cel_annotation_changed, protected))
+    # A status update can change labels too. The gate policy protects the hold label in all other
+    # updates, but running a second policy for every status update would slow the API server down.
+    drops_hold = f"request.?subResource.orValue('') == 'status' && {build_cel_hold_changed(keys)}"
     return build_admission_policy(
         ANNOTATIONS_POLICY,
         rules=[build_resource_rule(["CREATE", "UPDATE"], ["pods", "pods/status"])],
         conditions={
             "not-by-mcs": (
                 f"request.userInfo.username != {quote_cel(agent_user)} && "
-                f"(request.operation == 'CREATE' ? ({names_another_user}) : ({changed}))"
+                f"(request.operation == 'CREATE' ? ({names_another_user}) : "
+                f"({changed} || ({drops_hold})))"
             )
         },
         validations=[
             build_refusing_validation(
+                f"only mcs changes the label {keys.hold_label}. Leave the label unchanged",
+                unless=f"!({drops_hold})",
+            ),
+            build_refusing_validation(
                 f"only mcs writes the annotations {', '.join(protected)}. Leave them unchanged on "
                 f"an existing pod, and remove them from the manifest of a new pod"
-            )
+            ),
         ],
     )
 

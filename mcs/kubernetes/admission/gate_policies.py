@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from mcs.kubernetes.admission.hold_policy import build_cel_is_held
+from mcs.kubernetes.admission.hold_policy import build_cel_hold_changed, build_cel_is_held
 from mcs.kubernetes.admission.policies import (
     build_admission_policy,
     build_cel_annotation_value,
@@ -49,10 +49,10 @@ def build_gate_policy(agent_user: str, keys: Keys) -> Json:
     the same request. The policy does not apply to a pod that is being deleted.
     """
     finalizer_removed = _cel_removes_finalizer(keys)
-    hold_changed = _cel_changes_hold(keys)
+    hold_changed = build_cel_hold_changed(keys)
     return build_admission_policy(
         GATE_POLICY,
-        rules=[build_resource_rule(["UPDATE"], ["pods", "pods/status"])],
+        rules=[build_resource_rule(["UPDATE"], ["pods"])],
         conditions={
             "not-by-mcs": (
                 f"request.userInfo.username != {quote_cel(agent_user)} && "
@@ -91,7 +91,7 @@ def build_gate_warning_policy(keys: Keys) -> Json:
         GATE_WARNING_POLICY,
         rules=[build_resource_rule(["UPDATE"], ["pods"])],
         conditions={
-            "forced": f"{_cel_forces_local(keys)} && ({_GATE_REMOVED} || {_cel_changes_hold(keys)})"
+            "forced": f"{_cel_forces_local(keys)} && ({_GATE_REMOVED} || {build_cel_hold_changed(keys)})"
         },
         validations=[
             build_refusing_validation(
@@ -130,15 +130,6 @@ def _cel_removes_finalizer(keys: Keys) -> str:
         f"{build_cel_is_marked_proxy('oldObject', keys)} || "
         f"{build_cel_is_held('oldObject', keys)})"
     )
-
-
-def _cel_changes_hold(keys: Keys) -> str:
-    """Return a CEL expression that matches updates that add, change or remove the hold label."""
-    old, new = (
-        f"{variable}.metadata.?labels[?{quote_cel(keys.hold_label)}]"
-        for variable in ("oldObject", "object")
-    )
-    return f"{new} != {old}"
 
 
 def _cel_forces_local(keys: Keys) -> str:

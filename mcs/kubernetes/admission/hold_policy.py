@@ -19,6 +19,7 @@ from mcs.kubernetes.admission.policies import (
     build_policy_binding,
     build_refusing_validation,
     build_resource_rule,
+    quote_cel,
 )
 from mcs.kubernetes.json_data import Json
 from mcs.names import Keys
@@ -59,3 +60,12 @@ def build_cel_is_held(variable: str, keys: Keys) -> str:
     """Return CEL that is true if a pod is held. This is the CEL version of `find_hold`."""
     value = build_cel_label_value(variable, keys.hold_label)
     return f"{value}.startsWith({variable}.metadata.uid + '.')"
+
+
+def build_cel_hold_changed(keys: Keys) -> str:
+    """Return a CEL expression that matches updates that add, change or remove the hold label."""
+    old, new = (
+        f"{variable}.metadata.?labels[?{quote_cel(keys.hold_label)}]"
+        for variable in ("oldObject", "object")
+    )
+    return f"{new} != {old}"

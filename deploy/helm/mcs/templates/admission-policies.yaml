@@ -234,9 +234,15 @@ spec:
       in ['''', request.userInfo.?groups.orValue([]).filter(g, !g.contains(''\n'')).join(''\n'')])) :
       (object.metadata.?annotations[?''{{ .Values.domain }}/creator''] != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator'']
       || object.metadata.?annotations[?''{{ .Values.domain }}/creator-groups''] != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator-groups'']
-      || object.metadata.?annotations[?''{{ .Values.domain }}/placement''] != oldObject.metadata.?annotations[?''{{ .Values.domain }}/placement'']))'
+      || object.metadata.?annotations[?''{{ .Values.domain }}/placement''] != oldObject.metadata.?annotations[?''{{ .Values.domain }}/placement'']
+      || (request.?subResource.orValue('''') == ''status'' && object.metadata.?labels[?''{{ .Values.domain }}/hold'']
+      != oldObject.metadata.?labels[?''{{ .Values.domain }}/hold''])))'
   variables: []
   validations:
+  - expression: '!(request.?subResource.orValue('''') == ''status'' && object.metadata.?labels[?''{{ .Values.domain }}/hold'']
+      != oldObject.metadata.?labels[?''{{ .Values.domain }}/hold''])'
+    message: only mcs changes the label {{ .Values.domain }}/hold. Leave the label unchanged
+    reason: Forbidden
   - expression: 'false'
     message: only mcs writes the annotations {{ .Values.domain }}/creator, {{ .Values.domain }}/creator-groups,
       {{ .Values.domain }}/placement. Leave them unchanged on an existing pod, and remove them from the
@@ -304,7 +310,7 @@ spec:
     - apiGroups: ['']
       apiVersions: [v1]
       operations: [UPDATE]
-      resources: [pods, pods/status]
+      resources: [pods]
       scope: Namespaced
   matchConditions:
   - name: not-by-mcs
