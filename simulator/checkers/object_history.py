@@ -38,6 +38,7 @@ class TrackedPod:
             by binding the pod to a virtual node.
         waits_locally: Whether the pod is a proxy that mcs has left to the schedulers of its source.
         held: Whether the pod has the hold label.
+        deleted_s: The time at which the pod got its deletion timestamp, if it has one.
         gone: Whether the pod has been removed from the API server.
         phases: Every phase that the pod has had, in order.
     """
@@ -56,6 +57,7 @@ class TrackedPod:
     was_local: bool = False
     waits_locally: bool = False
     held: bool = False
+    deleted_s: float | None = None
     gone: bool = False
     phases: list[str] = field(default_factory=list)
 
@@ -199,6 +201,8 @@ class ObjectHistory:
             pod = self._add_pod(cluster, manifest)
         pod.manifest, pod.gone = manifest, change is WatchEventType.DELETED
         pod.held = self._keys.hold_label in (metadata.get("labels") or {})
+        if pod.deleting and pod.deleted_s is None:
+            pod.deleted_s = self._now_s()
         self._update_role(pod, before)
         phase = (manifest.get("status") or {}).get("phase") or "Pending"
         if phase != pod.phase or not pod.phases:

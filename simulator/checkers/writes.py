@@ -10,7 +10,8 @@
   withdrawn or released. A withdrawal that is limited to unstarted delegates does not allow deleting
   a delegate that has started.
 - I7: mcs deletes a proxy only after it was evicted or released, and removes its finalizer only
-  after a release, after all delegates have ended, or to let the proxy wait without a delegate.
+  after a release or after all delegates have ended. A proxy without a delegate also loses the
+  finalizer while it waits without a gate, or if no scheduler reacts to its deletion.
 - I7: mcs evicts a pod only after its gang was withdrawn for having started in part.
 - I7: mcs deletes a virtual node only after its cluster was removed and no proxy is bound to it.
   Apart from its own Secret copies, DelegateSets, Events and Leases, it deletes nothing else.
@@ -29,6 +30,8 @@ from simulator.checkers.violations import Violations
 
 _OWNED_KINDS = {"Secret", "DelegateSet"}
 """The kinds of objects that mcs creates, and may therefore delete without a decision."""
+_NO_DECISION_S = 19.9
+"""The 20 seconds for which an agent waits for a scheduler, minus a margin for rounding."""
 _PHASE_ORDER = {"Pending": 0, "Running": 1, "Succeeded": 2, "Failed": 2}
 
 
@@ -96,8 +99,10 @@ class WriteChecker:
         if not had_finalizer or (has_finalizer and change is not WatchEventType.DELETED):
             return
         delegates = self._history.delegates.get(pod.uid, [])
-        if pod.waits_locally and not any(each.could_run for each in delegates):
-            # The pod gets the finalizer back together with its next hold.
+        now_s = self._violations.now_s()
+        is_overdue = pod.deleted_s is not None and now_s - pod.deleted_s >= _NO_DECISION_S
+        # A waiting pod gets the finalizer back together with its next hold.
+        if (pod.waits_locally or is_overdue) and not any(each.could_run for each in delegates):
             return
         logged = self._logged
         placements = logged.list_placements(pod.uid)
