@@ -4,10 +4,12 @@ import asyncio
 import itertools
 
 import pytest
+import yaml
 
 from tests.containers.conftest import clusters
 from tests.control_planes.conftest import opt_in, remove
 from tests.controllers.queues import queue
+from tests.docs.pages import sections
 from tools.cluster.cluster_dns import cluster_dns
 from tools.cluster.kube_proxy import kube_proxy
 from tools.federation import Federation
@@ -18,6 +20,11 @@ READY_S = 15
 AT_HOME = {
     "manageJobsWithoutQueueName": True,
     "waitForPodsReady": {"timeout": f"{READY_S}s", "recoveryTimeout": f"{READY_S}s"},
+    **yaml.safe_load(
+        sections("administration/quotas.md", level=2)["Set a quota for DRA devices"]
+        .split("```")[1]
+        .removeprefix("yaml")
+    ),
 }
 _numbers = itertools.count(1)
 

@@ -2,6 +2,9 @@
 
 import pytest
 
+from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
+from mcs.names import GATE
+from tests.control_planes.extra_nodes import extra_nodes
 from tests.control_planes.pod_messages import event_messages
 from tests.control_planes.pods import condition, path, pod, pods_of, proxy_uid, template
 from tests.controllers.conftest import READY_S
@@ -205,3 +208,57 @@ async def test_kueue_does_not_evict_a_remote_job_whose_pods_are_selected_by_a_se
     await finished(federation, namespace, "a")
 
     assert len(await pods_of(plane, namespace)) == 2
+
+
+@pytest.mark.parametrize("source", ["c1", "c2"])
+async def test_a_flavor_with_a_cluster_label_sends_pods_and_jobs_to_that_cluster(
+    federation, namespace, source
+):
+    """Kueue adds the label to a Job's template, but to a plain pod only when it opens its gate.
+
+    The flavor always names c2. Kueue in c1 would hold a delegate, because it manages all pods.
+    """
+    plane, cluster = federation.planes[source], "c2"
+    flavor, cluster_queue, local_queue = queue(namespace, 4, name="one-cluster")
+    labels = {CLUSTER_NAME_LABEL: cluster}
+    flavor = {**flavor, "metadata": {"name": cluster}, "spec": {"nodeLabels": labels}}
+    cluster_queue["spec"]["resourceGroups"][0]["flavors"][0]["name"] = cluster
+    await plane.apply([flavor, cluster_queue, local_queue])
+    in_queue = dict.fromkeys(QUEUE, "one-cluster")
+    single = pod("a", namespace=namespace, cpu="1")
+    single["metadata"]["labels"] = in_queue
+
+    await plane.apply([single, job("b", namespace, labels=in_queue, count=1)])
+
+    await plane.api.wait_pod("a", "Running", namespace=namespace)
+    await plane.api.wait(path(namespace, "b", "jobs"), lambda item: item["status"].get("ready"))
+    on_real_nodes = [
+        each["spec"]["nodeName"]
+        for each in await federation.planes[cluster].api.items(path(namespace))
+        if each["spec"].get("nodeName", "").startswith(f"{cluster}-")
+    ]
+    assert len(on_real_nodes) == 2
+
+
+async def test_a_pod_that_fits_nowhere_loses_its_gates_only_after_kueue_admits_it(
+    federation, namespace
+):
+    """The pod requests more than its quota and more than any node has."""
+    plane = federation.planes["c1"]
+    large = pod("a", namespace=namespace, cpu="6")
+    large["metadata"]["labels"] = QUEUE
+    await plane.apply([large])
+
+    async def lacks_quota():
+        return "insufficient quota" in await statuses(plane, namespace)
+
+    await federation.wait("the pod to wait for its quota", lacks_quota)
+    gated = await plane.api.get(path(namespace, "a"))
+    assert {"name": GATE} in gated["spec"]["schedulingGates"]
+
+    await plane.apply(queue(namespace, 6))
+    await plane.api.wait(path(namespace, "a"), lambda item: not item["spec"].get("schedulingGates"))
+
+    async with extra_nodes(federation.planes["c2"], "huge", cpu="8"):
+        proxy = await plane.api.wait_pod("a", "Running", namespace=namespace)
+        assert proxy["spec"]["nodeName"] == "mcs-c2"

@@ -7,7 +7,9 @@ from collections import Counter
 import pytest
 import yaml
 
+from mcs.kubernetes.objects.devices import DEVICE_API, DEVICE_CLASS_PREFIX
 from tests.control_planes.pods import CLUSTERNAME, ELECT, path, proxy_uid
+from tests.control_planes.test_references import made
 from tests.controllers.queues import statuses, workloads
 from tests.docs.pages import read_page, sections
 from tools.installation import parts
@@ -142,6 +144,46 @@ async def test_a_kueue_quota_follows_the_capacity_of_the_clusters(federation):
     assert await running(federation, all=20) == {"c1": 8, "c2": 12}
     await delete_jobs(federation)
     await federation.planes["c2"].api.delete(f"/api/v1/nodes/{extra}")
+
+
+@pytest.mark.skipif(parts.get_kubernetes_minor() < (1, 34), reason="DRA needs Kubernetes 1.34")
+async def test_the_documented_device_class_mapping_matches_the_generated_quota(federation):
+    """The fixture configures Kueue with the mapping from the page."""
+    source, target, driver = federation.planes["c1"], federation.planes["c2"], "gpu.nvidia.com"
+    pool = {"name": "c2-0", "generation": 1, "resourceSliceCount": 1}
+    devices = {"driver": driver, "nodeName": "c2-0", "pool": pool, "devices": [{"name": "gpu"}]}
+    await target.apply(
+        [
+            made("DeviceClass", driver, api=DEVICE_API, spec={}),
+            made("ResourceSlice", driver, api=DEVICE_API, spec=devices),
+        ]
+    )
+
+    async def get_queue_with_devices():
+        manifests = await federation.mcs("manifests", "kueue", "--queue", "gpus")
+        return manifests if driver in manifests else None
+
+    await source.apply(await federation.wait("the quota for devices", get_queue_with_devices))
+    requests = {"devices": {"requests": [{"name": "gpu", "exactly": {"deviceClassName": driver}}]}}
+    await source.apply(
+        [made("ResourceClaimTemplate", "gpu", DEFAULT, DEVICE_API, spec={"spec": requests})]
+    )
+    jobs = [train(name, "gpus", count=1) for name in ("first", "second")]
+    for job in jobs:
+        claim = {"name": "gpu", "resourceClaimTemplateName": "gpu"}
+        job["spec"]["template"]["spec"]["resourceClaims"] = [claim]
+
+    await source.apply(jobs[:1])
+    assert await running(federation, first=1) == {"c2": 1}
+    await source.apply(jobs[1:])
+
+    async def lacks_quota():
+        second = (await workloads(source, DEFAULT)).get("second", {})
+        return f"quota for {DEVICE_CLASS_PREFIX}{driver}" in str(second.get("status"))
+
+    await federation.wait("the second Job to wait for its quota", lacks_quota)
+    await delete_jobs(federation)
+    await target.kubectl("delete", f"deviceclass/{driver}", f"resourceslice/{driver}")
 
 
 async def test_kueues_own_examples_need_only_the_annotation(federation):
