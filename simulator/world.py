@@ -81,7 +81,6 @@ class World:
         apis = {name: cluster.api for name, cluster in self.clusters.items()}
         secrets = {SECRET: SECRETS.path(), POD_MARKER: PODS.path()}
         self.checkers = Checkers(self.broker, apis, self.keys, secrets=secrets)
-        self.checkers.scale_ups.grow_within_s = plan.timings.grow_within_s
         for name, cluster in self.clusters.items():
             # mcs cannot avoid a second scale-up if the first autoscaler reports nothing.
             if cluster.plan.autoscaler is AutoscalerKind.REPORTING:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from mcs.agent.observer.new_nodes import MAX_HOLD_S
-from mcs.events.decisions import PodPlaced
+from mcs.events.decisions import PodPlaced, PolicyActivated
 from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.events.observations import ClusterJoined
 from mcs.kubernetes.kinds import Pod
@@ -19,7 +19,6 @@ from mcs.testing.api_server import Json
 from simulator.checkers.logged_decisions import LoggedDecisions
 from simulator.checkers.object_history import ObjectHistory, TrackedPod
 from simulator.checkers.violations import Violations
-from simulator.timings import ORDINARY
 
 EVENT_DELAY_S: Final = 1.0
 """Time within which the scheduler learns of a scale-up from the autoscaler's Event."""
@@ -44,18 +43,15 @@ class ScaleUp(NamedTuple):
 
 
 class ScaleUpChecker:
-    """A checker that compares each scale-up with the earlier scale-ups and placements.
-
-    Attributes:
-        grow_within_s: The policy's timeout for a scale-up, after which mcs tries another cluster.
-    """
+    """A checker that compares each scale-up with the earlier scale-ups and placements."""
 
     def __init__(
         self, history: ObjectHistory, logged: LoggedDecisions, violations: Violations
     ) -> None:
-        self.grow_within_s = ORDINARY.grow_within_s
         self.scale_ups: list[ScaleUp] = []
         self._history, self._logged, self._violations = history, logged, violations
+        # This is the policy's timeout for a scale-up, after which mcs tries another cluster.
+        self._grow_within_s = 0
         # This is the time at which each pod stopped waiting for a node, by UID.
         self._bound_s: dict[str, float] = {}
         # This is the time at which each node got its first pod, by cluster and node name.
@@ -73,10 +69,12 @@ class ScaleUpChecker:
             self._used_s.setdefault((pod.cluster, pod.node), self._violations.now_s())
 
     def on_message(self, _: StoredMessage, frame: DecisionFrame | ObservationFrame | None) -> None:
-        """Record the times of the placements and cluster joins in a newly stored message."""
+        """Record the policy, and the times of placements and cluster joins, in a new message."""
         for event in frame.events if frame is not None else ():
             if isinstance(event, PodPlaced):
                 self._decided_s.setdefault(event.placement, self._violations.now_s())
+            elif isinstance(event, PolicyActivated):
+                self._grow_within_s = event.policy.grow_within_s
             elif isinstance(event, ClusterJoined) and isinstance(frame, ObservationFrame):
                 self._joined_s[frame.cluster] = self._violations.now_s()
 
@@ -111,7 +109,7 @@ class ScaleUpChecker:
             scale_up.node in self._history.nodes[scale_up.cluster]
             or key in self._history.gone_nodes
         )
-        return not seen and now_s < scale_up.at_s + self.grow_within_s
+        return not seen and now_s < scale_up.at_s + self._grow_within_s
 
     def _was_awaited(self, scale_up: ScaleUp, at_s: float) -> bool:
         """Return whether, at `at_s`, a new node was still unused and its pod was waiting for it.
