@@ -35,7 +35,7 @@ from tools.polling import WaitTimeout, eventually
 LIMIT_S = 150.0
 """The time that mcs gets to start or delete a workload, not counting outages.
 
-With the federation's policy, two detours take at most 50 s, and the source's turn begins after at
+With the federation's policy, two detours take at most 60 s, and the source's turn begins after at
 most 30 s. The rest of the time is for the stand-ins and for a busy machine.
 """
 QUIET_S = 15.0
