@@ -48,7 +48,7 @@ from mcs.commands.cli_support.options import format_help_epilog, option_with_env
     help="Also deploy the web UI. Anyone who may run `kubectl port-forward` in its namespace can "
     "open the web UI. Later runs of this command keep the web UI.",
 )
-@click.option(
+@option_with_env_var(
     "--target-only",
     is_flag=True,
     help="Let the named clusters run pods for other clusters, but not send pods to them. GKE "

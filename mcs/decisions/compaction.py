@@ -26,11 +26,11 @@ from mcs.events.decisions import (
     ProxyReleased,
     TerminationCause,
 )
+from mcs.events.frames import SCHEMA_WITH_GUARANTEE
 from mcs.names import is_virtual_node_name
 from mcs.projections.membership import ClusterMember
 from mcs.projections.placement import Placement
 from mcs.projections.state import State
-from mcs.projections.tables import SCHEMA_WITH_GUARANTEE
 
 MAX_PLACEMENTS: Final = 500
 """The most placements that one cycle restates, which takes about 10 ms."""

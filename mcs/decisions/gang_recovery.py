@@ -33,12 +33,12 @@ from mcs.decisions.gang_scheduling import (
 from mcs.decisions.scale_up import get_scale_up_timeout_s
 from mcs.decisions.withdrawals import build_withdrawal
 from mcs.events.decisions import PlacementWithdrawn, TerminationCause
+from mcs.events.frames import SCHEMA_WITH_GUARANTEE
 from mcs.events.groups import GangFailure, GangStart
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.groups import GroupKey, GroupMembers
 from mcs.projections.placement import WANTED, Placement
 from mcs.projections.state import State
-from mcs.projections.tables import SCHEMA_WITH_GUARANTEE
 
 _MAX_DOUBLINGS: Final = 4
 _MAX_PROBLEM_LENGTH: Final = 300

@@ -28,6 +28,7 @@ from mcs.decisions.preemption import PreemptionPlanner
 from mcs.decisions.retry_order import list_search_stages
 from mcs.decisions.scale_up import may_scale_up
 from mcs.events.decisions import Fits, GroupIncomplete, GroupTooLarge, PodPlaced
+from mcs.events.frames import SCHEMA_WITH_GUARANTEE
 from mcs.events.groups import GangStart
 from mcs.events.observations import End, Phase
 from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster, WaitingReasons
@@ -35,7 +36,6 @@ from mcs.projections.groups import GroupKey, GroupMembers
 from mcs.projections.placement import Placement
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
-from mcs.projections.tables import SCHEMA_WITH_GUARANTEE
 
 
 class GangOutcome(NamedTuple):

@@ -23,9 +23,8 @@ from typing import Final
 import msgspec
 
 from mcs.decisions.proxy_reconciler import FinishProxy, ProxyView
-from mcs.decisions.refusals import is_any_cluster_left
 from mcs.errors import BadManifest
-from mcs.events.decisions import Excluded, Exclusion, PodDeferred
+from mcs.events.decisions import Excluded, Exclusion, PodDeferred, Verdict
 from mcs.events.observations import Phase
 from mcs.kubernetes.cluster_labels import needs_cluster_labels
 from mcs.kubernetes.kinds import Pod
@@ -61,6 +60,15 @@ _FORBIDDEN_LOCALLY: Final = frozenset(
         Exclusion.REMOTE_REPLICA,
         # The pod could not start anyway. With its gate, it can still go to any cluster later.
         Exclusion.MISSING_AT_HOME,
+    }
+)
+_TEMPORARY_EXCLUSIONS: Final = frozenset(
+    {
+        Exclusion.CLUSTER_LOST,
+        Exclusion.AGENT_STOPPED,
+        Exclusion.CAPACITY_UNKNOWN,
+        Exclusion.NODE_NOT_READY,
+        Exclusion.NODE_CORDONED,
     }
 )
 
@@ -206,6 +214,22 @@ def _fail_if_refused(view: WaitView, keys: Keys) -> WaitStep | None:
     if not _is_waiting_locally(view.log.proxy, keys):
         return None
     return _after(AUTOSCALER_REACTION_S + max(view.scale_up_in_s, -view.idle_s), failure)
+
+
+def is_any_cluster_left(verdicts: Mapping[str, Verdict], waits_in: str) -> bool:
+    """Return whether a cluster may still run a pod that a kubelet has rejected for good.
+
+    Args:
+        verdicts: The verdicts of the pod's last deferral.
+        waits_in: The pod's source if the pod waits there as an ordinary Pending pod, or else "".
+            That cluster is left even after a failed attempt, because its scheduler keeps trying.
+    """
+    return any(
+        not isinstance(verdict, Excluded)
+        or verdict.reason in _TEMPORARY_EXCLUSIONS
+        or (verdict.reason is Exclusion.BACKOFF and cluster == waits_in)
+        for cluster, verdict in verdicts.items()
+    )
 
 
 def _wait_or_hold(view: WaitView, keys: Keys) -> WaitStep | None:

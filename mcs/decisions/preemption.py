@@ -23,12 +23,12 @@ from mcs.decisions.capacity.selection import ClusterSelector, NodeChoice
 from mcs.decisions.node_fit import DEFAULT_PODS, find_node_exclusion
 from mcs.decisions.runtime_classes import RuntimeClassResolver
 from mcs.events.constraints import Dependency
+from mcs.events.frames import SCHEMA_WITH_GUARANTEE
 from mcs.events.object_values import ReportedPriorityClass
 from mcs.kubernetes.objects.dependencies import PRIORITY_CLASS
 from mcs.kubernetes.objects.devices import select_device_requests
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.state import State
-from mcs.projections.tables import SCHEMA_WITH_GUARANTEE
 from mcs.quantities import PODS, Resources
 
 MAX_PODS: Final = 20_000

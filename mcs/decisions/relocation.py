@@ -36,12 +36,12 @@ from mcs.decisions.preemption import PreemptionPlanner
 from mcs.decisions.scale_up import get_scale_up_timeout_s, may_scale_up
 from mcs.decisions.withdrawals import build_withdrawal
 from mcs.events.decisions import PlacementWithdrawn, TerminationCause
+from mcs.events.frames import SCHEMA_WITH_GUARANTEE
 from mcs.names import format_virtual_node_name, is_virtual_node_name
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.placement import Placement, PlacementDesiredState
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
-from mcs.projections.tables import SCHEMA_WITH_GUARANTEE
 
 MAX_PODS: Final = 256
 """The most overdue pods that a cycle examines. The next cycle continues with the following ones."""

@@ -12,12 +12,12 @@ from typing import Final
 import msgspec
 
 from mcs.events.constraints import Constraints, Dependency
+from mcs.events.frames import SCHEMA_WITH_GUARANTEE
 from mcs.events.object_values import ReportedRuntimeClass, parse_runtime_class
 from mcs.kubernetes.objects.dependencies import RUNTIME_CLASS
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
-from mcs.projections.tables import SCHEMA_WITH_GUARANTEE
 from mcs.quantities import Resources, add, clamp_amounts
 
 _encoder: Final = msgspec.json.Encoder(order="sorted")

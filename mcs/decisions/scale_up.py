@@ -6,13 +6,13 @@ from typing import Final
 
 import numpy as np
 
+from mcs.events.frames import SCHEMA_WITH_GUARANTEE
 from mcs.events.node_pools import NODE_PROVISION_TIMEOUT_S
 from mcs.events.object_values import find_default_class_name
 from mcs.projections.placement import Placement
 from mcs.projections.prospective_nodes import format_priority_cutoff
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
-from mcs.projections.tables import SCHEMA_WITH_GUARANTEE
 
 _NS_PER_S: Final = 1_000_000_000
 _TIMESTAMP_LENGTH: Final = len("2026-01-01T00:00:00")

@@ -18,6 +18,13 @@ from mcs.events.observations import Observation
 SCHEMA: Final = 7
 """The version of the event schema that this version of mcs writes."""
 
+SCHEMA_WITH_GUARANTEE: Final = 7
+"""The schema version since which an elected pod starts whenever an ordinary pod would start.
+
+The scheduling rules that came with this version apply only while it is active, so that the cycles
+of earlier versions can still be recomputed.
+"""
+
 FRAME_BYTES: Final = 256 * 1024
 """The size limit of a frame. Only a frame with a single event may exceed it."""
 

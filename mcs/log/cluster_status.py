@@ -24,11 +24,10 @@ from mcs.events.decisions import (
     PolicyActivated,
 )
 from mcs.events.event import EventPart, LogPosition
-from mcs.events.frames import SCHEMA, DecisionFrame
+from mcs.events.frames import SCHEMA, SCHEMA_WITH_GUARANTEE, DecisionFrame
 from mcs.log.consumer import StreamConsumer
 from mcs.log.ranges import read_message_range
 from mcs.ports import EventLog, StoredMessage, Stream
-from mcs.projections.tables import SCHEMA_WITH_GUARANTEE
 
 # A cycle is appended as one atomic batch, which holds at most this many frames.
 _MAX_CYCLE_FRAMES: Final = 1000

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from mcs.events.frames import SCHEMA_WITH_GUARANTEE
 from mcs.kubernetes.status.delegate_start import find_permanent_refusal
 from mcs.projections.placement import Placement
 from mcs.projections.proxy import FOREVER_MS, Proxy
-from mcs.projections.tables import SCHEMA_WITH_GUARANTEE, ProjectionTables
+from mcs.projections.tables import ProjectionTables
 
 
 def record_failed_attempt(state: ProjectionTables, placement: Placement, namespace: str) -> None:

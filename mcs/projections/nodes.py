@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 import msgspec
 
@@ -11,9 +11,12 @@ from mcs.events.constraints import Taint
 from mcs.events.node_pools import LabelChoices
 from mcs.events.observations import NodeObserved
 from mcs.projections.added_fields import mark_fields_always_hashed
-from mcs.projections.node_usage import NodeUsageTable
-from mcs.projections.pods import UnmanagedPods
 from mcs.quantities import Resources
+
+# These modules import numpy, which agents must not load.
+if TYPE_CHECKING:
+    from mcs.projections.node_usage import NodeUsageTable
+    from mcs.projections.pods import UnmanagedPods
 
 
 @mark_fields_always_hashed("resync")

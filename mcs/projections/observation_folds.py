@@ -11,7 +11,7 @@ from typing import Any, Final, assert_never
 
 from mcs.errors import BadName
 from mcs.events import subjects
-from mcs.events.frames import ObservationFrame
+from mcs.events.frames import SCHEMA_WITH_GUARANTEE, ObservationFrame
 from mcs.events.node_pools import NodePoolGone, NodePoolObserved
 from mcs.events.observations import (
     ClusterHeartbeat,
@@ -47,12 +47,7 @@ from mcs.projections.failed_gangs import inherit_gang_failures
 from mcs.projections.group_runs import choose_run, join_run
 from mcs.projections.ledger import DelegateEvent
 from mcs.projections.placement import ENDED, Placement
-from mcs.projections.tables import (
-    SCHEMA_WITH_AUTOSCALING,
-    SCHEMA_WITH_GUARANTEE,
-    SCHEMA_WITH_LOCAL_PODS,
-    ProjectionTables,
-)
+from mcs.projections.tables import SCHEMA_WITH_AUTOSCALING, SCHEMA_WITH_LOCAL_PODS, ProjectionTables
 
 ProxyEvent = ProxyObserved | ProxyDeleting | ProxyGone
 Fold = Callable[[ProjectionTables, ObservationFrame, int, Any], str | None]

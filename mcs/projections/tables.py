@@ -6,6 +6,7 @@ from typing import Final
 
 from mcs.events.decisions import Policy
 from mcs.events.event import LogPosition
+from mcs.events.frames import SCHEMA_WITH_GUARANTEE
 from mcs.projections.backlog import ProxyTable
 from mcs.projections.backoff import BackoffTable, NodePoolBackoffKey, TargetBackoffKey
 from mcs.projections.compaction import CompactionProgress
@@ -24,13 +25,6 @@ SCHEMA_WITH_AUTOSCALING: Final = 4
 
 SCHEMA_WITH_PRIORITIES: Final = 5
 """The schema version that added the priorities of running pods and of PriorityClasses."""
-
-SCHEMA_WITH_GUARANTEE: Final = 7
-"""The schema version since which an elected pod starts whenever an ordinary pod would start.
-
-The scheduling rules that came with this version apply only while it is active, so that the cycles
-of earlier versions can still be recomputed.
-"""
 
 
 class ProjectionTables:

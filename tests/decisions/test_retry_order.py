@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from mcs.decisions.refusals import is_any_cluster_left
+from mcs.decisions.local_wait import is_any_cluster_left
 from mcs.events.decisions import PlacementWithdrawn, PodDeferred, PodPlaced, Policy
 from mcs.events.node_pools import NodePoolObserved
 from mcs.events.observations import End, Phase

@@ -85,8 +85,7 @@ class ClusterObserver:
         self.usage = NodeRequestTotals()
         self.capacity = CapacityReporter(publisher, self.usage, clock, pools, labels or {})
         self.objects = ReferencedObjectReporter(publisher, objects) if objects is not None else None
-        self._scale_ups = ScaleUpTracker(cluster, clock, pods)
-        self._scale_ups.on_change = self._on_autoscaler_answer
+        self._scale_ups = ScaleUpTracker(cluster, clock, pods, self._on_autoscaler_answer)
         self.proxies = None
         if source:
             self.proxies = ProxyReporter(publisher, keys, pods, cluster, clock, labels=labels or {})

@@ -52,8 +52,10 @@ class ScaleUpTracker:
         synced: Set once the existing Events were listed, or after `MAX_LIST_S`.
     """
 
-    def __init__(self, cluster: Cluster, clock: Clock, pods: PodInformer) -> None:
-        self.on_change: Callable[[str], None] = lambda _uid: None
+    def __init__(
+        self, cluster: Cluster, clock: Clock, pods: PodInformer, on_change: Callable[[str], None]
+    ) -> None:
+        self.on_change = on_change
         self.synced = asyncio.Event()
         self._clock = clock
         self._pods = pods

@@ -65,7 +65,7 @@ FALLBACK_TIMEOUT_S: Final = 3
 SECRET_PATHS_ANNOTATION: Final = {"mcs/webhook-paths": "as-registered"}
 """The pod annotation of agents that serve secret paths. Older agents serve only plain paths."""
 
-_LOCAL_CLUSTER_PATTERN: Final = re.compile(r"in \['', '([^']+)'\]")
+_LOCAL_CLUSTER_PATTERN: Final = re.compile(r"\.trim\(\) in \['', '([^']+)'\]")
 _WRITTEN_BY_DELEGATE: Final = (
     f"object.metadata.?labels['{INSTANCE_LABEL}'].orValue('') == '{MCS_INSTANCE_ID}'"
 )
