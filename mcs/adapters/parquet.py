@@ -215,9 +215,9 @@ def _to_arrow_type(kind: inspect.Type) -> Any:
 
     A union of structs becomes a single Arrow struct with the tag and the fields of all members.
     """
+    if isinstance(kind, inspect.Metadata):
+        kind = kind.type
     match kind:
-        case inspect.Metadata():
-            return _to_arrow_type(kind.type)
         case inspect.BoolType():
             return pa.bool_()
         case inspect.IntType():

@@ -115,7 +115,7 @@ PERMISSIONS: Final = (
         PermissionScope.CLUSTER,
         ["pods/eviction"],
         ["create"],
-        "evict a proxy when its delegate is evicted, and the pods of a gang that started only in part",
+        "evict a proxy when its delegate is evicted, and the pods of a partly started gang",
         "mcs-agent-evictions",
         roles=[SOURCE],
     ),

@@ -17,6 +17,7 @@ from mcs.kubernetes.admission.policies import (
     build_cel_is_elected,
     build_cel_is_gated,
     build_cel_is_ungated_proxy,
+    build_non_delegate_selector,
     build_policy_binding,
     build_refusing_validation,
     build_resource_rule,
@@ -56,6 +57,7 @@ def build_fallback_policy(keys: Keys) -> list[Json]:
             )
         ],
         namespaces=OPTED_IN_SELECTOR,
+        objects=build_non_delegate_selector(keys),
     )
     cast(Json, fallback["spec"])["paramKind"] = {"apiVersion": "v1", "kind": "Node"}
     binding = build_policy_binding(FALLBACK_POLICY)

@@ -87,12 +87,11 @@ def build_gate_policy(agent_user: str, keys: Keys) -> Json:
 
 def build_gate_warning_policy(keys: Keys) -> Json:
     """Build the policy that warns an administrator who removes the mcs scheduling gate by force."""
+    is_released = f"{_GATE_REMOVED} || {build_cel_hold_changed(keys)}"
     return build_admission_policy(
         GATE_WARNING_POLICY,
         rules=[build_resource_rule(["UPDATE"], ["pods"])],
-        conditions={
-            "forced": f"{_cel_forces_local(keys)} && ({_GATE_REMOVED} || {build_cel_hold_changed(keys)})"
-        },
+        conditions={"forced": f"{_cel_forces_local(keys)} && ({is_released})"},
         validations=[
             build_refusing_validation(
                 f"this pod may also be running in another cluster until the mcs agent of this "

@@ -163,6 +163,14 @@ def build_admission_policy(
     }
 
 
+def build_non_delegate_selector(keys: Keys) -> Json:
+    """Build a label selector that excludes delegates, which is much cheaper than a CEL condition.
+
+    Users cannot hide a pod behind the label, because only the agent may set it.
+    """
+    return {"matchExpressions": [{"key": keys.proxy_uid_label, "operator": "DoesNotExist"}]}
+
+
 def build_policy_binding(name: str, action: str = "Deny") -> Json:
     """Build the binding that applies a policy to the whole cluster, to `Deny` or to `Warn`."""
     return {

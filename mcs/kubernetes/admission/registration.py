@@ -41,6 +41,7 @@ from mcs.kubernetes.admission.policies import (
     build_cel_is_marked_proxy,
     build_cel_is_ungated_proxy,
     build_named_cel_expressions,
+    build_non_delegate_selector,
     build_resource_rule,
     quote_cel,
 )
@@ -134,6 +135,7 @@ def build_webhook_configuration(
         "matchConditions": build_named_cel_expressions(
             {"nearly-right": build_cel_has_mcs_like_key(keys)}
         ),
+        "objectSelector": build_non_delegate_selector(keys),
         "timeoutSeconds": HINT_TIMEOUT_S,
     }
     evictions: Json = {
@@ -176,6 +178,7 @@ def _build_election_webhooks(
     required: Json = {
         **_build_webhook("proxypod", at, ca_bundle, keys, path),
         "rules": [build_resource_rule(["CREATE", "UPDATE"], ["pods"])],
+        "objectSelector": build_non_delegate_selector(keys),
         "matchConditions": build_named_cel_expressions({"elected": _cel_needs_election(keys)}),
         "failurePolicy": "Fail",
         "reinvocationPolicy": "IfNeeded",
@@ -191,6 +194,7 @@ def _build_election_webhooks(
         **required,
         **_build_webhook("here", at, ca_bundle, keys, path),
         "rules": [build_resource_rule(["CREATE"], ["pods"])],
+        "objectSelector": build_non_delegate_selector(keys),
         "matchConditions": build_named_cel_expressions({"may-run-here": may_run_locally}),
         "failurePolicy": "Ignore",
         "reinvocationPolicy": "IfNeeded",
@@ -210,9 +214,7 @@ def _build_restore_webhook(
     return {
         **_build_webhook("restore", at, ca_bundle, keys, path),
         "rules": [build_resource_rule(["UPDATE"], ["pods"])],
-        "objectSelector": {
-            "matchExpressions": [{"key": keys.proxy_uid_label, "operator": "DoesNotExist"}]
-        },
+        "objectSelector": build_non_delegate_selector(keys),
         "matchConditions": build_named_cel_expressions({"drops-marks": _cel_drops_marks(keys)}),
         "timeoutSeconds": FALLBACK_TIMEOUT_S,
     }

@@ -473,7 +473,10 @@ spec:
     namespaceSelector:
       matchLabels:
         multicluster-scheduler: enabled
-    objectSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: '{{ .Values.domain }}/proxy-uid'
+        operator: DoesNotExist
     resourceRules:
     - apiGroups: ['']
       apiVersions: [v1]

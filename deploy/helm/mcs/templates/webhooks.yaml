@@ -23,7 +23,10 @@ webhooks:
   namespaceSelector:
     matchLabels:
       multicluster-scheduler: enabled
-  objectSelector: {}
+  objectSelector:
+    matchExpressions:
+    - key: '{{ .Values.domain }}/proxy-uid'
+      operator: DoesNotExist
   matchPolicy: Equivalent
   timeoutSeconds: 10
   failurePolicy: Fail
@@ -106,7 +109,10 @@ webhooks:
   namespaceSelector:
     matchLabels:
       multicluster-scheduler: enabled
-  objectSelector: {}
+  objectSelector:
+    matchExpressions:
+    - key: '{{ .Values.domain }}/proxy-uid'
+      operator: DoesNotExist
   matchPolicy: Equivalent
   timeoutSeconds: 3
   failurePolicy: Ignore
@@ -188,7 +194,10 @@ webhooks:
   namespaceSelector:
     matchLabels:
       multicluster-scheduler: enabled
-  objectSelector: {}
+  objectSelector:
+    matchExpressions:
+    - key: '{{ .Values.domain }}/proxy-uid'
+      operator: DoesNotExist
   matchPolicy: Equivalent
   timeoutSeconds: 2
   failurePolicy: Ignore
