@@ -75,7 +75,7 @@ def test_api_server_defaults_do_not_count_as_drift():
     actual = copy.deepcopy(WANTED)
     actual["webhooks"][0]["rules"][0]["more"] = "x"
     actual["webhooks"][0]["added"] = {}
-    del actual["webhooks"][0]["objectSelector"]
+    del actual["webhooks"][-1]["objectSelector"]
 
     assert build_webhook_drift_patch(WANTED, actual) is None
 
