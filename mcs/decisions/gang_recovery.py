@@ -1,4 +1,4 @@
-"""Ends the start of a gang that a cluster can run only in part.
+"""Withdraws or evicts a gang if its cluster can start only some of the members.
 
 The scheduler reserves capacity for a whole gang, but the cluster can still stop a member for a
 reason that mcs does not model.
@@ -10,6 +10,7 @@ reason that mcs does not model.
     some members have started, another is overdue,     withdraw the members that have not
     and an untried cluster has room for the gang       started, and then evict the others
     the same without such a cluster                    the same, but only after `grow_within_s`
+    the gang has become complete after all             cancel the evictions that are still due
 
 This applies only to the pods with which a gang starts. A replacement or an additional pod that
 cannot start never ends a running gang.
@@ -37,7 +38,7 @@ from mcs.events.frames import SCHEMA_WITH_GUARANTEE
 from mcs.events.groups import GangFailure, GangStart
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.groups import GroupKey, GroupMembers
-from mcs.projections.placement import WANTED, Placement
+from mcs.projections.placement import WANTED, WITHDRAWN, Placement
 from mcs.projections.state import State
 
 _MAX_DOUBLINGS: Final = 4
@@ -45,23 +46,25 @@ _MAX_PROBLEM_LENGTH: Final = 300
 
 
 class StartingGang(NamedTuple):
-    """A gang of which fewer members have started than its size requires.
+    """A gang that the scheduler has placed, and of which a member has trouble starting.
 
     Attributes:
         members: All members of the run.
         start: The decision that placed the gang.
         active: The placements of the members that run or are about to run.
         founders: The newest placement of each member that `start` has placed.
+        is_complete: Whether as many members have started as the gang's size requires.
     """
 
     members: GroupMembers
     start: GangStart
     active: list[Placement]
     founders: list[Placement]
+    is_complete: bool
 
     @property
     def blocked(self) -> list[Placement]:
-        """The founders that wait for a placement again, followed by those that are stuck."""
+        """The original members that need a new placement, followed by those that are stuck."""
         failed = [each for each in self.founders if each.ended_without_running]
         return failed + [each for each in self.founders if each.is_delegate_stuck]
 
@@ -81,7 +84,9 @@ def end_failed_gang_starts(
         gang = _inspect(state, state.backlog.queue.groups[key])
         if gang is None:
             continue
-        if any(each.started for each in gang.active):
+        if gang.is_complete:
+            events = _cancel_evictions(gang)
+        elif any(each.started for each in gang.active):
             events = _end_partial_start(state, selection, gang)
         else:
             events = _end_incomplete_start(gang)
@@ -104,7 +109,7 @@ def _find_troubled_gangs(state: State) -> Iterator[GroupKey]:
 
 
 def _inspect(state: State, members: GroupMembers) -> StartingGang | None:
-    """Return the state of a gang's start, or None if the gang is not starting or is unreachable."""
+    """Return the state of a gang's start, or None if the gang is not placed or is unreachable."""
     active, ledger = list_active_placements(state, members), state.ledger
     starts = [start for each in active if (start := _find_start(state, each.uid)) is not None]
     latest = [
@@ -112,21 +117,32 @@ def _inspect(state: State, members: GroupMembers) -> StartingGang | None:
     ]
     if not starts or not all(_is_reachable(state, each.target) for each in active):
         return None
+    # An older agent ignores the withdrawal of a local pod unless it names a virtual node, so such a
+    # gang is left to `relocation`.
+    if any(
+        each.runs_locally and not state.backlog.proxies[each.uid].can_be_held for each in active
+    ):
+        return None
     start = max(starts, key=lambda each: (each.at_ms, each.id))
     founders = [each for each in latest if _find_start(state, each.uid) == start]
-    if len({each.uid for each in (*founders, *active) if each.started}) >= members.size:
-        return None
-    return StartingGang(members, start, active, founders)
+    is_complete = sum(each.started for each in latest) >= members.size
+    return StartingGang(members, start, active, founders, is_complete)
 
 
 def _find_start(state: State, uid: str) -> GangStart | None:
-    """Return the last start of a gang in which a pod took part, even if it was retried since."""
+    """Return the last gang start that included a pod, even if the pod was placed again since."""
     return next((each.gang for each in state.ledger.list_attempts(uid)[::-1] if each.gang), None)
 
 
 def _is_reachable(state: State, cluster: str) -> bool:
     member = state.membership.members.get(cluster)
     return member is not None and not (member.lost or member.removed)
+
+
+def _cancel_evictions(gang: StartingGang) -> list[PlacementWithdrawn]:
+    """Keep the members whose eviction was delayed until the rest of the gang has started."""
+    kept = GangFailure(problem="its gang has started after all")
+    return [_withdraw(each, kept) for each in gang.active if each.is_due_for_eviction]
 
 
 def _end_incomplete_start(gang: StartingGang) -> list[PlacementWithdrawn]:
@@ -148,7 +164,13 @@ def _end_partial_start(
     if all(each.is_due_for_eviction for each in gang.active if each.started):
         return []
     policy = state.policy
-    overdue = _find_overdue(state, gang, max(policy.grow_within_s, policy.stuck_after_s))
+    longest_s = max(policy.grow_within_s, policy.stuck_after_s)
+    # A partial start would have been ended long ago. Additional pods must have completed this gang,
+    # and have since been deleted.
+    long_overdue = _find_overdue(state, gang, longest_s, factor=2)
+    if long_overdue is not None and not any(each.gang_failure for each in gang.founders):
+        return []
+    overdue = _find_overdue(state, gang, longest_s)
     if overdue is None:
         overdue = _find_overdue(state, gang, policy.stuck_after_s)
         if overdue is None or not _can_restart_elsewhere(state, selection, gang, overdue):
@@ -160,11 +182,14 @@ def _end_partial_start(
         failure = GangFailure(problem=_describe(overdue))
         return [_withdraw(each, failure) for each in unstarted if each.intent is WANTED]
     failure = GangFailure(problem=_describe(overdue), evicts=True)
-    return [_withdraw(each, failure) for each in gang.active if not each.is_due_for_eviction]
+    staying = (each for each in gang.active if each.intent < WITHDRAWN)
+    return [_withdraw(each, failure) for each in staying if not each.is_due_for_eviction]
 
 
-def _find_overdue(state: State, gang: StartingGang, timeout_s: int) -> Placement | None:
-    """Return a founder that has been unable to start for longer than the timeout, if any."""
+def _find_overdue(
+    state: State, gang: StartingGang, timeout_s: int, *, factor: int = 1
+) -> Placement | None:
+    """Return a founder that has been unable to start for `factor` times its timeout, if any."""
     for placement in gang.blocked:
         since_ms, limit_s = gang.start.at_ms, timeout_s
         if placement.is_delegate_stuck:
@@ -175,7 +200,8 @@ def _find_overdue(state: State, gang: StartingGang, timeout_s: int) -> Placement
         # counts toward the retry limit of a Job.
         attempts = state.ledger.list_attempts(placement.uid)
         starts = sum(each.gang is not None and each.target == placement.target for each in attempts)
-        if state.elapsed_ms - since_ms > limit_s * 1000 << min(max(starts - 1, 0), _MAX_DOUBLINGS):
+        limit_ms = factor * limit_s * 1000 << min(max(starts - 1, 0), _MAX_DOUBLINGS)
+        if state.elapsed_ms - since_ms > limit_ms:
             return placement
     return None
 

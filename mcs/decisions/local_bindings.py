@@ -13,7 +13,7 @@ from mcs.decisions.cycle_budget import CycleBudget
 from mcs.decisions.pod_decisions import build_pod_placed
 from mcs.decisions.withdrawals import build_withdrawal
 from mcs.events.decisions import Decision, TerminationCause
-from mcs.projections.placement import PlacementDesiredState
+from mcs.projections.placement import REJECTED, PlacementDesiredState
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 
@@ -35,6 +35,11 @@ def _decide(state: State, proxy: Proxy) -> Decision | None:
         return build_withdrawal(live, TerminationCause.CANNOT_START)
     source = state.membership.members.get(proxy.source)
     if source is None or source.removed or source.removing or "target" not in source.roles:
+        return None
+    latest, backoff = state.ledger.get_latest_placement(proxy.uid), proxy.backoff.get(proxy.source)
+    # The source's admission rules can refuse the patch that marks the pod as a local pod.
+    is_refused = latest is not None and latest.runs_locally and latest.stage is REJECTED
+    if is_refused and backoff is not None and backoff.until_ms > state.elapsed_ms:
         return None
     placed = build_pod_placed(proxy, NodeChoice(proxy.source, proxy.local_node), proxy.name)
     return msgspec.structs.replace(placed, already_bound=True)

@@ -1,7 +1,7 @@
-"""Computes whether the source's own scheduler may bind a proxy, and which step brings that about.
+"""Computes the next step that lets the source's own scheduler bind a proxy, or prevents that.
 
-The scheduler's model of a cluster is poorer than the cluster's own schedulers and autoscalers. A
-pod for which mcs finds no cluster therefore loses its gate, and waits in its source as an ordinary
+The mcs scheduler cannot model everything that a cluster's own schedulers and autoscalers do. A pod
+for which mcs finds no cluster therefore loses its gate, and waits in its source as an ordinary
 Pending pod. The pod stays a proxy, and is held whenever another cluster tries to start it.
 
     situation                                          step
@@ -46,7 +46,7 @@ The first decision normally arrives sooner, even during a large burst.
 """
 
 AUTOSCALER_REACTION_S: Final = 30.0
-"""The time that the source's autoscaler gets to accept a pod, before the pod may fail."""
+"""How long to wait for the source's autoscaler before failing a pod that a kubelet rejected."""
 
 _PATIENT_GATES: Final = ("kueue.x-k8s.io/",)
 """The prefixes of the gates whose controllers are known not to wait for other gates."""
@@ -58,19 +58,15 @@ _FORBIDDEN_LOCALLY: Final = frozenset(
         Exclusion.CLUSTER_REMOVED,
         Exclusion.NOT_A_TARGET,
         Exclusion.REMOTE_REPLICA,
-        # The pod could not start anyway. With its gate, it can still go to any cluster later.
+        # A pod that lacks an object in its source could not start there anyway. The pod keeps its
+        # gate, so that mcs can place it in any cluster later.
         Exclusion.MISSING_AT_HOME,
     }
 )
-_TEMPORARY_EXCLUSIONS: Final = frozenset(
-    {
-        Exclusion.CLUSTER_LOST,
-        Exclusion.AGENT_STOPPED,
-        Exclusion.CAPACITY_UNKNOWN,
-        Exclusion.NODE_NOT_READY,
-        Exclusion.NODE_CORDONED,
-    }
+_UNREPORTED: Final = frozenset(
+    {Exclusion.CLUSTER_LOST, Exclusion.AGENT_STOPPED, Exclusion.CAPACITY_UNKNOWN}
 )
+_TEMPORARY_EXCLUSIONS: Final = _UNREPORTED | {Exclusion.NODE_NOT_READY, Exclusion.NODE_CORDONED}
 
 
 class WaitView(msgspec.Struct, frozen=True, kw_only=True):
@@ -86,6 +82,7 @@ class WaitView(msgspec.Struct, frozen=True, kw_only=True):
         trusts_gate: Whether it is certain that no request to remove the gate is still on its way.
         awaits_node: Whether the source's autoscaler is adding a node for the pod.
         refusal: The status of the last delegate that a kubelet rejected for good, if any.
+        exhausted: The clusters in which the pod has failed for a reason other than a quota.
     """
 
     log: ProxyView
@@ -97,6 +94,7 @@ class WaitView(msgspec.Struct, frozen=True, kw_only=True):
     trusts_gate: bool = True
     awaits_node: bool = False
     refusal: DelegateStatus | None = None
+    exhausted: frozenset[str] = frozenset()
 
 
 class WaitLocally(msgspec.Struct, frozen=True):
@@ -192,7 +190,7 @@ def _let_go(view: WaitView, keys: Keys) -> WaitStep | None:
 
 
 def _give_way_to_other_gates(view: WaitView) -> WaitStep | None:
-    """Return the step for a pod that other controllers gate, which may wait to be the last gate."""
+    """Return the step for a pod whose other gates may stay until the gate of mcs is gone."""
     pod = view.log.proxy
     others = list_non_mcs_scheduling_gates(pod.spec)
     if not is_gated(pod) or all(name.startswith(_PATIENT_GATES) for name in others):
@@ -206,7 +204,9 @@ def _fail_if_refused(view: WaitView, keys: Keys) -> WaitStep | None:
     if deferred is None or refusal is None or deferred.group is not None or view.awaits_node:
         return None
     waits = _may_wait_locally(view, deferred)
-    if is_any_cluster_left(deferred.reasons, view.source if waits else ""):
+    # The source stays a candidate after a failed attempt, because its scheduler keeps trying.
+    exhausted = view.exhausted - {view.source} if waits else view.exhausted
+    if is_any_cluster_left(deferred.reasons, exhausted):
         return None
     failure = FinishProxy(phase=Phase.FAILED, reason=refusal.reason, message=refusal.message)
     if not waits:
@@ -216,32 +216,37 @@ def _fail_if_refused(view: WaitView, keys: Keys) -> WaitStep | None:
     return _after(AUTOSCALER_REACTION_S + max(view.scale_up_in_s, -view.idle_s), failure)
 
 
-def is_any_cluster_left(verdicts: Mapping[str, Verdict], waits_in: str) -> bool:
+def is_any_cluster_left(verdicts: Mapping[str, Verdict], exhausted: frozenset[str]) -> bool:
     """Return whether a cluster may still run a pod that a kubelet has rejected for good.
 
     Args:
         verdicts: The verdicts of the pod's last deferral.
-        waits_in: The pod's source if the pod waits there as an ordinary Pending pod, or else "".
-            That cluster is left even after a failed attempt, because its scheduler keeps trying.
+        exhausted: The clusters that need no further attempt. Any other cluster is left although it
+            is backed off, for example because of a full quota or because another pod failed there.
     """
     return any(
         not isinstance(verdict, Excluded)
         or verdict.reason in _TEMPORARY_EXCLUSIONS
-        or (verdict.reason is Exclusion.BACKOFF and cluster == waits_in)
+        or (verdict.reason is Exclusion.BACKOFF and cluster not in exhausted)
         for cluster, verdict in verdicts.items()
     )
 
 
 def _wait_or_hold(view: WaitView, keys: Keys) -> WaitStep | None:
     pod, deferred = view.log.proxy, view.log.deferred
+    verdict = deferred.reasons.get(view.source) if deferred is not None else None
+    if isinstance(verdict, Excluded) and verdict.reason in _UNREPORTED:
+        # This verdict stems from a restart of the agent, and can hide that the source is cordoned.
+        deferred = None
     if _is_waiting_locally(pod, keys):
         return None if _may_wait_locally(view, deferred) else HoldPod(_format_idle_hold(pod))
     if not (is_gated(pod) or is_ungated(pod, keys)) or not _may_wait_locally(view, deferred):
         return None
     if deferred is None:
         return _after(NO_DECISION_S - view.idle_s, WaitLocally()) if view.falls_back else None
-    # After a failed attempt, the source's turn is short and must begin at once. The scheduler gets
-    # the first chance to scale up when `grow_after_s` ends, so that only one cluster adds a node.
+    # After a failed attempt, remove the gate or the hold at once, because the source has little
+    # time to bind the pod before the next attempt. Always wait a little longer than `grow_after_s`,
+    # so that the mcs scheduler can plan a scale-up first and only one cluster adds a node.
     gated_s = UNGATE_AFTER_S - view.idle_s if view.log.latest is None else 0.0
     return _after(max(gated_s, view.scale_up_in_s + UNGATE_AFTER_S), WaitLocally())
 

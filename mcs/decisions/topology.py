@@ -193,7 +193,8 @@ class TopologyPlanner:
             constraints = add_required_affinity_term(constraints, term)
         preferred = (*pods.constraints.preferred, *preferences)
         constraints = msgspec.structs.replace(constraints, preferred=preferred)
-        # With the highest possible sequence, no change of an object can end these back-offs.
+        # A back-off ends early if an object changes after its sequence. Use the highest possible
+        # sequence to prevent that.
         blocked = ((cluster, "", MAX_AMOUNT) for cluster in sorted(excluded))
         key = pods.key._replace(
             shape=_encoder.encode((pods.requests, constraints)),
@@ -239,8 +240,8 @@ def _list_scopes(
 def _list_spread_scopes(applied: _AppliedRule, allowed: frozenset[str]) -> list[Scope]:
     rule, domains, counts = applied
     eligible = frozenset().union(*(domains.by_cluster[cluster] for cluster in allowed))
-    # A domain in which the pod cannot start does not hold back the others, except that `minDomains`
-    # domains must always keep up with each other.
+    # A domain in which the pod cannot start does not limit the other domains. However, at least
+    # `minDomains` domains must always stay within `maxSkew` of each other.
     largest = sorted(counts.by_domain.values(), reverse=True)
     ceiling = largest[rule.min_domains - 1] if 0 < rule.min_domains <= len(largest) else 0
     overlapping = _find_overlapping_clusters(applied)
@@ -279,13 +280,13 @@ def _find_overlapping_clusters(applied: _AppliedRule) -> set[str]:
 
 
 def _find_clusters_to_join(counts: ReplicaCounts, pods: EquivalenceKey) -> set[str]:
-    """Return the clusters with replicas that a pod with affinity to its own kind must join.
+    """Return the clusters in which a pod with affinity to its own replicas must run.
 
-    Replicas that have not started do not keep the pod in a cluster where it has already failed.
+    Replicas that cannot start do not keep the pod in a cluster where it has already failed.
     Otherwise, the replicas could keep each other in a cluster that can run none of them.
     """
     failed = {*pods.tried, *(cluster for cluster, *_ in pods.blocked)}
-    return counts.started or counts.clusters - failed
+    return counts.settled or counts.clusters - failed
 
 
 def _conflicts_with_remote_replica(applied: _AppliedRule, pods: EquivalenceKey) -> bool:

@@ -29,13 +29,13 @@ class Replica(NamedTuple):
     Attributes:
         cluster: The cluster of the pod.
         node: The node of the pod, or the reserved node until the pod is bound.
-        started: Whether a container of the pod has started.
+        stays: Whether the pod has started or is starting without a problem.
         deleting: Whether the pod is being deleted.
     """
 
     cluster: str
     node: str
-    started: bool = False
+    stays: bool = True
     deleting: bool = False
 
 
@@ -45,12 +45,13 @@ def locate_replica(state: State, proxy: Proxy) -> Replica | None:
     if proxy.ended:
         return None
     if proxy.local_node:
-        return Replica(proxy.source, proxy.local_node, started=True, deleting=deleting)
+        return Replica(proxy.source, proxy.local_node, deleting=deleting)
     live = state.ledger.get_live_placement(proxy.uid)
     if live is None or not live.holds_capacity:
         return None
     node = (live.seen.node if live.seen is not None else "") or live.node
-    return Replica(live.target, node, live.started, deleting or live.deleting)
+    stays = live.started or (live.should_delegate_run and not live.is_delegate_stuck)
+    return Replica(live.target, node, stays, deleting or live.deleting)
 
 
 class DomainMap:
@@ -94,14 +95,14 @@ class ReplicaCounts:
     Attributes:
         by_domain: The number of replicas in each occupied domain.
         clusters: The clusters that have replicas.
-        started: The clusters in which a replica has started.
+        settled: The clusters with a replica that has started or is starting without a problem.
         remote_domains: The domains that have replicas outside the source.
     """
 
     def __init__(self, state: State, source: str, rule: TopologyRule, domains: DomainMap) -> None:
         self.by_domain: Counter[str] = Counter()
         self.clusters: set[str] = set()
-        self.started: set[str] = set()
+        self.settled: set[str] = set()
         self.remote_domains: set[str] = set()
         self._inventory = state.inventory
         self._source, self._rule, self._domains = source, rule, domains
@@ -112,8 +113,8 @@ class ReplicaCounts:
         if replica.deleting and self._rule.kind != "anti-affinity":
             return
         self.clusters.add(replica.cluster)
-        if replica.started:
-            self.started.add(replica.cluster)
+        if replica.stays:
+            self.settled.add(replica.cluster)
         if (domain := self._find_domain(replica)) is not None:
             self.by_domain[domain] += 1
             if replica.cluster != self._source:

@@ -216,6 +216,16 @@ class ProxyTable:
             proxy.deferred_group = group
             self.refresh_phase_and_indexes(uid)
 
+    def forget_waiting_reasons_for_agents(self) -> None:
+        """Make the scheduler defer again the pods whose agent acts on their last deferral.
+
+        The old deferrals may be trimmed from the log, so that a restarted agent cannot read them.
+        """
+        for uid, proxy in list(self.proxies.items()):
+            if proxy.deferred is not None and proxy.can_be_held:
+                proxy.deferred = proxy.deferred_group = None
+                self.refresh_phase_and_indexes(uid)
+
     def request_release(self, source: str, namespace: str, name: str) -> None:
         """Record an operator's request to release the proxies with this name."""
         for proxy in self.find(source, namespace, name):

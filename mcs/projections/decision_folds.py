@@ -103,6 +103,7 @@ def fold_decision(state: ProjectionTables, event: Decision, sequence: int) -> No
             state.compaction.cursor = event.placement
         case CompactionStarted():
             state.compaction.record_start(sequence, state.now_ns, erases=bool(event.erased_by))
+            state.backlog.forget_waiting_reasons_for_agents()
         case CompactionCompleted():
             state.compaction.record_completion()
         case _:

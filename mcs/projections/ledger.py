@@ -267,6 +267,7 @@ class Ledger:
             placement.needs_proxy_eviction
             or placement.is_delegate_stuck
             or placement.needs_proxy_release
+            or placement.is_due_for_eviction
         ):
             self.attention[placement.id] = None
         else:

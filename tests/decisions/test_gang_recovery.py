@@ -2,12 +2,14 @@
 
 import pytest
 
+from mcs.events import subjects
 from mcs.events.decisions import GroupTooLarge, PlacementWithdrawn
+from mcs.events.groups import Group
 from mcs.events.node_pools import NodePoolObserved
 from mcs.events.observations import DelegateGone, DelegateRejected, End, Phase
 from mcs.text.decision_text import describe_decision
 from tests.decisions.gang_world import GangWorld, all_in
-from tests.log_builder import deleted, node, pod
+from tests.log_builder import deleted, node, pod, proxy
 
 ALL = "a0 a1 a2 a3"
 UNSCHEDULABLE = {"phase": Phase.PENDING, "node": "", "problem": "0/2 nodes are available"}
@@ -352,3 +354,59 @@ def test_a_gang_or_a_pinned_group_that_fits_nowhere_stays_gated(fields):
     world.create(ALL, may_stay=True, **fields)
 
     assert world.place() == {}
+
+
+def test_a_delayed_eviction_is_cancelled_once_the_gang_is_complete():
+    world = start_in_part(0, 30, 4)
+    world.wait(31)
+    assert end_partial_start(world) == all_in(True, "a0 a1")
+    world.wait(60)
+    world.place()
+
+    world.report("a2 a3")
+
+    assert withdrawals(world) == all_in(False, "a0 a1")
+
+
+@pytest.mark.parametrize("ending", ["succeeds", "is deleted"])
+def test_a_gang_that_an_additional_pod_completed_is_not_evicted_when_that_pod_ends(ending):
+    world = GangWorld(0, 30)
+    world.create("a0 a1 a2", "Job/a", size=2)
+    world.place()
+    world.report("a0 a2")
+    world.report("a1", **UNSCHEDULABLE)
+    world.wait(1300)
+    world.settle()
+
+    if ending == "succeeds":
+        world.report("a2", phase=Phase.SUCCEEDED)
+    else:
+        evict(world, "a2")
+    world.settle()
+
+    assert world.state.ledger.get_latest_placement("a1").gang_failure is None
+
+
+def test_a_member_that_is_withdrawn_for_another_reason_is_not_evicted_in_every_cycle():
+    world = start_in_part(0, 30, 4)
+    world.remove("a0")
+    world.settle()
+    world.create("a0", "Job/a")
+    world.wait(31)
+    world.cycle()
+    delete_delegates(world, "a2 a3")
+
+    assert not [world.cycle() for _ in range(4)][-1]
+
+
+def test_a_local_gang_of_an_older_agent_gets_no_withdrawal_that_the_agent_would_ignore():
+    world = GangWorld(30, 10)
+    members = [proxy(uid, group=Group(name="g", size=2), may_stay=True) for uid in ("a0", "a1")]
+    world.observe("c1", subjects.PROXY, *members, schema=6)
+    world.place()
+    world.report("a0 a1", **UNSCHEDULABLE)
+
+    world.remove("a1")
+    delete_delegates(world, "a1")
+
+    assert "a0" not in withdrawals(world)

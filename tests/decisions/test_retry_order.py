@@ -149,7 +149,7 @@ def test_no_cluster_is_left_after_permanent_rejections_if_the_others_are_too_sma
     world.tick(1000)
 
     assert world.cycle() == ()
-    assert not is_any_cluster_left(deferred.reasons, "")
+    assert not is_any_cluster_left(deferred.reasons, frozenset({"c2", "c3"}))
 
 
 def test_a_cluster_that_is_only_full_is_left_after_a_permanent_rejection(world):
@@ -158,7 +158,7 @@ def test_a_cluster_that_is_only_full_is_left_after_a_permanent_rejection(world):
 
     deferred = refuse(world, submit(world, cpu=3000), "SysctlForbidden")
 
-    assert is_any_cluster_left(deferred.reasons, "")
+    assert is_any_cluster_left(deferred.reasons, frozenset({"c2"}))
 
 
 @pytest.mark.parametrize("reason", ["OutOfcpu", "NodeAffinity", "Evicted"])
@@ -168,3 +168,31 @@ def test_a_cluster_is_retried_after_a_rejection_that_depends_on_the_node(world, 
     world.tick(10)
 
     assert [each.target for each in world.cycle()] == ["c2"]
+
+
+def test_a_cluster_whose_quota_is_full_is_left_after_a_permanent_rejection(world):
+    world.delegates("c2", "c1", rejected(submit(world, cpu=3000).placement))
+    (second,) = world.cycle()
+
+    deferred = refuse(world, second, "SysctlForbidden")
+
+    assert is_any_cluster_left(deferred.reasons, frozenset({"c3"}))
+
+
+def test_a_local_binding_that_cannot_be_recorded_on_the_pod_is_retried_after_a_back_off(world):
+    placed = submit(world, may_stay=True, ungated=True, local_node="n1")
+
+    world.delegates("c1", "c1", rejected(placed.placement))
+
+    assert world.cycle() == ()
+    world.tick(10)
+    assert [each.already_bound for each in world.cycle()] == [True]
+
+
+def test_a_compaction_repeats_the_deferrals_that_agents_need(world):
+    deferred = submit(world, cpu=9000, may_stay=True)
+
+    world.tick(900, times=100)
+
+    assert deferred in [event for _ in range(4) for event in world.cycle()]
+    world.replay()

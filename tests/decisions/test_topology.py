@@ -23,7 +23,9 @@ from mcs.kubernetes.cluster_labels import (
     parse_preferred_clusters,
 )
 from mcs.text.cluster_verdicts import explain_verdicts_in_queue_order
+from tests.decisions.gang_world import GangWorld
 from tests.decisions.test_cycle import gone
+from tests.decisions.test_gang_recovery import reject
 from tests.log_builder import World, delegate, deleted, excluded, node, pod, proxy
 
 REGION, ZONE = "topology.kubernetes.io/region", "topology.kubernetes.io/zone"
@@ -315,3 +317,15 @@ def test_a_namespaces_order_holds_unless_the_pod_prefers_a_cluster(own, rules, e
     preferred = combine_preferences(constraints, parse_preferred_clusters("c1,c3"), {})
 
     assert count_targets(create(world, 5, *rules, preferred=preferred)) == expected
+
+
+def test_a_rejected_replica_does_not_leave_a_replica_that_is_still_starting():
+    world = GangWorld(0, 30, 10)
+    together = Constraints(topology=(rule("affinity", "zone"),))
+    world.proxies("c1", *(proxy(uid, constraints=together, may_stay=True) for uid in ("r1", "r2")))
+    assert world.place() == {"r1": "c2", "r2": "c2"}
+    world.report("r1", phase=Phase.PENDING)
+
+    reject(world, "r2")
+
+    assert world.place() == {}

@@ -200,7 +200,9 @@ class DelegateCreator:
         if not (is_gated(pod) or is_ungated(pod, self._keys)):
             return self._reject(placement, rejections.reject_ungated_local_pod(placement))
         self.requests.mark_sent(placement.id)
-        tolerations = find_missing_tolerations(self._context, pod.spec)
+        tolerations = (
+            [] if pod.spec.node_name else find_missing_tolerations(self._context, pod.spec)
+        )
         patch = build_run_local_patch(pod, PlacementId(placement.id), self._keys, tolerations)
         try:
             await patch_pod(self._cluster, pod, patch)

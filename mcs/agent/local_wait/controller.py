@@ -31,6 +31,7 @@ from mcs.decisions.local_wait import (
     reconcile_local_wait,
 )
 from mcs.decisions.proxy_reconciler import FinishProxy, ProxyView
+from mcs.decisions.rejections import QUOTA_EXCEEDED
 from mcs.errors import Conflict, NotFound
 from mcs.events import Decision, Observation
 from mcs.events.decisions import PodDeferred
@@ -79,8 +80,8 @@ class LocalWaitController:
             workers=WORKERS,
             describe=self._describe,
         )
-        # The uids of the pods whose gate certainly stays. These pods were created after this agent
-        # became the leader, and this agent has never tried to remove their gate.
+        # The uids of the pods whose gate no delayed request can remove. These pods were created
+        # after this agent became the leader, and this agent has never tried to remove their gate.
         self._trusted_gates: set[str] = set()
         # The situation of each unbound proxy, and the monotonic time at which that situation began.
         self._idle_since_s: dict[str, tuple[object, float]] = {}
@@ -208,7 +209,7 @@ class LocalWaitController:
         )
         if pod.spec.node_name or (log.latest is not None and log.latest.live):
             return view
-        attempts = reversed(self._feedback.ledger.list_attempts(uid))
+        attempts = self._feedback.ledger.list_attempts(uid)[::-1]
         refusals = (find_permanent_refusal(each.seen) for each in attempts if not each.started)
         grow_after_s = context.cluster_status.grow_after_s
         return msgspec.structs.replace(
@@ -219,6 +220,7 @@ class LocalWaitController:
             falls_back=context.settings.falls_back,
             awaits_node=self._reporter.is_awaiting_node(uid),
             refusal=next(filter(None, refusals), None),
+            exhausted=frozenset(each.target for each in attempts if each.reason != QUOTA_EXCEEDED),
         )
 
     def _may_stay(self, pod: Pod) -> bool:

@@ -34,7 +34,11 @@ def is_meant_to_be_elected(pod: Pod, keys: Keys) -> bool:
 
 
 def can_be_adopted(pod: Pod, namespace: Namespace | None, keys: Keys) -> bool:
-    """Return whether mcs may still place an elected pod that the webhook did not make a proxy."""
+    """Return whether mcs may still place an elected pod that the webhook did not make a proxy.
+
+    A member of a pod group is not adopted, because the other members may already run as ordinary
+    pods, which mcs would not count.
+    """
     annotations = pod.metadata.annotations or {}
     labels = (namespace.metadata.labels if namespace else None) or {}
     is_pending = not (pod.spec.node_name or pod.metadata.deletion_timestamp or get_phase(pod).ended)
@@ -43,6 +47,7 @@ def can_be_adopted(pod: Pod, namespace: Namespace | None, keys: Keys) -> bool:
         and has_elect_annotation(annotations, keys)
         and labels.get(NAMESPACE_LABEL) == NAMESPACE_ENABLED
         and annotations.get(keys.force_local_annotation) != "true"
+        and keys.group_size_annotation not in annotations
         and pod.spec.scheduler_name != SCHEDULER_NAME
         and not is_daemon_set_pod(pod)
     )

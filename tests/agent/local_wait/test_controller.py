@@ -262,3 +262,13 @@ async def test_a_rejected_pod_fails_only_after_the_autoscaler_of_its_source_had_
         assert (await world.proxy()).status.phase == "Pending"
 
         assert (await world.shows("Failed")).status.reason == "SysctlForbidden"
+
+
+async def test_a_gang_member_that_the_webhook_missed_stays_an_ordinary_pod():
+    async with Federation().running() as world:
+        world.source.mutators = []
+        await world.create(annotations=GANG)
+
+        await asyncio.sleep(NO_DECISION_S)
+
+        assert not is_ungated(await world.proxy(), KEYS)
