@@ -100,7 +100,8 @@ def _list_clusters_to_skip(
     """Yield the clusters that each stage of the search skips (see `retry_order`)."""
     clusters = set(selection.filter.clusters)
     others = clusters - {group_cluster} if group_cluster else set()
-    # The members of a gang fail together, so the oldest member knows all failures.
+    # The members of a gang fail together, so the member with the most failures has a record of all
+    # of them.
     oldest = max(classes, key=lambda pods: len(pods.key.tried))
     for stage in list_search_stages(oldest):
         yield (

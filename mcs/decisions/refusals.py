@@ -23,7 +23,7 @@ _TOO_SMALL: Final = Excluded(reason=Exclusion.NO_NODES, detail="that are large e
 def exclude_too_small_clusters(
     state: State, proxy: Proxy, verdicts: VerdictsByCluster
 ) -> VerdictsByCluster:
-    """Return the verdicts on a pod, in which a cluster that is too small differs from a full one.
+    """Return a pod's verdicts, with clusters whose nodes are all too small marked as excluded.
 
     The distinction needs a look at every node, so it is made only after a permanent rejection.
     """

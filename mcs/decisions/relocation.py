@@ -47,7 +47,7 @@ MAX_PODS: Final = 256
 """The most overdue pods that a cycle examines. The next cycle continues with the following ones."""
 _MAX_DOUBLINGS: Final = 20
 _MAX_DETOUR_DOUBLINGS: Final = 4
-"""The limit for a pod that may wait in its source, which cannot bind the pod during an attempt."""
+"""The lower limit for pods that may wait in their source, because each attempt holds the pod."""
 
 
 def relocate_stuck_pods(
@@ -112,7 +112,7 @@ def relocate_stuck_pods(
 
 
 def _returns_to_source(state: State, proxy: Proxy, placement: Placement) -> bool:
-    """Return whether a stuck pod goes back to wait in its source, wherever else it may fit."""
+    """Return whether a stuck pod is withdrawn to wait in its source, even if it fits nowhere."""
     if not proxy.may_wait_locally or placement.intent is not PlacementDesiredState.WANTED:
         return False
     if placement.runs_locally:

@@ -21,7 +21,8 @@ def list_search_stages(pods: EquivalenceClass) -> Iterator[EquivalenceClass]:
     """
     tried = pods.key.tried
     for allowed in range(len(tried)):
-        # With the highest possible sequence, no change of an object can end these back-offs.
+        # A back-off ends early if an object changes after its sequence. Use the highest possible
+        # sequence to prevent that.
         later = tuple((cluster, "", MAX_AMOUNT) for cluster in tried[allowed:])
         key = pods.key._replace(blocked=(*pods.key.blocked, *later), tried=())
         yield EquivalenceClass(key, pods.requests, pods.constraints)

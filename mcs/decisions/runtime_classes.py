@@ -31,7 +31,7 @@ class RuntimeClassResolver:
         self._variants: dict[tuple[EquivalenceClass, str], EquivalenceClass] = {}
 
     def resolve(self, pods: EquivalenceClass, cluster: str) -> EquivalenceClass:
-        """Return the pods as they are in a cluster, which is `pods` itself if nothing differs."""
+        """Apply a cluster's RuntimeClass to the pods. Return `pods` itself if nothing changes."""
         value = _find_class(self._state, pods.key.needs, cluster)
         if value is None or not (value or pods.constraints.overhead):
             return pods

@@ -36,7 +36,7 @@ class GangStart(EventPart, frozen=True, kw_only=True):
         id: The id of the first placement.
         size: The number of placements.
         at_ms: The log time of the decision.
-        gated: Whether the target holds all delegates until it has admitted each of them.
+        gated: Whether the target keeps all delegates gated until it has admitted each of them.
     """
 
     id: str

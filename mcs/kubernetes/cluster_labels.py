@@ -142,7 +142,7 @@ def requires_any_label(spec: Json, labels: Mapping[str, str]) -> bool:
 
 
 def needs_cluster_labels(spec: Json, labels: Mapping[str, str]) -> bool:
-    """Return whether a pod's required rules mean something else on nodes without these labels.
+    """Return whether a pod's required rules depend on cluster labels, which real nodes lack.
 
     Such a pod cannot run unchanged in the cluster that has the labels. A rule that only excludes
     other values, such as `country NotIn [de]` in France, holds with and without the label.

@@ -121,7 +121,7 @@ def is_routed_to_mcs(pod: Pod) -> bool:
 
 
 def has_broad_toleration(pod: Pod) -> bool:
-    """Return whether a pod has a toleration into which an API server may merge that of mcs."""
+    """Return whether a pod has a toleration that covers the one that mcs gives to proxies."""
     return contains_broad_toleration(map(msgspec.to_builtins, pod.spec.tolerations or ()))
 
 

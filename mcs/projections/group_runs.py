@@ -28,7 +28,7 @@ SETTLE_MS: Final = 5000
 """The time without a new member after which an owner is assumed to have created all of its pods."""
 
 _KINDS_WITHOUT_RUNS: Final = frozenset({"", "ReplicaSet", "ReplicationController", "StatefulSet"})
-"""The kinds of owners of which one gang often has several, as during a rollout.
+"""The owner kinds that do not separate runs, because one gang often has several such owners.
 
 The empty string stands for pods without an owner.
 """
@@ -98,9 +98,10 @@ def _belongs_to_rival(members: GroupMembers, newcomer: Group) -> bool:
 
 
 def _is_filled_by(members: GroupMembers, kind: str) -> bool:
-    """Return whether a run is complete with the pods of one owner, or only has owners of one kind.
+    """Return whether owners of this kind provide enough pods to complete a run.
 
-    Several small Jobs that have joined a Ray cluster as its clients do not fill its run.
+    The pods of several owners add up only if the run has no other members. For example, several
+    small Jobs that have joined a Ray cluster as its clients do not fill its run.
     """
     counts = _count_pods_by_owner(members, kind)
     total = sum(counts)

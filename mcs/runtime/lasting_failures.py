@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 from mcs.ports import Clock
 
 REPORT_AFTER_S: Final = 10.0
-"""A shorter failure is not reported, because it is normal during an API server restart."""
+"""How long a failure must last to be reported. API server restarts cause shorter failures."""
 
 MIN_REPORT_INTERVAL_S: Final = 60.0
 """The minimum time between two different messages, because some errors differ on each retry."""

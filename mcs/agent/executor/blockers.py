@@ -17,11 +17,11 @@ from mcs.projections.placement import Placement
 from mcs.runtime.lasting_failures import LastingFailureTracker
 
 TERMINATION_MARGIN_S: Final = 30.0
-"""The time after the grace period that kubelets and finalizers get before they are reported."""
+"""How long a delegate may outlast its grace period before it is reported as blocked."""
 
 
 class DelegateBlockerReporter:
-    """The part of the executor that reports why a delegate does not follow its proxy."""
+    """The part of the executor that reports why a delegate cannot be updated or deleted."""
 
     def __init__(self, context: AgentContext) -> None:
         self._clock = context.clock

@@ -1,4 +1,4 @@
-"""Holds the delegates of a gang until the target has admitted all of them.
+"""Keeps the delegates of a gang gated until the target has admitted all of them.
 
 A ResourceQuota or a webhook can reject one member after the others were created. The delegates of a
 gang are therefore created with a scheduling gate. The gates are removed when the log shows that all

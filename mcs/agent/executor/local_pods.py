@@ -24,7 +24,7 @@ _logger = logging.getLogger(__name__)
 async def apply_or_cancel_local_pod_move(
     cluster: Cluster, keys: Keys, pod: Pod, step: ReturnToQueue | BindToVirtualNode | NoActionNeeded
 ) -> None:
-    """Let a local pod leave its placement, or revert a move that came too late.
+    """Take a local pod out of its placement, or undo that move if the pod got a node first.
 
     Binding a pod to a virtual node takes a patch and then a Binding, and kube-scheduler may bind
     the pod to a real node in between. The pod then stays, and a later call reverts the patch.

@@ -38,7 +38,8 @@ class PodAdopter:
         """Return whether a pod should become a proxy if it stays without a node."""
         context = self._context
         namespace = context.namespaces.get(pod.metadata.namespace)
-        # Only a target can record that its own scheduler has bound a proxy after all.
+        # kube-scheduler may still bind an adopted pod here, and mcs can record such a binding only
+        # if this cluster is a target.
         return TARGET in context.settings.roles and can_be_adopted(pod, namespace, context.keys)
 
     async def adopt(self, missed: Pod) -> Pod | float | None:

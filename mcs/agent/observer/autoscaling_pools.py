@@ -81,8 +81,8 @@ class AutoscalingPools:
             pool = build_karpenter_pool_observation(self._karpenter[name], initialized)
         if pool is None or pool.choices is None or not (region := self._find_region()):
             return pool
-        # Pods select a region to choose a cluster. An autoscaler cannot leave its cluster's region,
-        # so do not attract pods that want another one.
+        # Pods select a region to choose a cluster. An autoscaler adds nodes only in its cluster's
+        # region, so the pool must not match pods that select another region.
         return msgspec.structs.replace(pool, labels={_REGION_LABEL: region} | pool.labels)
 
     def _find_region(self) -> str:

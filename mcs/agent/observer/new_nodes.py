@@ -4,10 +4,10 @@ An autoscaler adds a node for pods that kube-scheduler could not place. Until th
 the node looks empty. A pod that mcs placed on it would arrive too late and trigger a second
 scale-up (invariant I11).
 
-So an increase in capacity is held back while a Pending pod in this cluster fits on the node, by its
-requests, node selector, node affinity and tolerations. That pod can be a delegate, an ungated proxy
-or any other pod. The hold has a time limit, because a pod that stays Pending for longer than
-kube-scheduler needs must be blocked by something else.
+An increase in capacity is therefore not published while a Pending pod in this cluster fits on the
+node, judging by its requests, node selector, node affinity and tolerations. That pod can be a
+delegate, an ungated proxy or any other pod. This delay has a time limit, because a pod that stays
+Pending for longer than kube-scheduler needs must be blocked by something else.
 """
 
 from __future__ import annotations

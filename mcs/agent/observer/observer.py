@@ -196,7 +196,8 @@ class ClusterObserver:
             await self._nodes.synced.wait()
             if self._preferences is not None:
                 await self._preferences.synced.wait()
-            # The scheduler would move a pod that is first reported without its booting machine.
+            # Read the autoscalers' Events before reporting pods. Otherwise, the scheduler could
+            # move a pod for which a machine is already booting.
             await self._scale_ups.synced.wait()
             tasks.create_task(self._pods.run())
             await self._pods.synced.wait()

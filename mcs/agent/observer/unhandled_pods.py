@@ -15,7 +15,7 @@ from mcs.ports import Clock
 from mcs.runtime.workqueue import WorkQueue
 
 REPORT_AFTER_S: Final = 10.0
-"""The time after which a silent scheduler is reported. A busy scheduler can lag by seconds."""
+"""The time until an unhandled delegate is reported. A busy scheduler can lag by seconds."""
 
 
 class UnhandledPodTimer:

@@ -202,7 +202,7 @@ class ManifestResponder:
     A target may read a placement decision before the source does, so a request waits briefly for
     `ledger` to catch up. Call `on_event` after each event that the ledger folds.
 
-    `may_send` returns whether a pod cannot start in the source, so that its delegate may exist.
+    `may_send` returns True if the source cannot start a pod, so a delegate is safe to create.
     """
 
     def __init__(

@@ -19,7 +19,7 @@ from mcs.kubernetes.pods.topology_rules import HOSTNAME_LABEL, DeclaredTerm, lis
 from mcs.names import Keys
 
 _CONTROLLER_LABELS: Final = ("job-name", "jobset-name")
-"""The endings of the labels that controllers add to all pods of a workload, and that users know."""
+"""The suffixes of label keys that a controller adds to all its pods, with predictable values."""
 _NAMES: Final = {
     "spread": "topology spread",
     "affinity": "pod affinity",

@@ -112,9 +112,10 @@ def build_karpenter_pool_observation(
         limits, launched = _parse_amounts(pool.spec.limits), _parse_amounts(pool.status.resources)
     except BadQuantity:
         return None
-    # The status counts a machine from its launch, while the pods that wait for the machine are
-    # still reserved on the pool's remaining capacity. To count them only once, leave out booting
-    # machines. Otherwise prefer the status, because limits apply to capacity, not to allocatable.
+    # The NodePool's status includes a machine as soon as it is launched, but the pods that wait for
+    # that machine are still reserved on the pool. To avoid counting this capacity twice, use only
+    # the initialized nodes while a machine boots. At other times, prefer the status, because limits
+    # apply to the capacity of nodes and not to their allocatable resources.
     is_booting = launched.get(NODES, 0) > initialized.get(NODES, 0)
     used = initialized if is_booting else maximum((launched, initialized))
     remaining = {name: max(0, amount - used.get(name, 0)) for name, amount in limits.items()}

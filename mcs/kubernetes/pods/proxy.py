@@ -104,7 +104,7 @@ def keep_virtual_node_selector(wanted: Json, current: Mapping[str, object]) -> J
 
 
 def omit_merged_tolerations(wanted: Json, current: Mapping[str, object]) -> Json:
-    """Return the spec `wanted` without the tolerations that were merged away in a proxy's spec.
+    """Return the spec `wanted` without the tolerations that admission removed from a proxy.
 
     If the webhook added them again, the API server would remove them on each later update of the
     pod, and would refuse that removal while the webhook is unavailable.
