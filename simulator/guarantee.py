@@ -76,11 +76,7 @@ def predict_elected_outcome(probe: Probe, clusters: tuple[ClusterPlan, ...]) -> 
     """Return the outcome that mcs owes to a probe. `WAITS` means that mcs owes no outcome."""
     allowed = [cluster for cluster in clusters if _is_allowed(probe, cluster)]
     outcomes = {cluster.name: predict_plain_outcome(probe, cluster) for cluster in allowed}
-    reachable = [
-        outcomes[cluster.name]
-        for cluster in allowed
-        if cluster.name == probe.cluster or _shows_capacity(cluster, probe)
-    ]
+    reachable = [outcomes[cluster.name] for cluster in _list_candidates(probe, clusters)]
     if Outcome.STARTS in reachable:
         return Outcome.STARTS
     refused_everywhere = bool(allowed) and reachable == [Outcome.FAILS] * len(allowed)
@@ -136,6 +132,30 @@ def _is_allowed(probe: Probe, cluster: ClusterPlan) -> bool:
     return "target" in cluster.roles and probe.allows(cluster.name)
 
 
+def _may_fail_early(probe: Probe, clusters: tuple[ClusterPlan, ...]) -> bool:
+    """Return whether each cluster that can run a probe is remote, and first rejects the probe.
+
+    mcs cannot know that such a rejection is temporary, so the cluster counts as tried.
+    """
+    rejections = {ObstacleKind.ADMISSION, ObstacleKind.IMAGE}
+    rejecting = {name for name, each in probe.obstacles.items() if each.kind in rejections}
+    return all(
+        cluster.name in rejecting - {probe.cluster}
+        for cluster in _list_candidates(probe, clusters)
+        if predict_plain_outcome(probe, cluster) is Outcome.STARTS
+    )
+
+
+def _list_candidates(probe: Probe, clusters: tuple[ClusterPlan, ...]) -> list[ClusterPlan]:
+    """List the clusters in which mcs must give a probe a chance."""
+    return [
+        cluster
+        for cluster in clusters
+        if _is_allowed(probe, cluster)
+        and (cluster.name == probe.cluster or _shows_capacity(cluster, probe))
+    ]
+
+
 def _can_scale_up(cluster: ClusterPlan) -> bool:
     has_autoscaler = bool(cluster.machines) and cluster.autoscaler is not AutoscalerKind.ABSENT
     return has_autoscaler and max(cluster.boot_s, cluster.sold_out_s) < NEVER_S
@@ -189,7 +209,7 @@ class GuaranteeChecker:
                 return True
         if pod is not None and pod.phase == "Failed":
             reason = pod.manifest["status"].get("reason")
-            if owed is Outcome.STARTS:
+            if owed is Outcome.STARTS and not _may_fail_early(probe, plan.clusters):
                 self._report(probe, f"failed ({reason}), though a cluster can run it")
             elif reason != "SysctlForbidden":
                 self._report(probe, f"failed with the reason {reason}, not that of the kubelet")

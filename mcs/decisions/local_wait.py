@@ -23,6 +23,7 @@ from typing import Final
 import msgspec
 
 from mcs.decisions.proxy_reconciler import FinishProxy, ProxyView
+from mcs.decisions.rejections import NOT_SENT, QUOTA_EXCEEDED
 from mcs.errors import BadManifest
 from mcs.events.decisions import Excluded, Exclusion, PodDeferred, Verdict
 from mcs.events.observations import Phase
@@ -35,6 +36,7 @@ from mcs.kubernetes.pods.pod_groups import parse_pod_group_leniently
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.kubernetes.status.delegate_status import DelegateStatus
 from mcs.names import SCHEDULER_NAME, Keys, format_placement_id
+from mcs.projections.placement import Placement, PlacementStage
 
 UNGATE_AFTER_S: Final = 10.0
 """How long a deferred pod keeps its gate. A gated pod starts faster in another cluster."""
@@ -82,7 +84,7 @@ class WaitView(msgspec.Struct, frozen=True, kw_only=True):
         trusts_gate: Whether it is certain that no request to remove the gate is still on its way.
         awaits_node: Whether the source's autoscaler is adding a node for the pod.
         refusal: The status of the last delegate that a kubelet rejected for good, if any.
-        exhausted: The clusters in which the pod has failed for a reason other than a quota.
+        exhausted: The clusters that need no further attempt (see `exhausts_cluster`).
     """
 
     log: ProxyView
@@ -214,6 +216,17 @@ def _fail_if_refused(view: WaitView, keys: Keys) -> WaitStep | None:
     if not _is_waiting_locally(view.log.proxy, keys):
         return None
     return _after(AUTOSCALER_REACTION_S + max(view.scale_up_in_s, -view.idle_s), failure)
+
+
+def exhausts_cluster(attempt: Placement) -> bool:
+    """Return whether a failed attempt shows that its target is unable to run the pod.
+
+    An attempt that ended because the target was full or unreachable does not show that.
+    """
+    if attempt.seen is not None:
+        return bool(attempt.seen.node)
+    is_rejected = attempt.stage is PlacementStage.REJECTED
+    return is_rejected and attempt.reason not in {QUOTA_EXCEEDED, NOT_SENT}
 
 
 def is_any_cluster_left(verdicts: Mapping[str, Verdict], exhausted: frozenset[str]) -> bool:

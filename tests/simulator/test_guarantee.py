@@ -111,6 +111,16 @@ def test_a_local_pod_that_no_scheduler_handles_starts_in_another_cluster():
     assert "a local pod returned to the queue" in result.mechanisms
 
 
+def test_a_refused_pod_does_not_fail_while_another_cluster_has_no_node_for_it_yet():
+    source = msgspec.structs.replace(C1, roles=("source",))
+    tried_first = ClusterPlan(name="c2", nodes=(2000,))
+    refusing = ClusterPlan(name="c3", nodes=(1000,))
+    obstacles = {"c2": Obstacle(ObstacleKind.NODES, 12), "c3": Obstacle(ObstacleKind.KUBELET)}
+    probe = Probe(at_s=3.0, cluster="c1", name="p", milli=200, obstacles=obstacles)
+
+    assert run(build_plan(probe, source, tried_first, refusing)).failure == ""
+
+
 async def check(probe, *pods, late=False):
     """Create pods from tuples of cluster, name, node and phase, and return the violations."""
     world, plan = CheckedWorld("c1", "c2"), build_plan(probe)

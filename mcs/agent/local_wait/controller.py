@@ -27,11 +27,11 @@ from mcs.decisions.local_wait import (
     WaitLocally,
     WaitStep,
     WaitView,
+    exhausts_cluster,
     is_allowed_in_source,
     reconcile_local_wait,
 )
 from mcs.decisions.proxy_reconciler import FinishProxy, ProxyView
-from mcs.decisions.rejections import QUOTA_EXCEEDED
 from mcs.errors import Conflict, NotFound
 from mcs.events import Decision, Observation
 from mcs.events.decisions import PodDeferred
@@ -220,7 +220,7 @@ class LocalWaitController:
             falls_back=context.settings.falls_back,
             awaits_node=self._reporter.is_awaiting_node(uid),
             refusal=next(filter(None, refusals), None),
-            exhausted=frozenset(each.target for each in attempts if each.reason != QUOTA_EXCEEDED),
+            exhausted=frozenset(each.target for each in attempts if exhausts_cluster(each)),
         )
 
     def _may_stay(self, pod: Pod) -> bool:
