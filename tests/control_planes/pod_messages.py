@@ -7,6 +7,15 @@ def condition(item):
     return next((each for each in found if each["type"] == "PodScheduled"), None)
 
 
+def find_condition(item, words):
+    """Return the condition whose message contains these words, or None.
+
+    mcs writes to `PodScheduled` while a pod is gated, and to `Ready` after it has removed the gate.
+    """
+    found = item["status"].get("conditions", [])
+    return next((each for each in found if words in each.get("message", "")), None)
+
+
 async def event_messages(plane, namespace, name, reason):
     """Return the messages of a pod's Events with this reason; waits for the first one."""
     query = f"?fieldSelector=involvedObject.name={name},reason={reason}"

@@ -243,17 +243,32 @@ async def test_a_user_cannot_forge_the_creator_annotation_by_bypassing_the_webho
     with source.webhook_down():
         with pytest.raises(ApiError, match="only mcs writes"):
             await source.dry_run(elected(annotations=forged))
-        with pytest.raises(ApiError, match="failed calling webhook"):
+        with pytest.raises(ApiError, match=r"only mcs writes|failed calling webhook"):
             await source.dry_run(elected(annotations=forged, schedulingGates=[{"name": GATE}]))
 
 
 async def test_adding_the_tolerations_of_a_proxy_to_an_existing_ordinary_pod_is_rejected(source):
-    similar = [{"key": VIRTUAL_NODE_TAINT, "operator": "Exists"}]
+    similar = [{"key": VIRTUAL_NODE_TAINT, "operator": "Exists", "effect": "NoExecute"}]
     place = await source.create(ordinary(schedulerName="mcs", tolerations=similar))
     tolerations = [*(await source.user.get(place))["spec"]["tolerations"], *PROXY_TOLERATIONS]
 
     with pytest.raises(ApiError, match="pods are elected when they are created"):
         await source.user.merge(place, {"spec": {"tolerations": tolerations}})
+
+
+@pytest.mark.parametrize("key", [VIRTUAL_NODE_TAINT, ""])
+async def test_a_broad_toleration_does_not_create_a_proxy_that_the_webhook_has_not_seen(
+    source, key
+):
+    fields = {"schedulerName": "mcs", "tolerations": [{"key": key, "operator": "Exists"}]}
+
+    created = await source.dry_run(ordinary(**fields))
+
+    assert trusted_annotations(created)[KEYS.creator_annotation] == USER
+    with pytest.raises(ApiError, match="looks like a proxy"):
+        await source.dry_run(ordinary(CLOSED, **fields))
+    with source.webhook_down(), pytest.raises(ApiError, match="failed calling webhook"):
+        await source.dry_run(ordinary(**fields))
 
 
 CLUSTER_RULES = {

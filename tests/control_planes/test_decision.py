@@ -10,7 +10,7 @@ import yaml
 from mcs.events.decisions import Insufficient
 from tests.control_planes.conftest import opt_in
 from tests.control_planes.extra_nodes import extra_nodes
-from tests.control_planes.pod_messages import condition, event_messages
+from tests.control_planes.pod_messages import event_messages, find_condition
 from tests.control_planes.pods import path, plain, pod
 from tests.control_planes.replayed_log import proxy, replayed_log
 from tests.docs.pages import blocks
@@ -113,10 +113,8 @@ async def _says_why(federation, namespace, name):
         "c2: not enough cpu on any one node"
     )
     # The first message may come from an earlier decision than the one that the test waited for.
-    shown = await source.api.wait(
-        path(namespace, name), lambda item: (condition(item) or {}).get("message") == words
-    )
-    assert condition(shown)["reason"] == "WaitingForCluster"
+    shown = await source.api.wait(path(namespace, name), lambda item: find_condition(item, words))
+    assert find_condition(shown, words)["reason"] == "WaitingForCluster"
     assert shown["status"]["phase"] == "Pending"
 
     async def told_so():

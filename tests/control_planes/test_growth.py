@@ -6,6 +6,7 @@ The test adds the node, as an autoscaler does when it sees an unschedulable pod.
 
 import pytest
 
+from tests.control_planes.pod_messages import find_condition
 from tests.control_planes.pods import condition, path, pod
 from tools.federation import Federation, keep_stopped
 
@@ -24,8 +25,7 @@ async def test_a_pod_that_fits_nowhere_waits_in_the_target_that_can_add_a_node()
         await source.apply([pod("train", namespace="default", container=ONE_GPU)])
 
         await source.api.wait(
-            path("default", "train"),
-            lambda found: "new node" in condition(found, "PodScheduled").get("message", ""),
+            path("default", "train"), lambda found: find_condition(found, "new node")
         )
         await target.api.wait(
             path("default"),
