@@ -12,6 +12,7 @@ from mcs.kubernetes.kinds import PODS
 from simulator.checkers import Violation
 from simulator.checkers.object_history import list_other_gates
 from simulator.losses import MessageLoss
+from simulator.plan import BadAppends
 from simulator.users import ENDED, Users
 from simulator.world import World
 
@@ -27,6 +28,9 @@ DECISION_DEADLINE_S: Final = 10.0
 
 It allows five seconds for the user's scheduling gate, plus a cycle, a resync and a retry.
 """
+
+LOST_APPEND_S: Final = 8.0
+"""Time within which a process has repeated an append that got no response."""
 
 WANDER_S: Final = 8.0
 """Minimum lifetime of a probe that can start nowhere, during which the other invariants apply."""
@@ -108,6 +112,10 @@ async def _check_guarantee(world: World, users: Users) -> None:
     while world.guarantee.undecided or users.jobs:  # noqa: ASYNC110 (simulated time)
         await asyncio.sleep(POLL_INTERVAL_S)
     await users.delete_probes()
+    if any(isinstance(fault, BadAppends) for fault in world.plan.faults):
+        # An append that a fault has dropped blocks the later reports of its agent until it times
+        # out, which can take longer than the plan's `quiet_s`.
+        await asyncio.sleep(world.plan.fault_phase_s + LOST_APPEND_S - world.clock.monotonic())
     await _wait_until_settled(world, users)
     world.guarantee.check()
 
