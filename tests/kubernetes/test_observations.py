@@ -187,7 +187,7 @@ def test_a_proxy_observation_contains_the_requests_and_constraints_of_the_origin
             proxy(annotations={KEYS.clustername_annotation: "c2"}, **spec), KEYS
         ).digest,
         requests={"cpu": 310},
-        constraints=Constraints(selector={"gpu": "yes"}),
+        constraints=Constraints(selector={"gpu": "yes"}, overhead={"cpu": 10}),
         priority=7,
         gates=("g",),
         dependencies=(Dependency(kind="Secret", name="s"),),
