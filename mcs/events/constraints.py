@@ -9,6 +9,9 @@ from mcs.events import groups
 from mcs.events.event import Count, EventPart, SinceSchema7
 
 TopologyKind = Literal["spread", "affinity", "anti-affinity"]
+HOSTNAME_LABEL: Final = "kubernetes.io/hostname"
+"""The label that repeats a node's name (`LabelHostname` in k8s.io/api/core/v1)."""
+
 MAX_TOPOLOGY_RULES: Final = 8
 """The most topology rules of one pod that the scheduler applies."""
 

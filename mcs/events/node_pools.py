@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from mcs.events.constraints import Requirement, Taint
+from mcs.events.constraints import HOSTNAME_LABEL, Requirement, Taint
 from mcs.events.event import Count, Event, EventPart, Number, SinceSchema7
 
 NODE_PROVISION_TIMEOUT_S: Final = 900
@@ -13,7 +13,7 @@ NODE_PROVISION_TIMEOUT_S: Final = 900
 It equals Karpenter's registration timeout and Cluster Autoscaler's `--max-node-provision-time`.
 """
 
-_NEVER_CHOSEN: Final = ("kubernetes.io/hostname", "clusterset.k8s.io")
+_NEVER_CHOSEN: Final = (HOSTNAME_LABEL, "clusterset.k8s.io")
 """The endings of label keys that identify an existing node, a cluster or a set of clusters."""
 
 

@@ -12,8 +12,8 @@ import pytest
 import yaml
 
 from mcs.decisions.local_wait import UNGATE_AFTER_S
+from mcs.events.constraints import HOSTNAME_LABEL
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
-from mcs.kubernetes.pods.topology_rules import HOSTNAME_LABEL
 from tests.control_planes.conftest import opt_in
 from tests.control_planes.pods import DOMAIN, path, pod, pods_of, template
 from tests.control_planes.replayed_log import nodes, replayed_log

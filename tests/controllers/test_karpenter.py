@@ -9,7 +9,7 @@ import asyncio
 import pytest
 
 from mcs.agent.reporters.karpenter import POLL_S
-from mcs.decisions.capacity.node_filter import HOSTNAME
+from mcs.events.constraints import HOSTNAME_LABEL
 from tests.control_planes.pods import path, plain, pod, template
 from tools.federation import Federation, keep_stopped
 from tools.third_party.karpenter import NODE_CLAIMS_PATH, Karpenter, build_node_pool
@@ -199,7 +199,7 @@ async def test_the_source_scales_up_for_a_resource_that_mcs_does_not_expect_of_i
 
 async def test_a_pod_stays_for_an_unplanned_machine_even_if_the_agent_restarts(growing):
     """Anti-affinity keeps the pod off the existing nodes, on which mcs sees room for it."""
-    term = {"labelSelector": {"matchLabels": {"app": "web"}}, "topologyKey": HOSTNAME}
+    term = {"labelSelector": {"matchLabels": {"app": "web"}}, "topologyKey": HOSTNAME_LABEL}
     apart = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
     for cluster, plane in growing.planes.items():
         await plane.add_nodes(1, prefix=cluster, labels={"case": "apart"})

@@ -17,15 +17,12 @@ import numpy.typing as npt
 from mcs.decisions.node_fit import find_node_exclusion
 from mcs.decisions.policies.cheapest import DEAREST
 from mcs.errors import BadQuantity
-from mcs.events.constraints import Constraints, NodeSelectorTerm, Taint
+from mcs.events.constraints import HOSTNAME_LABEL, Constraints, NodeSelectorTerm, Taint
 from mcs.events.decisions import Excluded, Exclusion
 from mcs.events.node_pools import LabelChoices
 from mcs.projections.node_usage import Column, Rows
 from mcs.projections.nodes import NodeState, get_label_choices
 from mcs.quantities import CPU, parse
-
-HOSTNAME: Final = "kubernetes.io/hostname"
-"""The label that repeats a node's name (`LabelHostname` in k8s.io/api/core/v1)."""
 
 _Key = tuple[bool, bool, tuple[Taint, ...], tuple[tuple[str, str], ...], LabelChoices | None]
 NO_NODE: Final = 0
@@ -51,7 +48,7 @@ class NodeKindRegistry:
         """
         if node is None:
             return NO_NODE
-        labels = tuple(item for item in node.labels.items() if item != (HOSTNAME, node.name))
+        labels = tuple(item for item in node.labels.items() if item != (HOSTNAME_LABEL, node.name))
         key = (node.ready, node.cordoned, node.taints, labels, get_label_choices(node))
         number = self._numbers.get(key)
         if number is None:
@@ -109,7 +106,7 @@ class NodeFilter:
         # The pod's constraints usually allow only a few host names, while a cluster can have
         # thousands of nodes. Filter the nodes by host name before running the slower full check.
         if hosts := self._hosts:
-            nodes = [each for each in nodes if each and each.labels.get(HOSTNAME) in hosts]
+            nodes = [each for each in nodes if each and each.labels.get(HOSTNAME_LABEL) in hosts]
         return any(not self.find_exclusion(each, NO_NODE) for each in nodes)
 
     def compute_pass_flags(
@@ -158,14 +155,16 @@ def _can_match(term: NodeSelectorTerm) -> bool:
 def _refers_to_node_names(constraints: Constraints) -> bool:
     terms = constraints.affinity or ()
     keys = [each.key for term in terms for each in term.labels]
-    return any(term.fields for term in terms) or HOSTNAME in (*constraints.selector, *keys)
+    return any(term.fields for term in terms) or HOSTNAME_LABEL in (*constraints.selector, *keys)
 
 
 def _list_required_hosts(constraints: Constraints) -> frozenset[str]:
     """Return the hostnames to which the affinity restricts a pod, or an empty set for any host."""
     hostnames: set[str] = set()
     for term in constraints.affinity or ():
-        rules = (each for each in term.labels if (each.key, each.operator) == (HOSTNAME, "In"))
+        rules = (
+            each for each in term.labels if (each.key, each.operator) == (HOSTNAME_LABEL, "In")
+        )
         listed = next(rules, None)
         if listed is None:
             return frozenset()

@@ -11,11 +11,12 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Final, cast
 
 from mcs.errors import BadManifest
+from mcs.events.constraints import HOSTNAME_LABEL
 from mcs.kubernetes.admission.not_elected import has_elect_annotation
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.pods.pod_groups import SPREAD
-from mcs.kubernetes.pods.topology_rules import HOSTNAME_LABEL, DeclaredTerm, list_declared_terms
+from mcs.kubernetes.pods.topology_rules import DeclaredTerm, list_declared_terms
 from mcs.names import Keys
 
 _CONTROLLER_LABELS: Final = ("job-name", "jobset-name")

@@ -12,10 +12,9 @@ from typing import Final, cast
 
 import msgspec
 
-from mcs.events.constraints import Requirement
+from mcs.events.constraints import HOSTNAME_LABEL, Requirement
 from mcs.kubernetes.json_data import Json, get_dict, get_list
 
-_HOSTNAME_LABEL: Final = "kubernetes.io/hostname"
 _encoder: Final = msgspec.json.Encoder(order="sorted")
 
 
@@ -37,7 +36,7 @@ def find_node_conflict(spec: Json, namespace: str, labels: Mapping[str, str]) ->
 def _find_conflict(spec: Json, namespace: str, labels: Mapping[str, str]) -> str:
     anti_affinity = get_dict(get_dict(spec, "affinity"), "podAntiAffinity")
     for term in get_list(anti_affinity, "requiredDuringSchedulingIgnoredDuringExecution"):
-        if term.get("topologyKey") == _HOSTNAME_LABEL and _selects(term, namespace, labels):
+        if term.get("topologyKey") == HOSTNAME_LABEL and _selects(term, namespace, labels):
             keys = cast(list[str], term.get("matchLabelKeys") or [])
             selector = (term["labelSelector"], [labels.get(key) for key in keys])
             return hashlib.blake2b(_encoder.encode(selector), digest_size=8).hexdigest()

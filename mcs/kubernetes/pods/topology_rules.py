@@ -15,11 +15,16 @@ from typing import Final, NamedTuple
 import msgspec
 
 from mcs.errors import BadManifest
-from mcs.events.constraints import MAX_TOPOLOGY_RULES, Requirement, TopologyKind, TopologyRule
+from mcs.events.constraints import (
+    HOSTNAME_LABEL,
+    MAX_TOPOLOGY_RULES,
+    Requirement,
+    TopologyKind,
+    TopologyRule,
+)
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import CamelCaseStruct, RequirementSpec
 
-HOSTNAME_LABEL: Final = "kubernetes.io/hostname"
 SCHEDULE_ANYWAY_WEIGHT: Final = 100
 """The weight of a `ScheduleAnyway` constraint, which counts as much as the placement policy."""
 

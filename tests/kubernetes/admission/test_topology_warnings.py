@@ -4,10 +4,10 @@ import json
 
 import pytest
 
+from mcs.events.constraints import HOSTNAME_LABEL
 from mcs.kubernetes.admission.elected_pods import admit_pod
 from mcs.kubernetes.admission.hints import list_hints, review_annotation_mistakes
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
-from mcs.kubernetes.pods.topology_rules import HOSTNAME_LABEL
 from mcs.names import Keys
 from tests.kubernetes.pods.test_topology_rules import LABELS, preferred, required, spread, term
 

@@ -4,8 +4,8 @@ import msgspec
 import pytest
 
 from mcs.errors import BadManifest
-from mcs.events.constraints import MAX_TOPOLOGY_RULES, TopologyRule
-from mcs.kubernetes.pods.topology_rules import HOSTNAME_LABEL, extract_topology_rules
+from mcs.events.constraints import HOSTNAME_LABEL, MAX_TOPOLOGY_RULES, TopologyRule
+from mcs.kubernetes.pods.topology_rules import extract_topology_rules
 
 REGION = "topology.kubernetes.io/region"
 LABELS = {"app": "payroll", "revision": "7"}
