@@ -135,6 +135,9 @@ class PodRecorder:
         record.elected = ELECT in notes and not record.proxy_uid
         if record.elected:
             uid, _, record.attempt = notes.get(f"{DOMAIN}/placement", "").rpartition(".")
+            if record.attempt == "waiting":
+                # The pod has lost its gate, but has no placement, so it is not its own delegate.
+                uid = ""
             at_home = record.node and not record.node.startswith("mcs-")
             record.proxy_uid = meta["uid"] if at_home else uid
         if (phase := status.get("phase", "")) != record.phase:
