@@ -15,11 +15,11 @@ from typing import Final, cast
 
 from mcs.kubernetes.admission.policies import (
     build_admission_policy,
+    build_cel_label_changed,
     build_cel_label_value,
     build_policy_binding,
     build_refusing_validation,
     build_resource_rule,
-    quote_cel,
 )
 from mcs.kubernetes.json_data import Json
 from mcs.names import Keys
@@ -64,8 +64,4 @@ def build_cel_is_held(variable: str, keys: Keys) -> str:
 
 def build_cel_hold_changed(keys: Keys) -> str:
     """Return a CEL expression that matches updates that add, change or remove the hold label."""
-    old, new = (
-        f"{variable}.metadata.?labels[?{quote_cel(keys.hold_label)}]"
-        for variable in ("oldObject", "object")
-    )
-    return f"{new} != {old}"
+    return build_cel_label_changed(keys.hold_label)

@@ -292,9 +292,17 @@ def build_cel_has_annotation(variable: str, key: str) -> str:
 
 def build_cel_annotation_changed(key: str) -> str:
     """Return a CEL expression that is true if an update adds, changes or removes an annotation."""
+    return _build_cel_entry_changed("annotations", key)
+
+
+def build_cel_label_changed(key: str) -> str:
+    """Return a CEL expression that is true if an update adds, changes or removes a label."""
+    return _build_cel_entry_changed("labels", key)
+
+
+def _build_cel_entry_changed(field: str, key: str) -> str:
     old, new = (
-        f"{variable}.metadata.?annotations[?{quote_cel(key)}]"
-        for variable in ("oldObject", "object")
+        f"{variable}.metadata.?{field}[?{quote_cel(key)}]" for variable in ("oldObject", "object")
     )
     return f"{new} != {old}"
 
