@@ -37,7 +37,7 @@ async def test_a_proxy_is_bound_without_the_refused_toleration(error, waits_loca
         proxy = await world.proxy()
         assert proxy.spec.node_name == "mcs-c2"
         assert not is_bound_locally(proxy, KEYS)
-        # Only the proxy stays on an unreachable node without a time limit.
+        # The proxy tolerates an unreachable node forever, but its delegate must not.
         (stored,), (delegate,) = world.source.objects(PODS), world.target.objects(PODS)
         assert PROXY_TOLERATIONS[1] in stored["spec"]["tolerations"]
         assert PROXY_TOLERATIONS[1] not in delegate["spec"]["tolerations"]

@@ -198,7 +198,7 @@ async def test_the_source_scales_up_for_a_resource_that_mcs_does_not_expect_of_i
 
 
 async def test_a_pod_stays_for_an_unplanned_machine_even_if_the_agent_restarts(growing):
-    """Anti-affinity keeps the pod off the existing nodes, on which mcs sees room for it."""
+    """mcs expects the pod to fit on an existing node, but anti-affinity forces a new one."""
     term = {"labelSelector": {"matchLabels": {"app": "web"}}, "topologyKey": HOSTNAME_LABEL}
     apart = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
     for cluster, plane in growing.planes.items():

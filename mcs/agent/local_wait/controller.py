@@ -1,4 +1,4 @@
-"""The reconciliation loop that removes the gates of waiting pods, and holds pods without a gate.
+"""The controller that allows or prevents the binding of a Pending pod in its source cluster.
 
 A pod must never be bound in its source while it has a delegate (invariant I1). A target cannot
 create a delegate without the pod's manifest. The source therefore sends a manifest only if
