@@ -53,6 +53,13 @@ OPEN_NAMESPACE: Final = {
     SOURCE_LABELS + ALL_SOURCES: NAMESPACE_ENABLED,
 }
 """The labels of a namespace that accepts pods from every cluster."""
+TARGET_LABELS: Final = "to.multicluster-scheduler/"
+"""The prefix of the labels with which a source opens its Services and identities to a target.
+
+See `mcs.kubernetes.consent`.
+"""
+RELAY_APP: Final = "mcs-relay"
+"""The name of the relay's Deployment, Service and ServiceAccount."""
 VIRTUAL_NODE_TAINT: Final = "virtual-kubelet.io/provider"
 PROVIDER: Final = "mcs"
 DEFAULT_DOMAIN: Final = "multicluster.admiralty.io"

@@ -18,6 +18,7 @@ from mcs.names import DEFAULT_DOMAIN
 
 SOURCE: Final = "source"
 TARGET: Final = "target"
+RELAY: Final = "relay"
 
 
 class LeaseSettings(msgspec.Struct, frozen=True, kw_only=True):
@@ -44,6 +45,8 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
         lease: The settings for leader election.
         labels: The labels by which pods can select the cluster, in addition to its name.
         joined_networks: Name patterns of the targets whose pod IPs are reachable from this cluster.
+        relay: Whether `mcs relay` runs in the agent's namespace.
+        stand_in_image: The container image of stand-in pods, or "" to create no stand-ins.
         pools: The node pools that can scale up. Their node counts are not set.
         falls_back: Whether waiting pods may run in this cluster while no scheduler is active.
         heartbeat_s: The interval between heartbeats. By default, a cluster is considered lost after
@@ -62,6 +65,8 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
     lease: LeaseSettings = LeaseSettings()
     labels: dict[str, str] = {}
     joined_networks: tuple[str, ...] = ()
+    relay: bool = False
+    stand_in_image: str = ""
     pools: tuple[NodePoolObserved, ...] = ()
     falls_back: bool = True
     heartbeat_s: float = 5.0

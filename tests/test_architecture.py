@@ -27,7 +27,8 @@ LAYERS = [
     {"text"},
     {"adapters", "runtime"},
     {"log"},
-    {"scheduler", "agent", "planning"},
+    {"tunnel"},
+    {"scheduler", "agent", "relay", "planning"},
     {"query"},
     {"testing"},
     {"demo"},
@@ -40,7 +41,7 @@ LAYERS = [
 """Each package may import only the packages in earlier rows."""
 USE_PORTS_ONLY = (
     *("mcs.runtime", "mcs.log", "mcs.scheduler", "mcs.agent", "mcs.planning", "mcs.query"),
-    "mcs.install.checks",
+    *("mcs.tunnel", "mcs.relay", "mcs.install.checks"),
 )
 PURE = (
     *("mcs.errors", "mcs.names", "mcs.quantities", "mcs.events", "mcs.kubernetes"),

@@ -78,6 +78,17 @@ from mcs.commands.cli_support.processes import (
     "directly to those addresses. May be repeated.",
 )
 @option_with_env_var(
+    "--relay",
+    is_flag=True,
+    help="Use the relay of this cluster, which connects pods to Services in other clusters. "
+    "`mcs manifests agent --relay` deploys the relay and sets this option.",
+)
+@option_with_env_var(
+    "--stand-in-image IMAGE",
+    help="Container image of mcs for the stand-in pods that give remote pods an address in this "
+    "cluster. It requires --relay. Default: Services reach remote pods through the agent.",
+)
+@option_with_env_var(
     "--pool POOL",
     "pools",
     multiple=True,

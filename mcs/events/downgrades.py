@@ -7,14 +7,14 @@ its events in the schema that the scheduler activated (`PolicyActivated.schema`)
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import cache
+from functools import cache, partial
 from typing import Final, TypeVar
 
 import msgspec
 from msgspec import NODEFAULT
 
 from mcs.events.constraints import Constraints
-from mcs.events.event import ADDED_IN_SCHEMA_7
+from mcs.events.event import ADDED_IN_SCHEMA
 from mcs.events.frames import SCHEMA
 from mcs.events.node_pools import NodePoolObserved
 from mcs.events.object_values import strip_class_sources
@@ -93,25 +93,28 @@ def _strip_priority_class_sources(event: Observation) -> tuple[Observation, ...]
     return (event,)
 
 
-def _strip_schema_7_fields(event: Observation) -> tuple[Observation, ...]:
-    """Reset every field of the type `SinceSchema7` to its default, at any depth of the event."""
-    return (_reset_schema_7_fields(event),)
+def _strip_added_fields(schema: int, event: Observation) -> tuple[Observation, ...]:
+    """Reset the fields that a schema added to their defaults, at any depth of the event.
+
+    The fields are recognized by their type, such as `SinceSchema7`.
+    """
+    return (_reset_added_fields(schema, event),)
 
 
-def _reset_schema_7_fields(struct: _S) -> _S:
-    changes = dict(_get_schema_7_defaults(type(struct)))
+def _reset_added_fields(schema: int, struct: _S) -> _S:
+    changes = dict(_get_added_defaults(schema, type(struct)))
     for name in struct.__struct_fields__:
         if name not in changes and isinstance(value := getattr(struct, name), msgspec.Struct):
-            changes[name] = _reset_schema_7_fields(value)
+            changes[name] = _reset_added_fields(schema, value)
     return msgspec.structs.replace(struct, **changes) if changes else struct
 
 
 @cache
-def _get_schema_7_defaults(cls: type[msgspec.Struct]) -> dict[str, object]:
+def _get_added_defaults(schema: int, cls: type[msgspec.Struct]) -> dict[str, object]:
     return {
         field.name: field.default if field.default_factory is NODEFAULT else field.default_factory()
         for field in msgspec.structs.fields(cls)
-        if ADDED_IN_SCHEMA_7 in getattr(field.type, "__metadata__", ())
+        if ADDED_IN_SCHEMA[schema] in getattr(field.type, "__metadata__", ())
     }
 
 
@@ -121,7 +124,8 @@ DOWNGRADES: Final[dict[int, Callable[[Observation], tuple[Observation, ...]]]] =
     4: _strip_autoscaling,
     5: _strip_priorities,
     6: _strip_priority_class_sources,
-    7: _strip_schema_7_fields,
+    7: partial(_strip_added_fields, 7),
+    8: partial(_strip_added_fields, 8),
 }
 """For each schema version, the function that converts its events to the previous version.
 

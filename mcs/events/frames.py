@@ -15,8 +15,11 @@ from mcs.events.decisions import Decision
 from mcs.events.event import Count, LogPosition
 from mcs.events.observations import Observation
 
-SCHEMA: Final = 7
+SCHEMA: Final = 8
 """The version of the event schema that this version of mcs writes."""
+
+SCHEMA_WITH_RELAYS: Final = 8
+"""The schema version that added relays, inferred groups and limits for each source."""
 
 SCHEMA_WITH_GUARANTEE: Final = 7
 """The schema version since which an elected pod starts whenever an ordinary pod would start.

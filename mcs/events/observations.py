@@ -14,7 +14,15 @@ from typing import Final
 import msgspec
 
 from mcs.events.constraints import Constraints, Dependency, Taint
-from mcs.events.event import Count, Event, EventPart, LogPosition, Number, SinceSchema7
+from mcs.events.event import (
+    Count,
+    Event,
+    EventPart,
+    LogPosition,
+    Number,
+    SinceSchema7,
+    SinceSchema8,
+)
 from mcs.events.groups import Group
 from mcs.events.node_pools import NodePoolGone, NodePoolObserved
 
@@ -45,6 +53,7 @@ class ClusterHeartbeat(Event, tag="cluster.heartbeat", frozen=True, kw_only=True
         growth: The resources that the cluster's node pools can still add, if that is limited.
         resyncs: For each channel, the sequence at which its last completed resync started.
         decision: The last decision that the agent read.
+        relay: Whether the cluster runs `mcs relay`.
     """
 
     allocatable: dict[str, Count] = {}
@@ -55,6 +64,7 @@ class ClusterHeartbeat(Event, tag="cluster.heartbeat", frozen=True, kw_only=True
     pods: Count = 0
     resyncs: dict[str, Count] = {}
     decision: LogPosition = LogPosition()
+    relay: SinceSchema8[bool] = False
 
 
 class ClusterLeft(Event, tag="cluster.left", frozen=True, kw_only=True):

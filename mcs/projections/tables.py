@@ -6,7 +6,7 @@ from typing import Final
 
 from mcs.events.decisions import Policy
 from mcs.events.event import LogPosition
-from mcs.events.frames import SCHEMA_WITH_GUARANTEE
+from mcs.events.frames import SCHEMA_WITH_GUARANTEE, SCHEMA_WITH_RELAYS
 from mcs.projections.backlog import ProxyTable
 from mcs.projections.backoff import BackoffTable, NodePoolBackoffKey, TargetBackoffKey
 from mcs.projections.compaction import CompactionProgress
@@ -25,6 +25,13 @@ SCHEMA_WITH_AUTOSCALING: Final = 4
 
 SCHEMA_WITH_PRIORITIES: Final = 5
 """The schema version that added the priorities of running pods and of PriorityClasses."""
+
+_SCHEMAS_WITH_NEW_STATE: Final = (
+    SCHEMA_WITH_AUTOSCALING,
+    SCHEMA_WITH_PRIORITIES,
+    SCHEMA_WITH_GUARANTEE,
+    SCHEMA_WITH_RELAYS,
+)
 
 
 class ProjectionTables:
@@ -77,8 +84,5 @@ class ProjectionTables:
         """Return whether the log has events that a scheduler of this schema cannot understand."""
         if schema < SCHEMA_WITH_LOCAL_PODS:
             return self.outdated or self.schema >= SCHEMA_WITH_LOCAL_PODS
-        lacks = any(
-            schema < each <= self.schema
-            for each in (SCHEMA_WITH_AUTOSCALING, SCHEMA_WITH_PRIORITIES, SCHEMA_WITH_GUARANTEE)
-        )
+        lacks = any(schema < each <= self.schema for each in _SCHEMAS_WITH_NEW_STATE)
         return lacks or (self.outdated and schema == self.schema)

@@ -52,6 +52,7 @@ def _build_heartbeat(context: AgentContext, kubernetes: str) -> ClusterHeartbeat
         kubernetes=kubernetes,
         nodes=summary.nodes,
         pods=summary.pods,
+        relay=context.settings.relay,
         resyncs=dict(context.observer.resyncs),
         # This is the newest decision that the agent has read.
         decision=max(positions, key=lambda last: last.sequence),

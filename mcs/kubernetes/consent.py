@@ -1,0 +1,50 @@
+"""The labels with which a source lets its remote pods use its Services and ServiceAccounts.
+
+The key of such a label is `to.multicluster-scheduler/<target>`, where `ALL` stands for every
+target. The value depends on the kind of the object:
+
+    Service, ServiceAccount   enabled    opens this object
+    Namespace                 services   opens the Services of the namespace
+    Namespace                 all        opens its Services and its ServiceAccounts
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import Final
+
+from mcs.names import ALL_SOURCES, NAMESPACE_ENABLED, TARGET_LABELS
+
+ALL_TARGETS: Final = ALL_SOURCES
+OPEN_SERVICES: Final = "services"
+OPEN_ALL: Final = "all"
+
+Labels = Mapping[str, str] | None
+
+
+def list_targets_of_object(labels: Labels) -> frozenset[str]:
+    """Return the targets that the labels of a Service or ServiceAccount name."""
+    return _list_targets(labels, (NAMESPACE_ENABLED,))
+
+
+def list_targets_of_services(namespace_labels: Labels) -> frozenset[str]:
+    """Return the targets to which a namespace opens its Services."""
+    return _list_targets(namespace_labels, (OPEN_SERVICES, OPEN_ALL))
+
+
+def list_targets_of_accounts(namespace_labels: Labels) -> frozenset[str]:
+    """Return the targets in which pods may use the ServiceAccounts of a namespace."""
+    return _list_targets(namespace_labels, (OPEN_ALL,))
+
+
+def includes_target(targets: Collection[str], target: str) -> bool:
+    """Return whether a list of targets names `target` or contains the wildcard."""
+    return target in targets or ALL_TARGETS in targets
+
+
+def _list_targets(labels: Labels, values: Collection[str]) -> frozenset[str]:
+    return frozenset(
+        key.removeprefix(TARGET_LABELS)
+        for key, value in (labels or {}).items()
+        if key.startswith(TARGET_LABELS) and value in values
+    )
