@@ -22,7 +22,6 @@ from typing import Final, NamedTuple
 
 from mcs.agent.context import AgentContext
 from mcs.agent.copies.shared_services import ServiceKey
-from mcs.agent.gateway.client_authorization import NetworkPolicyAuthorizer
 from mcs.agent.gateway.pod_connections import BandwidthLimiter, connect_to_pod, forward_traffic
 from mcs.agent.gateway.slices import EndpointSliceWriter
 from mcs.errors import BadSettings, McsError, Refused, Unavailable
@@ -49,6 +48,7 @@ from mcs.ports import Connection
 from mcs.runtime.counters import COUNTERS
 from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.informers.services import CachedService, ServiceInformer
+from mcs.runtime.network_policies import NetworkPolicyAuthorizer
 from mcs.runtime.workqueue import WorkQueue
 
 WORKERS: Final = 8
@@ -132,7 +132,7 @@ class ServiceGateway:
         self._joined_networks = (context.name, *context.settings.joined_networks)
         self._services = services
         self._changed = changed
-        self._clients = NetworkPolicyAuthorizer(context)
+        self._clients = NetworkPolicyAuthorizer(context.cluster, context.clock, context.namespaces)
         self._connections = 0
         self._turns = itertools.count(1)
         self._limiter = BandwidthLimiter(context.clock, TOTAL_BYTES_PER_SECOND)
