@@ -32,7 +32,7 @@ def write_layer(path: Path) -> Path:
     """Write the image layer as a tar file of about 180 MB, and return its path."""
     files = dict(_list_files())
     libraries = [Path(sys.executable).resolve(), *(p for p in files.values() if ".so" in p.name)]
-    for library in _find_shared_libraries(libraries):
+    for library in find_shared_libraries(libraries):
         files[f"lib64/{library.name}"] = library
     start = path.with_suffix(".sh")
     start.write_text(_START_SCRIPT)
@@ -87,7 +87,7 @@ def _collect_dependencies(name: str, seen: set[str]) -> set[str]:
     return seen
 
 
-def _find_shared_libraries(programs: Iterable[Path]) -> set[Path]:
+def find_shared_libraries(programs: Iterable[Path]) -> set[Path]:
     """Return the shared libraries that these programs load, including the dynamic loader."""
     command = ["ldd", *map(str, programs)]
     output = subprocess.run(command, capture_output=True, text=True, check=False).stdout

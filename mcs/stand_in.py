@@ -1,0 +1,252 @@
+"""The program of a stand-in pod, which gives a remote pod an IP address in its source cluster.
+
+The stand-in listens on the ports of the remote pod, and forwards each connection to the relay of
+its own cluster. It has no credentials. Run it as `python -m mcs.stand_in HOST PORT UID`, with the
+address of the relay and the UID of the stand-in pod.
+
+Each connection to the relay starts with one line of JSON:
+
+- `{"uid": ...}` subscribes to instructions. The relay sends `{"ports": [...], "problem": "..."}`
+  after each change and at least every few seconds. An empty problem means that the pod is
+  reachable. An instruction without ports leaves the ports unchanged.
+- `{"uid": ..., "port": ..., "client": ...}` is followed by the bytes of a client's connection.
+
+Stand-ins keep running while mcs is upgraded, so every later relay must understand these lines.
+
+A cluster can have thousands of stand-ins. This module therefore imports only the standard library.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import resource
+import signal
+import socket
+import struct
+import sys
+from collections.abc import Callable, Coroutine
+from typing import Any, Final
+
+READINESS_PORT: Final = 10199
+"""The port of the readiness probe, which is open only while the remote pod is reachable."""
+PROBLEM_PREFIX: Final = "unreachable: "
+"""The start of a log line that the agent copies into the `Ready` condition of the proxy."""
+
+CONNECT_TIMEOUT_S: Final = 5.0
+# The stand-in subscribes again if the relay sends no instruction for this long.
+SILENCE_S: Final = 20.0
+FIRST_RETRY_S: Final = 0.1
+MAX_RETRY_S: Final = 2.0
+# After SIGTERM, the stand-in exits when it has had no connection for this long. Clients keep
+# arriving until the agent has started a replacement and the Services have its address.
+IDLE_EXIT_S: Final = 10.0
+_CHUNK_BYTES: Final = 64 * 1024
+_KEEPALIVE_S: Final = 30
+_RESET_ON_CLOSE: Final = struct.pack("ii", 1, 0)
+_FLUSH_ON_CLOSE: Final = struct.pack("ii", 0, 0)
+
+
+class StandInServer:
+    """A TCP forwarder whose ports and readiness follow the instructions of the relay.
+
+    Args:
+        relay: The host name and port of the relay.
+        uid: The UID of this pod, by which the relay finds the remote pod.
+        bind_address: The address to listen on, or "" for all addresses of both IP families.
+    """
+
+    def __init__(self, relay: tuple[str, int], uid: str, bind_address: str = "") -> None:
+        self._relay = relay
+        self._uid = uid
+        self._bind_address = bind_address
+        # The relay's IP address is resolved once for each subscription, not for each client.
+        self._relay_address = ""
+        self._listeners: dict[int, asyncio.Task[None]] = {}
+        self._connections = set[asyncio.Task[None]]()
+        self._last_closed_s = 0.0
+        self._logged = ""
+
+    async def run(self, stopping: asyncio.Event) -> None:
+        """Forward connections until `stopping` is set and the clients have left."""
+        loop = asyncio.get_running_loop()
+        following = asyncio.create_task(self._follow_relay())
+        try:
+            await stopping.wait()
+            self._last_closed_s = loop.time()
+            while (left_s := self._last_closed_s + IDLE_EXIT_S - loop.time()) > 0:
+                await asyncio.sleep(left_s)
+                if self._connections:
+                    await asyncio.wait(self._connections)
+        finally:
+            tasks = [following, *self._listeners.values(), *self._connections]
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
+
+    async def _follow_relay(self) -> None:
+        """Stay subscribed to the relay. The ports stay open while the relay is unreachable."""
+        retry_s = FIRST_RETRY_S
+        while True:
+            before = self._logged
+            try:
+                await self._subscribe()
+            except (OSError, ValueError) as error:
+                cause = type(error).__name__
+                self._report(
+                    f"the stand-in cannot connect to {self._relay[0]} ({cause}). Check that the "
+                    f"Deployment mcs-relay runs in this cluster, and that NetworkPolicies let the "
+                    f"stand-in reach DNS and port {self._relay[1]} of the relay"
+                )
+            retry_s = FIRST_RETRY_S if before != self._logged else min(2 * retry_s, MAX_RETRY_S)
+            await asyncio.sleep(retry_s)
+
+    async def _subscribe(self) -> None:
+        """Apply the relay's instructions until the relay ends the subscription."""
+        async with asyncio.timeout(CONNECT_TIMEOUT_S):
+            reader, writer = await asyncio.open_connection(*self._relay)
+        with contextlib.closing(writer):
+            if peer := writer.get_extra_info("peername"):
+                self._relay_address = peer[0]
+            writer.write(_encode_line(uid=self._uid))
+            while line := await asyncio.wait_for(reader.readline(), SILENCE_S):
+                instruction = json.loads(line)
+                ports = instruction.get("ports")
+                problem = "" if ports is None else self._open_ports(ports)
+                self._report(problem or instruction.get("problem", ""))
+
+    def _open_ports(self, ports: list[int]) -> str:
+        """Listen on exactly these ports, and return the problem if a port cannot be opened."""
+        for port in self._listeners.keys() - {*ports, READINESS_PORT}:
+            self._listeners.pop(port).cancel()
+        problem = ""
+        for port in ports:
+            try:
+                self._listen(port, self._forward)
+            except OSError as error:
+                problem = f"the stand-in cannot listen on port {port} ({error.strerror})"
+        return problem
+
+    def _report(self, problem: str) -> None:
+        """Pass or fail the readiness probe, and log each change of the state."""
+        if not problem:
+            self._listen(READINESS_PORT, _close_probe)
+        elif listener := self._listeners.pop(READINESS_PORT, None):
+            listener.cancel()
+        ports = sorted(self._listeners.keys() - {READINESS_PORT})
+        line = PROBLEM_PREFIX + problem if problem else f"forwarding the ports {ports}"
+        if line != self._logged:
+            self._logged = line
+            sys.stdout.write(line + "\n")
+            sys.stdout.flush()
+
+    def _listen(self, port: int, serve: _ConnectionHandler) -> None:
+        if port in self._listeners:
+            return
+        both_families = not self._bind_address and socket.has_dualstack_ipv6()
+        listener = socket.create_server(
+            (self._bind_address, port),
+            family=socket.AF_INET6 if both_families else socket.AF_INET,
+            dualstack_ipv6=both_families,
+            backlog=socket.SOMAXCONN,
+            # A port can be opened again before the cancelled task has closed its previous socket.
+            reuse_port=True,
+        )
+        listener.setblocking(False)
+        task = self._listeners[port] = asyncio.create_task(self._accept(listener, port, serve))
+        task.add_done_callback(lambda _: listener.close())
+
+    async def _accept(self, listener: socket.socket, port: int, serve: _ConnectionHandler) -> None:
+        while True:
+            try:
+                client, address = await asyncio.get_running_loop().sock_accept(listener)
+            except OSError:
+                # The process has run out of file descriptors. Clients wait in the backlog.
+                await asyncio.sleep(FIRST_RETRY_S)
+                continue
+            # A socket for both IP families reports IPv4 clients as IPv4-mapped IPv6 addresses.
+            if forwarding := serve(client, port, address[0].removeprefix("::ffff:")):
+                task = asyncio.create_task(forwarding)
+                self._connections.add(task)
+                task.add_done_callback(self._connections.discard)
+
+    async def _forward(self, client: socket.socket, port: int, address: str) -> None:
+        """Connect a client to the relay. If either side fails, reset the other side."""
+        loop = asyncio.get_running_loop()
+        family = socket.AF_INET6 if ":" in self._relay_address else socket.AF_INET
+        try:
+            with _configure(client), _configure(socket.socket(family)) as relay:
+                async with asyncio.timeout(CONNECT_TIMEOUT_S):
+                    await loop.sock_connect(relay, (self._relay_address, self._relay[1]))
+                header = _encode_line(uid=self._uid, port=port, client=address)
+                await loop.sock_sendall(relay, header)
+                half_closed = set[socket.socket]()
+                async with asyncio.TaskGroup() as tasks:
+                    tasks.create_task(_copy(client, relay, half_closed))
+                    tasks.create_task(_copy(relay, client, half_closed))
+                for connection in client, relay:
+                    connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _FLUSH_ON_CLOSE)
+        except* OSError:
+            pass
+        finally:
+            self._last_closed_s = loop.time()
+
+
+_ConnectionHandler = Callable[[socket.socket, int, str], Coroutine[Any, Any, None] | None]
+
+
+def _close_probe(client: socket.socket, _port: int, _address: str) -> None:
+    client.close()
+
+
+def _configure(connection: socket.socket) -> socket.socket:
+    """Prepare a socket for forwarding, and return it."""
+    connection.setblocking(False)
+    # Resetting is the default, so that peers see an error even if this process is killed.
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_ON_CLOSE)
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    if sys.platform == "linux":
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, _KEEPALIVE_S)
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, _KEEPALIVE_S)
+    return connection
+
+
+async def _copy(
+    origin: socket.socket, sink: socket.socket, half_closed: set[socket.socket]
+) -> None:
+    """Copy one direction of a connection, then half-close `sink` and add it to `half_closed`."""
+    loop = asyncio.get_running_loop()
+    while data := await loop.sock_recv(origin, _CHUNK_BYTES):
+        await loop.sock_sendall(sink, data)
+        # Neither call yields while its socket is ready, so let the other connections run.
+        await asyncio.sleep(0)
+    if origin not in half_closed:
+        # The kernel reports a reset only once. If the other direction received that error, the
+        # reset looks like a clean end here. This call fails for a socket that was reset.
+        origin.getpeername()
+    sink.shutdown(socket.SHUT_WR)
+    half_closed.add(sink)
+
+
+def _encode_line(**fields: object) -> bytes:
+    return json.dumps(fields).encode() + b"\n"
+
+
+async def _serve(host: str, port: str, uid: str) -> None:
+    stopping = asyncio.Event()
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stopping.set)
+    await StandInServer((host, int(port)), uid).run(stopping)
+
+
+def main() -> None:
+    """Run the stand-in with the arguments of the command line."""
+    # Each connection needs two file descriptors, and some container runtimes allow only 1,024.
+    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    asyncio.run(_serve(*sys.argv[1:]))
+
+
+if __name__ == "__main__":
+    main()
