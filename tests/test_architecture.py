@@ -15,7 +15,7 @@ from mcs.projections.state import State
 
 ROOT = Path(__file__).parents[1]
 LAYERS = [
-    {"errors"},
+    {"errors", "stand_in"},
     {"names", "quantities"},
     {"events"},
     {"kubernetes"},
