@@ -107,6 +107,11 @@ class Keys(msgspec.Struct, frozen=True):
         return self.key("prefer")
 
     @property
+    def identity_annotation(self) -> str:
+        """The pod annotation whose value `target` declines the ServiceAccount of the source."""
+        return self.key("identity")
+
+    @property
     def group_annotation(self) -> str:
         """The pod annotation that names the pod's group, which is placed all or nothing."""
         return self.key("group")

@@ -41,6 +41,8 @@ _REMEDIES: Final = {
         "if it has the same data"
     ),
     Exclusion.OBJECT_ELSEWHERE: "run the pod there",
+    Exclusion.TARGET_NOT_ALLOWED: "run this command in the pod's own cluster",
+    Exclusion.NO_RELAY: "install mcs there with --relay, so that the pod can reach its own cluster",
     Exclusion.NO_SUCH_TARGET: "set the clustername annotation to another cluster in this list",
 }
 

@@ -25,7 +25,7 @@ from mcs.kubernetes.objects.referenced_objects import REPORTED_KINDS
 from mcs.kubernetes.objects.task_results import RESULTS_ROLE, TASK_RESULTS
 from mcs.kubernetes.pods.delegate_sets import get_delegate_set_kind
 from mcs.names import Keys
-from mcs.settings import SOURCE, TARGET
+from mcs.settings import RELAY, SOURCE, TARGET
 
 AGENT_APP: Final = "mcs-agent"
 WEBHOOK_SECRET: Final = "mcs-webhook"  # noqa: S105 (a Secret's name)
@@ -210,6 +210,13 @@ PERMISSIONS: Final = (
         ["get"],
         "check that a pod from another cluster may use its ServiceAccount and volume claims",
         roles=[TARGET],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        [SERVICE_ACCOUNTS.plural],
+        ["get", *_WATCH],
+        "find the ServiceAccounts that remote pods may use",
+        roles=[SOURCE, RELAY],
     ),
     Permission(
         PermissionScope.CLUSTER,

@@ -35,6 +35,9 @@ class Exclusion(StrEnum):
             cluster. The detail is the topology key.
         REMOTE_REPLICA: The source would break a required pod affinity or anti-affinity, because its
             own scheduler cannot see a replica in another cluster. The detail is the topology key.
+        TARGET_NOT_ALLOWED: The pod's namespace names its targets, and this cluster is not among
+            them. The detail is the command that adds the cluster.
+        NO_RELAY: The pod would use its source's Services or identity, but the cluster has no relay.
     """
 
     PINNED_ELSEWHERE = "pinned-elsewhere"
@@ -64,6 +67,8 @@ class Exclusion(StrEnum):
     NODE_AFFINITY = "unmatched-node-affinity"
     POD_TOPOLOGY = "unmatched-pod-topology"
     REMOTE_REPLICA = "conflict-with-remote-replica"
+    TARGET_NOT_ALLOWED = "target-not-allowed"
+    NO_RELAY = "no-relay"
 
 
 class TerminationCause(StrEnum):
@@ -239,6 +244,8 @@ class PodPlaced(PlacementDecision, tag="pod.placed", frozen=True, kw_only=True):
         gang: The start of the pod's gang, if the pod is one of the members that start together.
         already_bound: Whether the source's own scheduler had bound the pod to `node`, so that the
             decision only records that fact.
+        uses_source_services: Whether the source has opened Services to the delegate.
+        uses_source_identity: Whether the delegate gets tokens of its ServiceAccount in the source.
     """
 
     digest: str
@@ -247,6 +254,8 @@ class PodPlaced(PlacementDecision, tag="pod.placed", frozen=True, kw_only=True):
     victims: tuple[str, ...] = ()
     gang: GangStart | None = None
     already_bound: bool = False
+    uses_source_services: bool = False
+    uses_source_identity: bool = False
 
     @property
     def in_place(self) -> bool:
@@ -388,6 +397,8 @@ class PlacementRestated(PlacementDecision, tag="placement.restated", frozen=True
     end: End | None = None
     gang: GangStart | None = None
     gang_failure: GangFailure | None = None
+    uses_source_services: bool = False
+    uses_source_identity: bool = False
 
 
 class CompactionCompleted(Event, tag="compaction.completed", frozen=True, kw_only=True):

@@ -235,6 +235,8 @@ class ProxyObserved(Event, tag="proxy.observed", frozen=True, kw_only=True):
         ungated: Whether the pod is a Pending pod that the source's own scheduler can see.
         local_node: The node to which the source's own scheduler has bound such a pod.
         awaits_node: Whether the source's autoscaler is adding a node for such a pod.
+        uses_target_identity: Whether the pod wants the target's ServiceAccount even if the source
+            lends its own.
     """
 
     uid: str
@@ -256,6 +258,7 @@ class ProxyObserved(Event, tag="proxy.observed", frozen=True, kw_only=True):
     problem: str = ""
     ungated: SinceSchema7[bool] = False
     local_node: SinceSchema7[str] = ""
+    uses_target_identity: SinceSchema8[bool] = False
     awaits_node: SinceSchema7[bool] = False
 
 

@@ -192,6 +192,7 @@ class PodSpec(CamelCaseStruct, frozen=True, kw_only=True):
     scheduling_group: SchedulingGroup | None = None
     workload_ref: WorkloadRef | None = None
     subdomain: str | None = None
+    service_account_name: str | None = None
 
 
 class Condition(CamelCaseStruct, frozen=True, kw_only=True):

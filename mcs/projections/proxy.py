@@ -165,6 +165,7 @@ class Proxy(msgspec.Struct, gc=False):
             gate is gone. The agents of schemas before 7 cannot.
         local_node: The node to which the source's own scheduler has bound the waiting pod.
         awaits_node: Whether the source's autoscaler is adding a node for the waiting pod.
+        uses_target_identity: Whether the pod declines a ServiceAccount that its source lends.
     """
 
     uid: str
@@ -197,6 +198,7 @@ class Proxy(msgspec.Struct, gc=False):
     can_be_held: bool = False
     local_node: str = ""
     awaits_node: bool = False
+    uses_target_identity: bool = False
 
     @property
     def ended(self) -> bool:

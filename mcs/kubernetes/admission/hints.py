@@ -165,6 +165,7 @@ def _list_user_annotations(keys: Keys) -> tuple[str, ...]:
         keys.group_annotation,
         keys.group_size_annotation,
         keys.group_placement_annotation,
+        keys.identity_annotation,
     )
 
 
