@@ -125,4 +125,6 @@ def _restate(placement: Placement) -> PlacementRestated:
         end=placement.end,
         gang=placement.gang,
         gang_failure=placement.gang_failure,
+        uses_source_services=placement.uses_source_services,
+        uses_source_identity=placement.uses_source_identity,
     )

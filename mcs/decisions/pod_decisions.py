@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from mcs.decisions.capacity.selection import NodeChoice
+from mcs.decisions.consent_filter import NO_ACCESS, SourceAccess
 from mcs.events.decisions import PodDeferred, PodPlaced
 from mcs.names import format_placement_id
 from mcs.projections.equivalence import WaitingReasons
@@ -10,7 +11,11 @@ from mcs.projections.proxy import Proxy
 
 
 def build_pod_placed(
-    proxy: Proxy, choice: NodeChoice, delegate_name: str, victims: tuple[str, ...] = ()
+    proxy: Proxy,
+    choice: NodeChoice,
+    delegate_name: str,
+    victims: tuple[str, ...] = (),
+    access: SourceAccess = NO_ACCESS,
 ) -> PodPlaced:
     """Build the decision to run a pod as the delegate `delegate_name`, preempting any `victims`."""
     return PodPlaced(
@@ -25,6 +30,8 @@ def build_pod_placed(
         node=choice.node,
         requests=proxy.requests,
         victims=victims,
+        uses_source_services=access.services,
+        uses_source_identity=access.identity,
     )
 
 

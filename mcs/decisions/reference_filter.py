@@ -6,6 +6,8 @@ source cluster.
 
 A target's namespaces, ServiceAccounts and claims are open to its own pods, and to pods from the
 clusters that their labels name. A target can also close a PriorityClass to other clusters.
+
+A pod whose source lends its ServiceAccount needs no account in the target.
 """
 
 from __future__ import annotations
@@ -21,11 +23,17 @@ from mcs.kubernetes.objects.referenced_objects import format_grant_access_comman
 from mcs.projections.equivalence import EquivalenceKey
 from mcs.projections.objects import NAMESPACE, ReferencedObjects
 
+_IDENTITY_KINDS: Final = frozenset({SERVICE_ACCOUNT, ROLES.name})
+"""The kinds of objects that a pod needs in order to use the API server of its target."""
+
 
 def find_unusable_referenced_object(
-    objects: ReferencedObjects, pods: EquivalenceKey, target: str
+    objects: ReferencedObjects, pods: EquivalenceKey, target: str, *, keeps_identity: bool = False
 ) -> Excluded | None:
-    """Return an exclusion if the pods cannot use a referenced object in the target, or None."""
+    """Return an exclusion if the pods cannot use a referenced object in the target, or None.
+
+    `keeps_identity` says whether the pods use the ServiceAccount of their source in this target.
+    """
     namespace = objects.get_allowed_sources(target, NAMESPACE, pods.namespace, pods.namespace)
     if namespace is None:
         return Excluded(reason=Exclusion.NAMESPACE_NOT_ENABLED, detail=pods.namespace)
@@ -39,6 +47,8 @@ def find_unusable_referenced_object(
         if is_local or absent.kind != CLAIM:
             return _build_exclusion(Exclusion.MISSING_AT_HOME, absent, pods)
     for needed in pods.needs:
+        if keeps_identity and needed.kind in _IDENTITY_KINDS:
+            continue
         if reason := _check_reference(objects, needed, pods, target, is_local=is_local):
             if reason is Exclusion.SOURCE_NOT_ACCEPTED:
                 return _exclude_as_closed(needed.kind, needed.name, pods)
@@ -116,7 +126,7 @@ def _check_portable_object(
 
 
 def _is_portable(needed: Dependency) -> bool:
-    return needed.kind in {SERVICE_ACCOUNT, ROLES.name} or needed.kind in CLASS_KINDS
+    return needed.kind in _IDENTITY_KINDS or needed.kind in CLASS_KINDS
 
 
 def _exclude_as_closed(kind: str, name: str, pods: EquivalenceKey) -> Excluded:

@@ -7,6 +7,7 @@ It depends on the kind of the object:
     ServiceAccount, PersistentVolumeClaim   c1,c3
     PriorityClass                           100;Never;default;only=c1,c3
     RuntimeClass                            {"selector":{"pool":"sandbox"},"overhead":{"cpu":250}}
+    Consent                                 {"services":["ALL"],"identity":["c2"]}
 
 Agents write these values in `mcs.kubernetes.objects`.
 """
@@ -42,6 +43,29 @@ class AllowedSources(msgspec.Struct, frozen=True):
     def is_open_to(self, source: str) -> bool:
         """Return whether pods of the source cluster may use the object."""
         return source in self.names or ALL_SOURCES in self.names
+
+
+class Consent(EventPart, frozen=True, kw_only=True):
+    """The targets in which remote pods may use the Services and ServiceAccounts of a source.
+
+    `ALL` stands for every target.
+
+    Attributes:
+        services: The targets to which the Services are open.
+        identity: The targets to which the ServiceAccounts are lent.
+    """
+
+    services: tuple[str, ...] = ()
+    identity: tuple[str, ...] = ()
+
+
+@lru_cache(maxsize=1024)
+def parse_consent(value: str) -> Consent:
+    """Decode the value of a `Consent` object. A malformed value allows nothing."""
+    try:
+        return msgspec.json.decode(value, type=Consent)
+    except (msgspec.DecodeError, RecursionError):
+        return Consent()
 
 
 class ReportedPriorityClass(msgspec.Struct, frozen=True, kw_only=True):

@@ -25,6 +25,7 @@ from mcs.kubernetes.pods.constraints import (
     extract_scheduling_constraints,
     list_non_mcs_scheduling_gates,
 )
+from mcs.kubernetes.pods.identity import wants_target_identity
 from mcs.kubernetes.pods.pod_groups import add_node_conflict, parse_pod_group
 from mcs.kubernetes.pods.resource_requests import compute_pod_requests
 from mcs.names import Keys
@@ -89,6 +90,7 @@ class PodTemplate(NamedTuple):
             gates=list_non_mcs_scheduling_gates(pod.spec),
             dependencies=list_pod_dependencies(spec),
             pinned_to=pinned,
+            uses_target_identity=wants_target_identity(pod, keys),
             may_stay=pinned in {"", source},
             group=add_node_conflict(parse_pod_group(pod, keys), pod, spec),
         )

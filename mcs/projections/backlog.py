@@ -98,6 +98,7 @@ class ProxyTable:
             can_be_held=can_be_held,
             local_node=event.local_node,
             awaits_node=event.awaits_node,
+            uses_target_identity=event.uses_target_identity,
         )
         previous = self.proxies.get(event.uid)
         # If the proxy is already known, the new `Proxy` object replaces the previous object. Copy

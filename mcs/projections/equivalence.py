@@ -48,6 +48,7 @@ class EquivalenceKey(NamedTuple):
         problem: The reason why no cluster can run them, if there is one.
         tried: The clusters that failed to run them but are not backed off, earliest failure first.
         awaits_node: Whether the autoscaler of their source is adding nodes for them.
+        uses_target_identity: Whether they decline a ServiceAccount that their source lends.
     """
 
     source: str
@@ -63,6 +64,7 @@ class EquivalenceKey(NamedTuple):
     tried: tuple[str, ...] = ()
     awaits_node: bool = False
     conflict: str = ""
+    uses_target_identity: bool = False
 
     @property
     def key_without_group_name(self) -> EquivalenceKey:

@@ -123,6 +123,7 @@ class Ledger:
                 placement.requests = event.requests
                 placement.decided = sequence
                 placement.gang = event.gang
+                _copy_source_access(placement, event)
             case DelegateUpdated():
                 placement.digest = event.digest
             case PlacementWithdrawn():
@@ -326,6 +327,12 @@ def _restate(placement: Placement, event: PlacementRestated) -> None:
     placement.end = placement.end or event.end
     placement.gang = event.gang
     placement.gang_failure = event.gang_failure
+    _copy_source_access(placement, event)
+
+
+def _copy_source_access(placement: Placement, event: PodPlaced | PlacementRestated) -> None:
+    placement.uses_source_services = event.uses_source_services
+    placement.uses_source_identity = event.uses_source_identity
 
 
 def _observe(placement: Placement, event: DelegateObserved, now_ms: int) -> None:

@@ -8,12 +8,14 @@ import msgspec
 
 from mcs.events.object_values import (
     AllowedSources,
+    Consent,
     ReportedPriorityClass,
     parse_allowed_sources,
+    parse_consent,
     parse_priority_class,
 )
 from mcs.events.observations import ObjectGone, ObjectObserved
-from mcs.kubernetes.objects.dependencies import PRIORITY_CLASS
+from mcs.kubernetes.objects.dependencies import CONSENT, PRIORITY_CLASS
 from mcs.projections.added_fields import mark_fields_always_hashed
 from mcs.projections.digest import TableDigest
 
@@ -85,6 +87,11 @@ class ReferencedObjects:
         """Return a PriorityClass of a cluster, or None if it does not exist."""
         value = self.get(cluster, PRIORITY_CLASS, name)
         return None if value is None else parse_priority_class(value)
+
+    def get_consent(self, source: str, name: str) -> Consent:
+        """Return a source's consent with this name (see `CONSENT`), which is empty by default."""
+        value = self.get(source, CONSENT, name)
+        return Consent() if value is None else parse_consent(value)
 
     def list_priority_classes(self, cluster: str) -> dict[str, ReportedPriorityClass]:
         """Return the PriorityClasses of a cluster by name, in the order of their first report."""

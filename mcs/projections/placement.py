@@ -84,6 +84,8 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
         orphaned: Whether the target cluster was removed. Only schedulers know this.
         gang: The start of the pod's gang, if this placement is a part of it.
         gang_failure: The reason, if the placement was withdrawn together with its gang.
+        uses_source_services: Whether the source has opened Services to the delegate.
+        uses_source_identity: Whether the delegate gets tokens of its ServiceAccount in the source.
     """
 
     id: str
@@ -112,6 +114,8 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
     orphaned: bool = False
     gang: GangStart | None = None
     gang_failure: GangFailure | None = None
+    uses_source_services: bool = False
+    uses_source_identity: bool = False
 
     @property
     def runs_locally(self) -> bool:

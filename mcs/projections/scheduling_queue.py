@@ -170,4 +170,5 @@ class SchedulingQueue:
             missing=proxy.missing,
             tried=tuple(cluster for _, cluster in sorted(tried)) if tried else (),
             awaits_node=proxy.awaits_node,
+            uses_target_identity=proxy.uses_target_identity,
         )

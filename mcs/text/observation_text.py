@@ -39,6 +39,7 @@ from mcs.events.observations import (
     Ticked,
     VirtualNodeObserved,
 )
+from mcs.kubernetes.objects.dependencies import CONSENT, SINGLE_SERVICES
 from mcs.names import format_virtual_node_name
 from mcs.text.amounts import format_amounts
 from mcs.text.pod_names import PodNameIndex
@@ -187,6 +188,10 @@ def _describe_node(event: NodeObserved | NodeGone | NodePoolObserved | NodePoolG
 def _describe_object(event: VirtualNodeObserved | ObjectObserved | ObjectGone) -> StyledText:
     if isinstance(event, VirtualNodeObserved):
         return _describe_virtual_node(event)
+    if event.kind == CONSENT:
+        scope = "single Services" if event.name == SINGLE_SERVICES else event.name
+        value = "withdrawn" if isinstance(event, ObjectGone) else event.value
+        return build_text(f"consent for {scope}: {value}")
     prefix = f"{event.namespace}/" if event.namespace not in {"", event.name} else ""
     name = f"{event.kind} {prefix}{event.name}"
     if isinstance(event, ObjectGone):

@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping
 import msgspec
 
 from mcs.agent.observer.change_filter import ObservationChangeFilter
+from mcs.agent.observer.consent import ConsentReporter
 from mcs.agent.observer.missing_objects import MissingObjectTracker
 from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.agent.observer.throttle import PerKeyRateLimiter
@@ -21,7 +22,7 @@ from mcs.events.observations import ProxyGone, ProxyObserved
 from mcs.kubernetes.cluster_labels import combine_preferences
 from mcs.kubernetes.kinds import Node, Pod
 from mcs.kubernetes.objects.claim_templates import add_device_claim_requests
-from mcs.kubernetes.objects.dependencies import CLAIM_TEMPLATE
+from mcs.kubernetes.objects.dependencies import CLAIM_TEMPLATE, DEFAULT_ACCOUNT
 from mcs.kubernetes.observations import (
     observe_proxy,
     observe_proxy_deletion,
@@ -29,6 +30,7 @@ from mcs.kubernetes.observations import (
 )
 from mcs.kubernetes.ownership import PodRole
 from mcs.kubernetes.pod_phase import get_phase
+from mcs.kubernetes.pods.identity import wants_target_identity
 from mcs.names import Keys
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.pods import PodEvent, PodInformer
@@ -41,7 +43,8 @@ _logger = logging.getLogger(__name__)
 class ProxyReporter:
     """A reporter of the proxies and virtual nodes in a source.
 
-    A pending proxy is published only after `missing` has looked up its dependencies.
+    A pending proxy is published only after `missing` has looked up its dependencies. A new proxy
+    also waits for `consent`, which is None unless the cluster runs a relay.
 
     Attributes:
         defaults: Returns the cluster preferences of a pod's namespace.
@@ -57,6 +60,7 @@ class ProxyReporter:
         clock: Clock,
         *,
         labels: Mapping[str, str] = {},
+        consent: ConsentReporter | None = None,
     ) -> None:
         self.defaults: Callable[[Pod], tuple[Preference, ...]] = lambda _: ()
         self.is_awaiting_node: Callable[[str], bool] = lambda _: False
@@ -66,6 +70,9 @@ class ProxyReporter:
         self._keys = keys
         self._pods = pods
         self._labels = labels
+        self._consent = consent
+        if consent is not None:
+            consent.on_confirmed = self._republish
 
     def start_resync(self) -> None:
         """Start a resync, during which every proxy and virtual node is published again."""
@@ -88,6 +95,8 @@ class ProxyReporter:
             or not self._filter.was_published(metadata.uid)
             or _may_differ(before, after)
         ):
+            if before is None and event.role is PodRole.PROXY:
+                self._hold_for_consent(after)
             self._publish(after)
 
     def on_node(self, before: Node | None, after: Node | None) -> None:
@@ -115,6 +124,12 @@ class ProxyReporter:
         """Publish a proxy again, after an autoscaler accepted or refused the pod."""
         self._republish(uid)
 
+    def _hold_for_consent(self, pod: Pod) -> None:
+        # Only the first list of pods needs no confirmation, because the labels were just listed.
+        if self._consent is not None and self._pods.synced.is_set() and _is_pending(pod):
+            account = pod.spec.service_account_name or DEFAULT_ACCOUNT
+            self._consent.hold(pod.metadata.uid, pod.metadata.namespace, account)
+
     def _must_stay(self, proxy: ProxyObserved) -> bool:
         """Return whether the pod can run only as a local pod.
 
@@ -125,6 +140,8 @@ class ProxyReporter:
 
     def _build_observation(self, pod: Pod) -> ProxyObserved:
         observed = observe_proxy(pod, self._keys, self._labels)
+        if wants_target_identity(pod, self._keys):
+            observed = msgspec.structs.replace(observed, uses_target_identity=True)
         if observed.ungated and not observed.local_node and self.is_awaiting_node(observed.uid):
             observed = msgspec.structs.replace(observed, awaits_node=True)
         if observed.problem or not (defaults := self.defaults(pod)):
@@ -157,6 +174,8 @@ class ProxyReporter:
         # An elected pod that is not a proxy runs locally.
         is_local = uid not in self._pods.proxies
         if is_local and self._filter.was_published(uid) and not get_phase(pod).ended:
+            return
+        if not is_local and self._consent and self._consent.is_held(uid, pod.metadata.namespace):
             return
         observed = self._build_observation(pod)
         if is_local or observed.ended or self._must_stay(observed):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import numpy as np
 
 from mcs.decisions.capacity.shapes import PassFlags
+from mcs.decisions.consent_filter import check_consent, get_source_access
 from mcs.decisions.reference_filter import (
     check_default_priority_class,
     find_unusable_referenced_object,
@@ -44,7 +45,7 @@ class ClusterFilter:
         self.key = (
             self.clusters,
             self._exclusions,
-            [member.removing for member in self.members],
+            [(member.removing, member.heartbeat.relay) for member in self.members],
             {place: backoff.reason for place, backoff in self._backoffs.items()},
             state.objects.version,
             [name for name in members if self.is_source_alive(name)],
@@ -62,7 +63,7 @@ class ClusterFilter:
         # The cache key must contain every property of the pods that can exclude a cluster.
         key = (
             *(pods.source, pods.pin, pods.namespace, pods.blocked),
-            *(pods.needs, pods.missing, pods.problem),
+            *(pods.needs, pods.missing, pods.problem, pods.uses_target_identity),
         )
         passing = self.passing.get(key)
         if passing is None:
@@ -85,9 +86,15 @@ class ClusterFilter:
             return excluded
         if self._members[pods.source].cordons.get(name):
             return Excluded(reason=Exclusion.VIRTUAL_NODE_CORDONED)
-        unmet = find_unusable_referenced_object(
-            self._objects, pods, name
-        ) or self._check_default_class(pods, name)
+        target = self.members[target_index]
+        access = get_source_access(self._objects, pods, target)
+        unmet = (
+            check_consent(self._objects, pods, target, access)
+            or find_unusable_referenced_object(
+                self._objects, pods, name, keeps_identity=access.identity
+            )
+            or self._check_default_class(pods, name)
+        )
         if unmet:
             return unmet
         for cluster, backoff_reason, known_objects in pods.blocked:

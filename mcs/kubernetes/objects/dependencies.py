@@ -21,10 +21,18 @@ PRIORITY_CLASS: Final = "PriorityClass"
 RUNTIME_CLASS: Final = "RuntimeClass"
 STORAGE_CLASS: Final = "StorageClass"
 CSI_DRIVER: Final = "CSIDriver"
+CONSENT: Final = "Consent"
+"""The kind under which a source reports its `to.` labels. It is not a Kubernetes kind.
+
+The name of such an object is `NAMESPACE`, `NAMESPACE/ACCOUNT` or `SINGLE_SERVICES`.
+"""
+SINGLE_SERVICES: Final = "*"
+"""The name of the consent that combines the labels of all single Services."""
+DEFAULT_ACCOUNT: Final = "default"
 CLASS_KINDS: Final = frozenset({PRIORITY_CLASS, RUNTIME_CLASS, STORAGE_CLASS, CSI_DRIVER})
 COPIED_KINDS: Final = (CONFIG_MAP, SECRET, CLAIM_TEMPLATE)
 PRESENT_IN_EVERY_CLUSTER: Final = frozenset(
-    {(SERVICE_ACCOUNT, "default"), (CONFIG_MAP, "kube-root-ca.crt")}
+    {(SERVICE_ACCOUNT, DEFAULT_ACCOUNT), (CONFIG_MAP, "kube-root-ca.crt")}
 )
 
 
@@ -137,6 +145,12 @@ def list_pod_dependencies(spec: Json) -> tuple[Dependency, ...]:
         if key not in by_key or not reference.dependency.optional:
             by_key[key] = reference.dependency
     return tuple(by_key[key] for key in sorted(by_key))
+
+
+def find_account_name(dependencies: Iterable[Dependency]) -> str:
+    """Return the name of the ServiceAccount of a pod with these dependencies."""
+    names = (item.name for item in dependencies if item.kind == SERVICE_ACCOUNT)
+    return next(names, DEFAULT_ACCOUNT)
 
 
 def select_dependencies_required_in_target(

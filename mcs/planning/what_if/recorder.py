@@ -21,6 +21,7 @@ from mcs.events.decisions import (
 )
 from mcs.events.node_pools import NodePoolGone, NodePoolObserved
 from mcs.events.observations import (
+    ClusterHeartbeat,
     ClusterJoined,
     ClusterLeft,
     NodeGone,
@@ -94,12 +95,15 @@ class WhatIfRecorder(PlacementListener):
         # operator commands.
         self._pods_before: set[str] = set()
         self._commands_before = 0
+        self._clusters_with_relay: set[str] = set()
 
     def on_attach(self, state: State) -> None:
         """Record the initial state, with the pods and the nodes that it already has."""
         self._state = state
         self._base, self._begin_ms = serialize_state(state), max(self._begin_ms, self._now_ms)
         self._runs.on_attach(state)
+        members = state.membership.members
+        self._clusters_with_relay = {name for name in members if members[name].heartbeat.relay}
         running = {run.uid for run in self._runs.running.values()}
         for uid, proxy in self._state.backlog.proxies.items():
             leaves = proxy.ended or proxy.deleting or proxy.gone
@@ -244,10 +248,19 @@ class WhatIfRecorder(PlacementListener):
                 # Node pool events are not recorded, because the simulation has no autoscaler. The
                 # simulation adds each node at the time when the real node appeared.
                 return False
+            case ClusterHeartbeat():
+                return self._update_relay(frame.cluster, runs_relay=event.relay)
             case ClusterJoined() | ClusterLeft() | VirtualNodeObserved():
                 return True
             case _:
                 return frame.channel == subjects.CAPACITY
+
+    def _update_relay(self, cluster: str, *, runs_relay: bool) -> bool:
+        """Note whether a cluster runs a relay, and return whether that has changed."""
+        changed = runs_relay != (cluster in self._clusters_with_relay)
+        if changed:
+            self._clusters_with_relay ^= {cluster}
+        return changed
 
     @property
     def _now_ms(self) -> int:

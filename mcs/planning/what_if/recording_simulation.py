@@ -18,7 +18,13 @@ import msgspec
 from mcs.events.decisions import ClusterLost, ClusterRecovered, Policy, PolicyActivated
 from mcs.events.event import LogPosition
 from mcs.events.frames import ObservationFrame
-from mcs.events.observations import ClusterJoined, End, NodeObserved, OperatorCommanded
+from mcs.events.observations import (
+    ClusterHeartbeat,
+    ClusterJoined,
+    End,
+    NodeObserved,
+    OperatorCommanded,
+)
 from mcs.names import get_pool_of_prospective_node
 from mcs.planning.engine import UNLIMITED, ProgressCallback, SimulationEngine, remove_policy_limits
 from mcs.planning.what_if.outcome import NodeLifetime, RunInterval, SchedulingOutcome
@@ -215,7 +221,10 @@ class _RecordingSimulation(SimulationEngine[int]):
         member = state.membership.members[frame.cluster]
         channel = member.channels.setdefault(frame.channel, ChannelProgress())
         for event in frame.events:
-            if not (isinstance(event, NodeObserved) and frame.cluster in self._change.without):
+            if isinstance(event, ClusterHeartbeat):
+                # The usual fold would reject the heartbeat, because it names a recorded decision.
+                state.membership.record_heartbeat(frame.cluster, event)
+            elif not (isinstance(event, NodeObserved) and frame.cluster in self._change.without):
                 OBSERVATION_FOLDS[type(event)](state, frame, channel.resync, event)
 
     def _activate_policy(self, recorded: Policy) -> None:

@@ -1,0 +1,64 @@
+"""What a remote pod may use of its source cluster, and which targets that leaves for the pod.
+
+A source reports its `to.` labels (see `mcs.kubernetes.consent`) as objects of the kind `Consent`.
+Only a source that runs a relay reports them.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from mcs.events.decisions import Excluded, Exclusion
+from mcs.kubernetes.consent import OPEN_ALL, OPEN_SERVICES, includes_target
+from mcs.kubernetes.objects.dependencies import SINGLE_SERVICES, find_account_name
+from mcs.names import TARGET_LABELS
+from mcs.projections.equivalence import EquivalenceKey
+from mcs.projections.membership import ClusterMember
+from mcs.projections.objects import ReferencedObjects
+from mcs.projections.proxy import Proxy
+
+
+class SourceAccess(NamedTuple):
+    """Whether a delegate uses the Services and the ServiceAccount of its source."""
+
+    services: bool = False
+    identity: bool = False
+
+
+NO_ACCESS: Final = SourceAccess()
+
+
+def get_source_access(
+    objects: ReferencedObjects, pods: EquivalenceKey | Proxy, target: ClusterMember
+) -> SourceAccess:
+    """Return what the source of these pods lets them use if they run in `target`."""
+    if target.name == pods.source:
+        return NO_ACCESS
+    namespace = objects.get_consent(pods.source, pods.namespace)
+    account = objects.get_consent(pods.source, f"{pods.namespace}/{find_account_name(pods.needs)}")
+    # The label of a single Service applies to pods in all namespaces, and most of them do not need
+    # that Service. The label must therefore not keep them out of a target that has no relay.
+    single = objects.get_consent(pods.source, SINGLE_SERVICES) if target.heartbeat.relay else None
+    return SourceAccess(
+        services=includes_target(namespace.services, target.name)
+        or (single is not None and includes_target(single.services, target.name)),
+        identity=not pods.uses_target_identity
+        and includes_target(namespace.identity + account.identity, target.name),
+    )
+
+
+def check_consent(
+    objects: ReferencedObjects, pods: EquivalenceKey, target: ClusterMember, access: SourceAccess
+) -> Excluded | None:
+    """Return an exclusion if the pods would lose their Services or identity in `target`."""
+    if target.name == pods.source:
+        return None
+    namespace = objects.get_consent(pods.source, pods.namespace)
+    if namespace.services and not includes_target(namespace.services, target.name):
+        label = f"{TARGET_LABELS}{target.name}={OPEN_ALL if namespace.identity else OPEN_SERVICES}"
+        # The detail is stored in decisions, so its format must not change.
+        command = f"kubectl label namespace {pods.namespace} {label}"
+        return Excluded(reason=Exclusion.TARGET_NOT_ALLOWED, detail=command)
+    if access != NO_ACCESS and not target.heartbeat.relay:
+        return Excluded(reason=Exclusion.NO_RELAY)
+    return None
