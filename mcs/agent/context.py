@@ -91,6 +91,7 @@ class AgentContext:
             cluster=self.cluster,
             cluster_status=self.cluster_status,
             source=SOURCE in settings.roles,
+            relay=settings.relay,
             placements=self.placements,
             objects=self.objects if is_target else None,
             pools=settings.pools,

@@ -23,6 +23,7 @@ from typing import Final, NamedTuple
 
 from mcs.decisions.active_queue import ActiveQueue
 from mcs.decisions.capacity.selection import ClusterSelector, NodeChoice
+from mcs.decisions.consent_filter import get_source_access
 from mcs.decisions.cycle_budget import CycleBudget
 from mcs.decisions.gang_scheduling import (
     GangOutcome,
@@ -277,7 +278,9 @@ class PlacementCycle:
         name = self._choose_delegate_name(proxy, choice.target)
         self._names.add((choice.target, proxy.namespace, name))
         proxy = resolve_runtime_class(self._state, proxy, choice.target)
-        return build_pod_placed(proxy, choice, name, self.preemption.pop_victims(choice))
+        target = self._state.membership.members[choice.target]
+        access = get_source_access(self._state.objects, proxy, target)
+        return build_pod_placed(proxy, choice, name, self.preemption.pop_victims(choice), access)
 
     def _defer(self, unplaced: UnplacedPods) -> bool:
         """Defer each unplaced pod whose reasons changed. Return False if the cycle is full."""

@@ -17,6 +17,7 @@ from collections.abc import Iterable, Mapping
 from typing import Final
 
 from mcs.agent.observer.capacity import CapacityReporter
+from mcs.agent.observer.consent import ConsentReporter
 from mcs.agent.observer.delegates import DelegateReporter
 from mcs.agent.observer.namespace_preferences import NamespacePreferences
 from mcs.agent.observer.new_nodes import PendingPod
@@ -56,6 +57,7 @@ class ClusterObserver:
     The caller must run `publisher`, `cluster_status` and `placements`. `placements` and `objects`
     are None if the cluster is not a target, and `source` is False if it is not a source. `pools`
     are the autoscaling node pools that the operator declared, and `labels` are the cluster labels.
+    `relay` says whether the cluster runs a relay, without which a source reports no consent.
 
     Attributes:
         resyncs: For each channel, the sequence at which its last completed resync started.
@@ -73,6 +75,7 @@ class ClusterObserver:
         cluster: Cluster,
         cluster_status: ClusterStatus,
         source: bool = True,
+        relay: bool = False,
         placements: PlacementLedger | None = None,
         objects: ReferencedObjectInformer | None = None,
         pools: Iterable[NodePoolObserved] = (),
@@ -87,8 +90,11 @@ class ClusterObserver:
         self.objects = ReferencedObjectReporter(publisher, objects) if objects is not None else None
         self._scale_ups = ScaleUpTracker(cluster, clock, pods, self._on_autoscaler_answer)
         self.proxies = None
+        self._consent = ConsentReporter(publisher, cluster, clock) if source and relay else None
         if source:
-            self.proxies = ProxyReporter(publisher, keys, pods, cluster, clock, labels=labels or {})
+            self.proxies = ProxyReporter(
+                publisher, keys, pods, cluster, clock, labels=labels or {}, consent=self._consent
+            )
             self.proxies.is_awaiting_node = self._scale_ups.is_accepted
             if preferences is not None:
                 self.proxies.defaults = preferences.get_defaults
@@ -199,6 +205,7 @@ class ClusterObserver:
             # Read the autoscalers' Events before reporting pods. Otherwise, the scheduler could
             # move a pod for which a machine is already booting.
             await self._scale_ups.synced.wait()
+            await self._start_consent_reporter(tasks)
             tasks.create_task(self._pods.run())
             await self._pods.synced.wait()
             if self._objects is not None:
@@ -212,6 +219,13 @@ class ClusterObserver:
                 await self._wake.wait()
                 self._wake.clear()
                 await self._resync()
+
+    async def _start_consent_reporter(self, tasks: asyncio.TaskGroup) -> None:
+        """Publish the source's consent, which the scheduler must know before it sees a proxy."""
+        if self._consent is not None:
+            tasks.create_task(self._consent.run())
+            await self._consent.wait_until_synced()
+            self._consent.publish_all()
 
     async def _resync(self) -> None:
         requested, self._requested = self._requested, {}
@@ -228,6 +242,8 @@ class ClusterObserver:
                 self.capacity.on_node(node, node)
             for used in self._pods.others.values():
                 self.capacity.on_unmanaged_pod(used, used)
+            if self._consent is not None:
+                self._consent.publish_all()
         elif channel == subjects.PROXY and self.proxies is not None:
             for virtual in self._nodes.virtual.values():
                 self.proxies.on_node(virtual, virtual)
