@@ -312,6 +312,32 @@ class RequestReplyClient(Protocol):
         """
 
 
+class MessageBus(RequestReplyClient, Protocol):
+    """Request-reply messaging, plus messages that get no response and may be lost."""
+
+    async def publish(self, subject: str, data: bytes) -> None:
+        """Send a message to the processes that currently subscribe to `subject`.
+
+        Raises:
+            Unavailable: There is no connection, so nothing was sent.
+            TooLarge: The server does not accept messages of this size.
+        """
+
+    async def subscribe(
+        self, subject: str, receive: Callable[[str, bytes], None]
+    ) -> Callable[[], Awaitable[None]]:
+        """Call `receive(subject, data)` for each message on `subject`, which may have wildcards.
+
+        The messages of one sender arrive in order. The subscription survives reconnects.
+
+        Returns:
+            A coroutine function that ends the subscription.
+
+        Raises:
+            Unavailable: There is no connection.
+        """
+
+
 class HttpRequest(msgspec.Struct, frozen=True, array_like=True):
     """The request line and headers of an HTTP request.
 
@@ -366,6 +392,57 @@ class Connection(Protocol):
 
     async def close(self) -> None:
         """Close the connection."""
+
+
+class DuplexConnection(Connection, Protocol):
+    """A connection whose two directions end separately, as in TCP.
+
+    `read` returns empty bytes only after the peer has finished writing. It raises `Unavailable` if
+    the connection broke.
+
+    A connection may also have a method `call_when_broken(callback)`, through which
+    `mcs.tunnel.splice` learns of an abort while no read or write is pending.
+    """
+
+    async def finish_writing(self) -> None:
+        """End the sending direction (half-close). Reading remains possible.
+
+        Raises:
+            Unavailable: The connection broke.
+        """
+
+    def abort(self) -> None:
+        """Reset the connection, so that the peer gets an error and never a clean end.
+
+        Pending reads and writes raise `Unavailable`. After `close`, this does nothing.
+        """
+
+
+class TcpNetwork(Protocol):
+    """A factory for outgoing and incoming TCP connections."""
+
+    async def connect(self, host: str, port: int) -> DuplexConnection:
+        """Connect to a host name or an IP address.
+
+        Raises:
+            Unavailable: The connection cannot be established.
+        """
+
+    def listen(
+        self, port: int, accept: Callable[[DuplexConnection, str], Awaitable[None]]
+    ) -> AbstractAsyncContextManager[int]:
+        """Return a context manager that accepts connections and yields the port.
+
+        Leaving the context cancels the running handlers and resets their connections.
+
+        Args:
+            port: The port to listen on, or 0 for any free port.
+            accept: The connection handler, which also receives the client's IP address. The
+                connection is closed when the handler returns, and reset if it raises an exception.
+
+        Raises:
+            BadSettings: The port is not available.
+        """
 
 
 class HttpExchange(Connection, Protocol):
@@ -424,6 +501,20 @@ class NodeServers(Protocol):
         """
 
 
+class Cipher(Protocol):
+    """Authenticated encryption with one symmetric key."""
+
+    def encrypt(self, counter: int, data: bytes) -> bytes:
+        """Encrypt `data`. The caller must never use a counter twice."""
+
+    def decrypt(self, counter: int, encrypted: bytes | memoryview) -> bytes:
+        """Decrypt a message that was encrypted with the same key and counter.
+
+        Raises:
+            BadSeal: The key or the counter differs, or the message was modified.
+        """
+
+
 class Sealing(Protocol):
     """Public-key encryption between agents.
 
@@ -448,6 +539,12 @@ class Sealing(Protocol):
         Raises:
             BadSeal: The message was encrypted for another key or context, or was modified.
         """
+
+    def generate_secret(self) -> bytes:
+        """Return 32 new secret bytes."""
+
+    def create_cipher(self, secret: bytes, context: bytes) -> Cipher:
+        """Return a cipher whose key is derived from `secret` and `context`."""
 
 
 class WatchEventType(StrEnum):

@@ -17,6 +17,11 @@ CounterName = Literal[
     "events_dropped",
     "objects_skipped",
     "gateway_bytes",
+    "tunnel_sent_bytes",
+    "tunnel_received_bytes",
+    "tunnel_connections",
+    "tunnel_resets",
+    "tunnel_refusals",
 ]
 
 COUNTERS: Final[Counter[tuple[CounterName, str]]] = Counter()

@@ -7,6 +7,7 @@
     webhook               The real admission webhook of mcs, plugged into `MemoryCluster`
     workflows             A workflow engine that runs steps as pods
     event_log             `MemoryBroker`, whose connections implement `ports.EventLog`
+    tcp                   `MemoryTcpNetwork`, which implements `ports.TcpNetwork`
     snapshots             An in-memory snapshot store
     interception          A wrapper that delays, rejects or fails the calls of any port
     virtual_time          An event loop on simulated time, in which hours pass instantly

@@ -79,6 +79,8 @@ class MemoryBroker:
         self.connections: list[MemoryLog] = []
         self.tasks: set[asyncio.Task[None]] = set()
         self.observers: list[BrokerListener] = []
+        self.route: Callable[[str, bytes], Sequence[float]] = lambda _subject, _data: (0.0,)
+        """A hook that returns the delay in seconds of each copy of a published message."""
 
     def connect(self) -> MemoryLog:
         """Open a new connection to this broker."""
@@ -163,13 +165,20 @@ class MemoryBroker:
                 if name is None or reader.name is name:
                     reader.serve()
 
+    def deliver(self, subject: str, data: bytes) -> None:
+        """Pass a published message to the subscribers that are connected."""
+        for connection in self.connections:
+            for pattern, receive in list(connection.subscriptions.values()):
+                if connection.connected and matches(pattern, subject):
+                    receive(subject, data)
+
     def _notify_lost(self, name: Stream, last: int) -> None:
         for observer in self.observers:
             observer.lost(name, last)
 
 
 class MemoryLog:
-    """A connection to a `MemoryBroker` that implements `EventLog`, `Storage` and `Requests`."""
+    """A connection to a `MemoryBroker` that implements `EventLog`, `Storage` and `MessageBus`."""
 
     def __init__(self, broker: MemoryBroker) -> None:
         self.broker = broker
@@ -180,6 +189,7 @@ class MemoryLog:
         self.disconnects = 0
         self.readers: list[MemoryReader] = []
         self.answering: dict[int, tuple[str, Reply]] = {}
+        self.subscriptions: dict[int, tuple[str, Callable[[str, bytes], None]]] = {}
         self._numbers = itertools.count()
 
     def cut(self) -> None:
@@ -203,6 +213,7 @@ class MemoryLog:
         self.closed = True
         self.cut()
         self.answering.clear()
+        self.subscriptions.clear()
         for reader in self.readers:
             await reader.close()
         if self in self.broker.connections:
@@ -299,6 +310,31 @@ class MemoryLog:
 
         async def stop() -> None:
             self.answering.pop(number, None)
+
+        return stop
+
+    async def publish(self, subject: str, data: bytes) -> None:
+        """Send a message to all matching subscribers, as the broker's `route` hook directs."""
+        if len(data) > self.broker.max_payload:
+            raise TooLarge(f"a message of {len(data)} bytes exceeds the maximum message size")
+        self._check_connected()
+        loop = asyncio.get_running_loop()
+        for delay_s in self.broker.route(subject, data):
+            if delay_s:
+                loop.call_later(delay_s, self.broker.deliver, subject, data)
+            else:
+                loop.call_soon(self.broker.deliver, subject, data)
+
+    async def subscribe(
+        self, subject: str, receive: Callable[[str, bytes], None]
+    ) -> Callable[[], Awaitable[None]]:
+        """Call `receive` for each message on `subject`, and return a function to unsubscribe."""
+        self._check_connected()
+        number = next(self._numbers)
+        self.subscriptions[number] = (subject, receive)
+
+        async def stop() -> None:
+            self.subscriptions.pop(number, None)
 
         return stop
 

@@ -6,7 +6,9 @@ import hashlib
 import itertools
 from typing import Final
 
+from mcs.adapters.process.sealing import HpkeEncryption
 from mcs.errors import BadSeal
+from mcs.ports import Cipher
 
 _TAG_BYTES: Final = 16
 
@@ -20,6 +22,7 @@ class PlainSealing:
     def __init__(self, owner: str) -> None:
         self._owner = owner
         self._numbers = itertools.count(1)
+        self._secret_numbers = itertools.count(1)
         self._key = ""
 
     def renew(self) -> str:
@@ -40,6 +43,14 @@ class PlainSealing:
         if self.seal(data, self._key, context) != sealed:
             raise BadSeal("cannot decrypt the message: it is not sealed to this process")
         return data
+
+    def generate_secret(self) -> bytes:
+        """Return 32 predictable bytes, which differ for each call and each owner."""
+        return hashlib.sha256(f"{self._owner}-{next(self._secret_numbers)}".encode()).digest()
+
+    def create_cipher(self, secret: bytes, context: bytes) -> Cipher:
+        """Return the real cipher, which needs no randomness."""
+        return HpkeEncryption().create_cipher(secret, context)
 
 
 def _mask(data: bytes, key: str) -> bytes:

@@ -49,10 +49,11 @@ from mcs.adapters.nats.jetstream_api import (
 )
 from mcs.adapters.nats.object_store import JetStreamSnapshots
 from mcs.adapters.nats.reader import JetStreamReader
-from mcs.adapters.nats.request_reply import NatsRequestResponder, request
+from mcs.adapters.nats.request_reply import NatsRequestResponder, request, subscribe_to_messages
 from mcs.adapters.nats.tls import explain_tls_error
 from mcs.adapters.nats.tolerant_client import ResilientNatsClient, cancel_until_done
 from mcs.errors import AppendRejected, BadSettings, LogError, Unavailable, Uncertain
+from mcs.events.subjects import to_outgoing_request_subject
 from mcs.ports import StoredMessage, Stream, StreamInfo
 
 logger = logging.getLogger(__name__)
@@ -130,7 +131,7 @@ class CredentialsRejected(BadSettings):
 
 
 class JetStream:
-    """An implementation of the `EventLog`, `Storage` and `Requests` ports on a NATS connection."""
+    """An implementation of the `EventLog`, `Storage` and `MessageBus` ports on NATS."""
 
     def __init__(self, connection: NatsConnection) -> None:
         self.connection = connection
@@ -246,6 +247,20 @@ class JetStream:
             await stop()
             raise
         return stop
+
+    async def publish(self, subject: str, data: bytes) -> None:
+        """Send a message to another mcs process, without waiting for a response."""
+        await self.connection.publish(subject, data)
+
+    async def subscribe(
+        self, subject: str, receive: Callable[[str, bytes], None]
+    ) -> Callable[[], Awaitable[None]]:
+        """Call `receive` for each message on a subject, and return a function to stop."""
+
+        async def deliver(message: Msg) -> None:
+            receive(to_outgoing_request_subject(message.subject), message.data)
+
+        return await subscribe_to_messages(self.connection, subject, deliver)
 
     async def close(self) -> None:
         """Close readers, responders and the connection."""

@@ -47,6 +47,34 @@ async def request(connection: NatsConnection, subject: str, data: bytes, timeout
     return message.data
 
 
+async def subscribe_to_messages(
+    connection: NatsConnection, subject: str, receive: Callable[[Msg], Awaitable[None]]
+) -> Callable[[], Awaitable[None]]:
+    """Subscribe to messages from other mcs processes, and return a function that unsubscribes.
+
+    Raises:
+        Unavailable: The server did not confirm the subscription.
+    """
+    subscriptions: list[Subscription] = []
+
+    async def unsubscribe() -> None:
+        while subscriptions:
+            await connection.unsubscribe(subscriptions.pop())
+
+    try:
+        # Messages arrive on `subject` itself if the NATS server has no accounts configured. With
+        # accounts, they arrive on the incoming form of the subject.
+        for variant in (subject, subjects.to_incoming_request_subject(subject)):
+            subscriptions.append(await connection.subscribe(variant, receive))  # noqa: PERF401
+        await connection.flush()
+    except BaseException as error:
+        await unsubscribe()
+        if isinstance(error, Uncertain):
+            raise Unavailable(str(error)) from error
+        raise
+    return unsubscribe
+
+
 class NatsRequestResponder:
     """A subscriber that handles the requests on one subject concurrently."""
 
@@ -55,7 +83,7 @@ class NatsRequestResponder:
     ) -> None:
         self._connection = connection
         self._handler = handler
-        self._subscriptions: list[Subscription] = []
+        self._unsubscribe: Callable[[], Awaitable[None]] | None = None
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def start(self, subject: str) -> None:
@@ -64,20 +92,12 @@ class NatsRequestResponder:
         Raises:
             Unavailable: The server did not confirm the subscription.
         """
-        # Requests arrive on `subject` itself if the NATS server has no accounts configured. With
-        # accounts, they arrive on `subjects.incoming(subject)`.
-        for variant in (subject, subjects.to_incoming_request_subject(subject)):
-            subscription = await self._connection.subscribe(variant, self._receive)
-            self._subscriptions.append(subscription)
-        try:
-            await self._connection.flush()
-        except Uncertain as error:
-            raise Unavailable(str(error)) from error
+        self._unsubscribe = await subscribe_to_messages(self._connection, subject, self._receive)
 
     async def stop(self) -> None:
         """Unsubscribe, and cancel the handlers that are still running."""
-        while self._subscriptions:
-            await self._connection.unsubscribe(self._subscriptions.pop())
+        if self._unsubscribe is not None:
+            await self._unsubscribe()
         for task in self._tasks:
             task.cancel()
         if self._tasks:

@@ -1,0 +1,231 @@
+"""A session between two processes, which carries all connections that one opens to the other."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+from collections import OrderedDict, deque
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from mcs.errors import Unavailable
+from mcs.ports import Clock
+from mcs.tunnel.connection import TunnelConnection
+from mcs.tunnel.limits import PeerBudget
+from mcs.tunnel.link import ReliableLink
+from mcs.tunnel.messages import (
+    MAX_RECORDS,
+    MAX_REQUEST_BYTES,
+    ProtocolViolation,
+    Record,
+    RecordKind,
+)
+
+HEARTBEAT_S: Final = 1.0
+# A session gets no new connections after this time without a frame from the peer.
+SILENT_AFTER_S: Final = 3.0
+# The connections of a session are reset after this time without a frame from the peer. It covers an
+# outage of one minute, and the time that both processes need to reconnect to NATS.
+ABANDON_AFTER_S: Final = 65.0
+# The process that started a session ends it after this time without connections.
+IDLE_AFTER_S: Final = 300.0
+# The data in one frame. NATS accepts messages of up to 1 MiB.
+FRAME_BYTES: Final = 256 * 1024
+# A peer that lets this many refusals pile up does not acknowledge what it receives.
+MAX_QUEUED_REFUSALS: Final = 16_384
+# One connection adds at most five records to a frame.
+_FULL_FRAME_RECORDS: Final = MAX_RECORDS - 5
+
+_logger = logging.getLogger(__name__)
+
+
+class TunnelSession:
+    """One end of a session, which multiplexes connections over a `ReliableLink`.
+
+    Args:
+        link: The link to the peer process.
+        budget: The limits of the peer cluster.
+        clock: The source of time.
+        publish: Sends a NATS message to the peer process.
+        on_open: Called with each `OPEN` record, and must call `admit` or `reject`. It is None at
+            the end that opens the connections.
+        is_peer_replaced: Returns whether the peer process is known to have stopped for good.
+
+    Attributes:
+        is_retired: Whether the peer process is shutting down, and accepts no new connections.
+        end_reason: Why the session has ended, or an empty string.
+    """
+
+    def __init__(
+        self,
+        link: ReliableLink,
+        budget: PeerBudget,
+        clock: Clock,
+        *,
+        publish: Callable[[bytes], Awaitable[None]],
+        on_open: Callable[[TunnelSession, Record], None] | None,
+        is_peer_replaced: Callable[[], Awaitable[bool]],
+    ) -> None:
+        self.budget = budget
+        self.is_outgoing = on_open is None
+        self.is_retired = False
+        self.end_reason = ""
+        self._link = link
+        self._clock = clock
+        self._publish = publish
+        self._on_open = on_open
+        self._is_peer_replaced = is_peer_replaced
+        self._connections: dict[int, TunnelConnection] = {}
+        self._last_id = 0
+        # The connections with records to send, which take turns.
+        self._ready: OrderedDict[int, TunnelConnection] = OrderedDict()
+        self._refusals: deque[Record] = deque()
+        self._wake = asyncio.Event()
+        self._used_s = clock.monotonic()
+
+    @property
+    def silent_s(self) -> float:
+        """The seconds since the last frame from the peer."""
+        return self._clock.monotonic() - self._link.heard_s
+
+    @property
+    def is_usable(self) -> bool:
+        """Whether the peer process is expected to answer a new connection."""
+        return not (self.end_reason or self.is_retired) and self.silent_s < SILENT_AFTER_S
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether the session has no connections, and the peer has received all of their data."""
+        return not self._connections and self._link.is_flushed
+
+    def open(self, topic: bytes, request: bytes) -> TunnelConnection:
+        """Start to open a connection, and return it before the peer has answered."""
+        self._last_id += 1
+        opening = Record(RecordKind.OPEN, self._last_id, len(topic), topic + request)
+        connection = self._add_connection(self._last_id, opening)
+        self._schedule(connection)
+        return connection
+
+    def admit(self, opening: Record) -> TunnelConnection:
+        """Create the connection that the peer requests with an `OPEN` record."""
+        return self._add_connection(opening.connection, None)
+
+    def reject(self, opening: Record, kind: RecordKind, reason: str = "") -> None:
+        """Answer an `OPEN` record with a `REFUSE` or `REDIRECT` record.
+
+        Raises:
+            ProtocolViolation: Too many refusals are waiting to be sent.
+        """
+        if len(self._refusals) >= MAX_QUEUED_REFUSALS:
+            raise ProtocolViolation("it keeps opening connections without reading the refusals")
+        self._refusals.append(Record(kind, opening.connection, 0, reason.encode()))
+
+    def receive(self, counter: int, encrypted: memoryview) -> None:
+        """Process a frame from NATS."""
+        if self.end_reason:
+            return
+        cluster = self.budget.cluster
+        try:
+            for record in self._link.receive(counter, encrypted):
+                if record.kind == RecordKind.OPEN:
+                    self._receive_opening(record)
+                elif (connection := self._connections.get(record.connection)) is not None:
+                    connection.receive(record)
+        except ProtocolViolation as error:
+            _logger.warning("cluster %s violated the tunnel protocol: %s", cluster, error)
+            self.end(f"cluster {cluster} violated the tunnel protocol: {error}")
+        if self._link.has_peer_left:
+            self.end(f"the process in cluster {cluster} that carried the connection has stopped")
+        self._wake.set()
+
+    def end(self, reason: str) -> None:
+        """Reset all connections with the error message `reason`, and make `run` return."""
+        self.end_reason = self.end_reason or reason
+        for connection in list(self._connections.values()):
+            connection.break_off(Unavailable(self.end_reason))
+        self._connections.clear()
+        self._ready.clear()
+        self._wake.set()
+
+    async def run(self) -> None:
+        """Send frames until the session ends, and then notify the peer."""
+        watching = asyncio.create_task(self._watch())
+        try:
+            while not self.end_reason:
+                self._wake.clear()
+                if (message := self._link.build_frame(self._collect)) is None:
+                    await self._wake.wait()
+                    continue
+                await self._send(message)
+                # Publishing does not yield to the event loop. Let the writers provide more data.
+                await asyncio.sleep(0)
+        finally:
+            watching.cancel()
+            self.end("the tunnel has stopped")
+            await self._send(self._link.end())
+
+    async def _send(self, message: bytes) -> None:
+        # A message that cannot be sent is like a lost message, whose records the link repeats.
+        with contextlib.suppress(Unavailable):
+            await self._publish(message)
+
+    async def _watch(self) -> None:
+        """Trigger the heartbeats, and end the session when it is silent or unused."""
+        cluster = self.budget.cluster
+        while True:
+            await self._clock.sleep(HEARTBEAT_S)
+            self._link.is_frame_due = True
+            self._wake.set()
+            for connection in self._connections.values():
+                connection.return_idle_credit()
+            unused_s = self._clock.monotonic() - self._used_s
+            is_unwanted = self.is_retired or (self.is_outgoing and unused_s > IDLE_AFTER_S)
+            # Every replica responds to a handshake, but the peer uses only the first response.
+            is_unchosen = not self._link.was_answered and self.silent_s > 4 * SILENT_AFTER_S
+            if self.is_idle and (is_unwanted or is_unchosen):
+                self.end("the session is not in use")
+            elif self.silent_s > ABANDON_AFTER_S:
+                self.end(f"cluster {cluster} has not responded for {ABANDON_AFTER_S:g} s")
+            elif self.silent_s > SILENT_AFTER_S and await self._is_peer_replaced():
+                self.end(f"the process in cluster {cluster} that carried the connection is gone")
+
+    def _receive_opening(self, record: Record) -> None:
+        if self._on_open is None or record.connection <= self._last_id:
+            raise ProtocolViolation("it opened a connection with an invalid id")
+        if len(record.data) > MAX_REQUEST_BYTES:
+            raise ProtocolViolation("it opened a connection with an oversized request")
+        self._last_id = record.connection
+        self._on_open(self, record)
+
+    def _add_connection(self, id: int, opening: Record | None) -> TunnelConnection:
+        connection = TunnelConnection(id, self.budget, self._clock, self._schedule, opening)
+        self._connections[id] = connection
+        self._used_s = self._clock.monotonic()
+        return connection
+
+    def _schedule(self, connection: TunnelConnection) -> None:
+        if connection.has_ended:
+            self._forget(connection)
+        elif connection.id in self._connections:
+            self._ready[connection.id] = connection
+            self._wake.set()
+
+    def _forget(self, connection: TunnelConnection) -> None:
+        self._connections.pop(connection.id, None)
+        self._ready.pop(connection.id, None)
+        self._used_s = self._clock.monotonic()
+
+    def _collect(self) -> list[Record]:
+        """Return the records for the next frame."""
+        records: list[Record] = []
+        room_bytes = FRAME_BYTES
+        while self._refusals and room_bytes > 0 and len(records) < _FULL_FRAME_RECORDS:
+            records.append(self._refusals.popleft())
+            room_bytes -= len(records[-1].data)
+        while self._ready and room_bytes > 0 and len(records) < _FULL_FRAME_RECORDS:
+            _, connection = self._ready.popitem(last=False)
+            room_bytes -= connection.collect(records, room_bytes)
+            if connection.has_ended:
+                self._forget(connection)
+        return records

@@ -1,0 +1,363 @@
+"""Opening and accepting connections between clusters.
+
+A process uses two NATS subjects, which the accounts of all clusters already permit:
+
+    mcs.ctl.<to>.<from>.tunnel-<service>              handshakes, which every replica receives
+    mcs.ctl.<to>.<from>.tunnel-<service>-<address>    the frames for one process
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import hashlib
+import itertools
+import logging
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Coroutine
+from typing import Any, Final
+
+from mcs.errors import NoAnswer, Refused, Unavailable
+from mcs.events import subjects
+from mcs.ports import Clock, DuplexConnection, MessageBus, Sealing
+from mcs.runtime.counters import COUNTERS
+from mcs.tunnel.connection import ReplicaDraining, TunnelConnection
+from mcs.tunnel.handshake import AgreedSession, Handshaker, KeyFinder
+from mcs.tunnel.limits import PeerBudget, TrafficMeter, TunnelLimits
+from mcs.tunnel.link import ReliableLink
+from mcs.tunnel.messages import HEADER, MAX_REQUEST_BYTES, Record, RecordKind
+from mcs.tunnel.session import HEARTBEAT_S, TunnelSession
+from mcs.tunnel.splice import splice
+
+# How long to wait for a cluster that sends nothing. With four seconds, kubectl can report an
+# unresponsive cluster within five seconds.
+RESPONSE_TIMEOUT_S: Final = 4.0
+# How long to wait for the handler in a cluster that is responsive.
+OPEN_TIMEOUT_S: Final = 40.0
+RETRY_S: Final = 0.25
+# The number of sessions that one cluster may start with this process. It needs one per replica.
+MAX_SESSIONS: Final = 16
+# A probe is a connection with this topic, which the peer refuses without calling a handler.
+_PROBE_TOPIC: Final = ""
+
+ConnectionHandler = Callable[[str, bytes], Awaitable[DuplexConnection]]
+"""A function that authorizes and dials a connection, given the peer cluster and its request."""
+
+_logger = logging.getLogger(__name__)
+
+
+class Tunnels:
+    """The connections between this process and the processes of one service in other clusters.
+
+    Args:
+        cluster: The name of this cluster.
+        service: The kind of process, such as "relay" or "agent".
+        bus: The connection to NATS. It should not carry the log, which transfers would delay.
+        sealing: The encryption. Without `find_key`, its key pair is renewed.
+        clock: The source of time.
+        draw_id: Returns a new random identifier.
+        limits: The limits for each peer cluster.
+        find_key: Returns a cluster's published public key. If it is given, only the process that
+            owns this key can act for the cluster.
+    """
+
+    def __init__(
+        self,
+        cluster: str,
+        service: str,
+        *,
+        bus: MessageBus,
+        sealing: Sealing,
+        clock: Clock,
+        draw_id: Callable[[], str],
+        limits: TunnelLimits = TunnelLimits(),  # noqa: B008 (frozen)
+        find_key: KeyFinder | None = None,
+    ) -> None:
+        self._cluster = cluster
+        self._service = service
+        self._bus = bus
+        self._clock = clock
+        self._limits = limits
+        self._find_key = find_key
+        unique = draw_id().encode() + sealing.generate_secret()
+        self._address = hashlib.sha256(unique).hexdigest()[:16]
+        self._handshaker = Handshaker(self._address, bus, sealing, find_key)
+        self._handlers: dict[str, ConnectionHandler] = {}
+        self._budgets: dict[str, PeerBudget] = {}
+        # The sessions by peer cluster and id.
+        self._sessions: defaultdict[str, dict[int, TunnelSession]] = defaultdict(dict)
+        self._session_ids = itertools.count(1)
+        self._handshake_locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
+        self._traffic = TrafficMeter()
+        self._tasks: set[asyncio.Task[None]] = set()
+        self._running = asyncio.Event()
+        self._draining = asyncio.Event()
+
+    def add_handler(self, topic: str, handler: ConnectionHandler) -> None:
+        """Accept the connections that other clusters open with `topic`.
+
+        The handler returns a connection, which the tunnel splices with the peer's connection. To
+        end it later, abort that connection. If the handler raises `Refused` or `Unavailable`, the
+        peer gets `Refused` with the same message.
+        """
+        self._handlers[topic] = handler
+
+    async def open(
+        self, cluster: str, topic: str, request: bytes, *, retry: bool = True
+    ) -> DuplexConnection:
+        """Open a connection to the handler of `topic` in `cluster`. The caller must close it.
+
+        Args:
+            cluster: The peer cluster.
+            topic: The topic of the handler.
+            request: The request for the handler.
+            retry: Whether to wait for a peer that is starting, and to try another replica if the
+                first one stops responding. The handlers of both replicas might then be called.
+
+        Raises:
+            Refused: The handler refused the connection, or a limit is reached.
+            NoAnswer: No process in `cluster` responds.
+            Unavailable: The published keys cannot be read.
+        """
+        if (size := len(topic.encode()) + len(request)) > MAX_REQUEST_BYTES:
+            raise Refused(
+                f"the request for a connection to cluster {cluster} has {size} bytes, but the "
+                f"limit is {MAX_REQUEST_BYTES}"
+            )
+        started_s = self._clock.monotonic()
+        while True:
+            session = await self._find_session(cluster, retry=retry)
+            budget = session.budget
+            if budget.opened >= budget.max_connections and topic != _PROBE_TOPIC:
+                COUNTERS["tunnel_refusals", cluster] += 1
+                raise Refused(self._describe_limit(budget, "to"))
+            connection = session.open(topic.encode(), request)
+            try:
+                await self._wait_for_answer(session, connection, started_s, retry=retry)
+            except BaseException as error:
+                connection.abort()
+                if isinstance(error, Refused) or not isinstance(error, Unavailable):
+                    raise
+                session.is_retired |= isinstance(error, ReplicaDraining)
+                if not retry or self._clock.monotonic() - started_s >= 2 * RESPONSE_TIMEOUT_S:
+                    raise NoAnswer(f"cluster {cluster} does not respond: {error}") from error
+            else:
+                return connection
+
+    async def probe(self, cluster: str) -> None:
+        """Check with one round trip that a process in `cluster` accepts connections.
+
+        Raises:
+            NoAnswer: No process in `cluster` responds.
+        """
+        with contextlib.suppress(Refused):
+            (await self.open(cluster, _PROBE_TOPIC, b"")).abort()
+
+    async def run(self) -> None:
+        """Carry connections until cancelled, and then reset the connections that remain."""
+        frames = self._build_subject(self._cluster, "*", self._address)
+        handshakes = self._build_subject(self._cluster, "*")
+        async with contextlib.AsyncExitStack() as stack:
+            stack.push_async_callback(
+                await self._subscribe(lambda: self._bus.subscribe(frames, self._receive))
+            )
+            stack.push_async_callback(self._stop)
+            self._running.set()
+            stop_handshakes = await self._subscribe(
+                lambda: self._bus.answer(handshakes, self._respond_to_handshake)
+            )
+            try:
+                await self._draining.wait()
+            finally:
+                await stop_handshakes()
+            await asyncio.get_running_loop().create_future()
+
+    async def drain(self) -> None:
+        """Accept no new connections from other clusters, and wait until all connections end."""
+        self._draining.set()
+        while any(budget.opened or budget.accepted for budget in self._budgets.values()) or not all(
+            session.is_idle or not session.is_usable for session in self._list_sessions()
+        ):
+            await self._clock.sleep(RETRY_S)
+
+    async def _subscribe(
+        self, subscribe: Callable[[], Awaitable[Callable[[], Awaitable[None]]]]
+    ) -> Callable[[], Awaitable[None]]:
+        """Call `subscribe` until NATS is reachable, and return the function that unsubscribes."""
+        while True:
+            with contextlib.suppress(Unavailable):
+                return await subscribe()
+            await self._clock.sleep(HEARTBEAT_S)
+
+    async def _stop(self) -> None:
+        self._running.clear()
+        for session in self._list_sessions():
+            session.end(f"the {self._service} of cluster {self._cluster} has stopped")
+        # Ending the sessions breaks their connections, which ends the tasks that splice them.
+        if self._tasks:
+            await asyncio.wait(self._tasks)
+
+    def _list_sessions(self) -> list[TunnelSession]:
+        return [session for sessions in self._sessions.values() for session in sessions.values()]
+
+    def _build_subject(self, recipient: str, sender: str, address: str = "") -> str:
+        topic = "-".join(filter(None, ("tunnel", self._service, address)))
+        return subjects.build_request_subject(recipient, sender, topic)
+
+    def _describe_limit(self, budget: PeerBudget, direction: str) -> str:
+        remedy = ", or raise its --peer-connections" if self._service == "relay" else ""
+        return (
+            f"the {self._service} of cluster {self._cluster} already has {budget.max_connections} "
+            f"connections {direction} cluster {budget.cluster}: close some of them{remedy}"
+        )
+
+    async def _find_session(self, cluster: str, *, retry: bool) -> TunnelSession:
+        """Return a responsive session with `cluster`, and start one if there is none."""
+        if session := self._get_usable_session(cluster):
+            return session
+        failure = NoAnswer(f"cluster {cluster} does not respond within {RESPONSE_TIMEOUT_S:g} s")
+        subject = self._build_subject(cluster, self._cluster)
+        timeout_s = RESPONSE_TIMEOUT_S / 2 if retry else RESPONSE_TIMEOUT_S
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(RESPONSE_TIMEOUT_S), self._handshake_locks[cluster]:
+                await self._running.wait()
+                while not (session := self._get_usable_session(cluster)):
+                    id = next(self._session_ids)
+                    try:
+                        agreed = await self._handshaker.request(cluster, subject, id, timeout_s)
+                    except NoAnswer as error:
+                        if not retry:
+                            raise
+                        failure = error
+                        await self._clock.sleep(RETRY_S)
+                    else:
+                        await self._running.wait()
+                        self._start_session(cluster, id, agreed, is_outgoing=True)
+                return session
+        raise failure
+
+    def _get_usable_session(self, cluster: str) -> TunnelSession | None:
+        sessions = reversed(self._sessions[cluster].values())
+        return next((each for each in sessions if each.is_outgoing and each.is_usable), None)
+
+    async def _wait_for_answer(
+        self, session: TunnelSession, connection: TunnelConnection, started_s: float, *, retry: bool
+    ) -> None:
+        """Wait until the peer accepts a connection, for as long as the peer shows signs of life."""
+        while not connection.is_answered:
+            waited_s = self._clock.monotonic() - started_s
+            is_silent = not (session.is_usable or session.is_retired)
+            if waited_s >= OPEN_TIMEOUT_S or (
+                is_silent and (retry or waited_s >= RESPONSE_TIMEOUT_S)
+            ):
+                raise Unavailable(f"a new connection got no answer within {waited_s:.0f} s")
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(RETRY_S):
+                    await connection.wait_for_answer()
+        await connection.wait_for_answer()
+
+    async def _respond_to_handshake(self, subject: str, request: bytes) -> bytes:
+        cluster, id = subjects.get_request_sender(subject), next(self._session_ids)
+        agreed, response = await self._handshaker.respond(subject, request, id)
+        incoming = [
+            session
+            for session in self._sessions[cluster].values()
+            if not session.is_outgoing and not session.end_reason
+        ]
+        if len(incoming) >= MAX_SESSIONS:
+            evicted = max(incoming, key=lambda session: (session.is_idle, session.silent_s))
+            if evicted.is_usable and not evicted.is_idle:
+                raise Refused(f"cluster {cluster} already has {MAX_SESSIONS} sessions")
+            evicted.end(f"cluster {cluster} has started too many sessions")
+        if not self._running.is_set():
+            raise Refused("the tunnel has stopped")
+        self._start_session(cluster, id, agreed, is_outgoing=False)
+        return response
+
+    def _start_session(
+        self, cluster: str, id: int, agreed: AgreedSession, *, is_outgoing: bool
+    ) -> None:
+        if cluster not in self._budgets:
+            self._budgets[cluster] = PeerBudget(cluster, self._limits, self._clock)
+        budget = self._budgets[cluster]
+        subject = self._build_subject(cluster, self._cluster, agreed.peer.address)
+        session = self._sessions[cluster][id] = TunnelSession(
+            ReliableLink(agreed.peer.session, agreed.ciphers, budget, self._traffic, self._clock),
+            budget,
+            self._clock,
+            publish=functools.partial(self._bus.publish, subject),
+            on_open=None if is_outgoing else self._accept,
+            is_peer_replaced=functools.partial(self._has_key_changed, cluster, agreed.peer_key),
+        )
+        self._start_task(session.run()).add_done_callback(lambda _: self._sessions[cluster].pop(id))
+
+    async def _has_key_changed(self, cluster: str, key: str) -> bool:
+        if self._find_key is not None:
+            with contextlib.suppress(Unavailable, TimeoutError):
+                # The session sends no heartbeats while it waits for this result.
+                async with asyncio.timeout(HEARTBEAT_S):
+                    return await self._find_key(cluster) not in (key, "")
+        return False
+
+    def _start_task(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        task = asyncio.create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        return task
+
+    def _receive(self, subject: str, message: bytes) -> None:
+        sessions = self._sessions.get(subjects.get_request_sender(subject))
+        if sessions and len(message) > HEADER.size:
+            id, counter = HEADER.unpack_from(message)
+            if session := sessions.get(id):
+                session.receive(counter, memoryview(message)[HEADER.size :])
+
+    def _accept(self, session: TunnelSession, opening: Record) -> None:
+        """Refuse a connection that a peer opens, or start its handler."""
+        budget = session.budget
+        topic = opening.data[: opening.number].decode(errors="replace")
+        if self._draining.is_set():
+            session.reject(opening, RecordKind.REDIRECT)
+        elif topic == _PROBE_TOPIC:
+            session.reject(opening, RecordKind.REFUSE)
+        elif topic not in self._handlers or budget.accepted >= budget.max_connections:
+            COUNTERS["tunnel_refusals", budget.cluster] += 1
+            reason = (
+                self._describe_limit(budget, "from")
+                if topic in self._handlers
+                else f"the {self._service} of cluster {self._cluster} does not offer this kind of "
+                "connection: check that it has started, and that its version is recent enough"
+            )
+            session.reject(opening, RecordKind.REFUSE, reason)
+        else:
+            connection = session.admit(opening)
+            request = opening.data[opening.number :]
+            task = self._start_task(self._serve(connection, budget.cluster, topic, request))
+            # Cancel the handler if the peer gives up. Once the handler has returned, `splice`
+            # replaces this callback.
+            connection.call_when_broken(functools.partial(_cancel_from_outside, task))
+            task.add_done_callback(lambda _: connection.abort())
+
+    async def _serve(
+        self, connection: TunnelConnection, cluster: str, topic: str, request: bytes
+    ) -> None:
+        try:
+            local = await self._handlers[topic](cluster, request)
+        except Unavailable as error:
+            reason = str(error)
+        except Exception as error:  # noqa: BLE001 (a peer's request must not stop this process)
+            # Report only the type of the error, because its message may contain secrets.
+            reason = f"cluster {self._cluster} cannot handle the request: {type(error).__name__}"
+            _logger.warning("%s (topic %s, from cluster %s)", reason, topic, cluster)
+        else:
+            connection.accept()
+            await splice(connection, local)
+            return
+        COUNTERS["tunnel_refusals", cluster] += 1
+        connection.refuse(reason)
+
+
+def _cancel_from_outside(task: asyncio.Task[None]) -> None:
+    if task is not asyncio.current_task():
+        task.cancel()

@@ -1,0 +1,124 @@
+"""The contract of `TcpNetwork` and `DuplexConnection`, for sockets, memory and the tunnel."""
+
+import asyncio
+import contextlib
+import random
+
+import pytest
+
+from mcs.adapters.tcp import SystemTcpNetwork
+from mcs.errors import BadSettings, Unavailable
+from mcs.testing.tcp import MemoryTcpNetwork
+from tests.tunnel.peers import Peers, read_all
+
+HOST = "127.0.0.1"
+NETWORKS = {"sockets": lambda: SystemTcpNetwork(HOST), "memory": MemoryTcpNetwork}
+
+
+@pytest.fixture(params=NETWORKS)
+def network(request):
+    return NETWORKS[request.param]()
+
+
+@pytest.fixture(params=["direct", "tunnel"])
+def connect(request, network):
+    """A context manager that yields a client connection to a server with the given handler."""
+
+    @contextlib.asynccontextmanager
+    async def connect(accept):
+        async with asyncio.timeout(30), network.listen(0, accept) as port, Peers() as peers:
+            if request.param == "direct":
+                client = await network.connect(HOST, port)
+            else:
+                peers.start("b").add_handler("test", lambda *_: network.connect(HOST, port))
+                client = await peers.start("a").open("b", "test", b"")
+            try:
+                yield client
+            finally:
+                await client.close()
+
+    return connect
+
+
+async def test_a_server_can_respond_after_the_client_has_finished_writing(connect):
+    data = random.Random(1).randbytes(3_000_000)
+
+    async def reverse(connection, address):
+        await connection.write(address.encode() + (await read_all(connection))[::-1])
+
+    async with connect(reverse) as client:
+        await client.write(data)
+        await client.finish_writing()
+
+        assert await read_all(client) == HOST.encode() + data[::-1]
+
+
+@pytest.mark.parametrize("failure", ["abort", "raise"])
+async def test_a_reset_is_an_error_for_every_later_read(connect, failure):
+    async def fail(connection, _):
+        await connection.read()
+        if failure == "raise":
+            raise Unavailable("no backend")
+        connection.abort()
+
+    async with connect(fail) as client:
+        await client.write(b"hello")
+        for _ in range(2):
+            with pytest.raises(Unavailable):
+                await client.read()
+
+
+async def test_a_reset_that_a_write_has_noticed_is_no_clean_end_for_a_read(connect):
+    async def fail(connection, _):
+        await connection.read()
+        connection.abort()
+
+    async with connect(fail) as client:
+        with pytest.raises(Unavailable):
+            await client.write(bytes(50_000_000))
+        with pytest.raises(Unavailable):
+            await client.read()
+
+
+async def test_aborting_fails_a_pending_read_and_a_pending_write(connect):
+    async with connect(lambda *_: asyncio.Event().wait()) as client:
+        pending = [
+            asyncio.create_task(each) for each in (client.read(), client.write(bytes(10**8)))
+        ]
+        done, _ = await asyncio.wait(pending, timeout=0.1)
+        assert not done
+
+        client.abort()
+
+        errors = await asyncio.gather(*pending, return_exceptions=True)
+        assert [type(error) for error in errors] == [Unavailable, Unavailable]
+
+
+async def test_a_cancelled_read_loses_no_data(connect):
+    async def echo(connection, _):
+        await connection.write(await connection.read())
+
+    async with connect(echo) as client:
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(client.read(), 0.01)
+        await client.write(b"x")
+
+        assert await read_all(client) == b"x"
+
+
+async def test_closing_a_listener_resets_its_connections_and_refuses_new_ones(network):
+    async def greet(connection, _):
+        await connection.write(b"x")
+        await asyncio.Event().wait()
+
+    async with network.listen(0, greet) as port:
+        client = await network.connect(HOST, port)
+        await client.read()
+        with pytest.raises(BadSettings, match=f"cannot listen on port {port}"):
+            await network.listen(port, greet).__aenter__()
+
+    with pytest.raises(Unavailable):
+        await client.read()
+    await client.close()
+    with pytest.raises(Unavailable, match="Connection refused"):
+        await network.connect(HOST, port)
