@@ -55,6 +55,7 @@ _GROUPS: Final = {
     "Run": {
         "scheduler": "Run a scheduler, active or standby.",
         "agent": "Run the agent of one cluster.",
+        "relay": "Carry connections between the pods of different clusters.",
         "cert-controller": "Manage the webhook certificate on behalf of the agents.",
     },
     "Inspect": {

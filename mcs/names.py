@@ -60,6 +60,10 @@ See `mcs.kubernetes.consent`.
 """
 RELAY_APP: Final = "mcs-relay"
 """The name of the relay's Deployment, Service and ServiceAccount."""
+STAND_IN_PORT: Final = 10200
+"""The port on which the relay accepts connections from stand-in pods."""
+ALIAS_PORTS: Final = range(20_000, 30_000)
+"""The ports on which the relay accepts connections to the Services of sources."""
 VIRTUAL_NODE_TAINT: Final = "virtual-kubelet.io/provider"
 PROVIDER: Final = "mcs"
 DEFAULT_DOMAIN: Final = "multicluster.admiralty.io"
@@ -321,6 +325,11 @@ def is_virtual_node_name(node: str | None) -> bool:
 def format_virtual_node_name(target: str) -> str:
     """Return the name of the virtual node that represents `target` in every source cluster."""
     return VIRTUAL_NODE_PREFIX + target
+
+
+def format_stand_in_namespace(namespace: str) -> str:
+    """Return the namespace of the stand-in pods, given the namespace in which the agent runs."""
+    return f"{namespace}-stand-ins"
 
 
 def format_prospective_node_name(pool: str, number: int) -> str:

@@ -82,6 +82,25 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
         return {**self.labels, CLUSTER_NAME_LABEL: self.cluster}
 
 
+class RelaySettings(msgspec.Struct, frozen=True, kw_only=True):
+    """Settings of one relay process.
+
+    Attributes:
+        cluster: The name of the relay's cluster.
+        roles: Whether the cluster is a source, a target or both.
+        domain: The prefix of the annotations and labels of mcs.
+        namespace: The namespace in which the agent and the relay run.
+        drain_s: How long a stopping relay waits for open connections to end. The kubelet's grace
+            period is 30 s.
+    """
+
+    cluster: str
+    roles: tuple[str, ...] = (SOURCE, TARGET)
+    domain: str = DEFAULT_DOMAIN
+    namespace: str = "mcs-system"
+    drain_s: float = 25.0
+
+
 class SchedulerSettings(msgspec.Struct, frozen=True, kw_only=True):
     """Settings of one scheduler process.
 

@@ -12,10 +12,14 @@ have exactly its RBAC permissions.
 With `node=NodeOptions()`, each cluster runs in its own Linux namespaces (a `Machine`) with a real
 kubelet and real containers. The agent shares the network of that machine, so
 `planes["c1"].machine.cut()` partitions both the cluster and its agent from NATS.
+
+With `relays=True`, each cluster also runs kube-proxy, CoreDNS and a relay, and no packet can travel
+from one cluster to another.
 """
 
 import asyncio
 import contextlib
+import dataclasses
 import json
 import os
 import shutil
@@ -31,10 +35,14 @@ import yaml
 
 from mcs.adapters.nats.event_log import JetStream, connect
 from mcs.names import OPEN_NAMESPACE
+from tools.cluster import stand_in_image
 from tools.cluster.api import Api
+from tools.cluster.cluster_dns import cluster_dns
 from tools.cluster.controlplane import ControlPlane, Options
+from tools.cluster.kube_proxy import kube_proxy
 from tools.cluster.kubelet import NodeOptions
 from tools.cluster.machine import Machine
+from tools.cluster.relay_placeholder import route_services_to_machine
 from tools.polling import eventually
 from tools.process.free_ports import PortLease, reserve_port
 from tools.process.managed_resource import ManagedResource
@@ -48,6 +56,8 @@ from tools.servers.partitionable_link import PartitionableLink
 _ELECTION_TIMEOUT_S = 90.0
 _AGENT_ACCOUNT = "mcs-system/mcs-agent"
 _CERT_CONTROLLER_ACCOUNT = "mcs-system/mcs-cert-controller"
+_RELAY_ACCOUNT = "mcs-system/mcs-relay"
+_STAND_IN_IMAGE = "mcs-stand-in"
 _SKIPPED_KINDS = {"Deployment", "Service", "ServiceMonitor"}
 _NAMESPACE = {
     "apiVersion": "v1",
@@ -68,6 +78,7 @@ class Federation(ManagedResource):
             set.
         scheduler: The first scheduler.
         agents: The first agent of each cluster.
+        relays: The relay of each cluster. Empty unless `relays` is set.
         webhooks: The webhook port of each cluster.
         cert_controllers: The cert-controller of each cluster.
         extra: Additional schedulers and agents, by process name.
@@ -85,6 +96,7 @@ class Federation(ManagedResource):
         servers: int = 1,
         node: NodeOptions | None = None,
         linked: bool = False,
+        relays: bool = False,
     ) -> None:
         """Configure the federation without starting it.
 
@@ -99,8 +111,12 @@ class Federation(ManagedResource):
             node: If set, each cluster gets a real kubelet with these settings.
             linked: Whether to route connections through the proxies in `links`. This applies to
                 connections to NATS, between NATS servers, and from agents to their API server.
+            relays: Whether each cluster gets a relay. This implies a real kubelet.
         """
         self.folder = Path(tempfile.mkdtemp(prefix="mcs-federation-"))
+        self._has_relays = relays
+        if relays:
+            options, node = self._configure_for_relays(options or Options(), node or NodeOptions())
         self.planes = {name: ControlPlane(name, options, node) for name in clusters}
         machines = [plane.machine.host for plane in self.planes.values() if plane.machine]
         self.members = FederationCredentials(
@@ -121,6 +137,7 @@ class Federation(ManagedResource):
         self._replicas = servers
         self.scheduler: Process
         self.agents: dict[str, Process] = {}
+        self.relays: dict[str, Process] = {}
         self.webhooks: dict[str, int] = {}
         self.cert_controllers: dict[str, Process] = {}
         self.extra: dict[str, Process] = {}
@@ -139,6 +156,8 @@ class Federation(ManagedResource):
         self.scheduler = self._process("scheduler", ["scheduler"], self._build_policy_flags())
         await self.scheduler.start()
         await asyncio.gather(*(self._add_agent(name) for name in self.planes))
+        if self._has_relays:
+            await asyncio.gather(*(self._add_relay(name) for name in self.planes))
 
     @property
     def schedulers(self) -> list[Process]:
@@ -148,7 +167,7 @@ class Federation(ManagedResource):
 
     def close(self) -> None:
         """Kill all processes and remove all files."""
-        controllers = self.cert_controllers.values()
+        controllers = *self.cert_controllers.values(), *self.relays.values()
         for process in (*self.agents.values(), *controllers, *self.extra.values()):
             process.kill()
         if hasattr(self, "scheduler"):
@@ -239,7 +258,8 @@ class Federation(ManagedResource):
 
     def format_log_tails(self, names: Iterable[str] = ()) -> str:
         """Return the last log lines of the named mcs processes, or of all if none is named."""
-        processes = {**self.agents, **self.extra}
+        relays = {process.name: process for process in self.relays.values()}
+        processes = {**self.agents, **relays, **self.extra}
         if hasattr(self, "scheduler"):
             processes["scheduler"] = self.scheduler
         chosen = names or processes
@@ -266,8 +286,10 @@ class Federation(ManagedResource):
         has
         pointed it at a local URL, which the manifest does not contain.
         """
-        role = [self._roles[cluster]] if cluster in self._roles else []
-        manifests = await self.mcs("manifests", "agent", "--cluster", cluster, *role)
+        flags = [self._roles[cluster]] if cluster in self._roles else []
+        if self._has_relays:
+            flags += ["--relay", "--image", _STAND_IN_IMAGE]
+        manifests = await self.mcs("manifests", "agent", "--cluster", cluster, *flags)
         managed_kinds = (
             {"MutatingWebhookConfiguration"} if cluster in self.cert_controllers else set()
         )
@@ -309,9 +331,36 @@ class Federation(ManagedResource):
         ]
         if plane.machine is not None:
             flags += ["--node-address", plane.machine.address]
+        if self._has_relays:
+            flags += ["--relay", "--stand-in-image", _STAND_IN_IMAGE]
         self._agent_flags[name] = flags
         self.agents[name] = self._process(f"agent-{name}", ["agent"], flags, plane.machine)
         await self.agents[name].start()
+
+    def _configure_for_relays(
+        self, options: Options, node: NodeOptions
+    ) -> tuple[Options, NodeOptions]:
+        """Add the image of stand-ins, and make the API server publish its own endpoints."""
+        layer = stand_in_image.write_layer(self.folder / "stand-in.tar")
+        apiserver = {**options.flags.get("apiserver", {}), "endpoint-reconciler-type": "lease"}
+        return (
+            dataclasses.replace(options, flags={**options.flags, "apiserver": apiserver}),
+            dataclasses.replace(node, programs={_STAND_IN_IMAGE: layer, **node.programs}),
+        )
+
+    async def _add_relay(self, name: str) -> None:
+        plane = self.planes[name]
+        assert plane.machine is not None
+        plane.machine.refuse_forwarding()
+        flags = ["--cluster", name, "--kubeconfig", str(await plane.kubeconfig_for(_RELAY_ACCOUNT))]
+        flags += [self._roles[name]] if name in self._roles else []
+        self.relays[name] = self._process(f"relay-{name}", ["relay"], flags, plane.machine)
+        network = {process.name: process for process in (kube_proxy(plane), cluster_dns(plane))}
+        plane.processes |= network
+        await asyncio.gather(
+            route_services_to_machine(plane),
+            *(process.start() for process in (self.relays[name], *network.values())),
+        )
 
     def _build_policy_flags(self) -> list[str]:
         return [

@@ -16,6 +16,7 @@ from mcs.commands.cli_support.options import (
 )
 from mcs.commands.cli_support.processes import (
     STOPPING_NOTE,
+    cluster_name_option,
     cluster_options,
     run_until_stopped,
     to_agent_settings,
@@ -36,7 +37,7 @@ from mcs.commands.cli_support.processes import (
         notes=STOPPING_NOTE,
     )
 )
-@option_with_env_var("--cluster NAME", required=True, help="This cluster's name in the federation.")
+@cluster_name_option
 @nats_options
 @cluster_options
 @option_with_env_var(

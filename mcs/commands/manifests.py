@@ -7,7 +7,7 @@ from typing import Any
 import click
 import msgspec
 
-from mcs.commands.cli_support.install_options import image_option, replicas_option
+from mcs.commands.cli_support.install_options import image_option, relay_option, replicas_option
 from mcs.commands.cli_support.option_types import DOMAIN, NAMESPACE, NETWORK, SECRET
 from mcs.commands.cli_support.options import (
     combine_options,
@@ -16,7 +16,7 @@ from mcs.commands.cli_support.options import (
     pop_log_source,
     reading_options,
 )
-from mcs.commands.cli_support.processes import REFUSE_HELP
+from mcs.commands.cli_support.processes import REFUSE_HELP, list_roles
 
 domain_option = option_with_env_var(
     "--domain",
@@ -99,15 +99,14 @@ def manifests() -> None:
     multiple=True,
     help="Add a NetworkPolicy that lets only these addresses reach the webhooks. May be repeated.",
 )
+@relay_option
 @_replicated_options
 def agent(**options: Any) -> None:
     """Print the agent, RBAC, webhooks and admission policies for one cluster."""
     from mcs.deployment.manifests import render_agent_manifests
-    from mcs.deployment.rbac import SOURCE_AND_TARGET
     from mcs.names import parse_cluster_name
 
     parse_cluster_name(options["cluster"])
-    chosen = tuple(role for role in SOURCE_AND_TARGET if options[role])
     click.echo(
         render_agent_manifests(
             _to_deployment_settings(options, "agent"),
@@ -115,7 +114,8 @@ def agent(**options: Any) -> None:
             own_certificate=not options["foreign_certificate"],
             api_servers=options["api_server"],
             refuse_while_away=options["refuse_while_away"],
-            roles=chosen or SOURCE_AND_TARGET,
+            relay=options["relay"],
+            roles=list_roles(options),
         ),
         nl=False,
     )

@@ -17,6 +17,7 @@ from mcs.deployment.rbac import (
     build_agent_rbac,
     build_cert_controller_rbac,
 )
+from mcs.deployment.relay import build_relay_objects
 from mcs.deployment.task_results import build_argo_task_result_objects
 from mcs.deployment.workloads import (
     DeploymentSettings,
@@ -57,12 +58,16 @@ from mcs.kubernetes.admission.registration import (
     build_webhook_configuration,
 )
 from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.nodes.virtual_nodes import KUBELET_PORT, KUBELET_PORT_COUNT
 from mcs.names import Keys
-from mcs.settings import SOURCE, TARGET
+from mcs.settings import RELAY, SOURCE, TARGET
 
 SCHEDULER_APP: Final = "mcs-scheduler"
 UI_APP: Final = "mcs-ui"
 WEBHOOK_PORT: Final = 9443
+# Any address may connect to these ports. Virtual nodes authenticate their clients, and the gateway
+# enforces the NetworkPolicies of the pods behind it.
+_NODE_PORTS: Final = range(KUBELET_PORT, KUBELET_PORT + KUBELET_PORT_COUNT)
 
 
 def render_agent_manifests(settings: DeploymentSettings, *, cluster: str, **options: Any) -> str:
@@ -78,6 +83,7 @@ def build_agent_objects(
     roles: Sequence[str] = SOURCE_AND_TARGET,
     api_servers: Sequence[str] = (),
     refuse_while_away: bool = False,
+    relay: bool = False,
 ) -> list[Json]:
     """Build all objects that a cluster needs to run the agent.
 
@@ -90,25 +96,22 @@ def build_agent_objects(
         api_servers: The CIDRs that may connect to the webhooks. If empty, any address may connect.
         refuse_while_away: Whether the API server refuses all elected pods while the agent is
             unavailable, including pods that could run locally.
+        relay: Whether to include the relay.
     """
     namespace = settings.namespace
     environment = {"MCS_NAMESPACE": namespace}
     if len(roles) == 1:
         environment[f"MCS_{roles[0].upper()}"] = "true"
     environment["MCS_CLUSTER"] = cluster
+    relay_objects = build_relay_objects(settings, roles, environment) if relay else []
     if refuse_while_away:
         environment["MCS_REFUSE_WHILE_AWAY"] = "true"
-    agent_environment = {**environment, "MCS_FOREIGN_CERTIFICATE": "true"}
-    agent_deployment = build_deployment(
-        AGENT_APP, settings, "agent", agent_environment, WEBHOOK_PORT
-    )
-    template = cast(Json, cast(Json, agent_deployment["spec"])["template"])
-    cast(Json, template["metadata"])["annotations"] = {**SECRET_PATHS_ANNOTATION}
     keys = Keys(settings.domain)
     return [
         *build_namespace_and_account(namespace, AGENT_APP),
         *([build_delegate_set_crd(keys)] if TARGET in roles else []),
-        *build_agent_rbac(namespace, keys, roles),
+        *relay_objects,
+        *build_agent_rbac(namespace, keys, [*roles, RELAY] if relay else roles),
         build_service(AGENT_APP, namespace, {"webhook": (443, WEBHOOK_PORT)}),
         *_select_policies(_build_policies(namespace, keys), roles),
         _build_webhooks(
@@ -117,9 +120,11 @@ def build_agent_objects(
             own_certificate=own_certificate,
         ),
         *(_build_cert_controller(settings, environment) if own_certificate else []),
-        agent_deployment,
+        _build_agent_deployment(settings, environment, relay=relay),
         build_disruption_budget(AGENT_APP, namespace),
-        build_network_policy(AGENT_APP, namespace, WEBHOOK_PORT, api_servers, kubelets=True),
+        build_network_policy(
+            AGENT_APP, namespace, WEBHOOK_PORT, api_servers, open_ports=_NODE_PORTS
+        ),
         *build_service_monitor_objects(AGENT_APP, settings),
     ]
 
@@ -166,6 +171,18 @@ def render_argo_task_result_manifests(
 ) -> str:
     """Return, as YAML, the objects that let Argo Workflows steps write results in a target."""
     return to_yaml(build_argo_task_result_objects(namespaces, definitions=definitions))
+
+
+def _build_agent_deployment(
+    settings: DeploymentSettings, environment: dict[str, str], *, relay: bool
+) -> Json:
+    variables = {**environment, "MCS_FOREIGN_CERTIFICATE": "true"}
+    if relay:
+        variables |= {"MCS_RELAY": "true", "MCS_STAND_IN_IMAGE": settings.image}
+    deployment = build_deployment(AGENT_APP, settings, "agent", variables, WEBHOOK_PORT)
+    template = cast(Json, cast(Json, deployment["spec"])["template"])
+    cast(Json, template["metadata"])["annotations"] = {**SECRET_PATHS_ANNOTATION}
+    return deployment
 
 
 def _build_cert_controller(settings: DeploymentSettings, environment: dict[str, str]) -> list[Json]:

@@ -57,7 +57,8 @@ class Permission(NamedTuple):
         limited_by: The admission policies that restrict the permission, separated by commas.
         group: The API group of the resources.
         names: If not empty, the permission applies only to objects with these names.
-        roles: A cluster needs the permission only if it has all of these roles.
+        roles: A cluster needs the permission only if it has all of these roles. A cluster that runs
+            a relay has the additional role `RELAY`.
     """
 
     scope: PermissionScope

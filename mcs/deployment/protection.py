@@ -6,7 +6,6 @@ from collections.abc import Sequence
 
 from mcs.deployment.workloads import METRICS_PORT, build_app_labels
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.nodes.virtual_nodes import KUBELET_PORT, KUBELET_PORT_COUNT
 
 
 def build_disruption_budget(name: str, namespace: str) -> Json:
@@ -32,7 +31,7 @@ def build_network_policy(
     port: int | None = None,
     clients: Sequence[str] = (),
     *,
-    kubelets: bool = False,
+    open_ports: range | None = None,
 ) -> Json:
     """Build the NetworkPolicy that limits the incoming connections of an mcs process.
 
@@ -44,17 +43,14 @@ def build_network_policy(
         namespace: The namespace of the Deployment.
         port: An additional port to open.
         clients: The CIDRs that may connect to `port`. If empty, any address may connect.
-        kubelets: Whether to open the ports of the virtual nodes and of the gateway. Virtual nodes
-            authenticate their clients, and the gateway enforces the NetworkPolicies of the pods
-            behind it.
+        open_ports: A range of ports to which any address may connect.
     """
     ingress: list[Json] = [{"ports": [{"port": METRICS_PORT}]}]
     if port is not None:
         allowed = [{"ipBlock": {"cidr": cidr}} for cidr in clients]
         ingress.append({"ports": [{"port": port}]} | ({"from": allowed} if allowed else {}))
-    if kubelets:
-        last = KUBELET_PORT + KUBELET_PORT_COUNT - 1
-        ingress.append({"ports": [{"port": KUBELET_PORT, "endPort": last}]})
+    if open_ports:
+        ingress.append({"ports": [{"port": open_ports[0], "endPort": open_ports[-1]}]})
     return {
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",

@@ -37,12 +37,12 @@ def build_agent_rbac(
     such namespace.
     """
     objects: list[Json] = []
-    account = _build_account_subject(AGENT_APP, namespace)
+    account = build_account_subject(AGENT_APP, namespace)
     needed = [
         permission for permission in list_agent_permissions(keys) if {*permission.roles} <= {*roles}
     ]
     for scope in PermissionScope:
-        rules = [_build_rule(permission) for permission in needed if permission.scope is scope]
+        rules = [build_rule(permission) for permission in needed if permission.scope is scope]
         match scope:
             case PermissionScope.OPTED_IN:
                 objects.append(_build_role("ClusterRole", {"name": COPIES_ROLE}, rules))
@@ -83,15 +83,16 @@ def build_cert_controller_rbac(namespace: str) -> list[Json]:
     read_deployment = Permission(
         PermissionScope.OWN_NAMESPACE, ["deployments"], ["get"], "", group="apps", names=[AGENT_APP]
     )
-    namespaced_rules = map(_build_rule, (update_secret, create_secret, read_deployment))
-    account = _build_account_subject(CERT_CONTROLLER, namespace)
+    namespaced_rules = map(build_rule, (update_secret, create_secret, read_deployment))
+    account = build_account_subject(CERT_CONTROLLER, namespace)
     return [
-        *build_role_with_binding(CERT_CONTROLLER, [_build_rule(update_webhooks)], account),
+        *build_role_with_binding(CERT_CONTROLLER, [build_rule(update_webhooks)], account),
         *build_role_with_binding(CERT_CONTROLLER, namespaced_rules, account, within=namespace),
     ]
 
 
-def _build_rule(permission: Permission) -> Json:
+def build_rule(permission: Permission) -> Json:
+    """Build the RBAC rule for a permission."""
     rule: Json = {
         "apiGroups": [permission.group],
         "resources": list(permission.resources),
@@ -100,7 +101,8 @@ def _build_rule(permission: Permission) -> Json:
     return rule | {"resourceNames": list(permission.names)} if permission.names else rule
 
 
-def _build_account_subject(name: str, namespace: str) -> Json:
+def build_account_subject(name: str, namespace: str) -> Json:
+    """Build the subject of an RBAC binding for a ServiceAccount."""
     return {"kind": "ServiceAccount", "name": name, "namespace": namespace}
 
 

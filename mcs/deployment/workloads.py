@@ -56,15 +56,13 @@ class DeploymentSettings(msgspec.Struct, frozen=True, kw_only=True):
 
 def build_namespace_and_account(namespace: str, name: str) -> list[Json]:
     """Build a Namespace with the Pod Security level `restricted`, and a ServiceAccount in it."""
+    return [build_restricted_namespace(namespace), build_service_account(namespace, name)]
+
+
+def build_restricted_namespace(name: str) -> Json:
+    """Build a Namespace with the Pod Security level `restricted`."""
     labels = {"pod-security.kubernetes.io/enforce": "restricted"}
-    return [
-        {
-            "apiVersion": "v1",
-            "kind": "Namespace",
-            "metadata": {"name": namespace, "labels": labels},
-        },
-        build_service_account(namespace, name),
-    ]
+    return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}}
 
 
 def build_service_account(namespace: str, name: str) -> Json:

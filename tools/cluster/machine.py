@@ -138,6 +138,15 @@ class Machine(ManagedResource):
             self._guard.communicate()
         self._lease.release()
 
+    def refuse_forwarding(self) -> None:
+        """Refuse all packets that leave by the uplink, except those for the host itself.
+
+        The machine can then reach NATS and its DNS server, but no other machine.
+        """
+        for chain in ("OUTPUT", "FORWARD"):
+            rule = ("-o", "eth0", "!", "-d", f"{self.host}/29", "-j", "REJECT")
+            _run(*self.enter_network, "iptables", "-A", chain, *rule)
+
     def cut(self) -> None:
         """Start a network partition by taking the uplink down. The control link stays up."""
         _run("ip", "link", "set", self._uplink, "down")

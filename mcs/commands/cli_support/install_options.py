@@ -24,6 +24,12 @@ replicas_option = option_with_env_var(
     default=2,
     help="Number of replicas. One replica is active, and the others are on standby.",
 )
+relay_option = option_with_env_var(
+    "--relay",
+    is_flag=True,
+    help="Also deploy the relay, which gives remote pods an address in their source cluster, and "
+    "lets them reach the Services and the API server of that cluster.",
+)
 nats_dir_option = option_with_env_var(
     "--nats-dir FOLDER",
     help="Folder with the CA, the files of nats-server and all credentials. Default: "

@@ -17,7 +17,7 @@ from mcs.commands.cli_support.options import (
 if TYPE_CHECKING:
     from mcs.app.process import ProcessSettings
     from mcs.app.webhook import WebhookSettings
-    from mcs.settings import AgentSettings
+    from mcs.settings import AgentSettings, RelaySettings
 
 
 REFUSE_HELP = (
@@ -26,7 +26,15 @@ REFUSE_HELP = (
 )
 STOPPING_NOTE = "SIGTERM or Ctrl-C stops the process gracefully. A second signal stops it at once."
 
-cluster_options = combine_options(
+cluster_name_option = option_with_env_var(
+    "--cluster NAME", required=True, help="This cluster's name in the federation."
+)
+domain_option = option_with_env_var(
+    "--domain NAME",
+    default="multicluster.admiralty.io",
+    help="Domain prefix of annotations and labels. It must be the same in all clusters.",
+)
+kubeconfig_and_role_options = combine_options(
     option_with_env_var(
         "--kubeconfig FILE", help="Kubeconfig file. Default: the same as for kubectl."
     ),
@@ -41,6 +49,9 @@ cluster_options = combine_options(
         is_flag=True,
         help="Make the cluster only a target, in which pods run. Default: both source and target.",
     ),
+)
+cluster_options = combine_options(
+    kubeconfig_and_role_options,
     option_with_env_var(
         "--namespace NAME", default="mcs-system", help="Namespace of the agent's Lease and Secret."
     ),
@@ -52,11 +63,7 @@ cluster_options = combine_options(
     option_with_env_var("--webhook-service NAME", "service", default="mcs-agent", hidden=True),
     option_with_env_var("--webhook-secret NAME", "secret", default="mcs-webhook", hidden=True),
     option_with_env_var("--refuse-while-away", is_flag=True, help=REFUSE_HELP),
-    option_with_env_var(
-        "--domain NAME",
-        default="multicluster.admiralty.io",
-        help="Domain prefix of annotations and labels. It must be the same in all clusters.",
-    ),
+    domain_option,
 )
 
 
@@ -71,14 +78,28 @@ def run_until_stopped(
 
 def to_agent_settings(options: dict[str, Any]) -> AgentSettings:
     """Convert a command's options to the settings of an agent."""
-    from mcs.settings import SOURCE, TARGET, AgentSettings
+    from mcs.settings import AgentSettings
 
     derived = {
-        "roles": [each for each in (SOURCE, TARGET) if options[each]] or [SOURCE, TARGET],
+        "roles": list_roles(options),
         "lease": {"namespace": options["namespace"]},
         "labels": dict(each.split("=", 1) for each in options.get("labels", ())),
     }
     return msgspec.convert({**options, **derived}, AgentSettings)
+
+
+def to_relay_settings(options: dict[str, Any]) -> RelaySettings:
+    """Convert a command's options to the settings of a relay."""
+    from mcs.settings import RelaySettings
+
+    return msgspec.convert({**options, "roles": list_roles(options)}, RelaySettings)
+
+
+def list_roles(options: dict[str, Any]) -> tuple[str, ...]:
+    """Return the roles that `--source` and `--target` select, or both roles if neither is set."""
+    from mcs.settings import SOURCE, TARGET
+
+    return tuple(role for role in (SOURCE, TARGET) if options[role]) or (SOURCE, TARGET)
 
 
 def to_webhook_settings(options: dict[str, Any]) -> WebhookSettings:

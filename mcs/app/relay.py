@@ -1,0 +1,87 @@
+"""Setup and startup of the `mcs relay` process."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+
+from prometheus_client import CollectorRegistry
+
+from mcs.adapters.kubernetes.cluster import connect
+from mcs.adapters.nats.event_log import JetStream
+from mcs.adapters.process.clock import SystemClock
+from mcs.adapters.process.lifecycle import freeze_gc
+from mcs.adapters.process.metrics import instrument_api_client, register_controller_metrics
+from mcs.adapters.process.sealing import HpkeEncryption
+from mcs.adapters.tcp import SystemTcpNetwork
+from mcs.app.log_source import LogSource, register_certificate_metric, wait_for_log
+from mcs.app.process import ProcessSettings, generate_id, serve_metrics
+from mcs.relay.context import RelayContext
+from mcs.relay.relay import Relay
+from mcs.runtime.counters import COUNTERS
+from mcs.runtime.workqueue import QUEUES
+from mcs.settings import RELAY, RelaySettings
+from mcs.tunnel.limits import TunnelLimits
+from mcs.tunnel.tunnels import Tunnels
+
+
+async def run_relay(
+    source: LogSource,
+    settings: RelaySettings,
+    limits: TunnelLimits,
+    process: ProcessSettings,
+    *,
+    kubeconfig: str = "",
+    context: str = "",
+) -> None:
+    """Run a relay until it is cancelled, and then let its open connections drain.
+
+    Raises:
+        BadSettings: The settings do not allow connecting to NATS or the API server.
+    """
+    registry, clock = CollectorRegistry(), SystemClock()
+    connections: list[JetStream] = []
+    relay: Relay | None = None
+
+    def get_unready_reason() -> str:
+        return relay.get_unready_reason() if relay else "not connected to NATS yet"
+
+    async with contextlib.AsyncExitStack() as stack:
+        register_certificate_metric(source, registry)
+        register_controller_metrics(COUNTERS, QUEUES, registry)
+        await serve_metrics(stack, process, registry, get_unready_reason, connections=connections)
+        api_client = await connect(kubeconfig, context)
+        stack.push_async_callback(api_client.close)
+        log = await wait_for_log(stack, source, f"mcs relay {settings.cluster}")
+        connections.append(log)
+        tunnels = Tunnels(
+            settings.cluster,
+            RELAY,
+            bus=log,
+            sealing=HpkeEncryption(),
+            clock=clock,
+            draw_id=generate_id,
+            limits=limits,
+        )
+        relay = Relay(
+            RelayContext(
+                settings,
+                cluster=instrument_api_client(api_client, registry),
+                log=log,
+                tunnels=tunnels,
+                network=SystemTcpNetwork(),
+                clock=clock,
+            )
+        )
+        await _run_until_cancelled(relay)
+
+
+async def _run_until_cancelled(relay: Relay) -> None:
+    freeze_gc()
+    running = asyncio.create_task(relay.run())
+    try:
+        await asyncio.shield(running)
+    except asyncio.CancelledError:
+        await relay.drain()
+        running.cancel()
+        await asyncio.wait({running})

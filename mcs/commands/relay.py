@@ -1,0 +1,62 @@
+"""`mcs relay`: runs a relay, which carries connections between the pods of different clusters."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import click
+
+from mcs.commands.cli_support.options import (
+    format_help_epilog,
+    nats_options,
+    option_with_env_var,
+    pop_log_source,
+    process_options,
+)
+from mcs.commands.cli_support.processes import (
+    STOPPING_NOTE,
+    cluster_name_option,
+    domain_option,
+    kubeconfig_and_role_options,
+    run_until_stopped,
+    to_process_settings,
+    to_relay_settings,
+)
+from mcs.commands.cli_support.tunnel_options import to_tunnel_limits, tunnel_options
+
+
+@click.command(
+    epilog=format_help_epilog(
+        ("mcs relay --cluster c1", "run in a pod, as deployed by `mcs install --relay`"),
+        notes=STOPPING_NOTE,
+    )
+)
+@cluster_name_option
+@nats_options
+@kubeconfig_and_role_options
+@option_with_env_var(
+    "--namespace NAME", default="mcs-system", help="Namespace in which the agent runs."
+)
+@domain_option
+@tunnel_options
+@process_options
+def relay(**options: Any) -> None:
+    """Run a relay, which carries TCP connections between the pods of different clusters.
+
+    Remote pods reach the Services and the API server of their source cluster through the relays of
+    both clusters. Clients in the source cluster reach remote pods in the same way. You can run
+    several replicas, and all of them serve connections.
+    """
+    from mcs.app.relay import run_relay
+    from mcs.names import parse_cluster_name
+
+    parse_cluster_name(options["cluster"])
+    work = run_relay(
+        pop_log_source(options, "cluster", options["cluster"]),
+        to_relay_settings(options),
+        to_tunnel_limits(options),
+        to_process_settings(options),
+        kubeconfig=options["kubeconfig"],
+        context=options["context"],
+    )
+    run_until_stopped("relay", options, work, options["cluster"])

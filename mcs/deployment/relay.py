@@ -1,0 +1,84 @@
+"""The objects that run the relay of a cluster, and the namespace for its stand-in pods."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from mcs.deployment.permissions import Permission, PermissionScope
+from mcs.deployment.protection import build_disruption_budget, build_network_policy
+from mcs.deployment.rbac import build_account_subject, build_role_with_binding, build_rule
+from mcs.deployment.workloads import (
+    DeploymentSettings,
+    build_deployment,
+    build_restricted_namespace,
+    build_service,
+    build_service_account,
+    build_service_monitor_objects,
+)
+from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES
+from mcs.names import ALIAS_PORTS, RELAY_APP, STAND_IN_PORT, format_stand_in_namespace
+from mcs.settings import SOURCE
+
+_READ: Final = ("get", "list", "watch")
+
+RELAY_PERMISSIONS: Final = (
+    Permission(
+        PermissionScope.CLUSTER,
+        ["namespaces", "pods", "services"],
+        _READ,
+        "identify the client and the server of each connection",
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["serviceaccounts"],
+        _READ,
+        "check which remote pods may connect to the API server",
+        roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        [ENDPOINT_SLICES.plural],
+        _READ,
+        "choose a backend of a Service",
+        group=ENDPOINT_SLICES.group,
+        roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["networkpolicies"],
+        _READ,
+        "apply NetworkPolicies to connections from and to remote pods",
+        group="networking.k8s.io",
+        roles=[SOURCE],
+    ),
+)
+
+
+def build_relay_objects(
+    settings: DeploymentSettings, roles: Sequence[str], environment: dict[str, str]
+) -> list[Json]:
+    """Build the objects that run `mcs relay`.
+
+    Args:
+        settings: The options that all Deployments share.
+        roles: The roles of the cluster: source, target or both.
+        environment: The environment variables that name the cluster and its roles.
+    """
+    namespace = settings.namespace
+    rules = [build_rule(each) for each in RELAY_PERMISSIONS if {*each.roles} <= {*roles}]
+    for_stand_ins = [
+        build_restricted_namespace(format_stand_in_namespace(namespace)),
+        build_service(RELAY_APP, namespace, {"stand-ins": (STAND_IN_PORT, STAND_IN_PORT)}),
+    ]
+    return [
+        *(for_stand_ins if SOURCE in roles else []),
+        build_service_account(namespace, RELAY_APP),
+        *build_role_with_binding(RELAY_APP, rules, build_account_subject(RELAY_APP, namespace)),
+        build_deployment(RELAY_APP, settings, "relay", environment, None),
+        build_disruption_budget(RELAY_APP, namespace),
+        # The relay itself checks the address of each client, so these ports are open to all.
+        build_network_policy(RELAY_APP, namespace, STAND_IN_PORT, open_ports=ALIAS_PORTS),
+        *build_service_monitor_objects(RELAY_APP, settings),
+    ]

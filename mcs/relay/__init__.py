@@ -1,0 +1,1 @@
+"""The relay, which carries TCP connections between the pods of different clusters."""

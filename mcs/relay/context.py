@@ -1,0 +1,56 @@
+"""The clients and caches that the controllers of a relay share."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from typing import Any
+
+from mcs.names import Keys
+from mcs.ports import Clock, Cluster, EventLog, TcpNetwork
+from mcs.relay.delegates import DelegateAddresses
+from mcs.runtime.informers.namespaces import NamespaceInformer
+from mcs.settings import RelaySettings
+from mcs.tunnel.tunnels import Tunnels
+
+
+class RelayContext:
+    """The objects that the controllers of a relay share.
+
+    The relay runs `tunnels`, `namespaces` and `delegates`. Before its first `await`, a controller
+    must add its tunnel handlers and its entries of `prerequisites`.
+
+    Attributes:
+        name: The name of this cluster.
+        cluster: The API server, which the relay only reads.
+        tunnels: The connections to and from the relays of other clusters.
+        network: The TCP connections to and from the pods of this cluster.
+        delegates: The delegates in this cluster. The cache stays empty unless it is a target.
+        prerequisites: The relay becomes ready when all of these events are set.
+    """
+
+    def __init__(
+        self,
+        settings: RelaySettings,
+        *,
+        cluster: Cluster,
+        log: EventLog,
+        tunnels: Tunnels,
+        network: TcpNetwork,
+        clock: Clock,
+    ) -> None:
+        self.name = settings.cluster
+        self.keys = Keys(settings.domain)
+        self.settings = settings
+        self.cluster = cluster
+        self.log = log
+        self.tunnels = tunnels
+        self.network = network
+        self.clock = clock
+        self.namespaces = NamespaceInformer(cluster, clock)
+        self.delegates = DelegateAddresses(cluster, self.keys, clock)
+        self.prerequisites: list[asyncio.Event] = [self.namespaces.synced, self.delegates.synced]
+
+
+RelayController = Callable[[RelayContext], Coroutine[Any, Any, None]]
+"""A task that a relay runs until it is cancelled. An exception from it ends the process."""

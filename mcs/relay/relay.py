@@ -1,0 +1,62 @@
+"""Lifecycle of a relay process.
+
+All replicas of the relay serve connections. A relay needs neither a Lease nor the cluster's agent,
+so its connections outlive a change of the agent's leader.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Sequence
+from typing import Final
+
+from mcs.relay.context import RelayContext, RelayController
+from mcs.runtime.endless_tasks import EndlessTaskGroup
+
+# Nodes keep sending new connections to a terminating pod until kube-proxy has seen the deletion.
+ENDPOINT_REMOVAL_S: Final = 2.0
+
+RELAY_CONTROLLERS: Final[tuple[tuple[str, RelayController], ...]] = ()
+"""All controllers, each paired with the cluster role that requires it."""
+
+
+class Relay:
+    """A relay process, which runs the controllers for the roles of its cluster."""
+
+    def __init__(
+        self,
+        context: RelayContext,
+        controllers: Sequence[tuple[str, RelayController]] = RELAY_CONTROLLERS,
+    ) -> None:
+        self._context = context
+        self._controllers = [run for role, run in controllers if role in context.settings.roles]
+        self._is_serving = False
+
+    def get_unready_reason(self) -> str:
+        """Return why the relay cannot serve connections yet, or an empty string if it can."""
+        return "" if self._is_serving else "the relay is still reading the state of its cluster"
+
+    async def run(self) -> None:
+        """Serve connections until cancelled. Cancellation resets the open connections."""
+        context = self._context
+        async with EndlessTaskGroup() as tasks:
+            for controller in self._controllers:
+                tasks.create_task(controller(context))
+            tasks.create_task(context.namespaces.run())
+            tasks.create_task(context.delegates.run())
+            await context.namespaces.synced.wait()
+            # A relay with incomplete caches would refuse valid connections, which another replica
+            # could have served.
+            for prerequisite in context.prerequisites:
+                await prerequisite.wait()
+            tasks.create_task(context.tunnels.run())
+            self._is_serving = True
+
+    async def drain(self) -> None:
+        """Wait until the open connections have ended, for at most `settings.drain_s` seconds."""
+        context = self._context
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(context.settings.drain_s if self._is_serving else 0):
+                await context.clock.sleep(ENDPOINT_REMOVAL_S)
+                await context.tunnels.drain()
