@@ -11,6 +11,7 @@ from mcs.commands.cli_support.install_options import (
     contexts_argument,
     image_option,
     nats_dir_option,
+    relay_option,
     replicas_option,
 )
 from mcs.commands.cli_support.nats_members import resolve_credentials_folder
@@ -22,14 +23,15 @@ from mcs.commands.cli_support.options import format_help_epilog, option_with_env
     epilog=format_help_epilog(
         ("mcs install kind-c1 kind-c2", ""),
         (
-            "mcs install kind-c1 kind-c2 --open-namespace default",
+            "mcs install kind-c1 kind-c2 --share-namespace default",
             "let both clusters share a namespace",
         ),
         ("mcs install gpu=arn:aws:eks:eu-west-1:1:cluster/g c1", "name the clusters gpu and c1"),
         ("mcs install kind-c1 kind-c2 --dry-run", ""),
         notes="Run the command again to add a cluster, or to repair or upgrade an installation. "
         "Repeat --image and --replicas each time, because an omitted option returns to its "
-        "default. Repeating --open-namespace restores any namespace label that you have removed.",
+        "default. An installed relay stays. Repeating --open-namespace or --share-namespace "
+        "restores any namespace label that you have removed.",
     )
 )
 @image_option
@@ -42,6 +44,16 @@ from mcs.commands.cli_support.options import format_help_epilog, option_with_env
     help="Enable mcs in this namespace of each named cluster, and accept pods there from all "
     "current clusters of the federation. A missing namespace is created. May be repeated.",
 )
+@option_with_env_var(
+    "--share-namespace NAME",
+    "shared",
+    type=NAMESPACE,
+    multiple=True,
+    help="Like --open-namespace, but remote pods also keep the Services and the ServiceAccounts of "
+    "their source cluster, and `kubectl exec` works. Use this option if one team owns all "
+    "clusters. It implies --relay. May be repeated.",
+)
+@relay_option
 @option_with_env_var(
     "--ui",
     is_flag=True,
@@ -65,6 +77,8 @@ def install(
     image: str,
     replicas: int,
     namespaces: tuple[str, ...],
+    shared: tuple[str, ...],
+    relay: bool,
     ui: bool,
     target_only: bool,
     nats_dir: str,
@@ -89,6 +103,8 @@ def install(
         image=image,
         replicas=replicas,
         open=namespaces,
+        shared=shared,
+        relay=relay,
         ui=ui,
         target_only=target_only,
     )

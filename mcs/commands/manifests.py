@@ -99,6 +99,15 @@ def manifests() -> None:
     multiple=True,
     help="Add a NetworkPolicy that lets only these addresses reach the webhooks. May be repeated.",
 )
+@option_with_env_var(
+    "--share-namespace",
+    metavar="NAME",
+    type=NAMESPACE,
+    multiple=True,
+    help="Namespace to share with all clusters of the federation. It accepts their pods and "
+    "`kubectl exec`, and its remote pods keep their Services and ServiceAccounts. This also "
+    "deploys the relay. May be repeated.",
+)
 @relay_option
 @_replicated_options
 def agent(**options: Any) -> None:
@@ -115,6 +124,7 @@ def agent(**options: Any) -> None:
             api_servers=options["api_server"],
             refuse_while_away=options["refuse_while_away"],
             relay=options["relay"],
+            shared=options["share_namespace"],
             roles=list_roles(options),
         ),
         nl=False,

@@ -18,6 +18,7 @@ from mcs.deployment.rbac import (
     build_cert_controller_rbac,
 )
 from mcs.deployment.relay import build_relay_objects
+from mcs.deployment.shared_namespaces import build_shared_namespace_objects
 from mcs.deployment.task_results import build_argo_task_result_objects
 from mcs.deployment.workloads import (
     DeploymentSettings,
@@ -59,7 +60,7 @@ from mcs.kubernetes.admission.registration import (
 )
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.nodes.virtual_nodes import KUBELET_PORT, KUBELET_PORT_COUNT
-from mcs.names import Keys
+from mcs.names import ALL_SOURCES, Keys
 from mcs.settings import RELAY, SOURCE, TARGET
 
 SCHEDULER_APP: Final = "mcs-scheduler"
@@ -70,9 +71,24 @@ WEBHOOK_PORT: Final = 9443
 _NODE_PORTS: Final = range(KUBELET_PORT, KUBELET_PORT + KUBELET_PORT_COUNT)
 
 
-def render_agent_manifests(settings: DeploymentSettings, *, cluster: str, **options: Any) -> str:
-    """Return the objects of `build_agent_objects` as YAML."""
-    return to_yaml(build_agent_objects(settings, cluster=cluster, **options))
+def render_agent_manifests(
+    settings: DeploymentSettings,
+    *,
+    cluster: str,
+    roles: Sequence[str] = SOURCE_AND_TARGET,
+    relay: bool = False,
+    shared: Sequence[str] = (),
+    **options: Any,
+) -> str:
+    """Return the objects of `build_agent_objects` as YAML.
+
+    The namespaces in `shared` are shared with all clusters, which implies `relay`.
+    """
+    relay = relay or bool(shared)
+    objects = build_agent_objects(settings, cluster=cluster, roles=roles, relay=relay, **options)
+    for name in shared:
+        objects += build_shared_namespace_objects(name, [ALL_SOURCES], roles, settings.namespace)
+    return to_yaml(objects)
 
 
 def build_agent_objects(

@@ -6,7 +6,7 @@ The rules of the agent come from the table in `mcs.deployment.permissions`.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Final
+from typing import Final, cast
 
 from mcs.deployment.permissions import (
     ADMISSION_GROUP,
@@ -114,17 +114,23 @@ def build_role_with_binding(
     The role is a Role in the namespace `within`, or a ClusterRole if `within` is empty.
     """
     kind = "Role" if within else "ClusterRole"
-    metadata: Json = {"name": name, "namespace": within} if within else {"name": name}
-    return [
-        _build_role(kind, metadata, rules),
-        {
-            "apiVersion": f"{RBAC_GROUP}/v1",
-            "kind": f"{kind}Binding",
-            "metadata": metadata,
-            "roleRef": {"apiGroup": RBAC_GROUP, "kind": kind, "name": name},
-            "subjects": [subject],
-        },
-    ]
+    binding = build_binding(kind, name, subject, within=within)
+    return [_build_role(kind, cast(Json, binding["metadata"]), rules), binding]
+
+
+def build_binding(role_kind: str, role: str, subject: Json, *, within: str = "") -> Json:
+    """Build the binding that grants a role to `subject`, with the same name as the role.
+
+    The result is a RoleBinding in the namespace `within`, or a ClusterRoleBinding if `within` is
+    empty.
+    """
+    return {
+        "apiVersion": f"{RBAC_GROUP}/v1",
+        "kind": "RoleBinding" if within else "ClusterRoleBinding",
+        "metadata": {"name": role, "namespace": within} if within else {"name": role},
+        "roleRef": {"apiGroup": RBAC_GROUP, "kind": role_kind, "name": role},
+        "subjects": [subject],
+    }
 
 
 def _build_role(kind: str, metadata: Json, rules: Iterable[Json]) -> Json:

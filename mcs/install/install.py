@@ -195,7 +195,7 @@ async def _install_site(
     secrets: Sequence[Json],
     progress: InstallProgress,
 ) -> None:
-    await create_namespaces(site, options.open)
+    await create_namespaces(site, [*options.open, *options.shared])
     namespaces = [each for each in objects if each["kind"] == "Namespace"]
     await site.apply([*namespaces, *secrets, *objects])
     await wait_for_workloads(site, objects, progress)

@@ -18,6 +18,7 @@ from mcs.install.sites import InstallationSite, build_namespace
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import CLAIMS, NAMESPACES, Kind, Metadata, MetadataOnlyObject
 from mcs.kubernetes.status.rollout import DEPLOYMENTS, STATEFUL_SETS
+from mcs.names import RELAY_APP
 
 CREATED_BY_ANNOTATION: Final = "multicluster-scheduler/created-by"
 """The annotation on namespaces that `mcs install --open-namespace` created."""
@@ -26,6 +27,7 @@ _MCS_OBJECT_NAMES: Final = {
     SCHEDULER_APP,
     UI_APP,
     CERT_CONTROLLER,
+    RELAY_APP,
     NATS_SERVICE,
     f"data-{SERVER_POD}",
 }

@@ -9,10 +9,10 @@ import msgspec
 
 from mcs.deployment.manifests import build_agent_objects, build_scheduler_objects, build_ui_objects
 from mcs.deployment.nats_server import get_default_secret_name
+from mcs.deployment.shared_namespaces import build_open_namespace, build_shared_namespace_objects
 from mcs.deployment.workloads import DeploymentSettings
-from mcs.install.sites import NAMESPACE, InstallationSite, build_namespace
+from mcs.install.sites import NAMESPACE, InstallationSite
 from mcs.kubernetes.json_data import Json
-from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS
 
 
 class InstallOptions(msgspec.Struct, frozen=True, kw_only=True):
@@ -23,6 +23,8 @@ class InstallOptions(msgspec.Struct, frozen=True, kw_only=True):
         image: The container image of mcs.
         replicas: The number of replicas of the agent and the scheduler.
         open: The namespaces whose pods may run in all clusters.
+        shared: The namespaces that get every consent. They imply `relay`.
+        relay: Whether to install the relay.
         ui: Whether to install the web UI in one of the clusters.
         target_only: Whether the clusters only run pods for other clusters.
     """
@@ -31,6 +33,8 @@ class InstallOptions(msgspec.Struct, frozen=True, kw_only=True):
     image: str
     replicas: int = 2
     open: Sequence[str] = ()
+    shared: Sequence[str] = ()
+    relay: bool = False
     ui: bool = False
     target_only: bool = False
 
@@ -65,11 +69,18 @@ def build_cluster_manifests(
             domain=site.domain,
         )
 
+    peers = [name for name in known if name != site.name]
+    relay = options.relay or site.relay or bool(options.shared)
     return [
         *(build_scheduler_objects(settings("scheduler")) if scheduler else []),
         *(build_ui_objects(settings("ui")) if ui else []),
-        *build_agent_objects(settings("agent"), cluster=site.name, roles=site.roles),
-        *(_build_open_namespace(name, site.name, known) for name in options.open),
+        *build_agent_objects(settings("agent"), cluster=site.name, roles=site.roles, relay=relay),
+        *(build_open_namespace(name, peers) for name in options.open if name not in options.shared),
+        *(
+            manifest
+            for name in options.shared
+            for manifest in build_shared_namespace_objects(name, peers, site.roles, NAMESPACE)
+        ),
     ]
 
 
@@ -86,10 +97,3 @@ def annotate_image_id(objects: Iterable[Json], image_id: str) -> list[Json]:
             template = cast(Json, cast(Json, manifest["spec"])["template"])
             cast(Json, template["metadata"])["annotations"] = {"checksum/image": image_id}
     return manifests
-
-
-def _build_open_namespace(name: str, cluster: str, known: Iterable[str]) -> Json:
-    """Build a namespace whose labels allow pods from all other clusters."""
-    sources = (f"{SOURCE_LABELS}{other}" for other in known if other != cluster)
-    labels = dict.fromkeys([NAMESPACE_LABEL, *sources], NAMESPACE_ENABLED)
-    return build_namespace(name, labels=labels)

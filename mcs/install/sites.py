@@ -34,6 +34,7 @@ class InstallationSite(NamedTuple):
         domain: The annotation domain of the installed agent, or the default.
         roles: The roles of the installed agent, or the requested roles if there is no agent.
         ui: Whether the web UI is already installed.
+        relay: Whether the relay is already installed.
     """
 
     name: str
@@ -42,6 +43,7 @@ class InstallationSite(NamedTuple):
     domain: str = DEFAULT_DOMAIN
     roles: Sequence[str] = SOURCE_AND_TARGET
     ui: bool = False
+    relay: bool = False
 
     async def apply(self, objects: Iterable[Json]) -> None:
         """Create or update objects with server-side apply.
@@ -102,7 +104,8 @@ async def connect_to_clusters(
             domain = installed.get("MCS_DOMAIN", DEFAULT_DOMAIN)
             roles = resolve_cluster_roles(installed, context, target_only=target_only)
             ui = bool(await _read_environment(api, UI_APP))
-            sites.append(InstallationSite(name, context, api, domain, roles, ui))
+            relay = "MCS_RELAY" in installed
+            sites.append(InstallationSite(name, context, api, domain, roles, ui, relay))
         yield sites
 
 

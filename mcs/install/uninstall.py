@@ -51,9 +51,17 @@ from mcs.kubernetes.kinds import (
 from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES, GATEWAY_MANAGER, MANAGED_BY_LABEL
 from mcs.kubernetes.objects.task_results import RESULTS_ROLE
 from mcs.kubernetes.ownership import PodRole, classify_pod, find_hold, is_ungated
-from mcs.names import NAMESPACE_LABEL, PROVIDER, VIRTUAL_NODE_TAINT, Keys
+from mcs.names import (
+    EXEC_ROLE,
+    NAMESPACE_LABEL,
+    PROVIDER,
+    VIRTUAL_NODE_TAINT,
+    Keys,
+    format_stand_in_namespace,
+)
 
 _VIRTUAL_NODE_SELECTOR: Final = f"{VIRTUAL_NODE_TAINT}={PROVIDER}"
+_STAND_IN_NAMESPACE: Final = format_stand_in_namespace(NAMESPACE)
 _MAX_LISTED: Final = 10
 
 
@@ -94,7 +102,7 @@ async def uninstall(
                 f"remove its credentials: mcs nats remove {others[0]}"
             )
         for site in sites:
-            own = [NAMESPACE, *([SERVER_NAMESPACE] if site is server else [])]
+            own = [NAMESPACE, _STAND_IN_NAMESPACE, *([SERVER_NAMESPACE] if site is server else [])]
             await check_namespaces_safe_to_delete(site, own)
         pods = {site.name: await _list_pods_by_role(site) for site in sites}
         if not delete_pods:
@@ -145,11 +153,11 @@ def _check_no_managed_pods(pods: Mapping[str, Mapping[PodRole, Sequence[Pod]]]) 
 
 async def _remove(site: InstallationSite, progress: InstallProgress) -> None:
     """Remove all components of mcs from a cluster, except for the NATS server."""
-    options = InstallOptions(clusters=(), image="")
+    options = InstallOptions(clusters=(), image="", relay=True)
     objects = build_cluster_manifests(site, options, url="", scheduler=True, known=())
     admission = [each for each in objects if each["apiVersion"] == ADMISSION_API]
     await _delete_manifests(site, admission, progress)
-    await _delete_namespaces(site, [NAMESPACE], progress)
+    await _delete_namespaces(site, [NAMESPACE, _STAND_IN_NAMESPACE], progress)
     pods = await _list_pods_by_role(site)
     await delete_and_wait(site, PODS, pods[PodRole.DELEGATE], progress)
     for kind, label in _list_agent_created_kinds(Keys(site.domain)):
@@ -158,12 +166,14 @@ async def _remove(site: InstallationSite, progress: InstallProgress) -> None:
         # zero. That policy was deleted above, but the API server might still enforce it for a
         # short time. Use a grace period of zero, which the policy accepts.
         await delete_and_wait(site, kind, items, progress, grace_s=0)
-    for kind, name in (
-        (ROLE_BINDINGS, COPIES_ROLE),
-        (ROLE_BINDINGS, RESULTS_ROLE),
-        (ROLES, RESULTS_ROLE),
+    for kind, name, labels in (
+        (ROLE_BINDINGS, COPIES_ROLE, ""),
+        # The bindings that administrators have created by hand lack this label, and stay.
+        (ROLE_BINDINGS, EXEC_ROLE, "app.kubernetes.io/part-of=mcs"),
+        (ROLE_BINDINGS, RESULTS_ROLE, ""),
+        (ROLES, RESULTS_ROLE, ""),
     ):
-        items = (await site.api.list(kind, fields=f"metadata.name={name}")).items
+        items = (await site.api.list(kind, labels=labels, fields=f"metadata.name={name}")).items
         await delete_and_wait(site, kind, items, progress)
     await remove_pod_finalizers(site)
     # Force the deletion, because no kubelet is left to confirm it for pods on virtual nodes.

@@ -6,7 +6,6 @@ from typing import Any, Final
 import yaml
 
 from mcs.deployment.manifests import (
-    SCHEDULER_APP,
     UI_APP,
     build_scheduler_objects,
     build_ui_objects,
@@ -15,16 +14,24 @@ from mcs.deployment.manifests import (
 )
 from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.rbac import CERT_CONTROLLER, SOURCE_AND_TARGET
+from mcs.deployment.shared_namespaces import build_shared_namespace_objects
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.kubernetes.json_data import Json
+from mcs.names import ALL_SOURCES, RELAY_APP
 from mcs.settings import SOURCE, TARGET
 from tools.packaging.chart.conditional import TemplateBuilder, TemplateDocument, join_documents
 
+_RELEASE_NAMESPACE: Final = "{{.Release.Namespace}}"
 _HEADER: Final = "{{- /* `make chart` writes this file. */}}\n"
 _CLUSTER: Final = (
     '{{ required "set agent.cluster to the name of this cluster in the federation" '
     ".Values.agent.cluster | quote }}"
 )
+# `helm upgrade --reuse-values` of a release without the group `relay` leaves that group undefined.
+# The parentheses make its fields empty in that case, where Helm would otherwise fail.
+_RELAY_VALUES: Final = "(.Values.relay)"
+_HAS_RELAY: Final = f"or {_RELAY_VALUES}.enabled .Values.agent.shareNamespace"
+_FILE_BY_NAME: Final = {CERT_CONTROLLER: "cert-controller", RELAY_APP: "relay"}
 _FILE_BY_KIND: Final = {
     "ClusterRole": "rbac",
     "ClusterRoleBinding": "rbac",
@@ -49,19 +56,24 @@ def generate_templates() -> dict[str, str]:
     for process, documents in processes.items():
         for document in documents:
             name = document.object["metadata"]["name"]
-            default_file = "cert-controller" if name == CERT_CONTROLLER else process
+            default_file = _FILE_BY_NAME.get(name, process)
             file = _FILE_BY_KIND.get(document.object["kind"], default_file)
             files.setdefault((process, file), []).append(document)
+    texts = {key: join_documents(documents) for key, documents in files.items()}
+    texts["agent", "shared-namespaces"] = _render_shared_namespaces()
     return {
-        f"{file}.yaml": f"{_HEADER}{{{{- if .Values.{process}.enabled }}}}\n{join_documents(docs)}"
-        "{{- end }}\n"
-        for (process, file), docs in files.items()
+        f"{file}.yaml": f"{_HEADER}{{{{- if .Values.{process}.enabled }}}}\n{text}{{{{- end }}}}\n"
+        for (process, file), text in texts.items()
     }
 
 
 def _render_agent() -> Iterator[TemplateDocument]:
     template = TemplateBuilder()
-    placeholders, cluster = _add_placeholders(template, "agent"), template.add_placeholder(_CLUSTER)
+    placeholders = {
+        AGENT_APP: _add_placeholders(template, ".Values.agent"),
+        RELAY_APP: _add_placeholders(template, _RELAY_VALUES),
+    }
+    cluster = template.add_placeholder(_CLUSTER)
     loop = (
         template.add_placeholder("{{- range .Values.agent.apiServer }}"),
         template.add_placeholder("{{- end }}"),
@@ -73,6 +85,7 @@ def _render_agent() -> Iterator[TemplateDocument]:
         own: bool = True,
         limited: bool = True,
         refuse_while_away: bool = False,
+        relay: bool = True,
         **settings: Any,
     ) -> list[Any]:
         manifests = render_agent_manifests(
@@ -82,6 +95,7 @@ def _render_agent() -> Iterator[TemplateDocument]:
             own_certificate=own,
             api_servers=["{{.}}"] if limited else [],
             refuse_while_away=refuse_while_away,
+            relay=relay,
         )
         items = _load_objects(manifests, placeholders)
         for condition in [
@@ -107,6 +121,7 @@ def _render_agent() -> Iterator[TemplateDocument]:
             f'has "{TARGET}" .Values.agent.roles': objects(roles=(SOURCE,)),
             "not .Values.agent.foreignCertificate": objects(own=False),
             "not .Values.agent.refuseWhileAway": objects(refuse_while_away=True),
+            _HAS_RELAY: objects(relay=False),
             ".Values.agent.apiServer": objects(limited=False),
             ".Values.agent.natsSecret": objects(nats_secret=""),
             ".Values.serviceMonitor": objects(service_monitor=False),
@@ -114,12 +129,36 @@ def _render_agent() -> Iterator[TemplateDocument]:
     )
 
 
+def _render_shared_namespaces() -> str:
+    """Return the template text that repeats the objects of a shared namespace for each name."""
+    template = TemplateBuilder()
+    agent_namespace = template.add_placeholder("{{ $.Release.Namespace | quote }}")
+
+    def objects(roles: tuple[str, ...]) -> list[Any]:
+        items: list[Any] = build_shared_namespace_objects(
+            "{{.}}", [ALL_SOURCES], roles, agent_namespace
+        )
+        # Without this annotation, `helm uninstall` would delete the users' workloads.
+        items[0]["metadata"]["annotations"] = {"helm.sh/resource-policy": "keep"}
+        return items
+
+    documents = template.render_documents(
+        objects(SOURCE_AND_TARGET),
+        {
+            f'has "{SOURCE}" $.Values.agent.roles': objects((TARGET,)),
+            f'has "{TARGET}" $.Values.agent.roles': objects((SOURCE,)),
+        },
+    )
+    loop = "{{- range .Values.agent.shareNamespace }}\n"
+    return loop + join_documents(documents) + "{{- end }}\n"
+
+
 def _render_nats_client(
     process: str, build_objects: Callable[[DeploymentSettings], list[Json]]
 ) -> Iterator[TemplateDocument]:
     """Return the documents of a process that connects only to NATS and not to Kubernetes."""
     template = TemplateBuilder()
-    placeholders = _add_placeholders(template, process)
+    placeholders = {f"mcs-{process}": _add_placeholders(template, f".Values.{process}")}
 
     def objects(**settings: Any) -> list[Any]:
         return _load_objects(
@@ -140,7 +179,7 @@ def _build_settings(process: str, **changes: Any) -> DeploymentSettings:
     return DeploymentSettings(
         **{
             "image": "{{.Values.image}}",
-            "namespace": "{{.Release.Namespace}}",
+            "namespace": _RELEASE_NAMESPACE,
             "nats": "{{.Values.nats}}",
             "nats_secret": f"{{{{.Values.{process}.natsSecret}}}}",
             "domain": "{{.Values.domain}}",
@@ -150,9 +189,11 @@ def _build_settings(process: str, **changes: Any) -> DeploymentSettings:
     )
 
 
-def _add_placeholders(template: TemplateBuilder, process: str) -> dict[str, str]:
-    """Return placeholders for the usual chart values that `mcs manifests` has no options for."""
-    values = f".Values.{process}"
+def _add_placeholders(template: TemplateBuilder, values: str) -> dict[str, str]:
+    """Return placeholders for the usual chart values that `mcs manifests` has no options for.
+
+    `values` is the expression for the group of values of one process.
+    """
     actions = {
         "replicas": f"{{{{ {values}.replicas }}}}",
         "resources": f"{{{{ toJson {values}.resources }}}}",
@@ -162,19 +203,27 @@ def _add_placeholders(template: TemplateBuilder, process: str) -> dict[str, str]
     return {name: template.add_placeholder(action) for name, action in actions.items()}
 
 
-def _load_objects(manifests: str, placeholders: dict[str, str]) -> list[Any]:
-    """Parse manifests, insert the placeholders, and drop the Namespace, which Helm creates."""
-    items = [item for item in yaml.safe_load_all(manifests) if item["kind"] != "Namespace"]
+def _load_objects(manifests: str, placeholders: dict[str, dict[str, str]]) -> list[Any]:
+    """Parse manifests, and insert the placeholders of each Deployment, given by its name.
+
+    The Namespace of the release is dropped, because Helm creates it.
+    """
+    items = [
+        item
+        for item in yaml.safe_load_all(manifests)
+        if (item["kind"], item["metadata"]["name"]) != ("Namespace", _RELEASE_NAMESPACE)
+    ]
+    shared = next(iter(placeholders.values()))
     for item in items:
         if item["kind"] != "Deployment":
             continue
-        pod = item["spec"]["template"]["spec"]
-        pod[placeholders["pod"]] = None
-        if item["metadata"]["name"] in {AGENT_APP, SCHEDULER_APP, UI_APP}:
+        name, pod = item["metadata"]["name"], item["spec"]["template"]["spec"]
+        pod[shared["pod"]] = None
+        if own := placeholders.get(name):
             (container,) = pod["containers"]
             # The web UI always has one replica.
-            if item["metadata"]["name"] != UI_APP:
-                item["spec"]["replicas"] = placeholders["replicas"]
-            container["resources"] = placeholders["resources"]
-            container["env"].append(placeholders["options"])
+            if name != UI_APP:
+                item["spec"]["replicas"] = own["replicas"]
+            container["resources"] = own["resources"]
+            container["env"].append(own["options"])
     return items

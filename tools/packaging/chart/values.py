@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 import click
 import yaml
 
-from mcs.commands import agent, manifests, scheduler, ui
+from mcs.commands import agent, manifests, relay, scheduler, ui
 from mcs.commands.cli_support.option_types import RegexOptionType
 from mcs.commands.cli_support.options import nats_options
 from mcs.deployment.manifests import build_agent_objects, build_scheduler_objects, build_ui_objects
@@ -42,6 +42,20 @@ OPTIONS_WITHOUT_VALUE: Final = {
 }
 """The options that have no Helm value, each with the reason or the value that replaces it."""
 
+_PROCESSES: Final = {
+    "agent": (agent.agent, "The agent. Enable it in every cluster."),
+    "relay": (
+        relay.relay,
+        "The relay, which connects pods to Services in other clusters. Enable it with the agent.",
+    ),
+    "scheduler": (
+        scheduler.scheduler,
+        "The scheduler. Enable it in one cluster that can reach NATS.",
+    ),
+    "ui": (ui.ui, "The web UI. Enable it in one cluster that can reach NATS."),
+}
+"""The command of each process, and the description of its group of values."""
+
 _NAME: Final = "[a-z0-9]([-a-z0-9]*[a-z0-9])?"
 # These values are inserted into the templates as text, so they must not be able to terminate a YAML
 # string.
@@ -65,7 +79,7 @@ class HelmValue(NamedTuple):
 
     Attributes:
         name: The key in values.yaml.
-        help: The description, which is preset_variables as a comment and into the schema.
+        help: The description, which appears as a comment and in the schema.
         default: The default value.
         schema: The JSON schema of the value. It is not used for a group.
         parts: The nested values, if this is a group.
@@ -100,7 +114,7 @@ def build_values() -> list[HelmValue]:
             "uniqueItems": True,
         },
     )
-    own = ("cluster", "foreign-certificate", "refuse-while-away", "api-server")
+    own = ("cluster", "foreign-certificate", "refuse-while-away", "api-server", "share-namespace")
     return [
         *shared,
         _build_flag("alerts", "Add a PrometheusRule with the alerts of mcs."),
@@ -109,6 +123,7 @@ def build_values() -> list[HelmValue]:
         ),
         pod,
         _build_process_values("agent", [*_convert_options(manifests.agent, own), roles]),
+        _build_process_values("relay", []),
         _build_process_values("scheduler", []),
         _build_process_values("ui", []),
     ]
@@ -119,10 +134,10 @@ def _build_flag(name: str, help: str) -> HelmValue:
 
 
 def _build_process_values(name: str, own: list[HelmValue]) -> HelmValue:
-    """Return the group of values for `mcs agent`, `mcs scheduler` or `mcs ui`."""
+    """Return the group of values for a process, such as `mcs agent`."""
     container = _find_container(name)
     preset_variables = {each["name"] for each in container["env"]}
-    command = {"agent": agent.agent, "scheduler": scheduler.scheduler, "ui": ui.ui}[name]
+    command, description = _PROCESSES[name]
     options = [
         _convert_option(each)._replace(hidden=True)
         for each in command.params
@@ -131,27 +146,27 @@ def _build_process_values(name: str, own: list[HelmValue]) -> HelmValue:
         and each.envvar not in preset_variables
     ]
     (secret, replicas) = _convert_options(manifests.scheduler, ("nats-secret", "replicas"))
-    where = "in every cluster" if name == "agent" else "in one cluster that can reach NATS"
-    component = "web UI" if name == "ui" else name
+    secret = secret._replace(
+        default=get_default_secret_name(name),
+        help="Secret with the NATS credentials that `mcs nats` created, or '' for none.",
+    )
     parts = (
         _build_flag("enabled", "")._replace(default=name == "agent"),
         *own,
-        secret._replace(
-            default=get_default_secret_name(name),
-            help="Secret with the NATS credentials that `mcs nats` created, or '' for none.",
-        ),
+        # The relay uses the credentials of the agent.
+        *([secret] if name != "relay" else []),
         *([replicas] if name != "ui" else []),
         HelmValue("resources", "", container["resources"], {"type": "object"}),
         HelmValue("options", f"Other options of `mcs {name}`.", {}, parts=tuple(options)),
     )
-    return HelmValue(name, f"The {component}. Enable it {where}.", {}, parts=parts)
+    return HelmValue(name, description, {}, parts=parts)
 
 
 def _find_container(process: str) -> Any:
     """Return the container of a process, as `mcs manifests` prints it."""
     settings = DeploymentSettings(image="", namespace="", nats="-", nats_secret="-", domain="-")
     objects: list[Any] = [
-        *build_agent_objects(settings, cluster=""),
+        *build_agent_objects(settings, cluster="", relay=True),
         *build_scheduler_objects(settings),
         *build_ui_objects(settings),
     ]
