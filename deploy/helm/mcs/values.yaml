@@ -35,6 +35,10 @@ agent:
   refuseWhileAway: false
   # Add a NetworkPolicy that lets only these addresses reach the webhooks. May be repeated.
   apiServer: []
+  # Namespace to share with all clusters of the federation. It accepts their pods and `kubectl
+  # exec`, and its remote pods keep their Services and ServiceAccounts. This also deploys the relay.
+  # May be repeated.
+  shareNamespace: []
   # Roles of this cluster. Elected pods are created in a source, and run in a target.
   roles: [source, target]
   # Secret with the NATS credentials that `mcs nats` created, or '' for none.
@@ -68,6 +72,26 @@ agent:
     # Maximum data that the pods of one namespace may add to the event log per hour. The default is
     # enough for about 80,000 small pods. 0 disables the limit.
     # logBudget: 256
+    # Minimum level of log lines.
+    # logLevel: info
+
+# The relay, which connects pods to Services in other clusters. Enable it with the agent.
+relay:
+  enabled: false
+  # Number of replicas. One replica is active, and the others are on standby.
+  replicas: 2
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+    limits: {memory: 512Mi}
+  # Other options of `mcs relay`.
+  options: {}
+    # Maximum number of connections that each relay replica accepts from another cluster, and that
+    # it opens to another cluster. Repeat the option to set limits for single clusters. Default:
+    # 2048.
+    # peerConnections: []
+    # Maximum bandwidth between each relay replica and another cluster, in MiB per second for each
+    # direction. Repeat the option to set limits for single clusters. Default: 256.
+    # peerBandwidth: []
     # Minimum level of log lines.
     # logLevel: info
 

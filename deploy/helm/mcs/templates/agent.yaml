@@ -6,6 +6,34 @@ kind: ServiceAccount
 metadata:
   name: mcs-agent
   namespace: {{ .Release.Namespace | quote }}
+{{- if and (has "source" .Values.agent.roles) (or (.Values.relay).enabled .Values.agent.shareNamespace) }}
+---
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: '{{ .Release.Namespace }}-stand-ins'
+  labels:
+    pod-security.kubernetes.io/enforce: restricted
+{{- end }}
+{{- if and (or (.Values.relay).enabled .Values.agent.shareNamespace) (.Values.serviceMonitor) }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: mcs-relay-metrics
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    app.kubernetes.io/name: mcs-relay-metrics
+    app.kubernetes.io/part-of: mcs
+spec:
+  selector:
+    app.kubernetes.io/name: mcs-relay
+    app.kubernetes.io/part-of: mcs
+  ports:
+  - name: metrics
+    port: 9090
+    targetPort: 9090
+{{- end }}
 ---
 apiVersion: v1
 kind: Service
@@ -65,6 +93,12 @@ spec:
           value: {{ required "set agent.cluster to the name of this cluster in the federation" .Values.agent.cluster | quote }}
         - name: MCS_FOREIGN_CERTIFICATE
           value: 'true'
+        {{- if or (.Values.relay).enabled .Values.agent.shareNamespace }}
+        - name: MCS_RELAY
+          value: 'true'
+        - name: MCS_STAND_IN_IMAGE
+          value: {{ .Values.image | quote }}
+        {{- end }}
         - name: MCS_NATS
           value: {{ .Values.nats | quote }}
         - name: MCS_METRICS_PORT

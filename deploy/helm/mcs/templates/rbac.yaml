@@ -1,5 +1,40 @@
 {{- /* `make chart` writes this file. */}}
 {{- if .Values.agent.enabled }}
+{{- if or (.Values.relay).enabled .Values.agent.shareNamespace }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: mcs-relay
+rules:
+- apiGroups: ['']
+  resources: [namespaces, pods, services]
+  verbs: [get, list, watch]
+{{- if has "source" .Values.agent.roles }}
+- apiGroups: ['']
+  resources: [serviceaccounts]
+  verbs: [get, list, watch]
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [get, list, watch]
+- apiGroups: [networking.k8s.io]
+  resources: [networkpolicies]
+  verbs: [get, list, watch]
+{{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: mcs-relay
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: mcs-relay
+subjects:
+- kind: ServiceAccount
+  name: mcs-relay
+  namespace: {{ .Release.Namespace | quote }}
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -83,6 +118,13 @@ rules:
 - apiGroups: ['']
   resources: [serviceaccounts, persistentvolumeclaims]
   verbs: [get]
+{{- end }}
+{{- if and (has "source" .Values.agent.roles) (or (.Values.relay).enabled .Values.agent.shareNamespace) }}
+- apiGroups: ['']
+  resources: [serviceaccounts]
+  verbs: [get, list, watch]
+{{- end }}
+{{- if has "target" .Values.agent.roles }}
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [roles]
   verbs: [list, watch]
