@@ -276,6 +276,21 @@ class Keys(msgspec.Struct, frozen=True):
         """The proxy annotation that lists the delegate's pod IPs, separated by commas."""
         return self.key("delegate-pod-ips")
 
+    @property
+    def stand_in_annotation(self) -> str:
+        """The pod annotation that requests or declines a stand-in: `true`, `false` or ports."""
+        return self.key("stand-in")
+
+    @property
+    def stand_in_label(self) -> str:
+        """The label of a stand-in pod that holds the uid of its proxy."""
+        return self.key("stand-in-for")
+
+    @property
+    def stand_in_route_annotation(self) -> str:
+        """The annotation of a stand-in pod that describes, as JSON, the remote pod behind it."""
+        return self.key("stand-in-route")
+
     def is_mcs_key(self, key: str) -> bool:
         """Return whether an annotation or label key belongs to mcs."""
         return key.startswith(self.domain + "/")

@@ -329,13 +329,16 @@ class ServicePort(CamelCaseStruct, frozen=True, kw_only=True):
 
 
 class ServiceSpec(CamelCaseStruct, frozen=True, kw_only=True):
-    """The fields of a Service's `spec` that mcs reads and copies to targets."""
+    """The fields of a Service's `spec` that mcs reads. Only some are copied to targets."""
 
     type: str | None = None
     selector: dict[str, str] | None = None
     publish_not_ready_addresses: bool | None = None
     cluster_ip: str | None = msgspec.field(name="clusterIP", default=None)
     ports: tuple[ServicePort, ...] | None = None
+    internal_traffic_policy: str | None = None
+    external_traffic_policy: str | None = None
+    ip_families: tuple[str, ...] | None = None
 
 
 class Service(Object, frozen=True, kw_only=True):
