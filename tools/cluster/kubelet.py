@@ -18,6 +18,8 @@ from tools.installation import debian_packages
 from tools.installation.debian_packages import NotInstalled
 from tools.process.processes import Process
 
+_REPOSITORY = Path(__file__).parents[2]
+_CGROUPS = Path("/sys/fs/cgroup")
 _CNI = Path("/usr/lib/cni")
 _PACKAGES = {
     "containerd": "containerd",
@@ -44,7 +46,7 @@ disabled_plugins = ["io.containerd.snapshotter.v1.btrfs", "io.containerd.snapsho
   restrict_oom_score_adj = true
   sandbox_image = "registry.k8s.io/pause:3"
   [plugins."io.containerd.grpc.v1.cri".containerd]
-    snapshotter = "native"
+    snapshotter = "{snapshotter}"
     [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
       runtime_type = "io.containerd.runc.v2"
   [plugins."io.containerd.grpc.v1.cri".cni]
@@ -68,10 +70,20 @@ class NodeOptions:
         programs: Executables or layers to add to images, by image name. See
             `tools.cluster.registry`.
         reserved: Resources that are not allocatable (`systemReserved`), such as `{"cpu": "1"}`.
+        pod_cgroups: Whether each pod gets a cgroup below that of the machine. Without such a
+            cgroup, an in-place resize crashes the kubelet.
+        snapshotter: containerd's snapshotter. `native` works on every file system, but copies the
+            image for each container. `overlayfs` is much faster for large images.
+        registry_module: The Python module that serves the images.
+        kubelet_settings: Fields of the KubeletConfiguration that override those of this module.
     """
 
     programs: Mapping[str, Path] = field(default_factory=dict)
     reserved: Mapping[str, str] = field(default_factory=dict)
+    pod_cgroups: bool = False
+    snapshotter: str = "native"
+    registry_module: str = registry.__name__
+    kubelet_settings: Mapping[str, object] = field(default_factory=dict)
 
 
 class KubeletUnavailable(RuntimeError):
@@ -108,19 +120,20 @@ def define_node_processes(
     folder = machine.folder
     mirror = f"http://{machine.address}:{_REGISTRY_PORT}"
     containerd_config = folder / "containerd.toml"
-    containerd_config.write_text(_CONTAINERD.format(folder=folder, cni=_CNI, socket=_SOCKET))
+    containerd_config.write_text(
+        _CONTAINERD.format(folder=folder, cni=_CNI, socket=_SOCKET, snapshotter=options.snapshotter)
+    )
+    if options.pod_cgroups:
+        _create_root_cgroup(machine)
     _write(folder / "registries/_default/hosts.toml", _MIRROR.format(url=mirror))
     _write(folder / "cni/pods.conflist", json.dumps(_build_cni_config(machine)))
     _write(folder / "resolv.conf", f"nameserver {machine.host}\n")
     kubelet_config = folder / "kubelet.json"
-    _write(kubelet_config, json.dumps(_settings(machine, options, authority)))
-    programs = [f"{program}={path}" for program, path in options.programs.items()]
+    _write(kubelet_config, json.dumps(_build_kubelet_config(machine, options, authority)))
+    programs = [f"{program}={path.absolute()}" for program, path in options.programs.items()]
     registry_command = [
-        sys.executable,
-        registry.__file__,
-        machine.address,
-        _REGISTRY_PORT,
-        *programs,
+        *("env", f"--chdir={_REPOSITORY}", sys.executable, "-m", options.registry_module),
+        *(machine.address, _REGISTRY_PORT, *programs),
     ]
     kubelet_command = [
         *(binary, f"--config={kubelet_config}", f"--kubeconfig={kubeconfig}"),
@@ -169,8 +182,22 @@ def _build_cni_config(machine: Machine) -> Object:
     return {"cniVersion": "0.4.0", "name": "pods", "plugins": plugins}
 
 
-# Scripts outside of this repository replace `_settings` and `_CONTAINERD`.
-def _settings(machine: Machine, options: NodeOptions, authority: Path) -> Object:
+def _create_root_cgroup(machine: Machine) -> None:
+    """Create the cgroup below which the kubelet creates those of pods. The machine removes it."""
+    is_version_2 = (_CGROUPS / "cgroup.controllers").exists()
+    for hierarchy in [_CGROUPS] if is_version_2 else _CGROUPS.iterdir():
+        cgroup = hierarchy / machine.cgroup
+        cgroup.mkdir(exist_ok=True)
+        if hierarchy.name == "cpu":
+            # All containers together would otherwise get the CPU share of a single host process.
+            (cgroup / "cpu.shares").write_text("16384")
+        if hierarchy.name == "cpuset":
+            # A new cpuset is empty, so no process could join it.
+            for name in ("cpuset.cpus", "cpuset.mems"):
+                (cgroup / name).write_text((hierarchy / name).read_text())
+
+
+def _build_kubelet_config(machine: Machine, options: NodeOptions, authority: Path) -> Object:
     """Return the kubelet configuration. Omitted settings keep the Kubernetes defaults."""
     return {
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
@@ -182,8 +209,8 @@ def _settings(machine: Machine, options: NodeOptions, authority: Path) -> Object
         "containerRuntimeEndpoint": f"unix:///{_SOCKET}",
         "cgroupDriver": "cgroupfs",
         "cgroupRoot": f"/{machine.cgroup}",
-        # Other software may manage the host's cgroups.
-        "cgroupsPerQOS": False,
+        # This is off by default, because other software may manage the host's cgroups.
+        "cgroupsPerQOS": options.pod_cgroups,
         "enforceNodeAllocatable": [],
         "failCgroupV1": False,
         "failSwapOn": False,
@@ -201,4 +228,5 @@ def _settings(machine: Machine, options: NodeOptions, authority: Path) -> Object
         "eventRecordQPS": 0,
         "evictionHard": {"nodefs.available": "0%", "imagefs.available": "0%"},
         "imageGCHighThresholdPercent": 100,
+        **options.kubelet_settings,
     }

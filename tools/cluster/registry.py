@@ -12,21 +12,24 @@ This lets any manifest start a container without internet access. To serve until
   (see `tools.cluster.mcs_image`).
 """
 
+import functools
 import hashlib
 import io
 import json
+import re
 import shutil
 import subprocess
 import sys
 import tarfile
 from base64 import b64encode
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-# Scripts outside of this repository subclass `Registry` and `_Handler`, and use private names of
-# this module.
+Entry = tuple[tarfile.TarInfo, bytes]
+"""A file, folder or link of an image layer, and its content."""
+
 _CREDENTIALS = "Basic " + b64encode(b"puller:secret").decode()
 _MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 _CONFIG = "application/vnd.oci.image.config.v1+json"
@@ -59,27 +62,38 @@ class Image:
 
 
 class Registry(ThreadingHTTPServer):
-    """An HTTP server for the part of the OCI distribution API that is needed to pull images."""
+    """An HTTP server for the part of the OCI distribution API that is needed to pull images.
+
+    A subclass can serve other images by overriding `create_image`.
+
+    Attributes:
+        base_layer: The layer with busybox.
+    """
 
     def __init__(self, address: str, port: int, programs: Mapping[str, Path]) -> None:
         super().__init__((address, port), _Handler)
-        self._base = _layer(_list_busybox_entries())
+        self.base_layer = build_layer(_list_busybox_entries())
         self._programs = {name: _build_program_layer(name, path) for name, path in programs.items()}
-        self._images: dict[str, Image] = {}
+        self._images: dict[tuple[str, str], Image] = {}
 
-    def image(self, name: str) -> Image:
-        """Return the image with this name, and create it on first use.
+    def find_image(self, name: str, reference: str) -> Image | None:
+        """Return the image with this name and tag or digest, and create it on first use."""
+        if (name, reference) not in self._images:
+            image = self.create_image(name, reference)
+            if image is None:
+                return None
+            self._images[name, reference] = self._images[name, _digest(image.manifest)] = image
+        return self._images[name, reference]
 
-        Each name gets a different digest, because the kubelet would otherwise mix up the image
-        names.
-        """
-        if name not in self._images:
-            program = name.rpartition("/")[2]
-            layers, entrypoint = [self._base], "/bin/start"
-            if program in self._programs:
-                layers, entrypoint = [self._base, self._programs[program]], program
-            self._images[name] = _build_image(name, layers, entrypoint)
-        return self._images[name]
+    def create_image(self, name: str, tag: str) -> Image | None:  # noqa: ARG002 (for subclasses)
+        """Build the image with this name and tag, or return None if no such image exists."""
+        if "missing" in name:
+            return None
+        program = name.rpartition("/")[2]
+        if program in self._programs:
+            layers = [self.base_layer, self._programs[program]]
+            return build_image(name, layers, {"Entrypoint": [program]})
+        return build_image(name, [self.base_layer], {"Entrypoint": ["/bin/start"]})
 
     def blob(self, digest: str) -> bytes | None:
         """Return the blob with this digest from any image requested so far, or None."""
@@ -101,10 +115,11 @@ class _Handler(BaseHTTPRequestHandler):
         name = f"{query}/{name}"
         if "private" in name and self.headers.get("Authorization") != _CREDENTIALS:
             self._answer(401, b"", {"WWW-Authenticate": 'Basic realm="registry"'})
-        elif "missing" in name:
-            self._answer(404, b"{}", {})
         elif kind == "manifests":
-            self._answer(200, self.server.image(name).manifest, {"Content-Type": _MANIFEST})
+            if image := self.server.find_image(name, reference):
+                self._answer(200, image.manifest, {"Content-Type": _MANIFEST})
+            else:
+                self._answer(404, b"{}", {})
         elif kind == "blobs":
             blob = self.server.blob(reference)
             self._answer(404 if blob is None else 200, blob or b"", {})
@@ -127,15 +142,23 @@ class _Handler(BaseHTTPRequestHandler):
             self.wfile.write(body)
 
 
-def _build_image(name: str, layers: list[bytes], entrypoint: str) -> Image:
+def build_image(title: str, layers: list[bytes], settings: Mapping[str, object]) -> Image:
+    """Return an image that consists of these layers.
+
+    Args:
+        title: A label that gives the image its own digest. The kubelet would otherwise mix up the
+            names of images with the same content.
+        layers: The uncompressed layers, from the bottom to the top.
+        settings: Fields of the OCI image configuration, such as `Entrypoint` and `User`.
+    """
     config = {
         "architecture": "amd64",
         "os": "linux",
         "config": {
-            "Entrypoint": [entrypoint],
             "Env": ["PATH=/bin"],
             "WorkingDir": "/",
-            "Labels": {"org.opencontainers.image.title": name},
+            "Labels": {"org.opencontainers.image.title": title},
+            **settings,
         },
         "rootfs": {"type": "layers", "diff_ids": [_digest(layer) for layer in layers]},
     }
@@ -154,36 +177,50 @@ def _descriptor(media_type: str, blob: bytes) -> dict[str, object]:
     return {"mediaType": media_type, "digest": _digest(blob), "size": len(blob)}
 
 
+# Many images share a large layer, whose digest is needed several times for each image.
+@functools.cache
 def _digest(blob: bytes) -> str:
     return f"sha256:{hashlib.sha256(blob).hexdigest()}"
 
 
-def _list_busybox_entries() -> list[tuple[tarfile.TarInfo, bytes]]:
+def _list_busybox_entries() -> list[Entry]:
     """Return the tar entries of the base layer."""
     path = shutil.which("busybox")
     if path is None:
         raise FileNotFoundError("busybox is not on PATH: install the Debian package busybox-static")
     applets = subprocess.run([path, "--list"], capture_output=True, text=True, check=True).stdout
-    entries = [_entry("bin", type=tarfile.DIRTYPE), _entry("etc", type=tarfile.DIRTYPE)]
-    entries += [_entry(name, type=tarfile.DIRTYPE, mode=mode) for name, mode in _FOLDERS.items()]
-    # Images that are built with ko, such as Tekton's, have their programs in /ko-app.
-    entries.append(_entry("ko-app", type=tarfile.SYMTYPE, linkname="bin"))
-    entries.append(_entry("bin/busybox", Path(path).read_bytes()))
+    entries = [build_entry("bin", type=tarfile.DIRTYPE), build_entry("etc", type=tarfile.DIRTYPE)]
     entries += [
-        _entry(f"bin/{name}", type=tarfile.SYMTYPE, linkname="busybox")
+        build_entry(name, type=tarfile.DIRTYPE, mode=mode) for name, mode in _FOLDERS.items()
+    ]
+    # Images that are built with ko, such as Tekton's, have their programs in /ko-app.
+    entries.append(build_entry("ko-app", type=tarfile.SYMTYPE, linkname="bin"))
+    entries.append(build_entry("bin/busybox", Path(path).read_bytes()))
+    entries += [
+        build_entry(f"bin/{name}", type=tarfile.SYMTYPE, linkname="busybox")
         for name in applets.split()
         if name != "busybox" and f"bin/{name}" not in _FILES
     ]
-    return [*entries, *(_entry(name, text.encode()) for name, text in _FILES.items())]
+    return [*entries, *(build_entry(name, text.encode()) for name, text in _FILES.items())]
+
+
+def list_host_program_entries(names: Iterable[str], folder: str) -> list[Entry]:
+    """Return entries for programs of this host in `folder`, and for their shared libraries."""
+    files = {f"{folder}/{name}": Path(shutil.which(name) or name) for name in names}
+    command = ["ldd", *map(str, files.values())]
+    libraries = subprocess.run(command, capture_output=True, text=True, check=True).stdout
+    files |= {path.lstrip("/"): Path(path) for path in re.findall(r"(/\S+) \(0x", libraries)}
+    return [build_entry(name, path.read_bytes()) for name, path in files.items()]
 
 
 def _build_program_layer(name: str, path: Path) -> bytes:
     if path.suffix == ".tar":
         return path.read_bytes()
-    return _layer([_entry(f"bin/{name}", path.read_bytes())])
+    return build_layer([build_entry(f"bin/{name}", path.read_bytes())])
 
 
-def _entry(name: str, content: bytes = b"", **fields: object) -> tuple[tarfile.TarInfo, bytes]:
+def build_entry(name: str, content: bytes = b"", **fields: object) -> Entry:
+    """Return an entry of a layer. The fields are attributes of `tarfile.TarInfo`."""
     info = tarfile.TarInfo(name)
     info.mode, info.size = 0o755, len(content)
     for field, value in fields.items():
@@ -191,7 +228,8 @@ def _entry(name: str, content: bytes = b"", **fields: object) -> tuple[tarfile.T
     return info, content
 
 
-def _layer(entries: list[tuple[tarfile.TarInfo, bytes]]) -> bytes:
+def build_layer(entries: list[Entry]) -> bytes:
+    """Return an uncompressed layer with these entries."""
     archive = io.BytesIO()
     with tarfile.open(fileobj=archive, mode="w") as tar:
         for info, content in entries:
@@ -199,12 +237,13 @@ def _layer(entries: list[tuple[tarfile.TarInfo, bytes]]) -> bytes:
     return archive.getvalue()
 
 
-def main() -> None:
-    """Run the registry until the process is killed."""
+def serve(registry_class: type[Registry]) -> None:
+    """Run a registry with the arguments of the command line until the process is killed."""
     address, port, *programs = sys.argv[1:]
     pairs = (argument.partition("=") for argument in programs)
-    Registry(address, int(port), {name: Path(path) for name, _, path in pairs}).serve_forever()
+    paths = {name: Path(path) for name, _, path in pairs}
+    registry_class(address, int(port), paths).serve_forever()
 
 
 if __name__ == "__main__":
-    main()
+    serve(Registry)
