@@ -11,8 +11,8 @@ the first of these sources that has it:
 
 The cache has a folder for each part, version and content of its module, so it is never stale. A
 file lock keeps parallel runs from building the same part twice. `MCS_KUBERNETES=1.37` selects
-another minor version of Kubernetes. `python -m tools.installation.parts kueue` prints a part's
-paths.
+another minor version of Kubernetes, and `MCS_KUBERNETES=1.36.3` selects an exact version.
+`python -m tools.installation.parts kueue` prints a part's paths.
 """
 
 import hashlib
@@ -35,7 +35,16 @@ MODULES = Path(__file__).parents[1] / "go"
 _PROGRESS_INTERVAL_S = 15.0
 # The linker strips debug information, so the compiler need not spend time on it.
 _NO_DEBUG_INFO = "-gcflags=all=-dwarf=false"
-_KUBERNETES_STAMPS = ("k8s.io/component-base/version", "k8s.io/client-go/pkg/version")
+_KUBERNETES_STAMPS = tuple(
+    f"{package}.{variable}"
+    for package in ("k8s.io/component-base/version", "k8s.io/client-go/pkg/version")
+    for variable in (
+        "gitVersion={version}",
+        "gitMajor={major}",
+        "gitMinor={minor}",
+        "gitTreeState=clean",
+    )
+)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -55,6 +64,7 @@ class Part:
         links: The target of each symbolic link to restore, because Go module archives omit links.
         edits: The old and the new text for each source file to patch before the build.
         conda_packages: The conda-forge packages that contain the same programs.
+        unoptimized: A pattern of Go packages to compile without optimization, which is faster.
     """
 
     module: str
@@ -64,6 +74,7 @@ class Part:
     links: dict[str, str] = field(default_factory=dict, repr=False)
     edits: dict[str, tuple[str, str]] = field(default_factory=dict, repr=False)
     conda_packages: tuple[str, ...] = field(default=(), repr=False)
+    unoptimized: str = field(default="", repr=False)
 
 
 PARTS = {
@@ -98,16 +109,7 @@ PARTS = {
                 *("kubectl", "kubelet", "kube-proxy"),
             )
         },
-        stamps=tuple(
-            f"{package}.{variable}"
-            for package in _KUBERNETES_STAMPS
-            for variable in (
-                "gitVersion={version}",
-                "gitMajor={major}",
-                "gitMinor={minor}",
-                "gitTreeState=clean",
-            )
-        ),
+        stamps=_KUBERNETES_STAMPS,
         version_arguments={
             "kube-apiserver": ("--version",),
             "kube-controller-manager": ("--version",),
@@ -117,6 +119,16 @@ PARTS = {
             "kube-proxy": ("--version",),
         },
         conda_packages=("kubernetes-server", "kubernetes-node", "kubernetes-client"),
+    ),
+    "conformance": Part(
+        module="k8s.io/kubernetes",
+        packages={
+            "conformance": "mcs.local/tools/conformance",
+            "agnhost": "k8s.io/kubernetes/test/images/agnhost",
+            "nonewprivs": "k8s.io/kubernetes/test/images/nonewprivs",
+        },
+        stamps=_KUBERNETES_STAMPS,
+        unoptimized="k8s.io/kubernetes/test/...",
     ),
     "argo": Part(
         module="github.com/argoproj/argo-workflows/v3",
@@ -181,6 +193,7 @@ PARTS = {
 
 # These third-party controllers are slow to compile, so `main` builds them only if they are named.
 CONTROLLERS = ("kueue", "karpenter", "tekton", "jobset", "kuberay", "trainer")
+_ONLY_IF_NAMED = (*CONTROLLERS, "conformance")
 
 
 class BuildFailed(RuntimeError):
@@ -245,15 +258,15 @@ def get_kubernetes_minor() -> tuple[int, int]:
 
 
 def _get_kubernetes_override(name: str) -> str:
-    """Return the minor version that `MCS_KUBERNETES` selects, such as `v1.33`.
+    """Return the version that `MCS_KUBERNETES` selects, such as `v1.33` or `v1.33.4`.
 
     The result is empty for other parts, and if the variable is unset or names the pinned version.
     """
     selected = os.environ.get("MCS_KUBERNETES", "")
     if not selected or name != "kubernetes":
         return ""
-    minor = f"v{selected.removeprefix('v')}"
-    return "" if _read_pinned_version(MODULES / name, name).startswith(f"{minor}.") else minor
+    version, pinned = f"v{selected.removeprefix('v')}", _read_pinned_version(MODULES / name, name)
+    return "" if f"{pinned}.".startswith(f"{version}.") else version
 
 
 def _get_module_folder(name: str) -> Path:
@@ -261,15 +274,15 @@ def _get_module_folder(name: str) -> Path:
 
     If `MCS_KUBERNETES` selects another version, these files are first generated in the cache.
     """
-    minor = _get_kubernetes_override(name)
-    if not minor:
+    version = _get_kubernetes_override(name)
+    if not version:
         return MODULES / name
     from tools.installation.kubernetes_module import find_newest_patch, write_module
 
-    folder = get_cache_folder() / "modules" / f"kubernetes-{minor}"
+    folder = get_cache_folder() / "modules" / f"kubernetes-{version}"
     with lock_exclusively(folder):
         if not (folder / "go.sum").exists():
-            write_module(find_newest_patch(minor), folder)
+            write_module(version if version.count(".") == 2 else find_newest_patch(version), folder)
     return folder
 
 
@@ -333,6 +346,8 @@ def _build(name: str, programs: list[str], folder: Path) -> None:
     with tempfile.TemporaryDirectory(dir=folder.parent, prefix=f".{name}-") as scratch:
         module = _get_module_folder(name)
         source_flags = _patch_source(name, module, Path(scratch))
+        if part.unoptimized:
+            source_flags.append(f"-gcflags={part.unoptimized}=-N -l -dwarf=false")
         for program in programs:
             target = Path(scratch) / program
             command = [
@@ -403,8 +418,8 @@ def _print_progress(text: str) -> None:
 
 
 def main() -> None:
-    """Install the named parts and print their paths. The default is all except `CONTROLLERS`."""
-    for name in sys.argv[1:] or [name for name in PARTS if name not in CONTROLLERS]:
+    """Install the named parts and print their paths. The default omits the slowest parts."""
+    for name in sys.argv[1:] or [name for name in PARTS if name not in _ONLY_IF_NAMED]:
         if name not in PARTS:
             sys.exit(f"parts: unknown part {name!r}: choose from {', '.join(PARTS)}")
         if not is_built(name):

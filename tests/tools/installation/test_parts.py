@@ -155,3 +155,14 @@ def test_linker_flags_embed_the_kubernetes_version():
 def test_a_failed_build_reports_the_compiler_output(tmp_path):
     with pytest.raises(parts.BuildFailed, match="no such compiler"):
         parts._run_build("x", ["sh", "-c", "echo no such compiler; exit 1"], tmp_path)
+
+
+def test_the_mcs_kubernetes_variable_selects_an_exact_version(cache, monkeypatch):
+    def write_module(version, folder):
+        folder.mkdir()
+        (folder / "go.mod").write_text(f"require k8s.io/kubernetes {version}\n")
+
+    monkeypatch.setattr("tools.installation.kubernetes_module.write_module", write_module)
+    monkeypatch.setenv("MCS_KUBERNETES", "1.33.2")
+
+    assert parts.get_version("kubernetes") == "v1.33.2"

@@ -1,0 +1,1 @@
+"""A runner for Kubernetes' own end-to-end tests with remote pods. See `make conformance`."""

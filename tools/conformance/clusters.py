@@ -1,0 +1,172 @@
+"""The two clusters of a conformance run. Tests use the source, and their pods run in the target."""
+
+import asyncio
+import json
+import os
+import shutil
+import subprocess
+from collections.abc import Iterable
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from mcs.kubernetes.consent import OPEN_ALL
+from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS, TARGET_LABELS, Keys
+from tools.cluster import kubelet
+from tools.cluster.commands import Options
+from tools.cluster.kubelet import NodeOptions
+from tools.cluster.machine import Machine
+from tools.conformance import images
+from tools.federation import Federation
+from tools.installation import debian_packages, parts
+
+SOURCE, TARGET = "c1", "c2"
+NAMESPACE_PREFIX = "e2e-"
+_ELECT_LABEL = "conformance/elect"
+NAMESPACE_LABELS = {
+    NAMESPACE_LABEL: NAMESPACE_ENABLED,
+    TARGET_LABELS + TARGET: OPEN_ALL,
+    _ELECT_LABEL: "true",
+}
+"""The labels of each test namespace in the source."""
+
+_NODE = NodeOptions(
+    pod_cgroups=True,
+    snapshotter="overlayfs",
+    registry_module=images.__name__,
+    # Many tests wait until a volume follows its ConfigMap, which takes up to one sync period.
+    kubelet_settings={"syncFrequency": "10s", "maxPods": 120},
+)
+# With the default rate limit, the deletion of hundreds of namespaces delays the other controllers.
+_OPTIONS = Options(client_qps=100)
+_SAVED_RESOURCES = (
+    *("api/v1/pods", "api/v1/events", "api/v1/services"),
+    "apis/discovery.k8s.io/v1/endpointslices",
+)
+_ELECT_PATH, _CLUSTERNAME_PATH = (
+    "/metadata/annotations/" + key.replace("/", "~1")
+    for key in (Keys().elect_annotation, Keys().clustername_annotation)
+)
+_ELECT_POLICY = f"""
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicy
+metadata: {{name: elect}}
+spec:
+  failurePolicy: Fail
+  reinvocationPolicy: Never
+  matchConstraints:
+    namespaceSelector: {{matchLabels: {{{_ELECT_LABEL}: "true"}}}}
+    resourceRules:
+    - {{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}}
+  mutations:
+  - patchType: JSONPatch
+    jsonPatch:
+      expression: >-
+        (has(object.metadata.annotations) ? [] :
+          [JSONPatch{{op: "add", path: "/metadata/annotations", value: {{}}}}]) + [
+        JSONPatch{{op: "add", path: "{_ELECT_PATH}", value: ""}},
+        JSONPatch{{op: "add", path: "{_CLUSTERNAME_PATH}", value: "{TARGET}"}}]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicyBinding
+metadata: {{name: elect}}
+spec: {{policyName: elect}}
+"""
+
+
+def install() -> None:
+    """Install the tests and everything that the clusters need.
+
+    The clusters get the Kubernetes version of the tests, unless `MCS_KUBERNETES` is set.
+    """
+    os.environ.setdefault("MCS_KUBERNETES", parts.get_version("conformance"))
+    kubelet.install()
+    debian_packages.install(images.DEBIAN_PACKAGES)
+    parts.download_source("conformance")
+    for name in ("conformance", "kubernetes", "etcd", "kwok", "coredns"):
+        parts.locate(name)
+
+
+class ConformanceFederation(Federation):
+    """A source and a target with relays, in which pods can reach nothing outside their cluster."""
+
+    def __init__(self) -> None:
+        super().__init__(SOURCE, TARGET, options=_OPTIONS, node=_NODE, relays=True)
+
+    async def start(self) -> None:
+        """Start the clusters, and elect all pods in namespaces that have `NAMESPACE_LABELS`."""
+        await super().start()
+        nats_port = urlsplit(self.nats.url).port
+        assert nats_port is not None
+        for plane in self.planes.values():
+            assert plane.machine is not None
+            raise_fence(plane.machine, nats_port)
+            plane.processes["kwok"].kill()
+        await self.planes[SOURCE].apply(_ELECT_POLICY)
+
+    async def open_namespace(self, name: str) -> None:
+        """Create a test's namespace in the target."""
+        labels = {NAMESPACE_LABEL: NAMESPACE_ENABLED, SOURCE_LABELS + SOURCE: NAMESPACE_ENABLED}
+        metadata = {"name": name, "labels": labels}
+        binding = {
+            "apiVersion": "rbac.authorization.k8s.io/v1",
+            "kind": "RoleBinding",
+            "metadata": {"name": "mcs-agent-exec", "namespace": name},
+            "roleRef": {"kind": "ClusterRole", "name": "mcs-agent-exec"},
+            "subjects": [
+                {"kind": "ServiceAccount", "namespace": "mcs-system", "name": name}
+                for name in ("mcs-agent", "mcs-relay")
+            ],
+        }
+        await self.planes[TARGET].apply(
+            [{"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}, binding]
+        )
+
+    async def save_objects(self, namespaces: Iterable[str], file: Path) -> None:
+        """Write the pods, Events, Services and EndpointSlices of both clusters to a JSON file."""
+        saved = {}
+        for namespace in namespaces:
+            for cluster, plane in self.planes.items():
+                for group, _, resource in (path.rpartition("/") for path in _SAVED_RESOURCES):
+                    items = await plane.api.items(f"/{group}/namespaces/{namespace}/{resource}")
+                    for item in items:
+                        item["metadata"].pop("managedFields", None)
+                    saved[f"{cluster}/{namespace}/{resource}"] = items
+        await asyncio.to_thread(file.write_text, json.dumps(saved, indent=1))
+
+    def save_logs(self, folder: Path) -> None:
+        """Copy the logs of mcs and of the Kubernetes components to a folder."""
+        sources = {"mcs": self.folder, **{name: p.folder for name, p in self.planes.items()}}
+        for name, source in sources.items():
+            (folder / name).mkdir(parents=True, exist_ok=True)
+            for log in source.glob("*.log"):
+                shutil.copy(log, folder / name)
+
+
+def raise_fence(machine: Machine, nats_port: int) -> None:
+    """Let a machine and its pods connect to nothing on the outside except NATS and cluster DNS.
+
+    Connections from the host to the machine keep working.
+    """
+    host = ("-d", machine.host)
+    allowed = (
+        ("-d", f"{machine.host}/29", "-p", "tcp", "!", "--syn"),
+        (*host, "-p", "udp", "--dport", "53"),
+        (*host, "-p", "tcp", "--dport", "53"),
+        (*host, "-p", "tcp", "--dport", str(nats_port)),
+    )
+    # REJECT makes a connection fail at once. kube-proxy can accept packets before they reach that
+    # rule, so the table `mangle` drops whatever is left.
+    for table, chains, verdict in (
+        ("filter", ("OUTPUT", "FORWARD"), "REJECT"),
+        ("mangle", ("POSTROUTING",), "DROP"),
+    ):
+        commands = [
+            ("-N", "FENCE"),
+            *(("-A", "FENCE", *match, "-j", "RETURN") for match in allowed),
+            ("-A", "FENCE", "-j", verdict),
+            *(("-A", chain, "-o", "eth+", "-j", "FENCE") for chain in chains),
+        ]
+        for command in commands:
+            subprocess.run(
+                [*machine.enter_network, "iptables", "--wait", "-t", table, *command], check=True
+            )
