@@ -18,7 +18,7 @@ FAST = $(PYTEST) -p no:rerunfailures --dist worksteal
 SLOW = $(PYTEST) -n $(WORKERS) --dist loadfile --no-loadscope-reorder \
 	--reruns 1 --rerun-show-tracebacks -r aR --durations 20 --durations-min 5
 
-.PHONY: help demo demo-kubernetes docs docs-serve lint lock check test test-e2e test-soak test-all test-kubernetes sim chaos differential parts chart image wheel plugin release bench bench-full clean
+.PHONY: help demo demo-kubernetes docs docs-serve lint lock check test test-e2e test-soak test-all test-kubernetes sim chaos differential conformance parts chart image wheel plugin release bench bench-full clean
 
 help:
 	@echo "make demo             show mcs with two simulated clusters in this terminal"
@@ -34,6 +34,7 @@ help:
 	@echo "make sim SEEDS=1000   run or resume the simulator on many seeds (FROM=… sets the first seed)"
 	@echo "make chaos SEED=7     kill and pause real processes at random (SECONDS=… sets the duration)"
 	@echo "make differential SEED=7 CASES=300   compare plain and elected pods on three control planes"
+	@echo "make conformance      run Kubernetes' own tests with remote pods (FOCUS=regex selects tests)"
 	@echo "make chart            regenerate the Helm chart after changing manifests or options"
 	@echo "make image            build a reproducible image for amd64 and arm64 (IMAGE=… pushes it)"
 	@echo "make plugin URL=…     build the Krew archive and manifest for this platform in dist/"
@@ -93,6 +94,11 @@ chaos: $(VENV)/ready
 differential: $(VENV)/ready
 	MCS_DIFFERENTIAL_SEED=$(or $(SEED),1) MCS_DIFFERENTIAL_FROM=$(FROM) \
 		MCS_DIFFERENTIAL_CASES=$(or $(CASES),300) $(PYTEST) -s tests/differential/test_differential.py
+
+# Make and the shell must not expand FOCUS, because it is a regular expression.
+conformance: export MCS_CONFORMANCE_FOCUS := $(value FOCUS)
+conformance: $(VENV)/ready
+	$(BIN)/python -m tools.conformance --focus="$$MCS_CONFORMANCE_FOCUS" $(ARGS)
 
 sim: $(VENV)/ready
 	$(BIN)/python -m simulator --from $(FROM) --seeds $(SEEDS) --journal .sim/$(FROM)-$(SEEDS).jsonl $(ARGS)
