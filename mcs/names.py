@@ -116,6 +116,11 @@ class Keys(msgspec.Struct, frozen=True):
         return self.key("identity")
 
     @property
+    def tokens_annotation(self) -> str:
+        """The delegate annotation that names the Secret with the tokens from its source."""
+        return self.key("tokens")
+
+    @property
     def group_annotation(self) -> str:
         """The pod annotation that names the pod's group, which is placed all or nothing."""
         return self.key("group")

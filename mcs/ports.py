@@ -649,7 +649,8 @@ class Cluster(Protocol):
         """Create an object, or post to a subresource of an existing object.
 
         To post to a subresource such as `binding`, pass `name` and `subresource`. A binding also
-        needs `metadata.name` in the manifest. The result is then an empty object.
+        needs `metadata.name` in the manifest. The result is then an empty object, except for the
+        subresource `token` of a ServiceAccount.
 
         With `dry_run`, the request goes through admission, including webhooks, but nothing is
         stored.

@@ -47,6 +47,7 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
         joined_networks: Name patterns of the targets whose pod IPs are reachable from this cluster.
         relay: Whether `mcs relay` runs in the agent's namespace.
         stand_in_image: The container image of stand-in pods, or "" to create no stand-ins.
+        token_renewal_s: The longest interval between renewals of a delegate's tokens.
         pools: The node pools that can scale up. Their node counts are not set.
         falls_back: Whether waiting pods may run in this cluster while no scheduler is active.
         heartbeat_s: The interval between heartbeats. By default, a cluster is considered lost after
@@ -67,6 +68,7 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
     joined_networks: tuple[str, ...] = ()
     relay: bool = False
     stand_in_image: str = ""
+    token_renewal_s: float = 1800.0
     pools: tuple[NodePoolObserved, ...] = ()
     falls_back: bool = True
     heartbeat_s: float = 5.0

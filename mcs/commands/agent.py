@@ -90,6 +90,14 @@ from mcs.commands.cli_support.processes import (
     "cluster. It requires --relay. Default: Services reach remote pods through the agent.",
 )
 @option_with_env_var(
+    "--token-renewal SECONDS",
+    "token_renewal_s",
+    type=click.FloatRange(min=1),
+    default=1800.0,
+    help="Longest interval between renewals of the ServiceAccount tokens that delegates in this "
+    "cluster get from their source. A token is always renewed at half of its lifetime.",
+)
+@option_with_env_var(
     "--pool POOL",
     "pools",
     multiple=True,

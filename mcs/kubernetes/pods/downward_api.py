@@ -31,13 +31,16 @@ _CONTAINERS: Final = ("containers", "initContainers")
 _ALL_LABELS: Final = "metadata.labels"
 
 
-def rewrite_field_refs(spec: Json, labels: Mapping[str, str], keys: Keys) -> dict[str, str]:
+def rewrite_field_refs(
+    spec: Json, labels: Mapping[str, str], keys: Keys, *, finds_proxy: bool = False
+) -> dict[str, str]:
     """Rewrite the `fieldRef` paths of a delegate's spec in place to read the proxy's values.
 
     Args:
         spec: The spec of the delegate.
         labels: The labels of the proxy.
         keys: The annotation and label keys of mcs.
+        finds_proxy: Whether the pod uses its source's API server, where its name is the proxy's.
 
     Returns:
         Additional annotations that the delegate needs for the new paths.
@@ -49,7 +52,7 @@ def rewrite_field_refs(spec: Json, labels: Mapping[str, str], keys: Keys) -> dic
         _ALL_LABELS: f"metadata.annotations['{keys.proxy_labels_annotation}']",
     }
     annotations: dict[str, str] = {}
-    for reference in _find_field_refs(spec):
+    for reference in _find_field_refs(spec, finds_proxy=finds_proxy):
         path = reference.get("fieldPath")
         if path == _ALL_LABELS:
             annotations[keys.proxy_labels_annotation] = _format_labels_file(labels)
@@ -72,14 +75,14 @@ def set_spark_driver_pod_name(spec: Json, name: str) -> None:
             arguments[index:index] = ["--conf", f"spark.kubernetes.driver.pod.name={name}"]
 
 
-def _find_field_refs(spec: Json) -> Iterator[Json]:
+def _find_field_refs(spec: Json, *, finds_proxy: bool) -> Iterator[Json]:
     """Return the `fieldRef` objects to rewrite in environment variables and volumes."""
     parents = [
         get_dict(variable, "valueFrom")
         for kind in _CONTAINERS
         for container in get_list(spec, kind)
         for variable in get_list(container, "env")
-        if not _needs_delegate_name(variable)
+        if finds_proxy or not _needs_delegate_name(variable)
     ]
     for volume in get_list(spec, "volumes"):
         sources = [volume, *get_list(get_dict(volume, "projected"), "sources")]
