@@ -21,6 +21,7 @@ from mcs.adapters.kubernetes.transport import CONNECTIONS, ApiServerTransport
 from mcs.adapters.kubernetes.watch import WATCH_TIMEOUT_S, get_idle_timeout_s, read_watch_events
 from mcs.errors import Expired, Invalid
 from mcs.kubernetes.kinds import Kind, MetadataOnlyObject, Object
+from mcs.kubernetes.objects.tokens import TOKEN_SUBRESOURCE
 from mcs.ports import Manifest, ObjectListResult, Patch, WatchEvent
 
 T = TypeVar("T", bound=Object)
@@ -112,14 +113,16 @@ class KubernetesCluster(ApiServerTransport):
     ) -> T:
         """Create an object, or post to a subresource of an existing object.
 
-        For a subresource the result is an empty object, because the response has only a status.
+        For a subresource other than `token`, the result is an empty object, because the response
+        has only a status.
         """
         path = _build_path(kind, namespace, name, subresource) + ("?dryRun=All" if dry_run else "")
         where = self._describe_request(
             "create", kind, namespace, name or _get_manifest_name(manifest), subresource
         )
         data = await self.send("POST", path, where, _encode(manifest))
-        return kind.type() if subresource else get_decoder(kind).decode_object(data)
+        has_object = subresource in {"", TOKEN_SUBRESOURCE}
+        return get_decoder(kind).decode_object(data) if has_object else kind.type()
 
     async def patch(
         self,

@@ -31,6 +31,12 @@ from mcs.ports import Cluster, Patch
 _SAFE_PHRASES: Final = ("exceeded quota", "cannot create resource", "cannot patch resource")
 
 
+def describe_error_without_content(error: ClusterError) -> str:
+    """Describe a failed write of a Secret or ConfigMap, without quoting the object's content."""
+    is_safe = any(phrase in error.message for phrase in _SAFE_PHRASES)
+    return error.message if is_safe else type(error).__name__
+
+
 class CopyWriter:
     """A client that creates, updates, lists and deletes copies in one cluster."""
 
@@ -71,8 +77,7 @@ class CopyWriter:
             await self._delete_unchanged(key, existing)
             written = await self._cluster.create(kind, manifest, namespace=key.namespace)
         except (Forbidden, Invalid) as error:
-            is_safe = any(phrase in error.message for phrase in _SAFE_PHRASES)
-            reason = error.message if is_safe else type(error).__name__
+            reason = describe_error_without_content(error)
             return f"the target refused the copy of {key.kind} {key.name}: {reason}"
         except ClusterError as error:
             status = f" (HTTP {error.code})" if error.code else ""

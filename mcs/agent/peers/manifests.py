@@ -23,6 +23,7 @@ from mcs.errors import BadManifest, NoAnswer, Unavailable
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.pods.delegate import build_delegate_manifest, compute_manifest_digest
+from mcs.kubernetes.pods.identity import make_token_secret_name
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.names import Keys, PodKey
 from mcs.ports import Clock
@@ -188,6 +189,7 @@ def build_delegate(placement: Placement, pod_manifest: str, keys: Keys) -> Json:
         uid=placement.uid,
         attempt=placement.attempt,
         name=placement.delegate,
+        token_secret=make_token_secret_name(placement.id) if placement.uses_source_identity else "",
     )
 
 

@@ -155,11 +155,13 @@ class TaskResultCollector:
     def get_state(self, proxy: Pod, latest_placement: Placement | None) -> WorkflowResultsState:
         """Return whether a proxy's Argo task results are pending, complete or lost.
 
-        The results of a local pod are already in the right cluster, so they count as complete.
+        The results of a local pod, and of a pod with its source's identity, are already in the
+        right cluster. They count as complete.
         """
         if (
             latest_placement is None
             or latest_placement.target == self._name
+            or latest_placement.uses_source_identity
             or not get_task_result_name(proxy)
         ):
             return WorkflowResultsState()

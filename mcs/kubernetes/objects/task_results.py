@@ -59,10 +59,11 @@ def list_task_result_dependencies(pod: Pod) -> tuple[Dependency, ...]:
     return (Dependency(kind=ROLES.name, name=RESULTS_ROLE),) if get_task_result_name(pod) else ()
 
 
-def isolate_argo_task_result(delegate: Json) -> Json:
+def isolate_argo_task_result(delegate: Json, *, keeps_identity: bool = False) -> Json:
     """Return a delegate manifest whose Argo task result cannot clash with the target's own Argo.
 
-    The delegate writes the result under its own name and with the instance ID of mcs.
+    The delegate writes the result under its own name and with the instance ID of mcs. A delegate
+    that keeps its identity writes the result in its source, so only the pod itself is marked.
     """
     metadata, spec = cast(Json, delegate["metadata"]), cast(Json, delegate["spec"])
     if NODE_ID_ANNOTATION not in cast(Json, metadata["annotations"]):
@@ -74,7 +75,7 @@ def isolate_argo_task_result(delegate: Json) -> Json:
             for container in get_list(spec, group)
         ]
         for group in _CONTAINERS
-        if group in spec
+        if group in spec and not keeps_identity
     }
     return {**delegate, "metadata": {**metadata, "labels": labels}, "spec": {**spec, **writers}}
 

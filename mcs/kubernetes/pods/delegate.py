@@ -2,7 +2,8 @@
 
 Fields that tie the pod to its source cluster are removed. The garbage collector would delete a
 delegate whose owner is in another cluster. The target's admission plugins set their own priority,
-overhead and service account token, and reject other values.
+overhead and service account token, and reject other values. A delegate whose source lends its
+ServiceAccount gets the source's tokens instead (see `identity`).
 
 The delegate keeps the pod's labels, except those that are meant only for controllers in the source
 (see `source_only_keys`). The executor replaces the pod's controller with an object in the target,
@@ -26,18 +27,23 @@ from mcs.kubernetes.kinds import LAST_APPLIED
 from mcs.kubernetes.objects.copies import encode_copies_annotation, redirect_spec_to_copied_objects
 from mcs.kubernetes.objects.task_results import isolate_argo_task_result
 from mcs.kubernetes.pods import tolerations
+from mcs.kubernetes.pods.admitted_identity import (
+    ADMITTED_IDENTITY,
+    AZURE_WEBHOOK_LABEL,
+    AdmittedIdentity,
+)
 from mcs.kubernetes.pods.downward_api import (
     SPARK_PROPERTIES_FILE,
     rewrite_field_refs,
     set_spark_driver_pod_name,
 )
+from mcs.kubernetes.pods.identity import TOKEN_PATH, replace_token_secrets, use_source_identity
 from mcs.kubernetes.pods.match_label_keys import expand_match_label_keys
 from mcs.kubernetes.pods.mirror_record import encode_initial_value_digests
 from mcs.kubernetes.pods.scale_down import build_safe_to_evict_annotation
 from mcs.kubernetes.pods.source_only_keys import is_source_only_metadata_key
 from mcs.names import Keys, PodKey
 
-TOKEN_PATH: Final = "/var/run/secrets/kubernetes.io/serviceaccount"  # noqa: S105 # a well-known path
 CONTAINER_FIELDS: Final = ("containers", "initContainers", "ephemeralContainers")
 
 _DROPPED_FIELDS: Final = (
@@ -106,6 +112,7 @@ def build_delegate_manifest(
     uid: str,
     attempt: int,
     name: str,
+    token_secret: str = "",
 ) -> Json:
     """Build the manifest of a delegate from the user's pod.
 
@@ -118,31 +125,38 @@ def build_delegate_manifest(
         uid: The UID of the proxy.
         attempt: The number of the placement attempt.
         name: The name of the delegate.
+        token_secret: The name of the Secret for the source's tokens, if the pod keeps its identity.
 
     Raises:
         BadManifest: The user's pod is malformed.
     """
+    keeps_identity = bool(token_secret)
     try:
         user_pod = msgspec.json.decode(manifest, type=Json)
         msgspec.convert(user_pod, _PodSchema)
         metadata = get_dict(user_pod, "metadata")
         labels = cast(dict[str, str], get_dict(metadata, "labels"))
         spec = _remove_source_fields(get_dict(user_pod, "spec"))
+        spec = _keep_account(spec, user_pod) if keeps_identity else _remove_api_token(spec)
         _set_hostname(spec, pod.name)
         # Few pods need the following rewrites. A substring search in the JSON text is cheaper than
         # walking through every spec.
         if '"labelSelector"' in manifest:
             expand_match_label_keys(spec, labels)
-        if SPARK_PROPERTIES_FILE in manifest:
+        if SPARK_PROPERTIES_FILE in manifest and not keeps_identity:
             set_spark_driver_pod_name(spec, name)
         added_annotations = build_safe_to_evict_annotation(user_pod, pod.namespace)
         if '"fieldPath"' in manifest:
-            added_annotations |= rewrite_field_refs(spec, labels, keys)
+            added_annotations |= rewrite_field_refs(spec, labels, keys, finds_proxy=keeps_identity)
+        spec, copied = (
+            redirect_spec_to_copied_objects(spec, source) if target != source else (spec, ())
+        )
+        if keeps_identity and use_source_identity(spec, token_secret):
+            added_annotations[keys.tokens_annotation] = token_secret
     except _MALFORMED_ERRORS as error:
         raise BadManifest(f"unreadable manifest: {error}") from error
     annotations = cast(dict[str, str], get_dict(metadata, "annotations"))
     marks = _get_delegate_keys(keys)
-    spec, copied = redirect_spec_to_copied_objects(spec, source) if target != source else (spec, ())
     delegate: Json = {
         "apiVersion": "v1",
         "kind": "Pod",
@@ -150,7 +164,7 @@ def build_delegate_manifest(
             "name": name,
             "namespace": pod.namespace,
             "labels": {
-                **_select_labels(labels),
+                **_select_labels(labels, keeps_identity=keeps_identity),
                 marks.uid: uid,
                 marks.attempt: str(attempt),
                 marks.source: source,
@@ -166,7 +180,8 @@ def build_delegate_manifest(
         },
         "spec": spec,
     }
-    delegate = delegate if target == source else isolate_argo_task_result(delegate)
+    if target != source:
+        delegate = isolate_argo_task_result(delegate, keeps_identity=keeps_identity)
     digest = "" if "status" in user_pod else compute_manifest_digest(manifest)
     return _add_sync_annotations(delegate, digest, keys)
 
@@ -211,9 +226,14 @@ def _get_delegate_keys(keys: Keys) -> _DelegateKeys:
     )
 
 
-def _select_labels(labels: dict[str, str]) -> dict[str, str]:
+def _select_labels(labels: dict[str, str], *, keeps_identity: bool) -> dict[str, str]:
     """Return the labels of the user's pod that its delegate gets too, sorted by key."""
-    return {key: labels[key] for key in sorted(labels) if not is_source_only_metadata_key(key)}
+    selected = {key: labels[key] for key in sorted(labels) if not is_source_only_metadata_key(key)}
+    if keeps_identity:
+        # Azure's webhook in the target would not recognize the source's token volume, and would add
+        # a second volume with the same name.
+        selected.pop(AZURE_WEBHOOK_LABEL, None)
+    return selected
 
 
 def _select_annotations(annotations: dict[str, str], keys: Keys) -> dict[str, str]:
@@ -253,22 +273,35 @@ def _set_hostname(spec: Json, pod_name: str) -> None:
 
 
 def _remove_source_fields(user_spec: Json) -> Json:
-    """Return a pod spec without the fields, tolerations and token that only apply in the source."""
+    """Return a pod spec without the fields and tolerations that only apply in the source."""
     spec = {key: value for key, value in user_spec.items() if key not in _DROPPED_FIELDS}
     declared = cast(list[Json], spec.get("tolerations") or [])
     kept = [item for item in declared if not tolerations.is_default_toleration(item)]
     if len(kept) != len(declared):
         _set_or_remove(spec, "tolerations", kept)
-    tokens = _find_token_volumes(user_spec)
+    return spec
+
+
+def _keep_account(spec: Json, user_pod: Json) -> Json:
+    """Return a pod spec with the token volumes and the pull secrets of its source's account."""
+    admitted = msgspec.convert(get_dict(user_pod, ADMITTED_IDENTITY), AdmittedIdentity)
+    if admitted.pull_secrets:
+        spec["imagePullSecrets"] = [{"name": name} for name in admitted.pull_secrets]
+    return replace_token_secrets(spec)
+
+
+def _remove_api_token(spec: Json) -> Json:
+    """Remove the token for the source's API server from a pod spec, and return the spec."""
+    tokens = _find_token_volumes(spec)
     if tokens:
-        volumes = cast(list[Json], user_spec.get("volumes") or [])
+        volumes = cast(list[Json], spec.get("volumes") or [])
         _set_or_remove(
             spec, "volumes", [item for item in volumes if item.get("name") not in tokens]
         )
         for kind in CONTAINER_FIELDS:
             if kind in spec:
                 spec[kind] = [
-                    _remove_mounts(container, tokens) for container in get_list(user_spec, kind)
+                    _remove_mounts(container, tokens) for container in get_list(spec, kind)
                 ]
     return spec
 

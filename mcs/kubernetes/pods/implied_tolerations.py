@@ -21,15 +21,17 @@ import msgspec
 from mcs.errors import BadManifest
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Pod, PodSpec, TolerationSpec
+from mcs.kubernetes.pods.admitted_identity import AdmittedIdentity
 
 ADMITTED_TOLERATIONS: Final = "admittedTolerations"
 """The JSON key of `UserPodSentToTarget.admitted_tolerations`."""
 
 
 class UserPodSentToTarget(Pod, frozen=True, kw_only=True):
-    """The user's pod as sent to a target, with the tolerations from admission in the source."""
+    """The user's pod as sent to a target, with the values from admission in the source."""
 
     admitted_tolerations: tuple[TolerationSpec, ...] = ()
+    admitted_identity: AdmittedIdentity = AdmittedIdentity()
 
 
 _sent_pods: Final = msgspec.json.Decoder(UserPodSentToTarget)

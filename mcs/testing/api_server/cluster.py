@@ -29,6 +29,7 @@ import msgspec
 from mcs.adapters.kubernetes.decoding import get_decoder
 from mcs.errors import NotFound, Unreachable
 from mcs.kubernetes.kinds import NAMESPACES, PODS, Kind, Namespace, Object
+from mcs.kubernetes.objects.tokens import TOKEN_SUBRESOURCE
 from mcs.ports import (
     Clock,
     HttpExchange,
@@ -195,13 +196,15 @@ class MemoryCluster:
         subresource: str = "",
         dry_run: bool = False,
     ) -> T:
-        """Create an object, or bind or evict a pod."""
+        """Create an object, bind or evict a pod, or request a token."""
         body: Json = msgspec.json.decode(msgspec.json.encode(manifest))
         request = Request("create", kind, namespace, name, subresource, body)
         async with self._serve(request):
             if kind is PODS and subresource == "eviction":
                 self._registry.evict(request, body)
                 return kind.type()
+            if subresource == TOKEN_SUBRESOURCE:
+                return _decode(kind, msgspec.json.encode(self._registry.issue_token(request, body)))
             if subresource:
                 self._registry.bind(kind, request, body, dry_run=dry_run)
                 return kind.type()

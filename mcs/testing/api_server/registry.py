@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 from collections.abc import Callable
 from random import Random
 from typing import Any, NamedTuple
@@ -10,7 +11,7 @@ from uuid import UUID
 import msgspec
 
 from mcs.errors import AlreadyExists, Forbidden, Invalid, NotFound
-from mcs.kubernetes.kinds import NAMESPACES, PODS, Kind
+from mcs.kubernetes.kinds import NAMESPACES, PODS, SERVICE_ACCOUNTS, Kind
 from mcs.ports import Clock
 from mcs.testing.api_server import Json, object_rules, pod_rules
 from mcs.testing.api_server.store import Key, Store, StoredObject
@@ -120,6 +121,26 @@ class ApiWriteHandler:
         return (
             StoredObject(body, msgspec.json.encode(body)) if dry_run else self._store.put(key, body)
         )
+
+    def issue_token(self, request: Request, body: Json) -> Json:
+        """Return the response to a TokenRequest, with an unsigned token that has the usual claims.
+
+        Raises:
+            NotFound: The ServiceAccount does not exist.
+        """
+        self.entry(SERVICE_ACCOUNTS, request.namespace, request.name)
+        self.validate(request)
+        spec, now_s = body["spec"], int(self._clock.now())
+        claims = {
+            "sub": f"system:serviceaccount:{request.namespace}:{request.name}",
+            "aud": spec.get("audiences"),
+            "iat": now_s,
+            "exp": now_s + spec["expirationSeconds"],
+            "jti": str(UUID(int=self._random.getrandbits(128), version=4)),
+            "kubernetes.io": {"pod": spec.get("boundObjectRef")},
+        }
+        payload = base64.urlsafe_b64encode(msgspec.json.encode(claims)).decode().rstrip("=")
+        return {**body, "status": {"token": f"header.{payload}.unsigned"}}
 
     def bind(
         self, kind: Kind[Any], request: Request, binding: Json, *, dry_run: bool = False
