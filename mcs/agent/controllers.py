@@ -17,6 +17,8 @@ from mcs.agent.copies.shared_services import ServiceCopyController, ServiceReque
 from mcs.agent.executor.executor import PlacementExecutor
 from mcs.agent.feedback.feedback import ProxyFeedbackController
 from mcs.agent.feedback.gang_evictions import GangEvictor
+from mcs.agent.identity.issuer import TokenIssuer
+from mcs.agent.identity.messages import TOKENS_TOPIC
 from mcs.agent.local_wait.controller import LocalWaitController
 from mcs.agent.peers.evictions import ProxyEvictor
 from mcs.agent.peers.manifests import MANIFESTS_TOPIC, ManifestResponder
@@ -54,6 +56,7 @@ async def run_proxy_controllers(context: AgentContext) -> None:
     local_wait = LocalWaitController(context, feedback)
     manifests = ManifestResponder(context, feedback.ledger, local_wait.may_send_manifest)
     services = ServiceRequestHandler(context, feedback.ledger, feedback.services, feedback.ready)
+    tokens = TokenIssuer(context, feedback.ledger, feedback.ready)
     gangs = GangEvictor(context, feedback.ledger, feedback.ready)
     feedback.subscribe(manifests.on_ledger_changed)
     feedback.subscribe(gangs.on_ledger_changed)
@@ -63,6 +66,7 @@ async def run_proxy_controllers(context: AgentContext) -> None:
         tasks.create_task(ProxyEvictor(context).run())
         tasks.create_task(gangs.run())
         tasks.create_task(context.sealed.answer(TOPIC, originals.handle_request))
+        tasks.create_task(context.sealed.answer(TOKENS_TOPIC, tokens.handle_request))
         tasks.create_task(context.sealed.answer(MANIFESTS_TOPIC, manifests.handle_request))
         tasks.create_task(context.sealed.answer(SERVICES, services.handle_request))
 

@@ -337,6 +337,14 @@ PERMISSIONS: Final = (
     ),
     Permission(
         PermissionScope.OPTED_IN,
+        [f"{SERVICE_ACCOUNTS.plural}/token"],
+        ["create"],
+        "issue the tokens of remote pods whose ServiceAccount is lent to their target",
+        "mcs-agent-tokens, mcs-agent-lent-accounts",
+        roles=[SOURCE, RELAY],
+    ),
+    Permission(
+        PermissionScope.OPTED_IN,
         ["pods/log"],
         ["get"],
         "serve kubectl logs for delegates",

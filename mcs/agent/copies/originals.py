@@ -6,6 +6,7 @@ proxy's own namespace. The containers of that pod could read the object anyway.
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Iterable
 from typing import Final, cast
 
@@ -24,6 +25,7 @@ from mcs.kubernetes.objects.copies import (
     extract_copy_content,
     redirect_spec_to_copied_objects,
 )
+from mcs.kubernetes.objects.dependencies import SECRET
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.projections.ledger import Ledger
 
@@ -123,7 +125,15 @@ class CopyRequestHandler:
             self._references[item.proxy] = frozenset(
                 (request.kind, request.name) for request in dependencies
             )
-        return (item.kind, item.name) in self._references[item.proxy]
+        if (item.kind, item.name) in self._references[item.proxy]:
+            return True
+        # The pull secrets of a ServiceAccount follow only a pod that keeps this account.
+        if item.kind != SECRET or not latest.uses_source_identity:
+            return False
+        with contextlib.suppress(BadManifest):
+            admitted = reconstruct_user_pod(proxy, self._keys).pod.admitted_identity
+            return item.name in admitted.pull_secrets
+        return False
 
     async def _read(self, item: CopyContentRequest) -> CopyContentResponse:
         subject = f'{item.kind} "{item.name}"'

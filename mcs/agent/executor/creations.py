@@ -17,10 +17,12 @@ import msgspec
 
 from mcs.agent.context import AgentContext
 from mcs.agent.copies.copy_controller import CopyController
+from mcs.agent.executor.cloud_roles import CLOUD_ROLE_OF_SOURCE, prefer_cloud_role_of_target
 from mcs.agent.executor.delegate_sets import DelegateSetController
 from mcs.agent.executor.gang_gates import add_gang_gate
 from mcs.agent.executor.references import check_priority_class, check_referenced_objects
 from mcs.agent.executor.tolerations import find_missing_tolerations
+from mcs.agent.identity.token_controller import DelegateTokenController
 from mcs.agent.peers.manifests import SourcePodManifestFetcher, build_delegate
 from mcs.decisions import rejections
 from mcs.decisions.delegate_reconciler import DelegateCreationState
@@ -143,13 +145,14 @@ class CreateRequestTracker:
 class DelegateCreator:
     """The part of the executor that creates delegates and follows up on unanswered requests.
 
-    The executor runs the background tasks of `manifests`, `copies` and `sets`.
+    The executor runs the background tasks of `manifests`, `copies`, `tokens` and `sets`.
     """
 
     def __init__(self, context: AgentContext) -> None:
         self.requests = CreateRequestTracker(context.clock)
         self.manifests = SourcePodManifestFetcher(context.sealed, context.clock)
         self.copies = CopyController(context)
+        self.tokens = DelegateTokenController(context)
         self.sets = DelegateSetController(context)
         self._cluster = context.cluster
         self._pods = context.pods
@@ -177,17 +180,22 @@ class DelegateCreator:
             return self._reject(placement, manifest)
         if isinstance(manifest, DelegateCreationBlocker):
             return manifest
+        # Read the cached text before the next `await`, which may replace or drop it.
+        text = self.manifests.get(placement) or ""
         if rejection := await check_referenced_objects(self._cluster, placement, manifest):
             return self._reject(placement, rejection)
         objects, spec = self._context.objects, cast(Json, manifest["spec"])
         if rejection := await check_priority_class(self._cluster, objects, placement, spec):
             return self._reject(placement, rejection)
+        warning = await prefer_cloud_role_of_target(self._cluster, placement, spec, text)
         add_gang_gate(manifest, placement)
         metadata = msgspec.convert(manifest["metadata"], Metadata)
         owners = await self.sets.add_delegate(placement, metadata, namespace)
         raw_metadata = cast(Json, manifest["metadata"])
         return await self._send(
-            placement, {**manifest, "metadata": {**raw_metadata, "ownerReferences": owners}}
+            placement,
+            {**manifest, "metadata": {**raw_metadata, "ownerReferences": owners}},
+            warning,
         )
 
     async def _start_local_pod(self, placement: Placement) -> CreationOutcome:
@@ -247,6 +255,8 @@ class DelegateCreator:
             manifest["spec"] = remove_satisfied_requirements(spec, labels, nodes)
         metadata = cast(dict[str, dict[str, str]], manifest["metadata"])
         prepared = self.copies.prepare_copies(placement, metadata["annotations"])
+        if obstacle := self._prepare_tokens(placement, metadata["annotations"]):
+            return obstacle
         if isinstance(prepared, DelegateRejected):
             return prepared
         if not prepared:
@@ -258,7 +268,23 @@ class DelegateCreator:
             )
         return manifest
 
-    async def _send(self, placement: Placement, manifest: Manifest) -> CreationOutcome:
+    def _prepare_tokens(
+        self, placement: Placement, annotations: dict[str, str]
+    ) -> DelegateRejected | DelegateCreationBlocker | None:
+        """Request the source's tokens for a delegate, and return what keeps it from having them."""
+        if self._keys.tokens_annotation not in annotations:
+            return None
+        tokens = self.tokens.request_tokens(placement)
+        if tokens.is_refused:
+            return rejections.reject_missing_dependency(placement, tokens.error)
+        if tokens.files:
+            return None
+        reason = f"waiting for its tokens from cluster {placement.source}"
+        return DelegateCreationBlocker(reason, REPORT_AFTER_S, tokens.error)
+
+    async def _send(
+        self, placement: Placement, manifest: Manifest, cloud_warning: str
+    ) -> CreationOutcome:
         if self.requests.get_state(placement.id) is DelegateCreationState.MADE:
             # An earlier create request got no response, but the pod watch has just shown that it
             # created the delegate. Do not send another request, which could recreate the delegate
@@ -266,13 +292,15 @@ class DelegateCreator:
             return 0.0
         self.requests.mark_sent(placement.id)
         try:
-            await self._cluster.create(PODS, manifest, namespace=placement.namespace)
+            pod = await self._cluster.create(PODS, manifest, namespace=placement.namespace)
         except AlreadyExists:
             return await self._handle_name_conflict(placement)
         except ClusterError as error:
             return self._handle_error(placement, error)
         self.requests.mark_created(placement.id)
         self.manifests.forget(placement)
+        if cloud_warning:
+            self._context.recorder.warn(pod, CLOUD_ROLE_OF_SOURCE, cloud_warning)
         _logger.info(
             "created %s", describe_delegate(placement), extra=get_placement_log_fields(placement)
         )

@@ -118,6 +118,7 @@ class PlacementExecutor:
         """
         self._creator.manifests.subscribe(self._queue.add)
         self._creator.copies.subscribe(self._queue.add)
+        self._creator.tokens.subscribe(self._queue.add)
         async with asyncio.TaskGroup() as tasks:
             await self._placements.wait_until_caught_up()
             for synced in (
@@ -132,6 +133,7 @@ class PlacementExecutor:
             self.ready.set()
             tasks.create_task(self._creator.manifests.run())
             tasks.create_task(self._creator.copies.run())
+            tasks.create_task(self._creator.tokens.run())
             tasks.create_task(self._sets.run())
             await self._queue.run()
 
@@ -349,6 +351,7 @@ class PlacementExecutor:
         self._requests.forget(placement.id)
         self._sets.forget(placement.id)
         self._creator.copies.forget(placement.id)
+        self._creator.tokens.forget(placement.id)
         self._seen_deleted.discard(placement.id)
         # `_on_pod` normally removes this entry when the watch reports the pod's deletion. If that
         # watch event arrived before the response to the delete request, the entry was added

@@ -23,14 +23,17 @@ from mcs.kubernetes.admission.policies import (
     build_resource_rule,
     quote_cel,
 )
+from mcs.kubernetes.consent import OPEN_ALL
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.nodes.virtual_nodes import LEASE_NAMESPACE
 from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES, GATEWAY_MANAGER, MANAGED_BY_LABEL
+from mcs.kubernetes.pods.identity import MAX_TOKEN_LIFETIME_S
 from mcs.names import (
     NAMESPACE_ENABLED,
     NAMESPACE_LABEL,
     PROVIDER,
     SCHEDULER_NAME,
+    TARGET_LABELS,
     VIRTUAL_NODE_PREFIX,
     VIRTUAL_NODE_TAINT,
     Keys,
@@ -113,7 +116,44 @@ def build_agent_policies(namespace: str, user: str, keys: Keys) -> list[Json]:
             namespaces={"matchLabels": {"kubernetes.io/metadata.name": LEASE_NAMESPACE}},
         ),
         *_build_role_binding_policy(namespace, user),
+        *_build_token_policies(user),
     ]
+
+
+def _build_token_policies(user: str) -> list[Json]:
+    """Build the policies that limit the agent to short-lived, pod-bound tokens of lent accounts.
+
+    A TokenRequest does not contain the labels of its ServiceAccount. The parameters of the second
+    policy are therefore all ServiceAccounts of the namespace, and it checks the requested one.
+    """
+
+    def has_target_label(variable: str, value: str) -> str:
+        return (
+            f"{variable}.metadata.?labels.orValue({{}}).exists(k, "
+            f"k.startsWith({quote_cel(TARGET_LABELS)}) && "
+            f"{variable}.metadata.labels[k] == {quote_cel(value)})"
+        )
+
+    rules = [build_resource_rule(["CREATE"], ["serviceaccounts/token"])]
+    bound = _build_restriction(
+        "mcs-agent-tokens",
+        user,
+        rules,
+        "object.spec.?boundObjectRef.?kind.orValue('') == 'Pod' && "
+        f"object.spec.expirationSeconds <= {MAX_TOKEN_LIFETIME_S}",
+        "request only tokens that are bound to a pod and expire within an hour",
+    )
+    lent, binding = _build_restriction(
+        "mcs-agent-lent-accounts",
+        user,
+        rules,
+        f"params.metadata.name != request.name || {has_target_label('params', NAMESPACE_ENABLED)}"
+        f" || {has_target_label('namespaceObject', OPEN_ALL)}",
+        f"request tokens only for ServiceAccounts that a {TARGET_LABELS} label lends",
+    )
+    cast(Json, lent["spec"])["paramKind"] = {"apiVersion": "v1", "kind": "ServiceAccount"}
+    cast(Json, binding["spec"])["paramRef"] = {"selector": {}, "parameterNotFoundAction": "Deny"}
+    return [*bound, lent, binding]
 
 
 def _build_endpoint_slice_policy(user: str) -> list[Json]:

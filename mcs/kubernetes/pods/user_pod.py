@@ -12,6 +12,7 @@ wrote before its plugins run. It records a node selector or a toleration list as
 user declared one, entries that plugins added therefore count as the user's. The exception is the
 node selector of a RuntimeClass, which the webhook records (see `runtime_classes`). Removed
 tolerations are listed next to the spec, because the pod may need them (see `implied_tolerations`).
+So are the values that belong to the pod's ServiceAccount (see `admitted_identity`).
 
 The delegate does get the containers, volumes and annotations that other webhooks add. It also gets
 later changes by clients, such as those that Kueue makes while a pod is gated.
@@ -29,6 +30,7 @@ from mcs.kubernetes.json_data import Json, get_list
 from mcs.kubernetes.kinds import LAST_APPLIED, OwnerReference, Pod, RawProxyFields
 from mcs.kubernetes.objects.runtime_classes import remove_class_labels
 from mcs.kubernetes.ownership import has_waiting_mark
+from mcs.kubernetes.pods.admitted_identity import ADMITTED_IDENTITY, find_admitted_identity
 from mcs.kubernetes.pods.cloud_admission import remove_cloud_admission_values
 from mcs.kubernetes.pods.delegate import compute_manifest_digest
 from mcs.kubernetes.pods.delegate_sets import find_controller
@@ -110,7 +112,7 @@ def reconstruct_user_pod(proxy: Pod, keys: Keys) -> UserPod:
         written: Json = {}
         for entry in managed:
             _merge_managed_fields(written, entry.fields.spec)
-        stored = get_list(spec, "tolerations")
+        stored, identity = get_list(spec, "tolerations"), find_admitted_identity(spec, written)
         # `written` contains the fields that the user set, according to `managedFields`. If the pod
         # has no `managedFields`, defaults cannot be told apart from the user's values, so keep all
         # fields.
@@ -130,6 +132,8 @@ def reconstruct_user_pod(proxy: Pod, keys: Keys) -> UserPod:
         manifest: Json = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
         if "tolerations" not in spec and (admitted := [*filter(is_portable_toleration, stored)]):
             manifest[ADMITTED_TOLERATIONS] = admitted
+        if identity is not None:
+            manifest[ADMITTED_IDENTITY] = identity
         if conditions := _get_readiness_conditions(proxy, keys):
             manifest["status"] = {"conditions": conditions}
         # The encoder sorts keys, so that an unchanged pod always has the same digest.
