@@ -1,0 +1,224 @@
+"""A remote pod keeps its identity: tests with an in-memory scheduler, two agents and a kubelet.
+
+c1 is the source, and c2 is the target.
+"""
+
+import asyncio
+import base64
+import contextlib
+import json
+
+import pytest
+
+from mcs.agent.agent import Agent
+from mcs.agent.controllers import CONTROLLERS
+from mcs.errors import Forbidden
+from mcs.kubernetes.kinds import (
+    CONFIG_MAPS,
+    EVENTS,
+    PODS,
+    SECRETS,
+    SERVICE_ACCOUNTS,
+)
+from mcs.kubernetes.pods.identity import TOKEN_PATH
+from mcs.ports import Stream
+from mcs.settings import AgentSettings
+from mcs.testing.sealing import PlainSealing
+from tests.agent.test_controllers import LEASE, Federation
+from tests.support.members import KEYS
+from tools.polling import eventually
+
+TO_C2 = "to.multicluster-scheduler/c2"
+POD = {
+    "metadata": {"name": "a", "annotations": {KEYS.elect_annotation: ""}},
+    "spec": {
+        "serviceAccountName": "runner",
+        "containers": [
+            {
+                "name": "main",
+                "image": "busybox",
+                "volumeMounts": [{"name": "kube-api-access-x", "mountPath": TOKEN_PATH}],
+            }
+        ],
+        "volumes": [
+            {
+                "name": "kube-api-access-x",
+                "projected": {
+                    "sources": [
+                        {"serviceAccountToken": {"path": "token", "expirationSeconds": 3607}},
+                        {"configMap": {"name": "kube-root-ca.crt"}},
+                    ]
+                },
+            }
+        ],
+    },
+}
+
+
+class LendingFederation(Federation):
+    def __init__(self, renewal_s):
+        super().__init__()
+        self.renewal_s = renewal_s
+
+    def agent(self, cluster, *roles):
+        connection = self.broker.connect()
+        settings = AgentSettings(
+            cluster=cluster.name,
+            roles=roles,
+            lease=LEASE,
+            heartbeat_s=0.1,
+            retry_s=0.05,
+            relay=True,
+            token_renewal_s=self.renewal_s,
+        )
+        return Agent(
+            settings,
+            cluster=cluster,
+            log=connection,
+            requests=connection,
+            sealing=PlainSealing(cluster.name),
+            clock=self.clock,
+            draw_id=lambda: next(self.ids),
+            controllers=CONTROLLERS,
+        )
+
+    async def lend(self, value="enabled"):
+        patch = {"metadata": {"labels": {TO_C2: value}}}
+        await self.source.patch(SERVICE_ACCOUNTS, "runner", patch, namespace="default")
+
+    async def create_pod(self):
+        return await self.source.create(PODS, POD, namespace="default")
+
+    async def read_secrets(self):
+        return (await self.target.list(SECRETS, namespace="default")).items
+
+    async def wait_for_token(self, *, other_than=None):
+        async def find():
+            tokens = [base64.b64decode(item.data["token"]) for item in await self.read_secrets()]
+            return next((token for token in tokens if token != other_than), None)
+
+        return await eventually(find)
+
+    async def wait_for_event(self, reason):
+        async def find():
+            events = (await self.source.list(EVENTS, namespace="default")).items
+            return next((event.message for event in events if event.reason == reason), None)
+
+        return await eventually(find)
+
+    def read_log(self):
+        return b"".join(
+            message.data for stream in Stream for message in self.broker.streams[stream].messages
+        )
+
+
+@contextlib.asynccontextmanager
+async def running(renewal_s=1800.0):
+    world = LendingFederation(renewal_s)
+    ca = {"metadata": {"name": "kube-root-ca.crt"}, "data": {"ca.crt": "CA of c1"}}
+    await world.source.create(CONFIG_MAPS, ca, namespace="default")
+    await world.source.create(
+        SERVICE_ACCOUNTS, {"metadata": {"name": "runner"}}, namespace="default"
+    )
+    await world.lend()
+    async with world.running():
+        yield world
+
+
+def read_claims(token):
+    return json.loads(base64.urlsafe_b64decode(token.split(b".")[1] + b"=="))
+
+
+async def test_a_delegate_gets_a_token_that_is_bound_to_its_proxy_and_ends_with_it(caplog):
+    caplog.set_level("DEBUG")
+    async with running() as world:
+        proxy = await world.create_pod()
+        token = await world.wait_for_token()
+        [secret], delegate = await world.read_secrets(), await world.delegate()
+
+        claims = read_claims(token)
+        assert claims["sub"] == "system:serviceaccount:default:runner"
+        assert claims["kubernetes.io"]["pod"]["uid"] == proxy.metadata.uid
+        assert claims["exp"] - claims["iat"] == 3600
+        assert base64.b64decode(secret.data["ca.crt"]) == b"CA of c1"
+        assert [owner.uid for owner in secret.metadata.owner_references] == [delegate.metadata.uid]
+
+        await world.source.delete(PODS, "a", namespace="default")
+        await world.both_gone()
+
+        async def is_secret_gone():
+            return not await world.read_secrets()
+
+        await eventually(is_secret_gone)
+        for form in (token.split(b".")[1], secret.data["token"].encode()):
+            assert form not in world.read_log() + caplog.text.encode()
+
+
+@pytest.mark.parametrize("replaced", ["c1", "c2"])
+async def test_tokens_are_renewed_after_a_change_of_leader(replaced):
+    async with running(renewal_s=0.2) as world:
+        await world.create_pod()
+        await world.wait_for_token()
+        await world.kill(replaced)
+        await asyncio.sleep(0.05)
+        last = await world.wait_for_token()
+
+        world.start(replaced)
+
+        renewed = await world.wait_for_token(other_than=last)
+        await world.wait_for_token(other_than=renewed)
+
+
+async def test_withdrawn_consent_stops_renewals_until_it_is_given_again():
+    async with running(renewal_s=0.1) as world:
+        await world.create_pod()
+        await world.shows("Running")
+
+        await world.lend(None)
+
+        assert "does not lend ServiceAccount default/runner to c2" in await world.wait_for_event(
+            "TokensNotRenewed"
+        )
+        last = await world.wait_for_token()
+        await asyncio.sleep(0.7)
+        assert await world.wait_for_token() == last
+        await world.lend()
+        await world.wait_for_token(other_than=last)
+
+
+async def test_no_delegate_is_created_while_the_source_cannot_issue_its_token():
+    async with running() as world:
+        refusals = []
+
+        def refuse(request):
+            if request.subresource == "token":
+                refusals.append(request)
+                raise Forbidden("no tokens today", code=403)
+
+        world.source.validators.append(refuse)
+        await world.create_pod()
+
+        async def was_refused_twice():
+            return len(refusals) > 1
+
+        await eventually(was_refused_twice)
+        assert await world.delegate() is None
+        world.source.validators.remove(refuse)
+        await world.shows("Running")
+
+
+async def test_a_token_with_an_extended_lifetime_never_leaves_the_source():
+    async with running() as world:
+        create = world.source._registry.issue_token
+
+        def extend(request, body):
+            return create(request, {**body, "spec": {"expirationSeconds": 365 * 86_400}})
+
+        world.source._registry.issue_token = extend
+        await world.create_pod()
+
+        async def is_rejected():
+            return b"does not expire within an hour" in world.read_log()
+
+        await eventually(is_rejected)
+        assert not await world.read_secrets()
