@@ -70,6 +70,6 @@ def pytest_runtest_makereport(item, call):
     report = yield
     if report.failed and call.when == "call":
         for name, value in item.funcargs.items():
-            if hasattr(value, "tails"):
+            if hasattr(value, "format_log_tails"):
                 report.sections.append((f"last log lines of {name}", value.format_log_tails()))
     return report

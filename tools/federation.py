@@ -37,12 +37,11 @@ from mcs.adapters.nats.event_log import JetStream, connect
 from mcs.names import OPEN_NAMESPACE
 from tools.cluster import stand_in_image
 from tools.cluster.api import Api
-from tools.cluster.cluster_dns import cluster_dns
 from tools.cluster.controlplane import ControlPlane, Options
-from tools.cluster.kube_proxy import kube_proxy
 from tools.cluster.kubelet import NodeOptions
 from tools.cluster.machine import Machine
 from tools.cluster.relay_placeholder import route_services_to_machine
+from tools.cluster.service_network import start_service_network
 from tools.polling import eventually
 from tools.process.free_ports import PortLease, reserve_port
 from tools.process.managed_resource import ManagedResource
@@ -116,7 +115,8 @@ class Federation(ManagedResource):
         self.folder = Path(tempfile.mkdtemp(prefix="mcs-federation-"))
         self._has_relays = relays
         if relays:
-            options, node = self._configure_for_relays(options or Options(), node or NodeOptions())
+            options = (options or Options()).with_own_endpoints()
+            node = self._add_stand_in_image(node or NodeOptions())
         self.planes = {name: ControlPlane(name, options, node) for name in clusters}
         machines = [plane.machine.host for plane in self.planes.values() if plane.machine]
         self.members = FederationCredentials(
@@ -337,16 +337,9 @@ class Federation(ManagedResource):
         self.agents[name] = self._process(f"agent-{name}", ["agent"], flags, plane.machine)
         await self.agents[name].start()
 
-    def _configure_for_relays(
-        self, options: Options, node: NodeOptions
-    ) -> tuple[Options, NodeOptions]:
-        """Add the image of stand-ins, and make the API server publish its own endpoints."""
+    def _add_stand_in_image(self, node: NodeOptions) -> NodeOptions:
         layer = stand_in_image.write_layer(self.folder / "stand-in.tar")
-        apiserver = {**options.flags.get("apiserver", {}), "endpoint-reconciler-type": "lease"}
-        return (
-            dataclasses.replace(options, flags={**options.flags, "apiserver": apiserver}),
-            dataclasses.replace(node, programs={_STAND_IN_IMAGE: layer, **node.programs}),
-        )
+        return dataclasses.replace(node, programs={_STAND_IN_IMAGE: layer, **node.programs})
 
     async def _add_relay(self, name: str) -> None:
         plane = self.planes[name]
@@ -355,11 +348,10 @@ class Federation(ManagedResource):
         flags = ["--cluster", name, "--kubeconfig", str(await plane.kubeconfig_for(_RELAY_ACCOUNT))]
         flags += [self._roles[name]] if name in self._roles else []
         self.relays[name] = self._process(f"relay-{name}", ["relay"], flags, plane.machine)
-        network = {process.name: process for process in (kube_proxy(plane), cluster_dns(plane))}
-        plane.processes |= network
         await asyncio.gather(
+            start_service_network(plane),
             route_services_to_machine(plane),
-            *(process.start() for process in (self.relays[name], *network.values())),
+            self.relays[name].start(),
         )
 
     def _build_policy_flags(self) -> list[str]:

@@ -66,6 +66,8 @@ from mcs.settings import RELAY, SOURCE, TARGET
 SCHEDULER_APP: Final = "mcs-scheduler"
 UI_APP: Final = "mcs-ui"
 WEBHOOK_PORT: Final = 9443
+RELAY_VARIABLE: Final = "MCS_RELAY"
+"""The environment variable that the agent has in a cluster with a relay."""
 # Any address may connect to these ports. Virtual nodes authenticate their clients, and the gateway
 # enforces the NetworkPolicies of the pods behind it.
 _NODE_PORTS: Final = range(KUBELET_PORT, KUBELET_PORT + KUBELET_PORT_COUNT)
@@ -194,7 +196,7 @@ def _build_agent_deployment(
 ) -> Json:
     variables = {**environment, "MCS_FOREIGN_CERTIFICATE": "true"}
     if relay:
-        variables |= {"MCS_RELAY": "true", "MCS_STAND_IN_IMAGE": settings.image}
+        variables |= {RELAY_VARIABLE: "true", "MCS_STAND_IN_IMAGE": settings.image}
     deployment = build_deployment(AGENT_APP, settings, "agent", variables, WEBHOOK_PORT)
     template = cast(Json, cast(Json, deployment["spec"])["template"])
     cast(Json, template["metadata"])["annotations"] = {**SECRET_PATHS_ANNOTATION}

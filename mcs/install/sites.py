@@ -10,7 +10,7 @@ from typing import Final, NamedTuple, cast
 from mcs.adapters.kubernetes.cluster import KubernetesCluster, connect
 from mcs.adapters.kubernetes.configuration import list_context_names
 from mcs.deployment.kinds import get_kind_of_manifest
-from mcs.deployment.manifests import UI_APP, parse_agent_roles
+from mcs.deployment.manifests import RELAY_VARIABLE, UI_APP, parse_agent_roles
 from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.rbac import SOURCE_AND_TARGET
 from mcs.errors import BadName, BadSettings, NotFound
@@ -104,7 +104,7 @@ async def connect_to_clusters(
             domain = installed.get("MCS_DOMAIN", DEFAULT_DOMAIN)
             roles = resolve_cluster_roles(installed, context, target_only=target_only)
             ui = bool(await _read_environment(api, UI_APP))
-            relay = "MCS_RELAY" in installed
+            relay = RELAY_VARIABLE in installed
             sites.append(InstallationSite(name, context, api, domain, roles, ui, relay))
         yield sites
 

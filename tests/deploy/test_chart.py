@@ -11,7 +11,7 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from mcs.commands import agent, scheduler, ui
+from mcs.commands import agent, relay, scheduler, ui
 from mcs.commands.manifests import manifests
 from mcs.names import DEFAULT_DOMAIN
 from tests.deploy.monitoring import ALERTS, DASHBOARD
@@ -31,6 +31,7 @@ SWITCHES = {
         *("--api-server", "10.0.0.1/32", "--api-server", "10.0.0.2/32")
     ],
     "agent.natsSecret=": ["--nats-secret", ""],
+    "relay.enabled=true,relay.replicas=3": ["--relay"],
     "serviceMonitor=true": ["--service-monitor"],
     "domain=example.com,nats=nats://a:4222": ["--domain", "example.com", "--nats", "nats://a:4222"],
 }
@@ -81,7 +82,7 @@ def test_chart_matches_the_output_of_make_chart():
         assert (CHART / path).read_text() == text, path
 
 
-@pytest.mark.parametrize("command", [agent.agent, scheduler.scheduler, ui.ui])
+@pytest.mark.parametrize("command", [agent.agent, relay.relay, scheduler.scheduler, ui.ui])
 def test_every_option_is_a_chart_value_or_explicitly_excluded(command):
     schema = json.loads(generate_values_schema())
     process = schema["properties"][command.name]["properties"]
@@ -91,6 +92,7 @@ def test_every_option_is_a_chart_value_or_explicitly_excluded(command):
         *json.loads(generate_values_schema())["properties"],
     }
     fixed = {"--namespace", "--metrics-port", "--log-format", "--node-address"}
+    fixed |= {"--cluster", "--relay", "--stand-in-image"}
     for option in command.params:
         words = option.opts[0][2:].split("-")
         name = words[0] + "".join(word.capitalize() for word in words[1:])
@@ -126,6 +128,33 @@ def test_chart_renders_the_same_scheduler_and_ui_objects_as_mcs_manifests(proces
     only = ("agent.enabled=false", f"{process}.enabled=true")
 
     assert rendered(*only, *switches) == printed(process, *options)
+
+
+@pytest.mark.needs("helm")
+@pytest.mark.parametrize("roles", ROLES)
+def test_chart_shares_namespaces_as_mcs_manifests_does_and_keeps_them_on_uninstall(roles):
+    values = f"agent.cluster=c1,agent.roles={{{roles}}},agent.shareNamespace={{ml,ci}}"
+    text = helm("template", "mcs", str(CHART), "--namespace=mcs-system", f"--set={values}")
+    shared = ("--share-namespace", "ml", "--share-namespace", "ci")
+    wanted = CliRunner().invoke(manifests, ["agent", "--cluster=c1", *ROLES[roles], *shared]).output
+
+    def list_namespaces(manifests_text):
+        items = yaml.safe_load_all(manifests_text)
+        found = {each["metadata"]["name"]: each for each in items if each["kind"] == "Namespace"}
+        return [found[name]["metadata"] for name in ("ml", "ci")]
+
+    assert ("Deployment", "mcs-system", "mcs-relay") in objects(text)
+    assert objects(text) == objects(wanted)
+    kept = {"annotations": {"helm.sh/resource-policy": "keep"}}
+    assert list_namespaces(text) == [each | kept for each in list_namespaces(wanted)]
+
+
+@pytest.mark.needs("helm")
+def test_chart_accepts_the_values_of_a_release_that_had_no_relay():
+    """`helm upgrade --reuse-values` does not add the defaults of new values."""
+    found = rendered("agent.cluster=c1", "relay=null", "agent.shareNamespace=null")
+
+    assert found == rendered("agent.cluster=c1")
 
 
 @pytest.mark.needs("helm")

@@ -12,13 +12,14 @@ import yaml
 from click.testing import CliRunner
 
 from mcs.commands.manifests import manifests
+from mcs.deployment.manifests import parse_agent_roles
 from mcs.deployment.nats_objects import build_nats_objects
 from mcs.errors import BadSettings, NotFound
 from mcs.install.checks.agent import format_reinstall_command
 from mcs.install.checks.cluster_facts import ClusterFacts, ObjectDifference
 from mcs.install.checks.collectors.installation import (
     find_missing_or_modified_objects,
-    read_configured_roles,
+    read_agent_environment,
 )
 from mcs.install.plan import InstallOptions, build_cluster_manifests
 from mcs.install.sites import InstallationSite, resolve_cluster_roles
@@ -158,6 +159,7 @@ async def test_mcs_check_reports_a_policy_from_which_another_namespace_was_exclu
 async def test_mcs_check_keeps_the_role_of_a_target_that_has_not_joined_yet():
     cluster = ClusterThatExcludesNamespaces(print_manifests("--target"), MANAGED_NAMESPACES)
 
-    facts = ClusterFacts(configured_roles=await read_configured_roles(cluster, "mcs-system"))
+    environment = await read_agent_environment(cluster, "mcs-system")
+    facts = ClusterFacts(configured_roles=parse_agent_roles(environment))
 
     assert " --target " in format_reinstall_command(facts)

@@ -27,6 +27,10 @@ For example, `scheduler.options.lostAfter` sets `mcs scheduler --lost-after`.
 
 SECTIONS = {
     "agent": "## Agent\n\nEnable the agent in every cluster.",
+    "relay": (
+        "## Relay\n\nEnable the [relay](../workloads/services.md) together with the agent, in both "
+        "the source and the target."
+    ),
     "scheduler": (
         "## Scheduler\n\nEnable the mcs scheduler in one cluster that can reach NATS.\n"
         "Values that are marked *(policy)* apply to the whole federation."

@@ -5,7 +5,7 @@ of the controller manager and the scheduler, because benchmarks compare mcs with
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from tools.cluster.certificates import CertificateFiles
@@ -43,6 +43,11 @@ class Options:
     pod_cidr: str = "10.244.0.0/16"
     service_cidr: str = "10.96.0.0/16"
     flags: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+
+    def with_own_endpoints(self) -> "Options":
+        """Return these options for an API server that maintains the `kubernetes` endpoints."""
+        apiserver = {**self.flags.get("apiserver", {}), "endpoint-reconciler-type": "lease"}
+        return replace(self, flags={**self.flags, "apiserver": apiserver})
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -21,9 +21,10 @@ from typing import Any, Self
 import yaml
 
 from tools.cluster import mcs_image
-from tools.cluster.controlplane import ControlPlane
+from tools.cluster.controlplane import ControlPlane, Options
 from tools.cluster.kubelet import NodeOptions, install
 from tools.cluster.load_balancer import LoadBalancerController
+from tools.cluster.service_network import start_service_network
 from tools.installation import parts
 from tools.servers.nats import locate_nats_server
 
@@ -36,7 +37,9 @@ _VOLUMES = 3
 class FreshClusters:
     """Clusters without mcs and a shell to install it from, used as an async context manager."""
 
-    def __init__(self, *names: str) -> None:
+    def __init__(self, *names: str, services: bool = False) -> None:
+        """Configure the clusters. With `services`, each one also runs kube-proxy and CoreDNS."""
+        self._has_services = services
         self.folder = Path(tempfile.mkdtemp(prefix="mcs-new-clusters-"))
         self._names = names
         self._stack = AsyncExitStack()
@@ -89,8 +92,9 @@ class FreshClusters:
         await asyncio.to_thread(install)
         image = await asyncio.to_thread(mcs_image.write_layer, self.folder / "mcs.tar")
         node = NodeOptions(programs={"mcs": image, "nats": Path(locate_nats_server())})
+        options = Options().with_own_endpoints() if self._has_services else None
         for name in self._names:
-            self.planes[name] = ControlPlane(name, node=node)
+            self.planes[name] = ControlPlane(name, options, node)
         await asyncio.gather(
             *(self._stack.enter_async_context(plane) for plane in self.planes.values())
         )
@@ -105,6 +109,8 @@ class FreshClusters:
             await plane.apply(map(_create_volume, volumes))
             balancers = LoadBalancerController(plane.api, plane.machine.host)
             self._stack.enter_context(balancers)
+            if self._has_services:
+                await start_service_network(plane)
         self.environment = self._set_up_shell()
 
     def _set_up_shell(self) -> dict[str, str]:

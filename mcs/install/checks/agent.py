@@ -28,6 +28,7 @@ def format_reinstall_command(facts: ClusterFacts, *, name: str = "", domain: str
     """Return the command that reinstalls the agent, optionally with a new name or domain."""
     words = ["--cluster", name or facts.name or facts.configured_name or "NAME"]
     words += [f"--{role}" for role in facts.roles if len(facts.roles) == 1]
+    words += ["--relay"] if facts.has_relay else []
     if (domain := domain or facts.domain) not in {"", DEFAULT_DOMAIN}:
         words += ["--domain", domain]
     apply = format_kubectl_command(facts.kubectl_context, "apply", "-f", "-")

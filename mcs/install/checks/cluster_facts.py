@@ -96,6 +96,7 @@ class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
         namespace: The namespace in which mcs is installed.
         configured_name: The cluster name that is configured in the agent's Deployment.
         configured_roles: The roles that are configured in the agent's Deployment.
+        has_relay: Whether that Deployment is configured for a relay.
         schema: The schema version of the events that the agent writes.
         domain: The annotation domain that the agent uses.
         domains: The annotation domain of each member cluster, by cluster name.
@@ -118,6 +119,7 @@ class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
     namespace: str = "mcs-system"
     configured_name: str = ""
     configured_roles: Sequence[str] = SOURCE_AND_TARGET
+    has_relay: bool = False
     schema: int = SCHEMA
     domain: str = ""
     domains: Mapping[str, str] = {}

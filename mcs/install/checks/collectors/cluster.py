@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import msgspec
 
-from mcs.deployment.manifests import build_agent_objects
+from mcs.deployment.manifests import RELAY_VARIABLE, build_agent_objects, parse_agent_roles
 from mcs.deployment.task_results import build_argo_task_result_objects
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.errors import ClusterError
@@ -38,15 +38,16 @@ async def collect_cluster_facts(
     `error` field of the result.
     """
     try:
-        registered, roles, version, identity = await asyncio.gather(
+        registered, environment, version, identity = await asyncio.gather(
             admission.read_webhook_configuration(cluster),
-            installation.read_configured_roles(cluster, base_facts.namespace),
+            installation.read_agent_environment(cluster, base_facts.namespace),
             cluster.version(),
             fetch_caller_identity(cluster, clock),
         )
         base_facts = msgspec.structs.replace(
             base_facts,
-            configured_roles=roles,
+            configured_roles=parse_agent_roles(environment),
+            has_relay=RELAY_VARIABLE in environment,
             version=version,
             ahead_s=identity.ahead_s,
             domain=admission.get_webhook_annotation_domain(registered),
@@ -63,6 +64,7 @@ async def collect_cluster_facts(
             own_certificate=False,
             refuse_while_away=not fallback_cluster,
             roles=base_facts.roles,
+            relay=base_facts.has_relay,
         )
         parts = await asyncio.gather(
             _read_installation(cluster, base_facts, wanted, clock.now() + identity.ahead_s),

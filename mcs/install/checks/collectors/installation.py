@@ -7,9 +7,7 @@ from collections.abc import Sequence
 from typing import Final, cast
 
 from mcs.deployment.kinds import get_kind_of_manifest
-from mcs.deployment.manifests import parse_agent_roles
 from mcs.deployment.permissions import AGENT_APP
-from mcs.deployment.rbac import SOURCE_AND_TARGET
 from mcs.errors import NotFound
 from mcs.install.checks.cluster_facts import InstalledDeployment, ObjectDifference
 from mcs.kubernetes.admission.registration import build_webhook_drift_patch
@@ -99,13 +97,13 @@ async def read_mcs_deployments(
     return statuses, next(filter(None, names), "")
 
 
-async def read_configured_roles(cluster: Cluster, namespace: str) -> Sequence[str]:
-    """Return the roles in the agent's Deployment, or both roles if it does not exist."""
+async def read_agent_environment(cluster: Cluster, namespace: str) -> dict[str, str]:
+    """Return the environment variables of the agent's Deployment, or {} if it does not exist."""
     try:
         agent = await cluster.get(rollout.DEPLOYMENTS, AGENT_APP, namespace=namespace)
     except NotFound:
-        return SOURCE_AND_TARGET
-    return parse_agent_roles(rollout.get_workload_env_vars(agent))
+        return {}
+    return rollout.get_workload_env_vars(agent)
 
 
 async def read_lease_renew_time(cluster: Cluster, namespace: str) -> str | None:
