@@ -25,6 +25,12 @@ Agent:
     mcs_kubernetes_events_dropped_total{reason}: Kubernetes Events that were not written.
     mcs_objects_skipped_total{resource}: Kubernetes objects that could not be processed.
     mcs_gateway_bytes_total{service}: Bytes forwarded between a Service and its remote pods.
+
+Agent and relay:
+    mcs_tunnel_sent_bytes_total{peer}, mcs_tunnel_received_bytes_total{peer}: Bytes of connections.
+    mcs_tunnel_connections{peer}: Open connections with another cluster.
+    mcs_tunnel_resets_total{peer}: Connections that broke or were aborted.
+    mcs_tunnel_refusals_total{peer}: Connections that this process refused.
 """
 
 from __future__ import annotations
@@ -89,7 +95,34 @@ _SERVICE_COUNTERS: Final = {
         "service",
         "Bytes that the gateway forwarded to and from remote pods",
     ),
+    "tunnel_sent_bytes": (
+        "mcs_tunnel_sent_bytes",
+        "peer",
+        "Bytes that connections through the tunnel sent to another cluster",
+    ),
+    "tunnel_received_bytes": (
+        "mcs_tunnel_received_bytes",
+        "peer",
+        "Bytes that connections through the tunnel received from another cluster",
+    ),
+    "tunnel_connections": (
+        "mcs_tunnel_connections",
+        "peer",
+        "Number of open connections through the tunnel",
+    ),
+    "tunnel_resets": (
+        "mcs_tunnel_resets",
+        "peer",
+        "Number of connections through the tunnel that broke or were aborted",
+    ),
+    "tunnel_refusals": (
+        "mcs_tunnel_refusals",
+        "peer",
+        "Number of connections through the tunnel that this process refused",
+    ),
 }
+# These counts can decrease, so they are exported as gauges.
+_GAUGES: Final = {"tunnel_connections"}
 
 
 class _EventTag(msgspec.Struct):
@@ -286,7 +319,8 @@ def register_controller_metrics(
         yield depth
         counted = sorted(counters.items())
         for name, (metric, label, help_text) in _SERVICE_COUNTERS.items():
-            family = CounterMetricFamily(metric, help_text, labels=[label])
+            family_type = GaugeMetricFamily if name in _GAUGES else CounterMetricFamily
+            family = family_type(metric, help_text, labels=[label])
             for (counter, value), count in counted:
                 if counter == name:
                     family.add_metric([value], count)
