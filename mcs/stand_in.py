@@ -1,8 +1,8 @@
 """The program of a stand-in pod, which gives a remote pod an IP address in its source cluster.
 
 The stand-in listens on the ports of the remote pod, and forwards each connection to the relay of
-its own cluster. It has no credentials. Run it as `python -m mcs.stand_in HOST PORT UID`, with the
-address of the relay and the UID of the stand-in pod.
+its own cluster. It has no credentials. Its command line is
+`python -m mcs.stand_in RELAY_HOST RELAY_PORT READINESS_PORT POD_UID`.
 
 Each connection to the relay starts with one line of JSON:
 
@@ -29,8 +29,6 @@ import sys
 from collections.abc import Callable, Coroutine
 from typing import Any, Final
 
-READINESS_PORT: Final = 10199
-"""The port of the readiness probe, which is open only while the remote pod is reachable."""
 PROBLEM_PREFIX: Final = "unreachable: "
 """The start of a log line that the agent copies into the `Ready` condition of the proxy."""
 
@@ -53,12 +51,16 @@ class StandInServer:
 
     Args:
         relay: The host name and port of the relay.
+        readiness_port: The port of the readiness probe. It is open while the pod is reachable.
         uid: The UID of this pod, by which the relay finds the remote pod.
         bind_address: The address to listen on, or "" for all addresses of both IP families.
     """
 
-    def __init__(self, relay: tuple[str, int], uid: str, bind_address: str = "") -> None:
+    def __init__(
+        self, relay: tuple[str, int], readiness_port: int, uid: str, bind_address: str = ""
+    ) -> None:
         self._relay = relay
+        self._readiness_port = readiness_port
         self._uid = uid
         self._bind_address = bind_address
         # The relay's IP address is resolved once for each subscription, not for each client.
@@ -118,7 +120,7 @@ class StandInServer:
 
     def _open_ports(self, ports: list[int]) -> str:
         """Listen on exactly these ports, and return the problem if a port cannot be opened."""
-        for port in self._listeners.keys() - {*ports, READINESS_PORT}:
+        for port in self._listeners.keys() - {*ports, self._readiness_port}:
             self._listeners.pop(port).cancel()
         problem = ""
         for port in ports:
@@ -131,10 +133,10 @@ class StandInServer:
     def _report(self, problem: str) -> None:
         """Pass or fail the readiness probe, and log each change of the state."""
         if not problem:
-            self._listen(READINESS_PORT, _close_probe)
-        elif listener := self._listeners.pop(READINESS_PORT, None):
+            self._listen(self._readiness_port, _close_probe)
+        elif listener := self._listeners.pop(self._readiness_port, None):
             listener.cancel()
-        ports = sorted(self._listeners.keys() - {READINESS_PORT})
+        ports = sorted(self._listeners.keys() - {self._readiness_port})
         line = PROBLEM_PREFIX + problem if problem else f"forwarding the ports {ports}"
         if line != self._logged:
             self._logged = line
@@ -234,10 +236,10 @@ def _encode_line(**fields: object) -> bytes:
     return json.dumps(fields).encode() + b"\n"
 
 
-async def _serve(host: str, port: str, uid: str) -> None:
+async def _serve(host: str, port: str, readiness_port: str, uid: str) -> None:
     stopping = asyncio.Event()
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stopping.set)
-    await StandInServer((host, int(port)), uid).run(stopping)
+    await StandInServer((host, int(port)), int(readiness_port), uid).run(stopping)
 
 
 def main() -> None:

@@ -40,12 +40,12 @@ def is_reserved_service_name(name: str) -> bool:
 
 
 def make_portable_service_spec(spec: ServiceSpec) -> ServiceSpec | None:
-    """Return a Service spec without its cluster IP and type, or None if it selects no pods."""
+    """Return the fields of a Service spec that are copied, or None if it selects no pods."""
     if spec.type == "ExternalName" or not spec.selector:
         return None
-    return msgspec.structs.replace(
-        spec,
-        type=None,
+    return ServiceSpec(
+        selector=spec.selector,
+        ports=spec.ports,
         cluster_ip=HEADLESS if spec.cluster_ip == HEADLESS else None,
         publish_not_ready_addresses=spec.publish_not_ready_addresses or None,
     )

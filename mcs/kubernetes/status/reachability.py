@@ -4,24 +4,74 @@ A proxy is not ready while its target is lost, or while a Service selects it and
 reach its delegate.
 
 A Service sends traffic to the IP addresses of ready pods. Unless the pod networks are joined, the
-address of a remote pod is meaningless in the source, or belongs to a different pod. A proxy without
-an address gets no traffic. If it were reported as ready, a rolling update would replace all pods
-that do serve traffic.
+address of a remote pod is meaningless in the source, or belongs to a different pod. Traffic then
+needs a stand-in pod or the gateway. If a pod that gets no traffic were reported as ready, a rolling
+update would replace all pods that do serve traffic.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from fnmatch import fnmatchcase
-from typing import Final
+from typing import Final, NamedTuple
 
 from mcs.kubernetes.kinds import Condition, Pod, ServiceSpec
 from mcs.kubernetes.nodes.virtual_nodes import CLUSTER_LOST_REASON
 from mcs.kubernetes.objects.shared_services import HEADLESS
+from mcs.kubernetes.pods.container_ports import list_tcp_service_ports
 
 NOT_REACHABLE_REASON: Final = "NotReachable"
 CONNECTING_REASON: Final = "Connecting"
 READY: Final = "Ready"
+
+
+class ServiceRouting(NamedTuple):
+    """The settings of a Service that can exclude a ready pod from its traffic.
+
+    Attributes:
+        local_policy: The name of a traffic policy field that is set to `Local`, or "".
+        ip_families: The IP families of the Service, such as `IPv4`.
+    """
+
+    local_policy: str = ""
+    ip_families: tuple[str, ...] = ()
+
+
+def extract_service_routing(service: ServiceSpec) -> ServiceRouting:
+    """Return the routing settings of a Service. Traffic policies do not apply to a headless one."""
+    policies = {
+        "internalTrafficPolicy": service.internal_traffic_policy,
+        "externalTrafficPolicy": service.external_traffic_policy,
+    }
+    local = next((field for field, value in policies.items() if value == "Local"), "")
+    return ServiceRouting(
+        "" if service.cluster_ip == HEADLESS else local, service.ip_families or ()
+    )
+
+
+def find_routing_problem(routing: ServiceRouting, addresses: Sequence[str]) -> str:
+    """Return why a Service sends no traffic to a remote pod, with the remedy, or "" if it does.
+
+    `addresses` belong to the pod's stand-in or to the gateway, and are empty if not yet known.
+    """
+    if routing.local_policy:
+        return (
+            f"with {routing.local_policy}: Local, a node sends traffic only to its own pods. Set "
+            f"{routing.local_policy}: Cluster on the Service, or run the pod in this cluster"
+        )
+    families = {"IPv6" if ":" in address else "IPv4" for address in addresses}
+    if families and routing.ip_families and families.isdisjoint(routing.ip_families):
+        return (
+            f"the Service has only {routing.ip_families[0]}, but mcs forwards traffic to this pod "
+            f"from an {min(families)} address. Set ipFamilyPolicy: PreferDualStack on the Service, "
+            f"or run the pod in this cluster"
+        )
+    return ""
+
+
+def has_only_unforwarded_protocols(service: ServiceSpec) -> bool:
+    """Return whether a Service has ports, but only for UDP or SCTP."""
+    return bool(service.ports) and not list_tcp_service_ports(service)
 
 
 def is_target_network_joined(target: str, joined_networks: Sequence[str]) -> bool:
@@ -61,7 +111,12 @@ def may_be_in_rolling_update(pod: Pod) -> bool:
     Jobs whose pods are not ready.
     """
     controlled = any(owner.controller for owner in pod.metadata.owner_references or ())
-    return controlled and pod.spec.restart_policy in {None, "Always"}
+    return controlled and is_long_running(pod)
+
+
+def is_long_running(pod: Pod) -> bool:
+    """Return whether a pod runs until it is deleted, instead of running to completion."""
+    return pod.spec.restart_policy in {None, "Always"}
 
 
 def service_selector_matches(selector: Mapping[str, str], labels: Mapping[str, str]) -> bool:
@@ -103,6 +158,19 @@ def build_connecting_condition(service: str, target: str) -> Condition:
             f"Service {service} selects this pod, and the gateway is connecting to cluster "
             f"{target}. If this persists, the agent is newer than its manifests: apply "
             f"`mcs manifests agent` again"
+        ),
+    )
+
+
+def build_starting_stand_in_condition(service: str, namespace: str) -> Condition:
+    """Build the `Ready=False` condition for a pod whose stand-in in `namespace` is not ready."""
+    return Condition(
+        type=READY,
+        status="False",
+        reason=CONNECTING_REASON,
+        message=(
+            f"Service {service} selects this pod, and its stand-in pod in the namespace "
+            f"{namespace} is not ready yet"
         ),
     )
 

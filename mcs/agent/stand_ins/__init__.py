@@ -1,0 +1,1 @@
+"""The stand-in pods through which a source reaches its remote pods."""

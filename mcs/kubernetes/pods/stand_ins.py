@@ -1,0 +1,329 @@
+"""Stand-in pods, which give remote pods an IP address in their source cluster.
+
+The proxy shows the address of its stand-in as `podIP`, so Kubernetes' own controllers write the
+endpoints of its Services. The stand-in runs `mcs.stand_in`, which forwards connections to the
+relay. The agent stores all that the relay must know about the proxy in an annotation of the
+stand-in. The relay therefore watches only stand-ins, and works while no agent runs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Final, NamedTuple
+
+import msgspec
+
+from mcs.kubernetes.json_data import Json, get_dict
+from mcs.kubernetes.kinds import NOTHING, CamelCaseStruct, Pod, ServiceSpec
+from mcs.kubernetes.pod_phase import get_phase
+from mcs.kubernetes.pods.container_ports import (
+    get_named_ports,
+    list_declared_tcp_ports,
+    list_tcp_service_ports,
+    resolve_target_port,
+)
+from mcs.kubernetes.pods.scale_down import SAFE_TO_EVICT
+from mcs.names import RELAY_APP, STAND_IN_PORT, Keys, format_stand_in_namespace
+
+STAND_IN_APP: Final = "mcs-stand-in"
+READINESS_PORT: Final = 10199
+"""The port of a stand-in's readiness probe, which the stand-in cannot forward."""
+MAX_PORT: Final = 65535
+# A stand-in on a failed node is replaced after this time, instead of the usual five minutes.
+_NODE_FAILURE_TOLERATION_S: Final = 5
+# The name also becomes the host name, which has at most 63 characters.
+_NAME_PREFIX_LENGTH: Final = 45
+
+
+class StandInRoute(CamelCaseStruct, frozen=True, kw_only=True):
+    """The remote pod to which a stand-in leads. Relays of other versions read this struct.
+
+    Attributes:
+        target: The cluster in which the pod runs.
+        namespace: The namespace of the proxy.
+        name: The name of the proxy.
+        labels: The labels of the proxy, which NetworkPolicies select.
+        ports: The TCP ports to forward.
+        named_ports: The numbers of the named container ports, which NetworkPolicies may use.
+        tested_ports: The ports that the target's relay must reach before the pod becomes ready.
+    """
+
+    target: str
+    namespace: str
+    name: str
+    labels: dict[str, str] = {}
+    ports: tuple[int, ...] = ()
+    named_ports: dict[str, int] = {}
+    tested_ports: tuple[int, ...] = ()
+
+
+class StandIn(NamedTuple):
+    """The state of a stand-in pod.
+
+    Attributes:
+        proxy: The uid of the proxy.
+        route: The route, or None if the annotation is missing or invalid.
+        addresses: One IP address for each IP family. Empty before the start and after the end.
+        is_ready: Whether the stand-in listens, and the relays can reach the remote pod.
+        waiting_reason: Why Kubernetes cannot start the container, if it has reported a reason.
+    """
+
+    name: str
+    uid: str
+    proxy: str
+    route: StandInRoute | None
+    addresses: tuple[str, ...]
+    is_ready: bool
+    is_terminating: bool
+    has_ended: bool
+    waiting_reason: str
+
+
+class StandInChoice(NamedTuple):
+    """The value of a pod's `stand-in` annotation.
+
+    Attributes:
+        is_wanted: Whether the pod opted in or out, or None if the annotation is missing or invalid.
+        ports: The ports that the annotation lists.
+        error: The explanation for an invalid value.
+    """
+
+    is_wanted: bool | None = None
+    ports: frozenset[int] = frozenset()
+    error: str = ""
+
+
+class _Address(msgspec.Struct):
+    ip: str
+
+
+class _Waiting(msgspec.Struct):
+    reason: str = ""
+
+
+class _ContainerState(msgspec.Struct):
+    waiting: _Waiting | None = None
+
+
+class _ContainerStatus(msgspec.Struct):
+    state: _ContainerState | None = None
+
+
+_addresses: Final = msgspec.json.Decoder(list[_Address] | None)
+_container_statuses: Final = msgspec.json.Decoder(list[_ContainerStatus] | None)
+
+
+def parse_stand_in_choice(proxy: Pod, keys: Keys) -> StandInChoice:
+    """Parse a pod's `stand-in` annotation, which is `true`, `false` or a list of ports."""
+    value = (proxy.metadata.annotations or {}).get(keys.stand_in_annotation)
+    if value is None:
+        return StandInChoice()
+    if (word := value.strip().lower()) in {"", "true", "false"}:
+        return StandInChoice(is_wanted=word != "false")
+    parts = [part.strip() for part in value.split(",")]
+    if all(part.isdecimal() and len(part) <= 5 and 0 < int(part) <= MAX_PORT for part in parts):
+        return StandInChoice(is_wanted=True, ports=frozenset(map(int, parts)))
+    return StandInChoice(
+        error=(
+            f"the annotation {keys.stand_in_annotation} is invalid, so mcs ignores it. Set it to "
+            f'"true", "false" or a list of TCP ports such as "8080,9090"'
+        )
+    )
+
+
+def build_route(
+    proxy: Pod,
+    target: str,
+    *,
+    services: Iterable[ServiceSpec],
+    tested_services: Iterable[ServiceSpec],
+    extra_ports: Iterable[int] = (),
+) -> StandInRoute:
+    """Build the route of a proxy's stand-in.
+
+    Args:
+        proxy: The proxy.
+        target: The cluster in which the pod runs.
+        services: All Services that select the pod.
+        tested_services: The Services that must be able to reach the pod before it becomes ready.
+        extra_ports: The ports from the pod's `stand-in` annotation.
+    """
+    ports = {*list_declared_tcp_ports(proxy), *list_target_ports(proxy, services), *extra_ports}
+    return StandInRoute(
+        target=target,
+        namespace=proxy.metadata.namespace,
+        name=proxy.metadata.name,
+        labels=proxy.metadata.labels or {},
+        ports=tuple(sorted(ports - {READINESS_PORT})),
+        named_ports=get_named_ports(proxy),
+        tested_ports=tuple(sorted(list_target_ports(proxy, tested_services))),
+    )
+
+
+def list_target_ports(proxy: Pod, services: Iterable[ServiceSpec]) -> set[int]:
+    """Return the TCP ports of a proxy to which these Services send traffic."""
+    return {
+        number
+        for service in services
+        for port in list_tcp_service_ports(service)
+        if (number := resolve_target_port(port, proxy))
+    }
+
+
+def format_stand_in_name(proxy: Pod, number: int) -> str:
+    """Return the name of a stand-in. A replacement needs another `number` than its predecessor."""
+    prefix = proxy.metadata.name[:_NAME_PREFIX_LENGTH].rstrip(".-")
+    return f"{prefix}-{proxy.metadata.uid[-10:].strip('-')}-{number}"
+
+
+def build_stand_in_command(mcs_namespace: str) -> list[str]:
+    """Return the command of a stand-in's container."""
+    relay = f"{RELAY_APP}.{mcs_namespace}.svc"
+    ports = [str(STAND_IN_PORT), str(READINESS_PORT)]
+    return ["python", "-I", "-m", "mcs.stand_in", relay, *ports, "$(POD_UID)"]
+
+
+def build_stand_in_manifest(
+    name: str,
+    proxy_uid: str,
+    route: StandInRoute,
+    keys: Keys,
+    *,
+    image: str,
+    mcs_namespace: str,
+    namespace_uid: str,
+) -> Json:
+    """Build the manifest of a stand-in pod, which meets the Pod Security level `restricted`.
+
+    Args:
+        name: The name of the pod.
+        proxy_uid: The uid of the proxy.
+        route: The remote pod to which the stand-in leads.
+        keys: The annotation and label keys of mcs.
+        image: The container image of mcs.
+        mcs_namespace: The namespace of the relay.
+        namespace_uid: The uid of the namespace for stand-ins.
+    """
+    namespace = format_stand_in_namespace(mcs_namespace)
+    # `kubectl drain` refuses to evict a pod without a controller. The proxy cannot be the owner,
+    # because it is in another namespace.
+    owner = {"apiVersion": "v1", "kind": "Namespace", "name": namespace, "uid": namespace_uid}
+    metadata = {
+        "name": name,
+        "labels": {"app.kubernetes.io/name": STAND_IN_APP, keys.stand_in_label: proxy_uid},
+        "annotations": {keys.stand_in_route_annotation: _encode(route), SAFE_TO_EVICT: "true"},
+        "ownerReferences": [owner | {"controller": True}],
+    }
+    toleration = {
+        "operator": "Exists",
+        "effect": "NoExecute",
+        "tolerationSeconds": _NODE_FAILURE_TOLERATION_S,
+    }
+    spec = {
+        "automountServiceAccountToken": False,
+        "enableServiceLinks": False,
+        "nodeSelector": {"kubernetes.io/os": "linux"},
+        "tolerations": [
+            {"key": f"node.kubernetes.io/{taint}", **toleration}
+            for taint in ("not-ready", "unreachable")
+        ],
+        "securityContext": {
+            "runAsNonRoot": True,
+            "runAsUser": 65532,
+            "seccompProfile": {"type": "RuntimeDefault"},
+            "sysctls": [{"name": "net.ipv4.ip_unprivileged_port_start", "value": "0"}],
+        },
+        "containers": [_build_container(image, mcs_namespace)],
+    }
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
+
+
+def _build_container(image: str, mcs_namespace: str) -> Json:
+    return {
+        "name": "stand-in",
+        "image": image,
+        "imagePullPolicy": "IfNotPresent",
+        "command": build_stand_in_command(mcs_namespace),
+        "env": [{"name": "POD_UID", "valueFrom": {"fieldRef": {"fieldPath": "metadata.uid"}}}],
+        # The failure threshold gives the stand-in time to switch to another replica of the relay.
+        "readinessProbe": {
+            "tcpSocket": {"port": READINESS_PORT},
+            "periodSeconds": 1,
+            "failureThreshold": 5,
+        },
+        "resources": {"requests": {"cpu": "5m", "memory": "16Mi"}, "limits": {"memory": "256Mi"}},
+        "securityContext": {
+            "allowPrivilegeEscalation": False,
+            "capabilities": {"drop": ["ALL"]},
+            "readOnlyRootFilesystem": True,
+        },
+    }
+
+
+def build_route_patch(stand_in: StandIn, route: StandInRoute, keys: Keys) -> Json:
+    """Build the merge patch that changes the route of a stand-in."""
+    annotations = {keys.stand_in_route_annotation: _encode(route)}
+    return {"metadata": {"uid": stand_in.uid, "annotations": annotations}}
+
+
+def parse_stand_in(pod: Pod, keys: Keys) -> StandIn:
+    """Return the state of a pod in the namespace for stand-ins."""
+    meta, has_ended = pod.metadata, get_phase(pod).ended
+    try:
+        text = (meta.annotations or {}).get(keys.stand_in_route_annotation, "")
+        route = msgspec.json.decode(text, type=StandInRoute)
+    except msgspec.DecodeError:
+        route = None
+    conditions = {item.type: item for item in pod.status.conditions or ()}
+    statuses = _container_statuses.decode(pod.status.container_statuses or NOTHING) or ()
+    reasons = [item.state.waiting.reason for item in statuses if item.state and item.state.waiting]
+    if (scheduled := conditions.get("PodScheduled")) and scheduled.status == "False":
+        reasons.append(scheduled.reason or "")
+    addresses = () if has_ended else list_pod_addresses(pod)
+    return StandIn(
+        name=meta.name,
+        uid=meta.uid,
+        proxy=(meta.labels or {}).get(keys.stand_in_label, ""),
+        route=route,
+        addresses=addresses,
+        is_ready=bool(addresses) and "Ready" in conditions and conditions["Ready"].status == "True",
+        is_terminating=meta.deletion_timestamp is not None,
+        has_ended=has_ended,
+        waiting_reason=next((reason for reason in reasons if reason != "ContainerCreating"), ""),
+    )
+
+
+def choose_serving_stand_in(stand_ins: Iterable[StandIn]) -> StandIn | None:
+    """Return the stand-in whose address the proxy shows.
+
+    A terminating stand-in keeps serving until its replacement is ready.
+    """
+    return min(
+        (stand_in for stand_in in stand_ins if not stand_in.has_ended),
+        key=lambda stand_in: (not stand_in.is_ready, stand_in.is_terminating, stand_in.name),
+        default=None,
+    )
+
+
+def list_pod_addresses(pod: Pod) -> tuple[str, ...]:
+    """Return the IP addresses of a pod, starting with the primary address."""
+    if not pod.status.pod_ip:
+        return ()
+    listed = _addresses.decode(pod.status.pod_ips or NOTHING) or ()
+    return (*dict.fromkeys([pod.status.pod_ip, *(address.ip for address in listed)]),)
+
+
+def add_addresses_to_patch(patch: Json | None, proxy: Pod, addresses: Sequence[str]) -> Json | None:
+    """Extend a `pods/status` patch, so that the proxy shows exactly these IP addresses."""
+    if list_pod_addresses(proxy) == tuple(addresses):
+        return patch
+    patch = patch or {"metadata": {"uid": proxy.metadata.uid}}
+    changes = {
+        "podIP": addresses[0] if addresses else None,
+        "podIPs": [{"$patch": "replace"}, *({"ip": address} for address in addresses)],
+    }
+    return {**patch, "status": {**get_dict(patch, "status"), **changes}}
+
+
+def _encode(route: StandInRoute) -> str:
+    return msgspec.json.encode(route, order="sorted").decode()

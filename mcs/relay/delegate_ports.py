@@ -1,0 +1,220 @@
+"""The target's side of the connections from a source to its remote pods.
+
+A source names a proxy and a port, never an address. The relay connects only to the delegate of that
+proxy, provided that the delegate belongs to the source and does not use the host's network.
+
+The source also requests the reachability of its pods every few seconds. To answer, the relay opens
+one test connection to each port. It repeats a successful test only after a NetworkPolicy has
+changed or a client's connection has timed out, so applications see few test connections.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from typing import Annotated, Any, Final, NamedTuple, TypeVar
+
+import msgspec
+
+from mcs.deployment.workloads import build_app_labels
+from mcs.errors import NotFound, Refused, Unavailable
+from mcs.kubernetes.json_data import get_dict, get_list
+from mcs.kubernetes.kinds import PODS
+from mcs.kubernetes.objects.network_policies import (
+    IngressClient,
+    is_ingress_allowed,
+    select_isolating_policies,
+)
+from mcs.kubernetes.pods.stand_ins import MAX_PORT
+from mcs.names import RELAY_APP
+from mcs.ports import DuplexConnection
+from mcs.relay.context import RelayContext
+from mcs.relay.delegates import AddressedDelegate
+from mcs.runtime.endless_tasks import EndlessTaskGroup
+from mcs.runtime.network_policies import NetworkPolicyAuthorizer
+from mcs.runtime.workqueue import WorkQueue
+
+CONNECT_TOPIC: Final = "pod-port"
+CHECK_TOPIC: Final = "pod-reachability"
+MAX_CHECKED_PODS: Final = 100
+MAX_TESTED_PORTS: Final = 32
+"""The maximum number of ports of one pod that get a test connection."""
+
+# The answer to a check has one number for each pod: one of these three, or a blocked port.
+REACHABLE: Final = 0
+UNTESTED: Final = -1
+NO_DELEGATE: Final = -2
+
+# Linux repeats a lost SYN packet after one and after three seconds.
+CONNECT_TIMEOUT_S: Final = 4.0
+# The delay before a test is repeated. It also gives the network plugin time to apply a new policy.
+RETEST_DELAY_S: Final = 2.0
+WORKERS: Final = 32
+# The relay does not know its own address. This placeholder matches only an `ipBlock` for everyone.
+_UNKNOWN_ADDRESS: Final = "0.0.0.0"
+
+T = TypeVar("T")
+_Port = Annotated[int, msgspec.Meta(ge=1, le=MAX_PORT)]
+
+
+class PodPortRequest(msgspec.Struct, frozen=True):
+    """A request for a connection to a port of the delegate of the proxy with the uid `proxy`."""
+
+    proxy: str
+    port: _Port
+
+
+class PodCheck(msgspec.Struct, frozen=True):
+    """A request for whether the relay can reach these ports of a proxy's delegate."""
+
+    proxy: str
+    ports: Annotated[tuple[_Port, ...], msgspec.Meta(max_length=MAX_TESTED_PORTS)] = ()
+
+
+class ReachabilityRequest(msgspec.Struct, frozen=True):
+    """A request for the reachability of several remote pods."""
+
+    pods: Annotated[tuple[PodCheck, ...], msgspec.Meta(max_length=MAX_CHECKED_PODS)]
+
+
+class _PortTest(NamedTuple):
+    """The result of a test connection, and the namespace's NetworkPolicies at that time."""
+
+    is_blocked: bool
+    policies: list[dict[str, Any]]
+
+
+class _FixedAnswer:
+    """A `DuplexConnection` that delivers fixed bytes and discards its input."""
+
+    def __init__(self, data: bytes) -> None:
+        self._unread = data
+
+    async def read(self) -> bytes:
+        data, self._unread = self._unread, b""
+        return data
+
+    async def write(self, data: bytes) -> None:
+        pass
+
+    async def finish_writing(self) -> None:
+        pass
+
+    async def close(self) -> None:
+        pass
+
+    def abort(self) -> None:
+        pass
+
+
+class DelegatePortServer:
+    """The relay controller that connects sources to the ports of their delegates."""
+
+    def __init__(self, context: RelayContext) -> None:
+        self._context = context
+        self._policies = NetworkPolicyAuthorizer(context.cluster, context.clock, context.namespaces)
+        # The last test of each port of a delegate, or None while the first test is running.
+        self._tests: dict[AddressedDelegate, dict[int, _PortTest | None]] = {}
+        self._queue = WorkQueue(self._test_port, context.clock, name="port tests", workers=WORKERS)
+        context.prerequisites.append(self._policies.synced)
+        context.delegates.subscribe(self._on_delegate)
+        context.tunnels.add_handler(CONNECT_TOPIC, self._connect)
+        context.tunnels.add_handler(CHECK_TOPIC, self._check)
+
+    async def run(self) -> None:
+        """Open test connections until cancelled."""
+        async with EndlessTaskGroup() as tasks:
+            tasks.create_task(self._policies.run())
+            tasks.create_task(self._queue.run())
+
+    def _on_delegate(self, before: AddressedDelegate | None, _: AddressedDelegate | None) -> None:
+        if before is not None:
+            self._tests.pop(before, None)
+
+    async def _connect(self, source: str, payload: bytes) -> DuplexConnection:
+        request = _decode(payload, PodPortRequest)
+        delegate = self._context.delegates.get_by_proxy(source, request.proxy)
+        if delegate is None:
+            raise Refused(f"cluster {source} has no such running pod in this cluster")
+        try:
+            return await self._dial(delegate, request.port)
+        except TimeoutError:
+            if request.port in self._tests.get(delegate, ()):
+                self._queue.add_after((delegate, request.port), RETEST_DELAY_S)
+            raise Refused(f"port {request.port} of pod {delegate.name} does not respond") from None
+        except Unavailable:
+            raise Refused(f"port {request.port} of pod {delegate.name} is closed") from None
+
+    async def _dial(self, delegate: AddressedDelegate, port: int) -> DuplexConnection:
+        async with asyncio.timeout(CONNECT_TIMEOUT_S):
+            return await self._context.network.connect(delegate.addresses[0], port)
+
+    async def _check(self, source: str, payload: bytes) -> DuplexConnection:
+        request = _decode(payload, ReachabilityRequest)
+        results = [self._check_pod(source, pod) for pod in request.pods]
+        return _FixedAnswer(msgspec.msgpack.encode(results))
+
+    def _check_pod(self, source: str, pod: PodCheck) -> int:
+        """Return the known reachability of a pod, and schedule the tests that are due."""
+        delegate = self._context.delegates.get_by_proxy(source, pod.proxy)
+        if delegate is None:
+            return NO_DELEGATE
+        tests = self._tests.setdefault(delegate, {})
+        policies = [*self._policies.get_policies(delegate.namespace)]
+        for port in pod.ports:
+            if port not in tests and len(tests) < MAX_TESTED_PORTS:
+                tests[port] = None
+                self._queue.add((delegate, port))
+            elif (test := tests.get(port)) and (test.is_blocked or test.policies != policies):
+                self._queue.add_after((delegate, port), RETEST_DELAY_S)
+        requested = {port: tests[port] for port in pod.ports if port in tests}
+        blocked = (port for port, test in requested.items() if test and test.is_blocked)
+        return next(blocked, UNTESTED if None in requested.values() else REACHABLE)
+
+    async def _test_port(self, key: tuple[AddressedDelegate, int]) -> None:
+        delegate, port = key
+        if (tests := self._tests.get(delegate)) is None:
+            return
+        policies = [*self._policies.get_policies(delegate.namespace)]
+        try:
+            await (await self._dial(delegate, port)).close()
+            is_blocked = False
+        except TimeoutError:
+            is_blocked = True
+        except Unavailable:
+            # A closed port does not make a local pod unready either. However, some network plugins
+            # reject forbidden connections instead of dropping them, which looks the same.
+            is_blocked = bool(policies) and await self._is_forbidden(delegate, port, policies)
+        tests[port] = _PortTest(is_blocked, policies)
+
+    async def _is_forbidden(
+        self, delegate: AddressedDelegate, port: int, policies: list[dict[str, Any]]
+    ) -> bool:
+        """Return whether NetworkPolicies forbid connections from the relay to a delegate's port."""
+        context, pod = self._context, {}
+        with contextlib.suppress(NotFound):
+            pod = await context.cluster.read(PODS, delegate.name, namespace=delegate.namespace)
+        labels: Any = get_dict(get_dict(pod, "metadata"), "labels")
+        names = [
+            str(declared.get("name", ""))
+            for field in ("initContainers", "containers")
+            for container in get_list(get_dict(pod, "spec"), field)
+            for declared in get_list(container, "ports")
+            if declared.get("containerPort") == port
+        ]
+        own = context.namespaces.get(context.settings.namespace)
+        relay = IngressClient(
+            _UNKNOWN_ADDRESS,
+            context.settings.namespace,
+            (own.metadata.labels if own else None) or {},
+            build_app_labels(RELAY_APP),
+        )
+        isolating = select_isolating_policies(policies, labels)
+        return not is_ingress_allowed(isolating, delegate.namespace, relay, port, names)
+
+
+def _decode(payload: bytes, kind: type[T]) -> T:
+    try:
+        return msgspec.msgpack.decode(payload, type=kind)
+    except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
+        raise Refused(f"the request is invalid: {error}") from None

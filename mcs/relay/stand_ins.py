@@ -1,0 +1,213 @@
+"""The source's side of the connections from stand-in pods to remote pods.
+
+`mcs.stand_in` describes the protocol. A client counts as a stand-in only if it knows the uid of a
+pod in the namespace for stand-ins, and connects from the address of that pod. The relay then trusts
+the stand-in to name the original client, to which it applies the source's NetworkPolicies.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import ipaddress
+import logging
+from typing import Final
+
+import msgspec
+
+from mcs.deployment.workloads import build_app_labels
+from mcs.errors import Refused, Unavailable
+from mcs.kubernetes.kinds import PODS, Metadata, Pod
+from mcs.kubernetes.pod_phase import get_phase
+from mcs.kubernetes.pods.stand_ins import StandIn, StandInRoute, list_pod_addresses
+from mcs.names import RELAY_APP, STAND_IN_PORT, format_stand_in_namespace
+from mcs.ports import DuplexConnection
+from mcs.relay.context import RelayContext
+from mcs.relay.delegate_ports import CONNECT_TOPIC, MAX_TESTED_PORTS, PodCheck, PodPortRequest
+from mcs.relay.reachability_checks import CheckedPod, ReachabilityChecker
+from mcs.runtime.endless_tasks import EndlessTaskGroup
+from mcs.runtime.informers.informer import Informer
+from mcs.runtime.informers.stand_ins import StandInInformer
+from mcs.runtime.network_policies import NetworkPolicyAuthorizer
+from mcs.tunnel.splice import splice
+
+# The time for a stand-in to send its first line, and for its kubelet to report its address.
+GREETING_TIMEOUT_S: Final = 10.0
+# The interval at which an instruction is repeated, so that both sides notice a dead connection.
+REPEAT_S: Final = 5.0
+MAX_GREETING_BYTES: Final = 512
+
+_logger = logging.getLogger(__name__)
+
+
+class _Greeting(msgspec.Struct, frozen=True):
+    """The first line from a stand-in. Without a port, it subscribes to instructions."""
+
+    uid: str
+    port: int = 0
+    client: str = ""
+
+
+class StandInListener:
+    """The relay controller that instructs stand-ins and forwards their connections."""
+
+    def __init__(self, context: RelayContext) -> None:
+        cluster, clock = context.cluster, context.clock
+        self._context = context
+        namespace = format_stand_in_namespace(context.settings.namespace)
+        self._stand_ins = StandInInformer(cluster, context.keys, clock, namespace, self._on_change)
+        self._policies = NetworkPolicyAuthorizer(cluster, clock, context.namespaces)
+        selector = ",".join(map("=".join, build_app_labels(RELAY_APP).items()))
+        self._relays = Informer(
+            cluster, PODS, clock, keep=self._get_relay_addresses, labels=selector
+        )
+        self._checker = ReachabilityChecker(context.tunnels, clock)
+        self._any_changed = asyncio.Event()
+        # The event that wakes up the subscription of each stand-in, by uid.
+        self._subscriptions: dict[str, asyncio.Event] = {}
+        self._listening = asyncio.Event()
+        context.prerequisites.append(self._listening)
+
+    async def run(self) -> None:
+        """Serve stand-ins until cancelled."""
+        async with EndlessTaskGroup() as tasks:
+            caches = self._stand_ins, self._policies, self._relays
+            for runnable in (*caches, self._checker):
+                tasks.create_task(runnable.run())
+            for cache in (*caches, self._context.namespaces):
+                await cache.synced.wait()
+            async with self._context.network.listen(STAND_IN_PORT, self._accept):
+                self._listening.set()
+                await asyncio.Event().wait()
+
+    def _get_relay_addresses(self, pod: Pod) -> tuple[str, ...] | None:
+        is_relay = pod.metadata.namespace == self._context.settings.namespace
+        return list_pod_addresses(pod) if is_relay and not get_phase(pod).ended else None
+
+    def _on_change(self, stand_in: StandIn) -> None:
+        self._any_changed.set()
+        if subscription := self._subscriptions.get(stand_in.uid):
+            subscription.set()
+
+    async def _accept(self, connection: DuplexConnection, address: str) -> None:
+        try:
+            async with asyncio.timeout(GREETING_TIMEOUT_S):
+                greeting, data = await _read_greeting(connection)
+                stand_in = await self._identify(greeting.uid, address)
+            if stand_in is None or stand_in.route is None:
+                problem = (
+                    f"the relay does not recognize the stand-in at {address}. Check that the "
+                    f"network preserves the addresses of pods that connect to a Service"
+                )
+                if not greeting.port:
+                    await connection.write(msgspec.json.encode({"problem": problem}) + b"\n")
+                    return
+                raise Refused(problem)
+            if greeting.port:
+                await self._forward(connection, data, greeting, stand_in.proxy, stand_in.route)
+            else:
+                await self._instruct(connection, stand_in.uid)
+        except (Unavailable, TimeoutError) as error:
+            _logger.info("closing a connection from %s: %s", address, str(error) or "timed out")
+            connection.abort()
+
+    async def _identify(self, uid: str, address: str) -> StandIn | None:
+        """Return the stand-in with this uid and address, or None."""
+        # A container starts before its kubelet reports the address of the pod.
+        while (stand_in := self._stand_ins.get(uid)) and not stand_in.addresses:
+            self._any_changed.clear()
+            await self._any_changed.wait()
+        return stand_in if stand_in and address in stand_in.addresses else None
+
+    async def _instruct(self, connection: DuplexConnection, uid: str) -> None:
+        """Send a stand-in its ports and the reachability of its pod, for as long as it exists."""
+        problem: str | None = None
+        while (stand_in := self._stand_ins.get(uid)) and (route := stand_in.route):
+            check = PodCheck(stand_in.proxy, route.tested_ports[:MAX_TESTED_PORTS])
+            pod = CheckedPod(check, problem)
+            self._subscriptions[uid] = pod.changed
+            try:
+                with self._checker.track(route.target, pod):
+                    await self._instruct_until_route_changes(connection, uid, route, pod)
+            finally:
+                if self._subscriptions.get(uid) is pod.changed:
+                    del self._subscriptions[uid]
+            problem = pod.problem
+
+    async def _instruct_until_route_changes(
+        self, connection: DuplexConnection, uid: str, route: StandInRoute, pod: CheckedPod
+    ) -> None:
+        is_due = False
+        while (stand_in := self._stand_ins.get(uid)) and stand_in.route == route:
+            # Wait for the first result, so that a stand-in from another replica stays ready.
+            if pod.problem is not None or is_due:
+                await connection.write(_encode_instruction(route, pod.problem))
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(REPEAT_S):
+                    await pod.changed.wait()
+            is_due = not pod.changed.is_set()
+            pod.changed.clear()
+
+    async def _forward(
+        self,
+        client: DuplexConnection,
+        data: bytes,
+        greeting: _Greeting,
+        proxy: str,
+        route: StandInRoute,
+    ) -> None:
+        """Connect a client to its remote pod. `data` are the bytes that followed the greeting."""
+        where = f"port {greeting.port} of pod {route.namespace}/{route.name}"
+        if greeting.port not in route.ports:
+            raise Refused(f"{where} is not forwarded")
+        if not await self._is_allowed(greeting, route):
+            raise Refused(f"no NetworkPolicy allows connections from {greeting.client} to {where}")
+        request = msgspec.msgpack.encode(PodPortRequest(proxy, greeting.port))
+        pod = await self._context.tunnels.open(route.target, CONNECT_TOPIC, request)
+        try:
+            if data:
+                await pod.write(data)
+        except BaseException:
+            pod.abort()
+            raise
+        await splice(client, pod)
+
+    async def _is_allowed(self, greeting: _Greeting, route: StandInRoute) -> bool:
+        relays = self._relays.objects.get(self._context.settings.namespace, {}).values()
+        if any(greeting.client in addresses for addresses in relays):
+            # A relay connects on behalf of a remote pod, and has applied the policies to that pod.
+            return True
+        proxy = Pod(metadata=Metadata(namespace=route.namespace, labels=route.labels))
+        names = [name for name, number in route.named_ports.items() if number == greeting.port]
+        return await self._policies.is_allowed(greeting.client, proxy, greeting.port, *names)
+
+
+async def _read_greeting(connection: DuplexConnection) -> tuple[_Greeting, bytes]:
+    """Return the first line of a connection, and the bytes that were received after it.
+
+    Raises:
+        Refused: The line is invalid.
+    """
+    received = b""
+    while b"\n" not in received and len(received) <= MAX_GREETING_BYTES:
+        if not (data := await connection.read()):
+            break
+        received += data
+    line, newline, rest = received.partition(b"\n")
+    with contextlib.suppress(ValueError, msgspec.DecodeError):
+        if newline and len(line) <= MAX_GREETING_BYTES:
+            greeting = msgspec.json.decode(line, type=_Greeting)
+            # The client's address becomes part of a field selector. The zone of an IPv6 address,
+            # which follows a percent sign, could contain any text.
+            if not greeting.port or "%" not in str(ipaddress.ip_address(greeting.client)):
+                return greeting, rest
+    raise Refused("its first line is not the greeting of a stand-in")
+
+
+def _encode_instruction(route: StandInRoute, problem: str | None) -> bytes:
+    if problem is None:
+        problem = (
+            f"the relay of cluster {route.target} has not confirmed that it reaches the pod. Check "
+            f"that its Deployment mcs-relay runs"
+        )
+    return msgspec.json.encode({"ports": route.ports, "problem": problem}) + b"\n"
