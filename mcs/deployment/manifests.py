@@ -131,7 +131,7 @@ def build_agent_objects(
         *relay_objects,
         *build_agent_rbac(namespace, keys, [*roles, RELAY] if relay else roles),
         build_service(AGENT_APP, namespace, {"webhook": (443, WEBHOOK_PORT)}),
-        *_select_policies(_build_policies(namespace, keys), roles),
+        *_select_policies(_build_policies(namespace, keys, settings.image), roles),
         _build_webhooks(
             *(namespace, keys, roles),
             "" if refuse_while_away else cluster,
@@ -254,7 +254,7 @@ def _select_policies(policies: list[Json], roles: Sequence[str]) -> list[Json]:
     return [each for each in policies if cast(Json, each["metadata"])["name"] not in omitted]
 
 
-def _build_policies(namespace: str, keys: Keys) -> list[Json]:
+def _build_policies(namespace: str, keys: Keys, image: str) -> list[Json]:
     """Build the admission policies and their bindings."""
     user = f"system:serviceaccount:{namespace}:{AGENT_APP}"
     return [
@@ -276,7 +276,7 @@ def _build_policies(namespace: str, keys: Keys) -> list[Json]:
         build_policy_binding(GATE_WARNING_POLICY, "Warn"),
         *build_hold_policy(keys),
         *build_fallback_policy(keys),
-        *build_agent_policies(namespace, user, keys),
+        *build_agent_policies(namespace, user, keys, image),
     ]
 
 

@@ -44,6 +44,7 @@ class PermissionScope(Enum):
     ADMIN_BOUND = "namespaces where you allow kubectl exec"
     OWN_NAMESPACE = "the namespace of mcs"
     NODE_LEASES = "kube-node-lease"
+    STAND_INS = "the namespace of stand-in pods"
 
 
 class Permission(NamedTuple):
@@ -94,7 +95,7 @@ PERMISSIONS: Final = (
         PermissionScope.CLUSTER,
         ["pods"],
         ["delete"],
-        "delete delegates, proxies, and DaemonSet pods on virtual nodes",
+        "delete delegates, proxies, stand-ins, and DaemonSet pods on virtual nodes",
         "mcs-agent-pods",
     ),
     Permission(
@@ -444,6 +445,21 @@ PERMISSIONS: Final = (
         "publish the free capacity of each target",
         group=CLUSTER_PROFILES.group,
         roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.STAND_INS,
+        ["pods"],
+        ["create", "patch"],
+        "create stand-in pods, and update the ports that they forward",
+        "mcs-agent-pods",
+        roles=[SOURCE, RELAY],
+    ),
+    Permission(
+        PermissionScope.STAND_INS,
+        ["pods/log"],
+        ["get"],
+        "find out why a stand-in pod is not ready",
+        roles=[SOURCE, RELAY],
     ),
     Permission(
         PermissionScope.NODE_LEASES,

@@ -21,7 +21,7 @@ from mcs.kubernetes.admission.agent_policies import COPIES_ROLE
 from mcs.kubernetes.admission.registration import WEBHOOK
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.nodes.virtual_nodes import LEASE_NAMESPACE
-from mcs.names import EXEC_ROLE, Keys
+from mcs.names import EXEC_ROLE, Keys, format_stand_in_namespace
 from mcs.settings import SOURCE, TARGET
 
 CERT_CONTROLLER: Final = "mcs-cert-controller"
@@ -56,6 +56,9 @@ def build_agent_rbac(
                 objects += build_role_with_binding(
                     AGENT_APP, rules, account, within=LEASE_NAMESPACE
                 )
+            case PermissionScope.STAND_INS if rules:
+                stand_ins = format_stand_in_namespace(namespace)
+                objects += build_role_with_binding(AGENT_APP, rules, account, within=stand_ins)
             case _:
                 pass
     return objects

@@ -51,7 +51,6 @@ RELAY_PERMISSIONS: Final = (
         _READ,
         "apply NetworkPolicies to connections from and to remote pods",
         group="networking.k8s.io",
-        roles=[SOURCE],
     ),
 )
 

@@ -12,12 +12,18 @@ from collections.abc import Sequence
 from typing import Final
 
 from mcs.relay.context import RelayContext, RelayController
+from mcs.relay.delegate_ports import DelegatePortServer
+from mcs.relay.stand_ins import StandInListener
 from mcs.runtime.endless_tasks import EndlessTaskGroup
+from mcs.settings import SOURCE, TARGET
 
 # Nodes keep sending new connections to a terminating pod until kube-proxy has seen the deletion.
 ENDPOINT_REMOVAL_S: Final = 2.0
 
-RELAY_CONTROLLERS: Final[tuple[tuple[str, RelayController], ...]] = ()
+RELAY_CONTROLLERS: Final[tuple[tuple[str, RelayController], ...]] = (
+    (SOURCE, lambda context: StandInListener(context).run()),
+    (TARGET, lambda context: DelegatePortServer(context).run()),
+)
 """All controllers, each paired with the cluster role that requires it."""
 
 

@@ -17,10 +17,10 @@ from typing import Final
 
 from mcs.agent.context import AgentContext
 from mcs.agent.feedback.blockers import ProxyBlockerWriter
+from mcs.agent.feedback.pod_access import RemotePodAccess
 from mcs.agent.feedback.proxy_views import ProxyStateTracker
 from mcs.agent.feedback.proxy_writer import ProxyWriter
 from mcs.agent.feedback.unelected import UnelectedPodReporter
-from mcs.agent.gateway.gateway import ServiceGateway
 from mcs.agent.peers.results import TaskResultCollector
 from mcs.decisions.local_wait import NO_DECISION_S
 from mcs.decisions.proxy_reconciler import (
@@ -55,7 +55,6 @@ from mcs.kubernetes.status.reachability import (
     CONNECTING_REASON,
     build_target_lost_condition,
     has_condition,
-    is_target_network_joined,
 )
 from mcs.log.placement_ledger import LedgerListener, PlacementLedger
 from mcs.names import PodKey
@@ -108,7 +107,6 @@ class ProxyFeedbackController:
         self._cluster_status = cluster_status = context.cluster_status
         self._pods = pods = context.pods
         self._keys = keys = context.keys
-        self._joined_networks = (name, *context.settings.joined_networks)
         self._placements = PlacementLedger.for_source(context.log, name)
         self._queue = WorkQueue(
             self._reconcile,
@@ -132,7 +130,7 @@ class ProxyFeedbackController:
         self._writer = ProxyWriter(context.cluster, pods, keys, clock)
         self._blockers = ProxyBlockerWriter(context)
         self.services = ServiceInformer(context.cluster, clock, self._on_service)
-        self._gateway = ServiceGateway(context, self.services, self._queue.add)
+        self._access = RemotePodAccess(context, self.services, self._queue.add)
         # The monotonic time since which each new proxy has been waiting for its first decision.
         self._undecided_since_s: dict[str, float] = {}
         # The monotonic time since which each proxy's status update has been delayed.
@@ -166,13 +164,14 @@ class ProxyFeedbackController:
             tasks.create_task(self._forget_deleted())
             tasks.create_task(self._warn_about_undecided())
             tasks.create_task(self.services.run())
-            tasks.create_task(self._gateway.run())
+            tasks.create_task(self._access.run())
             tasks.create_task(self._unelected.run())
             tasks.create_task(receive_forecasts(self._requests, self._name, self._on_forecasts))
             await self._placements.wait_until_caught_up()
             await self._cluster_status.caught_up.wait()
             await self._pods.synced.wait()
             await self.services.synced.wait()
+            await self._access.synced.wait()
             for uid in self._pods.proxies:
                 self._queue.add(uid)
             self.ready.set()
@@ -270,7 +269,7 @@ class ProxyFeedbackController:
 
     def _on_service(self, service: CachedService) -> None:
         """Requeue all proxies in a changed Service's namespace, since its selector may differ."""
-        self._gateway.on_service(service)
+        self._access.on_service(service)
         if not self.ready.is_set():
             return
         for uid, proxy in self._pods.proxies.items():
@@ -320,14 +319,17 @@ class ProxyFeedbackController:
         """
         proxy, uid = view.proxy, view.proxy.metadata.uid
         target = view.latest.target if view.latest is not None else ""
-        reachable = is_target_network_joined(target, self._joined_networks)
-        unready = None if reachable else self._gateway.get_unready_condition(proxy, target)
+        reachable = self._access.is_joined(target)
+        unready = self._access.get_unready_condition(proxy, target)
         if view.latest is not None and self._views.is_target_lost(view.latest):
             unready = build_target_lost_condition(target)
         for step in reconcile_proxy(view, self._keys):
             if isinstance(step, CollectWorkflowResults) and view.latest is not None:
                 self._results.request_results(proxy, view.latest)
+            if self._access.must_await_address(step, proxy, target):
+                continue
             patch = self._writer.build_patch(step, proxy, reachable=reachable, unready=unready)
+            patch = self._access.add_addresses(patch, step, proxy, target)
             if isinstance(step, ShowDelegateStatus | ShowWaitReason):
                 can_delay = (
                     isinstance(step, ShowDelegateStatus) and not step.urgent and patch is not None
@@ -338,7 +340,7 @@ class ProxyFeedbackController:
                 if patch is None:
                     continue
             before, proxy = proxy, await self._writer.write(step, proxy, patch)
-            # Warn when the pod becomes unreachable, but not while the gateway is still connecting.
+            # Warn when the pod becomes unreachable, but not while mcs is still connecting.
             should_warn = unready is not None and unready.reason != CONNECTING_REASON
             if (
                 unready

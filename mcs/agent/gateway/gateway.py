@@ -6,6 +6,8 @@ path as `kubectl port-forward`, so no cluster has to accept inbound connections 
 
 The same RBAC permissions apply to all pods of one namespace in one target. The gateway therefore
 probes that route once for all of those pods, and again after a connection fails.
+
+The gateway does not serve pods that have a stand-in (see `mcs.agent.feedback.pod_access`).
 """
 
 from __future__ import annotations
@@ -15,7 +17,7 @@ import contextlib
 import functools
 import itertools
 import logging
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AsyncExitStack
 from typing import Final, NamedTuple
@@ -24,23 +26,26 @@ from mcs.agent.context import AgentContext
 from mcs.agent.copies.shared_services import ServiceKey
 from mcs.agent.gateway.pod_connections import BandwidthLimiter, connect_to_pod, forward_traffic
 from mcs.agent.gateway.slices import EndpointSliceWriter
+from mcs.agent.stand_ins.controller import StandInController
 from mcs.errors import BadSettings, McsError, Refused, Unavailable
 from mcs.events.observations import Phase
 from mcs.kubernetes.kinds import Condition, Pod, ServicePort
 from mcs.kubernetes.objects.gateway_slices import (
     build_endpoint_slice_spec,
-    get_named_ports,
     list_forwardable_ports,
 )
 from mcs.kubernetes.ownership import PodRole
 from mcs.kubernetes.pod_phase import get_phase
+from mcs.kubernetes.pods.container_ports import get_named_ports, resolve_target_port
 from mcs.kubernetes.status.reachability import (
     build_connecting_condition,
     build_unreachable_condition,
+    find_routing_problem,
     format_network_join_advice,
     is_delegate_ready,
     is_ready,
     is_target_network_joined,
+    may_be_in_rolling_update,
     service_selector_matches,
 )
 from mcs.names import VIRTUAL_NODE_PREFIX, is_virtual_node_name
@@ -124,16 +129,22 @@ class ServiceGateway:
     """
 
     def __init__(
-        self, context: AgentContext, services: ServiceInformer, changed: Callable[[str], None]
+        self,
+        context: AgentContext,
+        services: ServiceInformer,
+        stand_ins: StandInController,
+        changed: Callable[[str], None],
     ) -> None:
         self._clock = context.clock
         self._servers = context.servers
         self._streams = context.streams
         self._joined_networks = (context.name, *context.settings.joined_networks)
         self._services = services
+        self._stand_ins = stand_ins
         self._changed = changed
         self._clients = NetworkPolicyAuthorizer(context.cluster, context.clock, context.namespaces)
         self._connections = 0
+        self._service_connections = Counter[ServiceKey]()
         self._turns = itertools.count(1)
         self._limiter = BandwidthLimiter(context.clock, TOTAL_BYTES_PER_SECOND)
         # The remote pods by namespace and uid.
@@ -152,7 +163,7 @@ class ServiceGateway:
         self._slices = EndpointSliceWriter(context, self._queue.add)
         self._probes = WorkQueue(self._probe, context.clock, name="gateway ways", workers=WORKERS)
         informers = context.pods, context.namespaces, services, self._slices, self._clients
-        self._synced = [informer.synced for informer in informers]
+        self._synced = [informer.synced for informer in (*informers, stand_ins)]
         if self._servers is not None:
             context.pods.add_event_handler(self._on_pod)
 
@@ -187,15 +198,19 @@ class ServiceGateway:
         """Return a false `Ready` condition if a Service cannot reach a remote pod, else None."""
         namespace = proxy.metadata.namespace
         reason = self._route_errors.get(GatewayRoute(namespace, target))
-        for name in self._services.find_services_for_pod(proxy):
+        if not may_be_in_rolling_update(proxy):
+            return None
+        for service in self._services.list_routing_by_readiness(proxy):
+            name, ports = service.name, service.spec.ports or ()
             key = ServiceKey(namespace, name)
-            ports = self._services.objects[namespace][name].spec.ports or ()
             if self._servers is None:
                 return build_unreachable_condition(name, target, format_network_join_advice(target))
             if not ports or self._get_ports(key) != ports:
                 return build_unreachable_condition(
                     name, target, f"{UNSUPPORTED_SERVICE}; {format_network_join_advice(target)}"
                 )
+            if problem := find_routing_problem(service.routing, [self._servers.address]):
+                return build_unreachable_condition(name, target, problem)
             if reason:
                 return build_unreachable_condition(name, target, reason)
             if reason is None or key not in self._offered:
@@ -252,13 +267,18 @@ class ServiceGateway:
                 yield served
 
     def _find_pods(self, key: ServiceKey) -> Iterator[_RemotePod]:
-        """Yield the remote pods that a Service selects."""
+        """Yield the remote pods that a Service selects and that have no stand-in."""
         if served := self._get_service(key):
             for remote in self._pods.get(key.namespace, {}).values():
                 if service_selector_matches(
                     served.spec.selector or {}, remote.pod.metadata.labels or {}
-                ):
+                ) and not self._has_other_path(remote):
                     yield remote
+
+    def _has_other_path(self, remote: _RemotePod) -> bool:
+        """Return whether Kubernetes writes endpoints for a pod, or is about to write them."""
+        pod = remote.pod
+        return bool(pod.status.pod_ip) or self._stand_ins.needs_stand_in(pod, remote.route.target)
 
     def _list_available_pods(self, key: ServiceKey) -> list[_RemotePod]:
         """Return a Service's remote pods that are ready and that the gateway can connect to."""
@@ -277,7 +297,7 @@ class ServiceGateway:
         pods = [
             candidate
             for candidate in self._pods.get(route.namespace, {}).values()
-            if candidate.route == route
+            if candidate.route == route and not self._has_other_path(candidate)
         ]
         probe_target = next(
             (
@@ -296,7 +316,7 @@ class ServiceGateway:
             return None
         remote, port = probe_target
         try:
-            number = _resolve_target_port(port, remote.pod) or port.port
+            number = resolve_target_port(port, remote.pod) or port.port
             await (await connect_to_pod(self._streams, route.target, remote.pod, number)).close()
             reason = ""
         # The target's agent refused the test connection because it is busy or shutting down. That
@@ -338,9 +358,9 @@ class ServiceGateway:
         else:
             self._offered.discard(key)
             await self._slices.delete(key)
-            # Stop the Service's listeners only when the Service has no remote pods left. Stopping
-            # them earlier would interrupt established connections.
-            if not pods:
+            # Stopping a listener interrupts its connections. They must be able to drain after the
+            # last pod has started to terminate, or has left the Service.
+            if not pods and key not in self._service_connections:
                 await self._stop(key)
             if self._get_service(key) is None:
                 COUNTERS.pop(("gateway_bytes", "/".join(key)), None)
@@ -408,7 +428,7 @@ class ServiceGateway:
         if remote.connections >= limit or self._connections >= MAX_CONNECTIONS:
             raise Unavailable(f"Service {'/'.join(key)} has too many connections to remote pods")
         remote.turn = next(self._turns)
-        number = _resolve_target_port(port, remote.pod)
+        number = resolve_target_port(port, remote.pod)
         if number is None:
             raise Unavailable(f"pod {remote.pod.metadata.name} has no port {port.target_port}")
         names = [name for name, other in get_named_ports(remote.pod).items() if other == number]
@@ -416,6 +436,7 @@ class ServiceGateway:
         # exceed the limits.
         remote.connections += 1
         self._connections += 1
+        self._service_connections[key] += 1
         try:
             if not await self._clients.is_allowed(address, remote.pod, number, *names):
                 raise Unavailable(f"no NetworkPolicy allows connections from {address}")
@@ -431,9 +452,8 @@ class ServiceGateway:
         finally:
             remote.connections -= 1
             self._connections -= 1
-
-
-def _resolve_target_port(port: ServicePort, pod: Pod) -> int | None:
-    """Return the container port that a Service port targets, or None for an unknown name."""
-    wanted = port.target_port or port.port
-    return get_named_ports(pod).get(wanted) if isinstance(wanted, str) else wanted
+            self._service_connections[key] -= 1
+            if not self._service_connections[key]:
+                del self._service_connections[key]
+                if key not in self._offered:
+                    self._queue.add(key)

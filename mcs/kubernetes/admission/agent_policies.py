@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, cast
 
+from mcs import IMAGE
 from mcs.kubernetes.admission.hold_policy import build_cel_is_held
 from mcs.kubernetes.admission.not_elected import NOT_ELECTED
 from mcs.kubernetes.admission.policies import (
@@ -23,6 +24,7 @@ from mcs.kubernetes.admission.policies import (
     build_resource_rule,
     quote_cel,
 )
+from mcs.kubernetes.admission.stand_in_policy import build_cel_allows_stand_in_write
 from mcs.kubernetes.consent import OPEN_ALL
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.nodes.virtual_nodes import LEASE_NAMESPACE
@@ -37,6 +39,7 @@ from mcs.names import (
     VIRTUAL_NODE_PREFIX,
     VIRTUAL_NODE_TAINT,
     Keys,
+    format_stand_in_namespace,
 )
 
 AGENT_NODES_POLICY: Final = "mcs-agent-nodes"
@@ -55,13 +58,14 @@ _DAEMON_SET_LABEL: Final = "pod-template-generation"
 """A label that only DaemonSet pods have."""
 
 
-def build_agent_policies(namespace: str, user: str, keys: Keys) -> list[Json]:
+def build_agent_policies(namespace: str, user: str, keys: Keys, image: str = IMAGE) -> list[Json]:
     """Build the policies and bindings that restrict the agent.
 
     Args:
         namespace: The namespace in which the agent runs.
         user: The user name of the agent's service account.
         keys: The annotation and label keys of mcs.
+        image: The container image of mcs, which stand-in pods must use.
     """
     return [
         *_build_restriction(
@@ -71,9 +75,11 @@ def build_agent_policies(namespace: str, user: str, keys: Keys) -> list[Json]:
                 build_resource_rule(_WRITE_OPERATIONS, ["pods"]),
                 build_resource_rule(["UPDATE"], ["pods/status"]),
             ],
-            _cel_allows_pod_write(namespace, keys),
-            "create only delegates, in namespaces that opted in, and may change only elected pods, "
-            "delegates and pods on virtual nodes",
+            f"request.namespace == {quote_cel(format_stand_in_namespace(namespace))} ? "
+            f"({build_cel_allows_stand_in_write(namespace, image, keys)}) : "
+            f"({_cel_allows_pod_write(namespace, keys)})",
+            "create only delegates, in namespaces that opted in, and stand-ins with the image of "
+            "mcs. It may change only these pods, elected pods and pods on virtual nodes",
         ),
         *_build_restriction(
             "mcs-agent-bindings",

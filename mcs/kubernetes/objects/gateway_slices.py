@@ -17,8 +17,9 @@ from typing import Final
 import msgspec
 
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import CamelCaseStruct, Kind, Object, Pod, ServicePort, ServiceSpec
+from mcs.kubernetes.kinds import CamelCaseStruct, Kind, Object, ServicePort, ServiceSpec
 from mcs.kubernetes.objects.shared_services import HEADLESS
+from mcs.kubernetes.pods.container_ports import list_tcp_service_ports
 
 MANAGED_BY_LABEL: Final = "endpointslice.kubernetes.io/managed-by"
 GATEWAY_MANAGER: Final = "mcs-gateway"
@@ -60,23 +61,6 @@ ENDPOINT_SLICES: Final = Kind(
 )
 
 
-class _ContainerPort(CamelCaseStruct, frozen=True, kw_only=True):
-    name: str = ""
-    container_port: int = 0
-
-
-class _Container(CamelCaseStruct, frozen=True, kw_only=True):
-    ports: tuple[_ContainerPort, ...] | None = None
-
-
-class _Spec(CamelCaseStruct, frozen=True, kw_only=True):
-    containers: tuple[_Container, ...] = ()
-    init_containers: tuple[_Container, ...] | None = None
-
-
-_specs: Final = msgspec.json.Decoder(_Spec | None)
-
-
 def make_endpoint_slice_name(service: str) -> str:
     """Return the name of the gateway's EndpointSlice for a Service."""
     return f"{service}-{GATEWAY_MANAGER}"
@@ -87,20 +71,7 @@ def list_forwardable_ports(spec: ServiceSpec) -> tuple[ServicePort, ...]:
 
     A headless Service has no such ports, because each of its pods needs its own address.
     """
-    ports = () if spec.cluster_ip == HEADLESS else spec.ports or ()
-    return tuple(port for port in ports if port.protocol in (None, "TCP"))
-
-
-def get_named_ports(pod: Pod) -> dict[str, int]:
-    """Return the port numbers of a proxy's named container ports, by name."""
-    spec = _specs.decode(pod.origin.spec) if pod.origin else None
-    containers = (*(spec.init_containers or ()), *spec.containers) if spec else ()
-    return {
-        port.name: port.container_port
-        for container in containers
-        for port in container.ports or ()
-        if port.name
-    }
+    return () if spec.cluster_ip == HEADLESS else list_tcp_service_ports(spec)
 
 
 def build_endpoint_slice_spec(address: str, ports: Mapping[ServicePort, int]) -> EndpointSlice:

@@ -9,7 +9,8 @@ from typing import NamedTuple
 from mcs.kubernetes.kinds import SERVICES, Pod, Service, ServiceSpec
 from mcs.kubernetes.objects.shared_services import make_portable_service_spec
 from mcs.kubernetes.status.reachability import (
-    may_be_in_rolling_update,
+    ServiceRouting,
+    extract_service_routing,
     routes_traffic_by_readiness,
     service_selector_matches,
 )
@@ -24,6 +25,7 @@ class CachedService(NamedTuple):
     name: str
     uid: str
     spec: ServiceSpec
+    routing: ServiceRouting
 
 
 class ServiceInformer(Informer[Service, CachedService]):
@@ -38,20 +40,23 @@ class ServiceInformer(Informer[Service, CachedService]):
 
         super().__init__(cluster, SERVICES, clock, keep=_transform, on_change=notify)
 
-    def find_services_for_pod(self, pod: Pod) -> list[str]:
-        """Return the names of the Services that send traffic to a pod once it is ready.
-
-        The result is empty for pods that cannot be part of a rolling update.
-        """
-        if not may_be_in_rolling_update(pod):
-            return []
+    def list_selecting(self, pod: Pod) -> list[CachedService]:
+        """Return the Services that select a pod, sorted by name."""
         labels = pod.metadata.labels or {}
-        services = self.objects.get(pod.metadata.namespace, {}).items()
-        return sorted(
-            name
-            for name, cached in services
-            if routes_traffic_by_readiness(cached.spec, labels, peers=name == pod.spec.subdomain)
+        services = self.objects.get(pod.metadata.namespace, {}).values()
+        selecting = (
+            each for each in services if service_selector_matches(each.spec.selector or {}, labels)
         )
+        return sorted(selecting, key=lambda service: service.name)
+
+    def list_routing_by_readiness(self, pod: Pod) -> list[CachedService]:
+        """Return the Services that send client traffic to a pod once it is ready."""
+        labels = pod.metadata.labels or {}
+        return [
+            each
+            for each in self.list_selecting(pod)
+            if routes_traffic_by_readiness(each.spec, labels, peers=each.name == pod.spec.subdomain)
+        ]
 
     def find_services_for_labels(
         self, namespace: str, pod_labels: Sequence[Mapping[str, str]]
@@ -80,4 +85,7 @@ class ServiceInformer(Informer[Service, CachedService]):
 
 def _transform(service: Service) -> CachedService | None:
     meta, spec = service.metadata, make_portable_service_spec(service.spec)
-    return None if spec is None else CachedService(meta.namespace, meta.name, meta.uid, spec)
+    if spec is None:
+        return None
+    routing = extract_service_routing(service.spec)
+    return CachedService(meta.namespace, meta.name, meta.uid, spec, routing)
