@@ -218,7 +218,7 @@ class Keys(msgspec.Struct, frozen=True):
 
     @property
     def proxy_labels_annotation(self) -> str:
-        """The delegate annotation that exposes the proxy's labels to a downward API volume."""
+        """The annotation with the proxy's labels, on delegates that older versions created."""
         return self.key("proxypod-labels")
 
     @property
@@ -233,6 +233,16 @@ class Keys(msgspec.Struct, frozen=True):
     def manifest_digest_annotation(self) -> str:
         """The annotation with the digest of the pod manifest last applied to a delegate."""
         return self.key("updated")
+
+    @property
+    def spec_digest_annotation(self) -> str:
+        """The annotation with the digest of the user's pod spec last applied to a delegate."""
+        return self.key("spec-digest")
+
+    @property
+    def refused_changes_annotation(self) -> str:
+        """The delegate annotation that says why the target refused a resize or debug container."""
+        return self.key("refused-changes")
 
     def get_creator_annotation_keys(self) -> tuple[str, str]:
         """Return the keys of the annotations that identify the user who created the pod."""

@@ -346,6 +346,14 @@ PERMISSIONS: Final = (
     ),
     Permission(
         PermissionScope.OPTED_IN,
+        ["pods/resize"],
+        ["patch"],
+        "resize a delegate when its proxy is resized",
+        "mcs-agent-delegate-changes",
+        roles=[TARGET],
+    ),
+    Permission(
+        PermissionScope.OPTED_IN,
         ["pods/log"],
         ["get"],
         "serve kubectl logs for delegates",
@@ -364,6 +372,14 @@ PERMISSIONS: Final = (
         ["pods/exec", "pods/attach", "pods/portforward"],
         ["get", "create"],
         "serve kubectl exec, attach, cp and port-forward for delegates",
+        roles=[TARGET],
+    ),
+    Permission(
+        PermissionScope.ADMIN_BOUND,
+        ["pods/ephemeralcontainers"],
+        ["patch"],
+        "add the containers of kubectl debug to delegates",
+        "mcs-agent-delegate-changes",
         roles=[TARGET],
     ),
     Permission(

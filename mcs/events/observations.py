@@ -53,6 +53,7 @@ class ClusterHeartbeat(Event, tag="cluster.heartbeat", frozen=True, kw_only=True
         growth: The resources that the cluster's node pools can still add, if that is limited.
         resyncs: For each channel, the sequence at which its last completed resync started.
         decision: The last decision that the agent read.
+        largest_node: The most allocatable CPU and the most allocatable memory of any node.
         relay: Whether the cluster runs `mcs relay`.
     """
 
@@ -65,6 +66,7 @@ class ClusterHeartbeat(Event, tag="cluster.heartbeat", frozen=True, kw_only=True
     resyncs: dict[str, Count] = {}
     decision: LogPosition = LogPosition()
     relay: SinceSchema8[bool] = False
+    largest_node: SinceSchema8[dict[str, Count]] = {}
 
 
 class ClusterLeft(Event, tag="cluster.left", frozen=True, kw_only=True):

@@ -48,6 +48,7 @@ class Metadata(CamelCaseStruct, frozen=True, kw_only=True):
     namespace: str = ""
     uid: str = ""
     resource_version: str = ""
+    generation: int = 0
     creation_timestamp: str | None = None
     deletion_timestamp: str | None = None
     deletion_grace_period_seconds: int | None = None
@@ -213,6 +214,8 @@ class PodStatus(CamelCaseStruct, frozen=True, kw_only=True):
     message: str | None = None
     start_time: str | None = None
     nominated_node_name: str | None = None
+    observed_generation: int = 0
+    host_ip: str | None = msgspec.field(name="hostIP", default=None)
     conditions: tuple[Condition, ...] | None = None
     container_statuses: Raw = NOTHING
     init_container_statuses: Raw = NOTHING

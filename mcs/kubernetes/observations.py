@@ -36,7 +36,7 @@ from mcs.kubernetes.pods.constraints import (
     extract_scheduling_constraints,
     list_non_mcs_scheduling_gates,
 )
-from mcs.kubernetes.pods.mirror_record import get_unmirrored_annotations, remove_mirrored_conditions
+from mcs.kubernetes.pods.mirror_record import get_unmirrored_annotations
 from mcs.kubernetes.pods.pod_groups import add_node_conflict, parse_pod_group_leniently
 from mcs.kubernetes.pods.resource_requests import compute_bound_pod_requests, compute_pod_requests
 from mcs.kubernetes.pods.topology_rules import extract_topology_rules
@@ -47,6 +47,7 @@ from mcs.kubernetes.status.delegate_start import (
     find_unschedulable_message,
     has_delegate_started,
 )
+from mcs.kubernetes.status.reported_status import build_reported_status
 from mcs.names import SCHEDULER_NAME, VIRTUAL_NODE_PREFIX, Keys, PlacementId, is_virtual_node_name
 from mcs.quantities import Resources, parse_all
 
@@ -257,10 +258,7 @@ def observe_delegate(
     Raises:
         BadQuantity: A requested amount is invalid.
     """
-    phase, status = (
-        get_phase(pod),
-        delegate_status.extract_delegate_status(remove_mirrored_conditions(pod, keys)),
-    )
+    phase, status = get_phase(pod), build_reported_status(pod, keys)
     metadata = pod.metadata
     # The delegate uses copies of ConfigMaps and Secrets, whose names differ from the originals.
     # Replace these names in status messages with the original names, which the user knows.

@@ -166,8 +166,10 @@ async def assert_works_as_proxy(federation, manifest):
     assert PROXY_TOLERATIONS[1] not in delegate["spec"]["tolerations"]
 
     debug = {"spec": {"ephemeralContainers": [{"name": "debug", "image": "busybox"}]}}
-    with pytest.raises(ApiError, match="cannot add a debug container to a proxy pod"):
-        await source.api.merge(f"{path(namespace, name)}/ephemeralcontainers", debug)
+    await source.api.merge(f"{path(namespace, name)}/ephemeralcontainers", debug)
+    await source.api.wait(
+        path(namespace, name), lambda pod: "ephemeralContainerStatuses" in pod["status"]
+    )
 
     await source.api.delete(path(namespace, name))
     await source.api.wait_gone(path(namespace, name))

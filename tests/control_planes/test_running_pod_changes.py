@@ -90,29 +90,6 @@ async def test_a_readiness_gate_condition_that_is_set_on_a_proxy_is_copied_to_it
     assert condition(await pair.source.api.get(pair.proxy), GATE) == "False"
 
 
-RESIZE = '{"spec": {"containers": [{"name": "main", "resources": {"requests": {"cpu": "150m"}}}]}}'
-
-
-@pytest.mark.parametrize(
-    ("command", "words"),
-    [
-        (("debug", "p", "--image=busybox"), "cannot add a debug container"),
-        (
-            ("patch", "pod", "p", "--subresource=resize", "-p", RESIZE),
-            # Kubernetes before 1.33 does not support resizing.
-            "cannot be changed|support for resize|could not find",
-        ),
-    ],
-)
-async def test_changes_that_cannot_reach_the_delegate_are_refused(
-    federation, namespace, command, words
-):
-    pair = await Changed(federation, namespace).start()
-
-    with pytest.raises(KubectlFailed, match=words):
-        await pair.kubectl(*command)
-
-
 async def test_the_elect_and_clustername_annotations_of_a_bound_pod_cannot_be_changed(
     federation, namespace
 ):

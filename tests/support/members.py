@@ -171,6 +171,7 @@ class Member:
             "clock": self.clock,
             "publisher": self.publisher,
             "recorder": self.recorder,
+            "nodes": SimpleNamespace(real={}, virtual={}),
             "pods": self.pods,
             "namespaces": self.namespaces,
             "objects": ReferencedObjectInformer(self.cluster, self.clock),

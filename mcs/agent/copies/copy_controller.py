@@ -136,6 +136,17 @@ class CopyController:
                 return rejections.reject_missing_dependency(placement, copy.problem)
         return True
 
+    def prepare_added_copies(self, placement: Placement, annotations: Mapping[str, str]) -> bool:
+        """Request the copies for a running delegate's new containers, and return whether to go on.
+
+        A copy that cannot be made does not hold back a container. As in any pod, the kubelet then
+        reports the missing object, and starts the container once the object exists.
+        """
+        if self.prepare_copies(placement, annotations) is False:
+            return False
+        self._waiting_since_s.pop(placement.id, None)
+        return True
+
     def get_copy_failure_message(self, placement: Placement) -> str:
         """Return why the copies for a placement cannot be made now, or "" if nothing failed."""
         failures = (copy.failure for copy in self._table.list_used_copies(placement.id))

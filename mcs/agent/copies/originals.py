@@ -46,8 +46,9 @@ class CopyRequestHandler:
         self._keys = context.keys
         self._pods = context.pods
         self._ledger = ledger
-        # A cache of the kinds and names that each proxy references, by proxy uid.
-        self._references: dict[str, frozenset[tuple[str, str]]] = {}
+        # A cache of the kinds and names that each proxy references, by proxy uid and by the number
+        # of its ephemeral containers, which are the only way to add references to a pod.
+        self._references: dict[tuple[str, int], frozenset[tuple[str, str]]] = {}
 
     async def handle_request(self, requester: str, payload: bytes) -> bytes:
         """Return an encoded list with one response for each encoded `CopyContentRequest`.
@@ -57,7 +58,7 @@ class CopyRequestHandler:
         """
         requests = messages.request_decoder.decode(payload)
         self._references = {
-            uid: self._references[uid] for uid in self._references if uid in self._pods.proxies
+            key: self._references[key] for key in self._references if key[0] in self._pods.proxies
         }
         authorized = {item for item in requests if self._is_authorized(requester, item)}
         versions = await self._list_versions(authorized)
@@ -115,17 +116,18 @@ class CopyRequestHandler:
             return False
         if latest is None or latest.target != requester or not latest.live:
             return False
-        if item.proxy not in self._references:
+        key = item.proxy, len(proxy.spec.ephemeral_containers or ())
+        if key not in self._references:
             try:
                 _, dependencies = redirect_spec_to_copied_objects(
                     reconstruct_user_pod(proxy, self._keys).spec, self._name
                 )
             except BadManifest:
                 return False
-            self._references[item.proxy] = frozenset(
+            self._references[key] = frozenset(
                 (request.kind, request.name) for request in dependencies
             )
-        if (item.kind, item.name) in self._references[item.proxy]:
+        if (item.kind, item.name) in self._references[key]:
             return True
         # The pull secrets of a ServiceAccount follow only a pod that keeps this account.
         if item.kind != SECRET or not latest.uses_source_identity:

@@ -96,7 +96,7 @@ class PlacementExecutor:
         self._blockers = DelegateBlockerReporter(context)
         self._gang_gates = GangGateOpener(context.cluster, self._queue.add)
         self._keys = context.keys
-        self._updates = DelegateUpdater(context, creator.manifests)
+        self._updates = DelegateUpdater(context, creator.manifests, creator.copies)
         # The placements whose delegate the watch has reported as deleted. The observer publishes
         # these deletions, so the executor does not.
         self._seen_deleted: set[str] = set()

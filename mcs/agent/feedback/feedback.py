@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from functools import partial
 from typing import Final
 
 from mcs.agent.context import AgentContext
@@ -21,6 +22,7 @@ from mcs.agent.feedback.pod_access import RemotePodAccess
 from mcs.agent.feedback.proxy_views import ProxyStateTracker
 from mcs.agent.feedback.proxy_writer import ProxyWriter
 from mcs.agent.feedback.unelected import UnelectedPodReporter
+from mcs.agent.peers.probe_outputs import ProbeOutputFetcher
 from mcs.agent.peers.results import TaskResultCollector
 from mcs.decisions.local_wait import NO_DECISION_S
 from mcs.decisions.proxy_reconciler import (
@@ -47,7 +49,12 @@ from mcs.events.decisions import (
     ProxyEvicted,
     TerminationCause,
 )
-from mcs.events.observations import DelegateDelayed, DelegateRejected, DelegateReported
+from mcs.events.observations import (
+    DelegateDelayed,
+    DelegateRejected,
+    DelegateReported,
+    KubernetesEvent,
+)
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.ownership import PodRole
 from mcs.kubernetes.pods.constraints import list_non_mcs_scheduling_gates
@@ -127,8 +134,9 @@ class ProxyFeedbackController:
         self._views = ProxyStateTracker(
             name, self._placements.ledger, cluster_status, self._results
         )
-        self._writer = ProxyWriter(context.cluster, pods, keys, clock)
+        self._writer = ProxyWriter(context.cluster, pods, context.nodes, keys, clock)
         self._blockers = ProxyBlockerWriter(context)
+        self._outputs = ProbeOutputFetcher(context.sealed, clock)
         self.services = ServiceInformer(context.cluster, clock, self._on_service)
         self._access = RemotePodAccess(context, self.services, self._queue.add)
         # The monotonic time since which each new proxy has been waiting for its first decision.
@@ -161,6 +169,7 @@ class ProxyFeedbackController:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._placements.run())
             tasks.create_task(self._results.run())
+            tasks.create_task(self._outputs.run())
             tasks.create_task(self._forget_deleted())
             tasks.create_task(self._warn_about_undecided())
             tasks.create_task(self.services.run())
@@ -220,14 +229,17 @@ class ProxyFeedbackController:
             # Only the target of a placement may report Events for it.
             return
         pod = PodKey(placement.namespace, placement.name)
-        for number, reported in enumerate(event.events):
-            self._record_notice(
-                stored,
-                pod,
-                placement.uid,
-                convert_delegate_event_to_notice(reported, placement),
-                number,
-            )
+
+        def record(number: int, complete: KubernetesEvent) -> None:
+            notice = convert_delegate_event_to_notice(complete, placement)
+            self._record_notice(stored, pod, placement.uid, notice, number)
+
+        if self.ready.is_set() or self._is_recent(stored):
+            for number, reported in enumerate(event.events):
+                self._outputs.complete(placement, reported, partial(record, number))
+
+    def _is_recent(self, stored: StoredMessage) -> bool:
+        return self._clock.now() - stored.time_ns / 1e9 < MAX_REPLAYED_EVENT_AGE_S
 
     def _record_notice(
         self, stored: StoredMessage, pod: PodKey, uid: str, notice: ProxyNotice, number: int = 0
@@ -237,9 +249,8 @@ class ProxyFeedbackController:
         Events are displayed in order of time, so each Event of one message is offset by `number`
         milliseconds to keep their order.
         """
-        at_s = stored.time_ns / 1e9 + number / 1000
-        if self.ready.is_set() or self._clock.now() - at_s < MAX_REPLAYED_EVENT_AGE_S:
-            self._recorder.record(pod, uid, notice, at_s=at_s)
+        if self.ready.is_set() or self._is_recent(stored):
+            self._recorder.record(pod, uid, notice, at_s=stored.time_ns / 1e9 + number / 1000)
 
     def _on_pod(self, event: PodEvent) -> None:
         uid = event.pod.metadata.uid

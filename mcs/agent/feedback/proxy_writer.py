@@ -35,6 +35,7 @@ from mcs.kubernetes.pods.scale_down import build_deletion_cost_annotation
 from mcs.kubernetes.status import proxy_status, scheduled_condition
 from mcs.names import Keys, format_virtual_node_name
 from mcs.ports import Clock, Cluster
+from mcs.runtime.informers.nodes import NodeInformer
 from mcs.runtime.informers.pods import PodInformer
 from mcs.runtime.log_fields import get_proxy_log_fields
 from mcs.runtime.pod_writes import get_pod_key, patch_pod, post_to_pod, require_version
@@ -49,7 +50,10 @@ _logger = logging.getLogger(__name__)
 class ProxyWriter:
     """A client that performs the reconciliation steps for proxies on the API server."""
 
-    def __init__(self, cluster: Cluster, pods: PodInformer, keys: Keys, clock: Clock) -> None:
+    def __init__(
+        self, cluster: Cluster, pods: PodInformer, nodes: NodeInformer, keys: Keys, clock: Clock
+    ) -> None:
+        self._nodes = nodes
         self._cluster = cluster
         self._pods = pods
         self._keys = keys
@@ -104,6 +108,7 @@ class ProxyWriter:
                     reachable=reachable,
                     unready=unready,
                     waits=step.waits,
+                    host_ip=self._get_host_ip(proxy),
                 )
             case ShowWaitReason():
                 return scheduled_condition.build_waiting_condition_patch(
@@ -126,6 +131,12 @@ class ProxyWriter:
                 return None
             case _:
                 assert_never(step)
+
+    def _get_host_ip(self, proxy: Pod) -> str:
+        """Return the address of a proxy's virtual node, or "" if there is no such address."""
+        node = self._nodes.virtual.get(proxy.spec.node_name or "")
+        addresses = node.status.addresses or () if node is not None else ()
+        return next((item.address for item in addresses if item.type == "InternalIP"), "")
 
     async def write(self, step: ProxyStep, proxy: Pod, patch: Json | None) -> Pod:
         """Apply one reconciliation step to a proxy on the API server, and return the updated pod.

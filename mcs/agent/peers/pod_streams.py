@@ -27,6 +27,7 @@ from mcs.kubernetes.nodes.kubelet_api import (
 from mcs.kubernetes.ownership import find_delegate_owner
 from mcs.names import EXEC_ROLE
 from mcs.ports import HttpExchange, HttpRequest, HttpResponse
+from mcs.projections.placement import PlacementStage
 from mcs.runtime.pod_writes import get_pod_key
 
 TEXT_HEADERS: Final = (("content-type", "text/plain; charset=utf-8"),)
@@ -82,6 +83,8 @@ class PodStreamServer:
     """The target's handler for `kubectl logs`, `exec`, `attach` and `port-forward` to delegates."""
 
     def __init__(self, context: AgentContext) -> None:
+        self._name = context.name
+        self._placements = context.placements
         self._cluster = context.cluster
         self._pods = context.pods
         self._publisher = context.publisher
@@ -104,8 +107,8 @@ class PodStreamServer:
         request = decoded.request
         pod = self._find_delegate(source, decoded.proxy)
         if pod is None:
-            cause = "its delegate was not created yet, or was deleted together with its logs"
-            return TextResponse(400, f'pod "{request.pod}" does not exist in its target: {cause}')
+            cause = self._explain_missing_delegate(source, decoded.proxy)
+            return TextResponse(400, f'pod "{request.pod}" {cause}')
         meta = pod.metadata
         try:
             target = request.build_path(meta.namespace, meta.name)
@@ -140,6 +143,22 @@ class PodStreamServer:
             if (owned := find_delegate_owner(pod, self._keys)) and owned.source == source
         ]
         return max(permitted, key=lambda pod: pod.metadata.creation_timestamp or "", default=None)
+
+    def _explain_missing_delegate(self, source: str, proxy: str) -> str:
+        """Return why a proxy of `source` has no delegate, to follow the pod's name in a message."""
+        latest = self._placements.ledger.get_live_placement(proxy) if self._placements else None
+        if (
+            latest is not None
+            and latest.source == source
+            and latest.stage is PlacementStage.DECIDED
+        ):
+            return (
+                f"has not been created in cluster {self._name} yet: try again when it has started"
+            )
+        # The executor forgets a placement some time after its delegate is gone.
+        return (
+            f"was deleted in cluster {self._name}, where it ran, and its logs were deleted with it"
+        )
 
     def _record(self, source: str, pod: Pod, request: PodSubresourceRequest) -> None:
         owned = find_delegate_owner(pod, self._keys)

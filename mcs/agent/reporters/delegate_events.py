@@ -13,6 +13,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from mcs.agent.context import AgentContext
+from mcs.agent.peers.probe_outputs import PROBE_OUTPUTS_TOPIC, ProbeOutputResponder
 from mcs.events.observations import DelegateReported, KubernetesEvent
 from mcs.events.subjects import delegate_channel
 from mcs.kubernetes.kinds import EVENTS, CoreEvent
@@ -37,17 +38,17 @@ MAX_REASONS: Final = 32
 class _RepetitionCounter:
     """A counter of a delegate's Kubernetes Events that have the same component and reason.
 
-    It also remembers their distinct messages.
+    It also remembers the hashes of their distinct messages.
     """
 
     __slots__ = ("count", "texts")
 
     def __init__(self) -> None:
         self.count = 0
-        self.texts: set[str] = set()
+        self.texts: set[int] = set()
 
-    def add(self, text: str) -> bool:
-        """Count an Event, and return whether it should be published."""
+    def add(self, text: int) -> bool:
+        """Count an Event with this hash of its text, and return whether it should be published."""
         self.count += 1
         if text not in self.texts and len(self.texts) < MAX_MESSAGES_PER_REASON:
             self.texts.add(text)
@@ -68,6 +69,8 @@ class DelegateEventReporter:
         self._clock = context.clock
         self._pods = context.pods
         self._publisher = context.publisher
+        self._sealed = context.sealed
+        self._outputs = ProbeOutputResponder()
         self._delegates = context.observer.delegates
         self._waiting: deque[tuple[CoreEvent, DelegateOwner | None]] = deque(
             maxlen=MAX_BUFFERED_EVENTS
@@ -89,6 +92,9 @@ class DelegateEventReporter:
         """Watch Events and publish them in batches until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._reflector.run())
+            tasks.create_task(
+                self._sealed.answer(PROBE_OUTPUTS_TOPIC, self._outputs.handle_request)
+            )
             while True:
                 await self._wake.wait()
                 await self._clock.sleep(BATCH_S)
@@ -128,12 +134,13 @@ class DelegateEventReporter:
             owner = known_owner or self._pods.get_owner(event.involved_object.uid)
             if owner is not None:
                 placements.add(owner.placement)
-                converted = sanitize_event(event)
-                if not self._should_publish(owner.placement, converted):
+                converted, message = sanitize_event(event), event.message or ""
+                if not self._should_publish(owner.placement, converted, message):
                     continue
                 # A local pod already shows its own Events, so they need not be published.
                 if event.involved_object.uid != split_placement_id(owner.placement)[0]:
                     by_owner.setdefault(owner, []).append(converted)
+                    self._outputs.remember(owner, converted, message)
                 problem = describe_start_failure_event(converted)
                 # Update the recorded reason why the delegate cannot start. An Event about a startup
                 # failure sets the reason. An Event of type Normal shows progress and clears the
@@ -150,14 +157,15 @@ class DelegateEventReporter:
             observed = DelegateReported(placement=owner.placement, events=tuple(new_events))
             self._publisher.offer(delegate_channel(owner.source), observed)
 
-    def _should_publish(self, placement: str, event: KubernetesEvent) -> bool:
+    def _should_publish(self, placement: str, event: KubernetesEvent, message: str) -> bool:
+        """Count an Event whose complete text is `message`, and return whether to publish it."""
         reasons = self._repeated.setdefault(placement, {})
         # Count Events by component as well as by reason, because kube-scheduler and Karpenter use
         # the same reason for different Events.
         reason = event.component, event.reason
         if reason not in reasons and len(reasons) >= MAX_REASONS:
             return False
-        return reasons.setdefault(reason, _RepetitionCounter()).add(event.message)
+        return reasons.setdefault(reason, _RepetitionCounter()).add(hash(message))
 
     def _on_pod(self, event: PodEvent) -> None:
         if event.owner is not None and event.after is None:

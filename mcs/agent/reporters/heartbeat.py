@@ -50,6 +50,7 @@ def _build_heartbeat(context: AgentContext, kubernetes: str) -> ClusterHeartbeat
         growth=context.observer.capacity.get_scale_up_capacity(),
         free=summary.free,
         kubernetes=kubernetes,
+        largest_node=summary.largest_node,
         nodes=summary.nodes,
         pods=summary.pods,
         relay=context.settings.relay,

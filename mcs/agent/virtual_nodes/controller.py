@@ -161,7 +161,7 @@ class VirtualNodeController:
         ):
             node = await self._cluster.patch(NODES, node.metadata.name, patch)
             _logger.debug("patched node %s", node.metadata.name)
-        await self._update_status(node, lost=lost)
+        await self._update_status(target, node, lost=lost)
         return None
 
     def _get_cluster_labels(self, target: str) -> dict[str, str]:
@@ -188,17 +188,19 @@ class VirtualNodeController:
         await self._renew_lease(node)
         return node
 
-    async def _update_status(self, node: Node, *, lost: bool) -> None:
+    async def _update_status(self, target: str, node: Node, *, lost: bool) -> None:
         """Patch the status of a virtual node if it differs from the desired status."""
         at, name = format_metav1_time(self._clock.now()), node.metadata.name
         self._version = self._version or await self._cluster.version()
         endpoint = await self._endpoint_of(name) if self._endpoint_of is not None else None
+        heartbeat = self._targets.get_heartbeat(target) if target != self._name else None
         patch = virtual_nodes.build_node_status_patch(
             node,
             self._version,
             lost=lost,
             endpoint=endpoint,
             declare=node.metadata.uid not in self._declared,
+            largest_node=heartbeat.largest_node if heartbeat else None,
             at=at,
         )
         if patch is not None:
@@ -221,7 +223,7 @@ class VirtualNodeController:
         now_s = self._clock.monotonic()
         delay_s = self._removed_s.setdefault(target, now_s) + DELETION_DELAY_S - now_s
         if bound:
-            await self._update_status(node, lost=True)
+            await self._update_status(target, node, lost=True)
             return None
         if delay_s > 0:
             return delay_s

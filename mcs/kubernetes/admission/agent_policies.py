@@ -90,6 +90,7 @@ def build_agent_policies(namespace: str, user: str, keys: Keys, image: str = IMA
             "bind pods only to virtual nodes, in namespaces that opted in",
         ),
         *_build_daemon_pod_policy(user),
+        *_build_delegate_change_policy(user, keys),
         *_build_restriction(
             "mcs-agent-evictions",
             user,
@@ -160,6 +161,17 @@ def _build_token_policies(user: str) -> list[Json]:
     cast(Json, lent["spec"])["paramKind"] = {"apiVersion": "v1", "kind": "ServiceAccount"}
     cast(Json, binding["spec"])["paramRef"] = {"selector": {}, "parameterNotFoundAction": "Deny"}
     return [*bound, lent, binding]
+
+
+def _build_delegate_change_policy(user: str, keys: Keys) -> list[Json]:
+    """Build the policy that lets the agent resize and debug only delegates."""
+    return _build_restriction(
+        "mcs-agent-delegate-changes",
+        user,
+        [build_resource_rule(["UPDATE"], ["pods/ephemeralcontainers", "pods/resize"])],
+        f"{build_cel_label_value('oldObject', keys.proxy_uid_label)} != ''",
+        "resize only delegates, and may add ephemeral containers only to delegates",
+    )
 
 
 def _build_endpoint_slice_policy(user: str) -> list[Json]:

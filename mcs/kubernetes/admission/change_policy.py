@@ -27,10 +27,10 @@ _RESIZE: Final = "resize"
 _ELECTION: Final = "election"
 _SUBRESOURCE: Final = "(has(request.subResource) ? request.subResource : '')"
 _MESSAGES: Final = {
-    _DEBUG: "cannot add a debug container to a proxy pod. Add it to the delegate instead, whose "
-    "cluster and name are in the Placed Event of this pod",
-    _RESIZE: "the resources of an elected pod cannot be changed. Delete the pod, and create it "
-    "again with the new resources",
+    _DEBUG: "cannot add a debug container to an elected pod that has no node yet. Wait until the "
+    "pod has started",
+    _RESIZE: "cannot resize an elected pod that has no node yet. Wait until the pod has started, "
+    "or create it again with the new resources",
     _ELECTION: "pods are elected when they are created, so an existing pod cannot become a proxy. "
     "Delete the pod, and create it again",
     "": "an elected pod that has a node stays in its cluster. Delete the pod, and create it again "
@@ -42,8 +42,10 @@ _MESSAGES: Final = {
 def build_unsupported_changes_policy(keys: Keys) -> Json:
     """Build the policy that refuses the changes to a pod that mcs cannot support.
 
-    The policy refuses ephemeral containers and resizing for proxies, changes to the election
-    annotations of a bound proxy, and the toleration that would turn an existing pod into a proxy.
+    The policy refuses ephemeral containers and resizing while the scheduler may still place a
+    proxy, changes to the election annotations of a bound proxy, and the toleration that would turn
+    an existing pod into a proxy.
+
     mcs applies all other changes that Kubernetes allows to the delegate (see `delegate_patches`).
     """
     elect, cluster = quote_cel(keys.elect_annotation), quote_cel(keys.clustername_annotation)
@@ -66,7 +68,8 @@ def build_unsupported_changes_policy(keys: Keys) -> Json:
         variables={"change": f"({was_proxy}) ? {_SUBRESOURCE} : {quote_cel(_ELECTION)}"},
         conditions={
             "cannot-be-carried-over": (
-                f"({was_proxy}) ? ({_SUBRESOURCE} != '' || ({elected_again})) : ({is_proxy})"
+                f"({was_proxy}) ? ({_SUBRESOURCE} != '' ? !has(oldObject.spec.nodeName) : "
+                f"({elected_again})) : ({is_proxy})"
             )
         },
         validations=[

@@ -2,21 +2,25 @@
 
 Every program that lists Nodes also finds virtual nodes, so they must have no effect (decision
 0023). They have no capacity, and no label that workloads use to select nodes or to spread over
-them. The agent patches only the fields that it needs, so operators can cordon, label and taint a
+them. The one exception is described in `compute_resize_allowance`.
+
+The agent patches only the fields that it needs, so operators can cordon, label and taint a
 virtual node like any other node. Decision 0023 also describes how cloud controllers treat it.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple, cast
 
 import msgspec
 
+from mcs.errors import BadQuantity
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Condition, Node, NodeAddress, Pod
 from mcs.names import PROVIDER, VIRTUAL_NODE_TAINT, Keys, format_virtual_node_name
-from mcs.quantities import PODS
+from mcs.quantities import CPU, MEMORY, PODS, Resources, parse
 
 LEASE_NAMESPACE: Final = "kube-node-lease"
 LEASE_SECONDS: Final = 40
@@ -33,6 +37,11 @@ _CAPACITY: Final = {PODS: "1"}
 # A virtual node reports zero allocatable pods, so that kube-scheduler and other schedulers place no
 # pods on it. The value must be explicit, because it defaults to the node's capacity.
 _ALLOCATABLE: Final = {PODS: "0"}
+# The largest node that a target can claim to have. Add-ons that scale with the number of cores in
+# the cluster count a virtual node's allocatable CPU too.
+_MAX_ALLOWANCE: Final = {CPU: parse(CPU, "512"), MEMORY: parse(MEMORY, "32Ti")}
+_VERSION: Final = re.compile(r"v?(\d+)\.(\d+)")
+_FIRST_VERSION_WITH_RESIZE_VALIDATOR: Final = (1, 36)
 _OBSOLETE_LABELS: Final = (
     "failure-domain.beta.kubernetes.io/region",
     "topology.kubernetes.io/region",
@@ -145,10 +154,16 @@ AUTHENTICATION_CONFIG_MAP: Final = "extension-apiserver-authentication"
 """The ConfigMap in kube-system in which every API server publishes its client CA."""
 
 
-DECLARED_FEATURES: Final = ("ExtendWebSocketsToKubelet",)
-"""The kubelet features that let API servers from 1.36 on forward WebSockets unchanged.
+DECLARED_FEATURES: Final = (
+    "ExtendWebSocketsToKubelet",
+    "InPlacePodLevelResourcesVerticalScaling",
+    "InPlacePodVerticalScalingInitContainers",
+)
+"""The kubelet features that a virtual node declares, in the sorted order that API servers require.
 
-Otherwise an API server uses SPDY, on which a broken connection looks like a successful command.
+The first lets API servers from 1.36 on forward WebSockets unchanged. Otherwise an API server uses
+SPDY, on which a broken connection looks like a successful command. The others let an API server
+accept every kind of resize, so that the delegate's real node decides whether it is possible.
 """
 
 
@@ -159,6 +174,42 @@ class KubeletAddress(NamedTuple):
     port: int
 
 
+def compute_resize_allowance(largest_node: Resources, kubernetes_version: str) -> Resources:
+    """Return the allocatable CPU and memory that a virtual node needs for its pods to be resized.
+
+    From Kubernetes 1.36 on, the admission plugin PodResizeValidator refuses to resize a pod beyond
+    the allocatable resources of its node. A virtual node therefore shows the size of its target's
+    largest node. It still has no allocatable pods, so no scheduler can use these resources.
+
+    Args:
+        largest_node: The size of the largest node, from the target's heartbeat.
+        kubernetes_version: The Kubernetes version of this cluster.
+    """
+    version = _VERSION.match(kubernetes_version)
+    if not version or (int(version[1]), int(version[2])) < _FIRST_VERSION_WITH_RESIZE_VALIDATOR:
+        return {}
+    return {
+        name: min(largest_node[name], limit)
+        for name, limit in _MAX_ALLOWANCE.items()
+        if name in largest_node
+    }
+
+
+def _build_allocatable(current: Mapping[str, str], allowance: Resources) -> dict[str, str]:
+    """Return the allocatable resources of a virtual node.
+
+    An API server rewrites each quantity in its canonical form, so equal amounts keep their text.
+    """
+    allocatable = dict(_ALLOCATABLE)
+    for name, amount in allowance.items():
+        try:
+            is_equal = parse(name, current.get(name, "")) == amount
+        except BadQuantity:
+            is_equal = False
+        allocatable[name] = current[name] if is_equal else f"{amount}{'m' if name == CPU else ''}"
+    return allocatable
+
+
 def build_node_status_patch(
     node: Node,
     kubernetes_version: str,
@@ -166,6 +217,7 @@ def build_node_status_patch(
     lost: bool = False,
     endpoint: KubeletAddress | None = None,
     declare: bool = False,
+    largest_node: Resources | None = None,
     at: str,
 ) -> Json | None:
     """Return a strategic merge patch for a virtual node's status, or None if it is up to date.
@@ -177,12 +229,15 @@ def build_node_status_patch(
         lost: Whether the target is lost, which makes the node not ready.
         endpoint: The address of the node's kubelet API, if the agent serves it.
         declare: Whether to add missing `DECLARED_FEATURES`. API servers before 1.35 drop them.
+        largest_node: The size of the target's largest node (see `compute_resize_allowance`).
         at: The current time in RFC 3339 format.
     """
     changes: Json = {}
+    allocatable = node.status.allocatable or {}
+    allowance = compute_resize_allowance(largest_node or {}, kubernetes_version)
     for name, current, wanted in (
         ("capacity", node.status.capacity or {}, _CAPACITY),
-        ("allocatable", node.status.allocatable or {}, _ALLOCATABLE),
+        ("allocatable", allocatable, _build_allocatable(allocatable, allowance)),
     ):
         if current != wanted:
             # A null value removes a resource that another client has added.

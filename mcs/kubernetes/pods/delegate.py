@@ -39,7 +39,7 @@ from mcs.kubernetes.pods.downward_api import (
 )
 from mcs.kubernetes.pods.identity import TOKEN_PATH, replace_token_secrets, use_source_identity
 from mcs.kubernetes.pods.match_label_keys import expand_match_label_keys
-from mcs.kubernetes.pods.mirror_record import encode_initial_value_digests
+from mcs.kubernetes.pods.mirror_record import compute_spec_digest, encode_initial_value_digests
 from mcs.kubernetes.pods.scale_down import build_safe_to_evict_annotation
 from mcs.kubernetes.pods.source_only_keys import is_source_only_metadata_key
 from mcs.names import Keys, PodKey
@@ -136,7 +136,8 @@ def build_delegate_manifest(
         msgspec.convert(user_pod, _PodSchema)
         metadata = get_dict(user_pod, "metadata")
         labels = cast(dict[str, str], get_dict(metadata, "labels"))
-        spec = _remove_source_fields(get_dict(user_pod, "spec"))
+        spec_digest = compute_spec_digest(user_spec := get_dict(user_pod, "spec"))
+        spec = _remove_source_fields(user_spec)
         spec = _keep_account(spec, user_pod) if keeps_identity else _remove_api_token(spec)
         _set_hostname(spec, pod.name)
         # Few pods need the following rewrites. A substring search in the JSON text is cheaper than
@@ -147,7 +148,7 @@ def build_delegate_manifest(
             set_spark_driver_pod_name(spec, name)
         added_annotations = build_safe_to_evict_annotation(user_pod, pod.namespace)
         if '"fieldPath"' in manifest:
-            added_annotations |= rewrite_field_refs(spec, labels, keys, finds_proxy=keeps_identity)
+            rewrite_field_refs(spec, keys, finds_proxy=keeps_identity)
         spec, copied = (
             redirect_spec_to_copied_objects(spec, source) if target != source else (spec, ())
         )
@@ -182,18 +183,21 @@ def build_delegate_manifest(
     }
     if target != source:
         delegate = isolate_argo_task_result(delegate, keeps_identity=keeps_identity)
-    digest = "" if "status" in user_pod else compute_manifest_digest(manifest)
-    return _add_sync_annotations(delegate, digest, keys)
+    needs_update = "status" in user_pod or "ephemeralContainers" in user_spec
+    digest = "" if needs_update else compute_manifest_digest(manifest)
+    return _add_sync_annotations(delegate, digest, spec_digest, keys)
 
 
-def _add_sync_annotations(delegate: Json, digest: str, keys: Keys) -> Json:
+def _add_sync_annotations(delegate: Json, digest: str, spec_digest: str, keys: Keys) -> Json:
     """Add the annotations that later show which changes of the proxy a delegate has received.
 
-    The `digest` must be empty if the user's pod has conditions, because they can be set only after
-    the delegate is created. A delegate without the digest counts as not yet up to date.
+    The `digest` must be empty if the user's pod has conditions or ephemeral containers, because
+    they can be added only after the delegate is created. A delegate without the digest counts as
+    not yet up to date.
     """
     marks = {
         keys.mirrored_digests_annotation: encode_initial_value_digests(delegate, keys),
+        keys.spec_digest_annotation: spec_digest,
         **({keys.manifest_digest_annotation: digest} if digest else {}),
     }
     cast(Json, cast(Json, delegate["metadata"])["annotations"]).update(marks)

@@ -2,7 +2,8 @@
 
 A delegate has its own name and UID. The proxy's name is in an annotation of the delegate, and the
 proxy's UID is in a label. A `fieldRef` can read both, in environment variables and in downward API
-volumes.
+volumes. Labels are read from the delegate itself, because Kubernetes adds the zone and the region
+only when it binds the delegate to a node.
 
 A program that looks up its own pod needs the delegate's name instead. Known programs get that name
 automatically. Other programs can request it with a `fieldRef` to the annotation
@@ -11,11 +12,9 @@ automatically. Other programs can request it with a `fieldRef` to the annotation
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from itertools import pairwise
 from typing import Final, cast
-
-import msgspec
 
 from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.names import Keys
@@ -28,37 +27,25 @@ SPARK_PROPERTIES_FILE: Final = "/opt/spark/conf/spark.properties"
 
 _PROPERTIES: Final = ("--properties-file", SPARK_PROPERTIES_FILE)
 _CONTAINERS: Final = ("containers", "initContainers")
-_ALL_LABELS: Final = "metadata.labels"
 
 
-def rewrite_field_refs(
-    spec: Json, labels: Mapping[str, str], keys: Keys, *, finds_proxy: bool = False
-) -> dict[str, str]:
+def rewrite_field_refs(spec: Json, keys: Keys, *, finds_proxy: bool = False) -> None:
     """Rewrite the `fieldRef` paths of a delegate's spec in place to read the proxy's values.
 
     Args:
         spec: The spec of the delegate.
-        labels: The labels of the proxy.
         keys: The annotation and label keys of mcs.
         finds_proxy: Whether the pod uses its source's API server, where its name is the proxy's.
-
-    Returns:
-        Additional annotations that the delegate needs for the new paths.
     """
     paths = {
         "metadata.name": f"metadata.annotations['{keys.proxy_name_annotation}']",
         f"metadata.annotations['{keys.delegate_name_annotation}']": "metadata.name",
         "metadata.uid": f"metadata.labels['{keys.proxy_uid_label}']",
-        _ALL_LABELS: f"metadata.annotations['{keys.proxy_labels_annotation}']",
     }
-    annotations: dict[str, str] = {}
     for reference in _find_field_refs(spec, finds_proxy=finds_proxy):
         path = reference.get("fieldPath")
-        if path == _ALL_LABELS:
-            annotations[keys.proxy_labels_annotation] = _format_labels_file(labels)
         if isinstance(path, str) and path in paths:
             reference["fieldPath"] = paths[path]
-    return annotations
 
 
 def set_spark_driver_pod_name(spec: Json, name: str) -> None:
@@ -98,13 +85,3 @@ def _needs_delegate_name(variable: Json) -> bool:
         variable.get("name") in SELF_LOOKUP_VARIABLES
         and reference.get("fieldPath") == "metadata.name"
     )
-
-
-def _format_labels_file(labels: Mapping[str, str]) -> str:
-    """Format labels as a kubelet does in a downward API file (`FormatMap` in pkg/fieldpath)."""
-    return "\n".join(f"{key}={_encode(labels[key]).decode()}" for key in sorted(labels))
-
-
-# The kubelet writes each label value in double quotes. Encoding the value as a JSON string gives
-# the same text, because a valid label value contains no characters that must be escaped.
-_encode: Final = msgspec.json.Encoder().encode

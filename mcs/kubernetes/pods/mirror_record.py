@@ -14,9 +14,10 @@ import hashlib
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final, cast
 
+import msgspec
 from msgspec.structs import replace
 
-from mcs.kubernetes.json_data import Json, get_list
+from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import Condition, Pod
 from mcs.names import Keys
 
@@ -25,12 +26,17 @@ from mcs.names import Keys
 # spelling must not change.
 LABEL_PREFIX: Final = "label "
 IMAGE_PREFIX: Final = "image "
+RESOURCES_PREFIX: Final = "resources "
 DEADLINE_KEY: Final = "spec deadline"
 _CONDITION_PREFIX: Final = "condition "
 _DIGEST_BYTES: Final = 4
 _DIGEST_WIDTH: Final = 2 * _DIGEST_BYTES
 RECORD_ENTRY_BYTES: Final = 2 * _DIGEST_WIDTH + 1
 """The number of bytes that each copied value adds to the record's annotation."""
+NODE_TOPOLOGY_LABELS: Final = ("topology.kubernetes.io/region", "topology.kubernetes.io/zone")
+"""The labels that the admission plugin PodTopologyLabels copies from a node to its pods."""
+_SPEC_DIGEST_BYTES: Final = 6
+_encode: Final = msgspec.json.Encoder(order="deterministic").encode
 
 
 class CopiedValueDigests:
@@ -61,6 +67,13 @@ class CopiedValueDigests:
         else:
             self._values[_compute_digest(key)] = _compute_digest(value)
 
+    def restore(self, key: str, earlier: CopiedValueDigests) -> None:
+        """Give `key` the value that it has in the `earlier` record, or forget it if it has none."""
+        digest = _compute_digest(key)
+        self._values.pop(digest, None)
+        if digest in earlier._values:
+            self._values[digest] = earlier._values[digest]
+
     def retain(self, keys: Iterable[str]) -> None:
         """Forget the copied values of all keys except the given `keys`."""
         kept = {_compute_digest(key) for key in keys} if self._values else set()
@@ -77,6 +90,8 @@ def encode_initial_value_digests(delegate: Json, keys: Keys) -> str:
         record.set(LABEL_PREFIX + key, value)
     for _, name, image in list_images(spec):
         record.set(IMAGE_PREFIX + name, image)
+    for _, name, resources in list_resources(spec):
+        record.set(RESOURCES_PREFIX + name, serialize_resources(resources))
     record.set(DEADLINE_KEY, str(spec.get("activeDeadlineSeconds")))
     return record.annotation_value
 
@@ -86,6 +101,33 @@ def list_images(spec: Json) -> Iterator[tuple[str, str, str]]:
     for kind in ("containers", "initContainers"):
         for container in get_list(spec, kind):
             yield kind, str(container.get("name")), str(container.get("image") or "")
+
+
+def list_resources(spec: Json) -> Iterator[tuple[str, str, Json]]:
+    """Yield the spec field, the name and the resources of each container that declares resources.
+
+    For pod-level resources, the field and the name are empty.
+    """
+    if resources := get_dict(spec, "resources"):
+        yield "", "", resources
+    for kind in ("containers", "initContainers"):
+        for container in get_list(spec, kind):
+            if resources := get_dict(container, "resources"):
+                yield kind, str(container.get("name")), resources
+
+
+def serialize_resources(resources: Json) -> str:
+    """Convert requests and limits into one string, to detect changes to them."""
+    return _encode(resources).decode()
+
+
+def compute_spec_digest(user_spec: Json) -> str:
+    """Return the digest that identifies one generation of the user's pod in both clusters.
+
+    The generation numbers themselves differ, because mcs and the target's controllers make changes
+    to only one of the two pods.
+    """
+    return hashlib.blake2b(_encode(user_spec), digest_size=_SPEC_DIGEST_BYTES).hexdigest()
 
 
 def make_condition_key(type: str) -> str:
@@ -120,6 +162,16 @@ def get_unmirrored_annotations(pod: Pod, keys: Keys) -> dict[str, str]:
         for key in sorted(annotations)
         if not keys.is_mcs_key(key) and not record.was_copied(key, annotations[key])
     }
+
+
+def get_unmirrored_labels(proxy: Pod, keys: Keys) -> dict[str, str]:
+    """Return a proxy's labels, except those that mcs has copied from the delegate's node."""
+    labels = dict(proxy.metadata.labels or {})
+    for key in labels.keys() & NODE_TOPOLOGY_LABELS:
+        record = CopiedValueDigests(proxy.metadata.annotations, keys)
+        if record.was_copied(LABEL_PREFIX + key, labels[key]):
+            del labels[key]
+    return labels
 
 
 def _compute_digest(text: str) -> str:

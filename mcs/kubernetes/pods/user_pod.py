@@ -39,7 +39,11 @@ from mcs.kubernetes.pods.implied_tolerations import (
     UserPodSentToTarget,
     is_portable_toleration,
 )
-from mcs.kubernetes.pods.mirror_record import get_unmirrored_annotations, remove_mirrored_conditions
+from mcs.kubernetes.pods.mirror_record import (
+    get_unmirrored_annotations,
+    get_unmirrored_labels,
+    remove_mirrored_conditions,
+)
 from mcs.kubernetes.pods.proxy import restore_user_spec
 from mcs.kubernetes.pods.scale_down import DELETION_COST, has_remote_deletion_cost
 from mcs.names import Keys
@@ -56,7 +60,6 @@ _ADMISSION_FIELDS: Final = (
     "nodeSelector",
     "tolerations",
 )
-_FIELDS_SET_AFTER_CREATION: Final = ("nodeName", "ephemeralContainers")
 _CONTAINERS: Final = ("containers", "initContainers")
 _DECODE_ERRORS: Final = (msgspec.DecodeError, UnicodeError, RecursionError)
 
@@ -107,8 +110,7 @@ def reconstruct_user_pod(proxy: Pod, keys: Keys) -> UserPod:
         managed = _managed.decode(origin.managed_fields) or []
         aside = annotations.get(keys.removed_fields_annotation, "")
         spec = restore_user_spec(spec, aside, ungated=has_waiting_mark(proxy, keys))
-        for field in _FIELDS_SET_AFTER_CREATION:
-            spec.pop(field, None)
+        spec.pop("nodeName", None)
         written: Json = {}
         for entry in managed:
             _merge_managed_fields(written, entry.fields.spec)
@@ -120,7 +122,7 @@ def reconstruct_user_pod(proxy: Pod, keys: Keys) -> UserPod:
             _remove_admission_defaults(spec, written, limits=LIMIT_RANGER_ANNOTATION in annotations)
         remove_class_labels(spec, annotations.get(keys.runtime_class_labels_annotation, ""))
         metadata: Json = {"name": proxy.metadata.name, "namespace": proxy.metadata.namespace}
-        labels = dict(proxy.metadata.labels or {})
+        labels = get_unmirrored_labels(proxy, keys)
         labels.pop(keys.hold_label, None)
         remove_cloud_admission_values(spec, labels)
         if labels:

@@ -8,8 +8,9 @@ from typing import Final, cast
 import msgspec
 
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import NOTHING, Container, Pod, PodSpec
-from mcs.kubernetes.status.delegate_status import ContainerStatus, DelegateStatus
+from mcs.kubernetes.kinds import NOTHING, CamelCaseStruct, Container, Pod, PodSpec
+from mcs.kubernetes.status.delegate_status import ContainerState, ContainerStatus, DelegateStatus
+from mcs.kubernetes.status.resource_status import limit_resources
 
 _EPHEMERAL: Final = "ephemeral_containers"
 _GROUPS: Final = (
@@ -18,6 +19,36 @@ _GROUPS: Final = (
     ("ephemeralContainerStatuses", "ephemeral_container_statuses", _EPHEMERAL),
 )
 """For each kind of container: its JSON key, its status attribute and its spec attribute."""
+_OUTDATED_AGENT: Final = ContainerState(
+    waiting={
+        "reason": "WaitingForTarget",
+        "message": "an older version of mcs started this pod, and cannot add debug containers. If "
+        "this container does not start, upgrade the mcs agent in the cluster where the pod runs",
+    }
+)
+
+
+class _VolumeMount(CamelCaseStruct, frozen=True, kw_only=True):
+    """The fields that a volume mount has both in a container's spec and in its status."""
+
+    name: str = ""
+    mount_path: str = ""
+    read_only: bool = False
+    recursive_read_only: str | None = None
+
+
+class _ContainerMounts(CamelCaseStruct, frozen=True, kw_only=True):
+    name: str = ""
+    volume_mounts: tuple[_VolumeMount, ...] | None = None
+
+
+class _PodMounts(CamelCaseStruct, frozen=True, kw_only=True):
+    containers: tuple[_ContainerMounts, ...] | None = None
+    init_containers: tuple[_ContainerMounts, ...] | None = None
+    ephemeral_containers: tuple[_ContainerMounts, ...] | None = None
+
+
+_pod_mounts: Final = msgspec.json.Decoder(_PodMounts | None)
 
 
 def diff_container_statuses(proxy: Pod, current: DelegateStatus, observed: DelegateStatus) -> Json:
@@ -44,10 +75,44 @@ def diff_container_statuses(proxy: Pod, current: DelegateStatus, observed: Deleg
                 before, containers[item.name], proxy.spec, ephemeral=group is _EPHEMERAL
             )
             # The API server would reject the whole patch if a finished container changed state.
-            statuses.append(before if before and final and item.state.terminated is None else item)
+            if before and final and item.state.terminated is None:
+                statuses.append(before)
+            else:
+                statuses.append(limit_resources(item, before, containers[item.name].resources))
+        if group is _EPHEMERAL and observed.spec_digest is None:
+            # An older agent ignores debug containers, so `kubectl debug` would wait in silence.
+            ignored = sorted(containers.keys() - {item.name for item in statuses})
+            statuses += [ContainerStatus(name=name, state=_OUTDATED_AGENT) for name in ignored]
         if statuses != list(old.values()) and (statuses or not proxy.spec.node_name):
-            changes[key] = [_to_complete_json(item) for item in statuses] or None
+            mounts = _build_mount_statuses(proxy, group)
+            changes[key] = [
+                _to_complete_json(item) | mounts.get(item.name, {}) for item in statuses
+            ] or None
     return changes
+
+
+def _build_mount_statuses(proxy: Pod, group: str) -> dict[str, Json]:
+    """Return the status field `volumeMounts` for the containers of one kind, by container name.
+
+    A kubelet also derives this field from the pod's spec (`convertToAPIContainerStatuses`).
+    """
+    spec = _pod_mounts.decode(proxy.origin.spec) if proxy.origin else None
+    containers = cast(Sequence[_ContainerMounts], getattr(spec, group, None) or ())
+    return {
+        item.name: {"volumeMounts": [_build_mount_status(mount) for mount in item.volume_mounts]}
+        for item in containers
+        if item.volume_mounts
+    }
+
+
+def _build_mount_status(mount: _VolumeMount) -> Json:
+    status: Json = {"name": mount.name, "mountPath": mount.mount_path}
+    if mount.read_only:
+        status["readOnly"] = True
+        # The result of `IfPossible` depends on the delegate's node, so it is not known here.
+        if mount.recursive_read_only != "IfPossible":
+            status["recursiveReadOnly"] = mount.recursive_read_only or "Disabled"
+    return status
 
 
 def _is_final(

@@ -1,7 +1,7 @@
 """Kubernetes Events about delegates, in the form in which a target reports them to the source.
 
 A reported message may contain names, but no container output. The output of probes and lifecycle
-hooks is removed.
+hooks is removed, and the source fetches it with an encrypted request (see `probe_outputs`).
 """
 
 from __future__ import annotations
@@ -32,7 +32,15 @@ _START_FAILURE_REASONS: Final = frozenset(
 See `pkg/kubelet/events/event.go`.
 """
 
-_OUTPUT: Final = re.compile(r"(\w+ probe \w+)\b(.*)|(.*?), message: .*", re.DOTALL)
+REASONS_WITH_OUTPUT: Final = frozenset(
+    {"Unhealthy", "ProbeWarning", "FailedPostStartHook", "FailedPreStopHook"}
+)
+"""Reasons of the Events whose message can contain the output of a probe or lifecycle hook."""
+
+# After ten different messages with the same reason, client-go adds the prefix in parentheses.
+_OUTPUT: Final = re.compile(
+    r"((?:\(combined from similar events\): )?\w+ probe \w+)\b(.*)|(.*?), message: .*", re.DOTALL
+)
 _KUBELET_PROBE_ERROR: Final = re.compile(
     r"(HTTP probe failed with statuscode: \d{3}|connection refused|i/o timeout"
     r"|context deadline exceeded)[^:]{0,60}\Z"

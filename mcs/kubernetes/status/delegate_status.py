@@ -1,14 +1,21 @@
 """The fields of `pod.status` that a proxy copies from its delegate.
 
-Fields that are valid in only one cluster are omitted: `qosClass`, `observedGeneration`, `resize`,
-`nominatedNodeName` and resource allocations.
+Fields that are valid in only one cluster are omitted: `qosClass`, `observedGeneration`, `hostIP`
+and `nominatedNodeName`. Volume mounts are omitted to keep the log small, because the source can
+derive them from the proxy's spec.
 """
 
 from __future__ import annotations
 
+from typing import Final
+
 import msgspec
 
-from mcs.kubernetes.kinds import CamelCaseStruct, Condition, Pod, Raw
+from mcs.kubernetes.kinds import CamelCaseStruct, Condition, Pod, Raw, ResourceRequirements
+
+RESIZE_PENDING: Final = "PodResizePending"
+RESIZE_CONDITIONS: Final = (RESIZE_PENDING, "PodResizeInProgress")
+"""The conditions that a kubelet removes from a pod when a resize is complete."""
 
 
 class ContainerState(CamelCaseStruct, frozen=True, kw_only=True):
@@ -31,6 +38,8 @@ class ContainerStatus(CamelCaseStruct, frozen=True, kw_only=True):
     image_id: str = msgspec.field(name="imageID", default="")
     container_id: str = msgspec.field(name="containerID", default="")
     started: bool | None = None
+    resources: ResourceRequirements | None = None
+    allocated_resources: dict[str, str | int | float] | None = None
 
 
 class PodIP(CamelCaseStruct, frozen=True, kw_only=True):
@@ -40,7 +49,17 @@ class PodIP(CamelCaseStruct, frozen=True, kw_only=True):
 
 
 class DelegateStatus(CamelCaseStruct, frozen=True, kw_only=True):
-    """The part of a delegate's status that is stored in `DelegateObserved.status`."""
+    """The part of a delegate's status that is stored in `DelegateObserved.status`.
+
+    Attributes:
+        resources: The actual pod-level resources, if the pod declares pod-level resources.
+        allocated_resources: The allocated pod-level requests, under the same condition.
+        spec_digest: The digest of the user's pod spec on which the kubelet has based this status.
+            It is "" if that spec is not known, and None if only older agents have handled the
+            delegate. Kubernetes does not have this field.
+        node_labels: The labels that the delegate got from its node. Kubernetes does not have this
+            field.
+    """
 
     phase: str = ""
     reason: str = ""
@@ -51,6 +70,10 @@ class DelegateStatus(CamelCaseStruct, frozen=True, kw_only=True):
     init_container_statuses: tuple[ContainerStatus, ...] = ()
     ephemeral_container_statuses: tuple[ContainerStatus, ...] = ()
     pod_ips: tuple[PodIP, ...] = msgspec.field(name="podIPs", default=())
+    resources: ResourceRequirements | None = None
+    allocated_resources: dict[str, str | int | float] | None = None
+    spec_digest: str | None = None
+    node_labels: dict[str, str] = {}
 
 
 _containers = msgspec.json.Decoder(tuple[ContainerStatus, ...] | None)
@@ -79,6 +102,8 @@ def extract_delegate_status(pod: Pod) -> DelegateStatus:
         init_container_statuses=_containers.decode(status.init_container_statuses) or (),
         ephemeral_container_statuses=_containers.decode(status.ephemeral_container_statuses) or (),
         pod_ips=addresses,
+        resources=status.resources if pod.spec.resources else None,
+        allocated_resources=status.allocated_resources if pod.spec.resources else None,
     )
 
 

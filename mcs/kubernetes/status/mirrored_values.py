@@ -1,12 +1,15 @@
-"""The annotations and conditions that a proxy copies from its delegate whenever they change."""
+"""The annotations, labels and conditions that a proxy copies from its delegate."""
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
 from mcs.events.observations import DelegateObserved
 from mcs.kubernetes.kinds import LAST_APPLIED, Condition, Pod
 from mcs.kubernetes.pods.mirror_record import (
+    LABEL_PREFIX,
+    NODE_TOPOLOGY_LABELS,
     RECORD_ENTRY_BYTES,
     CopiedValueDigests,
     make_condition_key,
@@ -18,6 +21,7 @@ from mcs.names import Keys
 
 MAX_ANNOTATION_BYTES: Final = 262_144
 """The API server's limit for the total size of an object's annotation keys and values."""
+_LABEL_VALUE: Final = re.compile(r"[A-Za-z0-9]([-\w.]{0,61}[A-Za-z0-9])?", re.ASCII)
 
 
 def select_mirrored_conditions(
@@ -38,6 +42,21 @@ def select_mirrored_conditions(
             record.set(key, value)
         selected.append(item)
     return tuple(selected)
+
+
+def build_labels_patch(observed: DelegateStatus, record: CopiedValueDigests) -> dict[str, str]:
+    """Return the zone and region labels to set on a proxy, and mark the copied values in `record`.
+
+    A target can set no other label, because labels decide which Services and NetworkPolicies select
+    the proxy. Call this function before `build_annotations_patch`, which stores the record.
+    """
+    labels = {}
+    for key in NODE_TOPOLOGY_LABELS:
+        value = observed.node_labels.get(key, "")
+        if _LABEL_VALUE.fullmatch(value) and not record.was_copied(LABEL_PREFIX + key, value):
+            record.set(LABEL_PREFIX + key, value)
+            labels[key] = value
+    return labels
 
 
 def build_annotations_patch(
@@ -84,7 +103,11 @@ def build_annotations_patch(
             if not keys.is_mcs_key(key):
                 record.set(key, value)
     record.retain(
-        [*delegate.annotations, *(make_condition_key(item.type) for item in observed.conditions)]
+        [
+            *delegate.annotations,
+            *(make_condition_key(item.type) for item in observed.conditions),
+            *(LABEL_PREFIX + key for key in NODE_TOPOLOGY_LABELS),
+        ]
     )
     if record.annotation_value != current.get(keys.mirrored_digests_annotation, ""):
         patch[keys.mirrored_digests_annotation] = record.annotation_value or None

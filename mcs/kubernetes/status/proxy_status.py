@@ -26,12 +26,18 @@ from mcs.kubernetes.pods.mirror_record import CopiedValueDigests
 from mcs.kubernetes.status import delegate_status, scheduled_condition
 from mcs.kubernetes.status.container_statuses import diff_container_statuses
 from mcs.kubernetes.status.delegate_start import POD_SCHEDULED
-from mcs.kubernetes.status.delegate_status import DelegateStatus
+from mcs.kubernetes.status.delegate_status import RESIZE_CONDITIONS, DelegateStatus
 from mcs.kubernetes.status.mirrored_values import (
     build_annotations_patch,
+    build_labels_patch,
     select_mirrored_conditions,
 )
+from mcs.kubernetes.status.observed_generation import (
+    add_generation_to_conditions,
+    find_observed_generation,
+)
 from mcs.kubernetes.status.reachability import READY
+from mcs.kubernetes.status.resource_status import diff_pod_resources
 from mcs.kubernetes.status.status_patch import build_status_patch, diff_conditions
 from mcs.names import Keys
 
@@ -49,6 +55,7 @@ def build_proxy_status_patch(
     reachable: bool = False,
     unready: Condition | None = None,
     waits: str = "",
+    host_ip: str = "",
 ) -> Json | None:
     """Return the patch that copies a delegate's status, addresses and annotations to its proxy.
 
@@ -64,6 +71,7 @@ def build_proxy_status_patch(
             copied into the status, where Services find them.
         unready: A condition to show in place of `Ready=True`.
         waits: The reason why the proxy is still waiting, if it is.
+        host_ip: The address of the proxy's virtual node, if the node has one.
 
     Raises:
         msgspec.DecodeError: The status in the observation is invalid.
@@ -80,14 +88,20 @@ def build_proxy_status_patch(
             )
         desired = msgspec.structs.replace(observed, conditions=conditions)
         changes = _diff_status(
-            proxy, desired, delegate.phase, at=at, reachable=reachable, waits=waits
+            proxy, desired, delegate.phase, keys, at=at, reachable=reachable, waits=waits
         )
+        # The node's address changes with the agent's leader. Rewriting every proxy for that would
+        # overload the API server, so an outdated address is replaced only with other changes.
+        if host_ip and host_ip != proxy.status.host_ip and (changes or not proxy.status.host_ip):
+            changes |= {"hostIP": host_ip, "hostIPs": [{"$patch": "replace"}, {"ip": host_ip}]}
     annotations: dict[str, str | None] = {}
+    labels: dict[str, str] = {}
     # Copy the delegate's annotations only after the proxy is bound or the delegate has ended.
     # Before that, the pod might still move to another cluster and get a different delegate.
     if proxy.spec.node_name or delegate.phase.ended:
+        labels = build_labels_patch(observed, record)
         annotations = build_annotations_patch(proxy, delegate, observed, record, keys)
-    return build_status_patch(proxy, annotations=annotations, changes=changes)
+    return build_status_patch(proxy, annotations=annotations, labels=labels, changes=changes)
 
 
 def build_release_patch(
@@ -113,7 +127,7 @@ def build_release_patch(
         record = CopiedValueDigests(proxy.metadata.annotations, keys)
         annotations = build_annotations_patch(proxy, delegate, observed, record, keys)
         if _may_take_phase(proxy, delegate.phase):
-            changes = _diff_status(proxy, observed, delegate.phase, at=at)
+            changes = _diff_status(proxy, observed, delegate.phase, keys, at=at)
     elif not get_phase(proxy).ended:
         succeeded = end is End.SUCCEEDED
         changes = _build_terminal_status(
@@ -165,6 +179,7 @@ def _diff_status(
     proxy: Pod,
     observed: DelegateStatus,
     phase: Phase,
+    keys: Keys,
     *,
     at: str,
     reachable: bool = False,
@@ -194,8 +209,18 @@ def _diff_status(
             *(item for item in wanted if item.type != waiting_condition.type),
             waiting_condition,
         ]
-    if conditions := diff_conditions(proxy, wanted, at=at):
+    generation = find_observed_generation(proxy, observed, keys)
+    if generation != proxy.status.observed_generation:
+        changes["observedGeneration"] = generation
+    conditions = diff_conditions(proxy, wanted, at=at)
+    conditions = add_generation_to_conditions(proxy, conditions, wanted, generation)
+    ended = {item.type for item in current.conditions} - {item.type for item in wanted}
+    conditions += [
+        {"type": each, "$patch": "delete"} for each in RESIZE_CONDITIONS if each in ended
+    ]
+    if conditions:
         changes["conditions"] = conditions
+    changes |= diff_pod_resources(current, observed, proxy.spec.resources)
     changes |= diff_container_statuses(proxy, current, observed)
     if reachable and current.pod_ips != observed.pod_ips:
         addresses = [item.ip for item in observed.pod_ips]

@@ -46,6 +46,7 @@ def build_status_patch(
     proxy: Pod,
     *,
     annotations: Mapping[str, str | None] | None = None,
+    labels: Mapping[str, str] | None = None,
     changes: Json | None = None,
     let_go: str = "",
 ) -> Json | None:
@@ -54,14 +55,17 @@ def build_status_patch(
     Args:
         proxy: The pod to patch.
         annotations: The annotations to set. A value of None removes the annotation.
+        labels: The labels to set.
         changes: The fields of the status to change.
         let_go: The finalizer to remove, if any.
     """
-    if not annotations and not changes and not let_go:
+    if not (annotations or labels or changes or let_go):
         return None
     metadata: Json = {"uid": proxy.metadata.uid}
     if annotations:
         metadata["annotations"] = dict(annotations)
+    if labels:
+        metadata["labels"] = dict(labels)
     if let_go:
         metadata["$deleteFromPrimitiveList/finalizers"] = [let_go]
     return {"metadata": metadata, **({"status": changes} if changes else {})}

@@ -226,14 +226,17 @@ class MemoryCluster:
         subresource: str = "",
         type: Patch = Patch.MERGE,
     ) -> T:
-        """Patch an object or its status."""
+        """Patch an object, its status, or a pod's resources or ephemeral containers."""
         async with self._serve(Request("patch", kind, namespace, name, subresource)):
-            if subresource not in {"", "status"}:
+            changes_pod_spec = kind is PODS and subresource in pod_rules.SPEC_SUBRESOURCES
+            if subresource not in {"", "status"} and not changes_pod_spec:
                 raise NotFound("the server could not find the requested resource", code=404)
             old = self._registry.entry(kind, namespace, name)
             new = patched(old.manifest, patch, type)
             new = object_rules.prepare_update(kind, old.manifest, new, subresource)
-            if kind is PODS:
+            if changes_pod_spec:
+                new = pod_rules.keep_subresource_changes(old.manifest, new, subresource)
+            elif kind is PODS:
                 new = pod_rules.with_tolerations(new)
                 pod_rules.check_update(old.manifest, new)
                 pod_rules.check_status(old.manifest, new)

@@ -25,6 +25,7 @@ _MERGE_KEYS: Final[Mapping[str, str]] = {
     "spec.containers": "name",
     "spec.containers.env": "name",
     "spec.containers.volumeMounts": "mountPath",
+    "spec.ephemeralContainers": "name",
     "spec.initContainers": "name",
     "spec.initContainers.env": "name",
     "spec.initContainers.volumeMounts": "mountPath",

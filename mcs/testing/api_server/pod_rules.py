@@ -43,6 +43,11 @@ _CONTAINER_DEFAULTS: Final[Json] = {
 }
 _MUTABLE: Final = frozenset({"activeDeadlineSeconds", "tolerations", "schedulingGates"})
 _CONTAINER_LISTS: Final = ("initContainers", "containers")
+SPEC_SUBRESOURCES: Final = {
+    "ephemeralcontainers": ("ephemeralContainers",),
+    "resize": ("containers", "initContainers", "resources"),
+}
+"""The fields of a pod's spec that each subresource can change."""
 _STATUS_LISTS: Final = ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses")
 
 
@@ -132,6 +137,13 @@ def check_update(old: Json, new: Json) -> None:
             "tolerations),`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was "
             "previously negative)",
         )
+
+
+def keep_subresource_changes(old: Json, new: Json, subresource: str) -> Json:
+    """Return the pod `old` with only those changes of `new` that the subresource can make."""
+    fields = SPEC_SUBRESOURCES[subresource]
+    changed = {field: new["spec"][field] for field in fields if field in new["spec"]}
+    return {**old, "spec": {**old["spec"], **changed}}
 
 
 def _tolerations_without_seconds(spec: Json) -> list[Json]:

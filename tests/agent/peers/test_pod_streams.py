@@ -7,11 +7,13 @@ import pytest
 
 from mcs.agent.peers.pod_streams import PodStreamRequest, PodStreamServer, TextResponse
 from mcs.errors import Unreachable
-from mcs.events.observations import DelegateConnected
+from mcs.events.observations import DelegateConnected, End
 from mcs.kubernetes.kinds import Metadata, Pod
 from mcs.kubernetes.nodes.kubelet_api import PodStreamSubresource, PodSubresourceRequest
 from mcs.names import Keys
 from mcs.ports import HttpResponse
+from mcs.projections.ledger import Ledger
+from tests.decisions.placements import UID, gone, placed
 
 KEYS = Keys()
 
@@ -41,6 +43,7 @@ class Target:
         self.published = []
         self.now_s = 0.0
         self.streams = None
+        self.ledger = Ledger()
 
     def monotonic(self):
         return self.now_s
@@ -61,6 +64,7 @@ class Target:
         question = msgspec.msgpack.encode(PodStreamRequest(proxy, request))
         if self.streams is None:
             shared = dict.fromkeys(("cluster", "pods", "publisher", "clock"), self)
+            shared |= {"name": "c2", "placements": SimpleNamespace(ledger=self.ledger)}
             self.streams = PodStreamServer(SimpleNamespace(keys=KEYS, streams=None, **shared))
         exchange = await self.streams.open(source, question)
         text = (await exchange.read()).decode() if isinstance(exchange, TextResponse) else ""
@@ -109,6 +113,19 @@ async def test_a_cluster_cannot_connect_to_the_delegates_of_another_source(sourc
 
     assert (await target.ask(source, proxy))[0] == 400
     assert target.requests == []
+
+
+async def test_the_error_for_a_missing_delegate_says_whether_it_was_deleted_or_not_created_yet():
+    target = Target(Upgraded())
+    target.ledger.apply(placed(), sequence=1)
+    assert "has not been created in cluster c2 yet" in (await target.ask("c1", UID))[1]
+    # Another source must not learn which pods this cluster is about to create.
+    assert await target.ask("c3", UID) == await target.ask("c3", "unknown")
+
+    target.ledger.apply(gone(End.SUCCEEDED))
+    assert "its logs were deleted with it" in (await target.ask("c1", UID))[1]
+    target.ledger.remove_placements_of_proxy(UID)
+    assert "its logs were deleted with it" in (await target.ask("c1", UID))[1]
 
 
 async def test_the_error_for_a_forbidden_connection_names_the_proxy_and_the_missing_role_binding():

@@ -1,6 +1,8 @@
 """Tests for the batching and deduplication of Kubernetes Events about delegates."""
 
+import asyncio
 import contextlib
+from types import SimpleNamespace
 
 from mcs.agent.reporters.delegate_events import (
     BATCH_S,
@@ -21,6 +23,7 @@ class Reported(Target):
 
     def __init__(self):
         super().__init__()
+        self.sealed = SimpleNamespace(answer=lambda *_: asyncio.Event().wait())
         self.events = DelegateEventReporter(self)
 
     @contextlib.asynccontextmanager

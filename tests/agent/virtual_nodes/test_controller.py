@@ -350,4 +350,4 @@ async def test_declared_node_features_are_written_only_once_even_if_the_api_serv
             source.beat(epoch)
             await settled()
 
-    assert [each for each in patches if each] == [["ExtendWebSocketsToKubelet"]]
+    assert ["ExtendWebSocketsToKubelet" in each for each in patches if each] == [True]

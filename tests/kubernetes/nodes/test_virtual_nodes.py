@@ -1,7 +1,7 @@
 import msgspec
 import pytest
 
-from mcs.kubernetes.kinds import Node
+from mcs.kubernetes.kinds import Node, NodeStatus
 from mcs.kubernetes.nodes.virtual_nodes import (
     KubeletAddress,
     build_lease_manifest,
@@ -143,8 +143,31 @@ def test_a_node_with_a_kubelet_endpoint_declares_websocket_support():
     """Otherwise API servers from 1.36 on report a broken `kubectl exec` as a success."""
     served = {"endpoint": KubeletAddress("10.0.0.1", 10250), "declare": True}
 
-    assert shown(made(), **served)["declaredFeatures"] == ["ExtendWebSocketsToKubelet"]
+    assert "ExtendWebSocketsToKubelet" in shown(made(), **served)["declaredFeatures"]
     assert "declaredFeatures" not in shown(made(), declare=True)
+
+
+LARGEST = {"cpu": 4000, "memory": 8 << 30}
+
+
+def allocatable_patch(version, current, largest=LARGEST):
+    node = Node(status=NodeStatus(allocatable={"pods": "0", **current}))
+    patch = build_node_status_patch(node, version, largest_node=largest, at="t")
+    return patch["status"].get("allocatable")
+
+
+def test_a_virtual_node_has_allocatable_cpu_and_memory_only_where_a_resize_needs_them():
+    wanted = {"pods": "0", "cpu": "4000m", "memory": str(8 << 30)}
+
+    assert allocatable_patch("v1.36.0-gke.1", {}) == wanted
+    assert allocatable_patch("v1.36.0", {"cpu": "4", "memory": "8Gi"}) is None
+    assert allocatable_patch("v1.35.9", {}) is None
+
+
+def test_a_target_cannot_give_its_virtual_node_any_size_or_any_allocatable_pods():
+    claimed = {"cpu": 10**12, "pods": 110, "nvidia.com/gpu": 8}
+
+    assert allocatable_patch("v1.36.0", {}, claimed) == {"pods": "0", "cpu": "512000m"}
 
 
 def conditions(status):

@@ -41,6 +41,7 @@ def test_the_labels_of_a_new_delegate_identify_its_source_and_placement():
     del (
         made["metadata"]["annotations"][KEYS.mirrored_digests_annotation],
         made["metadata"]["annotations"][KEYS.manifest_digest_annotation],
+        made["metadata"]["annotations"][KEYS.spec_digest_annotation],
     )
     assert made["metadata"] == {
         "name": "c1-default-a-x1",

@@ -6,7 +6,6 @@ from mcs.kubernetes.pods.downward_api import rewrite_field_refs, set_spark_drive
 from mcs.names import Keys
 
 KEYS = Keys()
-LABELS = {"team": "blue", "app": "web"}
 
 
 def variable(path, name="A"):
@@ -16,7 +15,7 @@ def variable(path, name="A"):
 def path_of(path, name="A"):
     """Return the field path that a container's variable reads after the rewrite."""
     spec = {"containers": [{"env": [{"name": "B", "value": "b"}, variable(path, name)]}]}
-    rewrite_field_refs(spec, LABELS, KEYS)
+    rewrite_field_refs(spec, KEYS)
     return spec["containers"][0]["env"][1]["valueFrom"]["fieldRef"]["fieldPath"]
 
 
@@ -74,10 +73,8 @@ def test_downward_api_and_projected_volumes_read_the_values_of_the_proxy():
         ]
     }
 
-    needed = rewrite_field_refs(spec, LABELS, KEYS)
+    rewrite_field_refs(spec, KEYS)
 
-    assert needed == {KEYS.proxy_labels_annotation: 'app="web"\nteam="blue"'}
     assert item["fieldRef"]["fieldPath"] == f"metadata.annotations['{KEYS.proxy_name_annotation}']"
-    assert (
-        whole["fieldRef"]["fieldPath"] == f"metadata.annotations['{KEYS.proxy_labels_annotation}']"
-    )
+    # Only the delegate's own labels include the zone of its node when the containers start.
+    assert whole["fieldRef"]["fieldPath"] == "metadata.labels"

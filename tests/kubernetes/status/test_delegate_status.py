@@ -64,12 +64,12 @@ def test_cluster_specific_status_fields_are_omitted_from_the_delegate_observatio
     ) == encode_delegate_status(extract_delegate_status(as_read(STATUS)))
 
 
-def test_resource_allocations_of_containers_are_omitted_from_the_delegate_observation():
+def test_the_delegate_observation_has_the_resources_of_containers_but_not_their_mounts():
     extra = {"allocatedResources": {"cpu": "1"}, "resources": {}, "volumeMounts": []}
     status = {"containerStatuses": [{"name": "c", **extra}]}
 
     assert json.loads(bytes(encode_delegate_status(extract_delegate_status(as_read(status))))) == {
-        "containerStatuses": [{"name": "c"}]
+        "containerStatuses": [{"name": "c", "allocatedResources": {"cpu": "1"}, "resources": {}}]
     }
 
 
