@@ -1,11 +1,14 @@
-"""Files and manifests that mcs writes contain no passwords, and exports are private."""
+"""Files and manifests that mcs writes contain no passwords or tokens, and exports are private."""
+
+import base64
 
 import yaml
 from click.testing import CliRunner
 
 from mcs.commands.manifests import manifests
-from mcs.errors import BadSettings
+from mcs.errors import BadSettings, Invalid
 from tests.adapters.archive.exports import create_broker, export_to_folder
+from tests.agent.test_controllers_identity import running
 
 
 async def test_an_export_is_readable_only_by_its_owner(tmp_path):
@@ -41,3 +44,25 @@ def test_a_generated_deployment_contains_no_password():
 
     assert isinstance(result.exception, BadSettings)
     assert "password@" not in result.output + str(result.exception)
+
+
+async def test_a_lent_token_enters_no_log_even_if_the_api_server_quotes_its_secret(caplog):
+    caplog.set_level("DEBUG")
+    tokens = []
+
+    def refuse_once(request):
+        if request.kind.name == "Secret" and not tokens:
+            tokens.append(base64.b64decode(request.body["data"]["token"]))
+            raise Invalid(f"a policy refuses {request.body} with {tokens[0]}", code=422)
+
+    async with running() as world:
+        world.target.validators.append(refuse_once)
+        await world.create_pod()
+        warning = await world.wait_for_event("TokensNotRenewed")
+        token = await world.wait_for_token()
+
+        written = world.read_log() + caplog.text.encode() + b"".join(world.source.dump())
+
+    assert "cannot write the Secret with the pod's tokens: Invalid" in warning
+    assert token.split(b".")[1] not in written
+    assert base64.b64encode(token) not in written
