@@ -21,6 +21,7 @@ import msgspec
 from mcs.agent.context import AgentContext
 from mcs.errors import AlreadyExists, Conflict, Forbidden, Invalid, NoAnswer, NotFound, Unavailable
 from mcs.kubernetes.kinds import LAST_APPLIED, SERVICES, Service, ServiceSpec
+from mcs.kubernetes.objects.alias_services import find_source_of_name_service
 from mcs.kubernetes.objects.shared_services import (
     build_service_copy,
     build_service_copy_patch,
@@ -110,13 +111,19 @@ class ServiceRequestHandler:
 
 
 class _CachedService(NamedTuple):
-    """The cached fields of a Service in this cluster. `source` is "" unless it is a copy."""
+    """The cached fields of a Service in this cluster.
+
+    Attributes:
+        source: The cluster that the Service was copied from, or "" if it is not a copy.
+        name_source: The source of a name Service (see `alias_services`), or "" for other Services.
+    """
 
     uid: str
     resource_version: str
     source: str
     spec: ServiceSpec | None
     has_last_applied: bool
+    name_source: str
 
 
 class ServiceCopyController:
@@ -168,9 +175,14 @@ class ServiceCopyController:
             source=find_source_of_service_copy(service, self._keys),
             spec=make_portable_service_spec(service.spec),
             has_last_applied=LAST_APPLIED in (metadata.annotations or {}),
+            name_source=find_source_of_name_service(service, self._keys),
         )
 
-    def _on_service(self, _before: _CachedService | None, after: _CachedService | None) -> None:
+    def _on_service(self, before: _CachedService | None, after: _CachedService | None) -> None:
+        # A name Service is deleted when its original starts to select pods in this cluster. The
+        # copy must then take its place without delay.
+        if before is not None and before.name_source and after is None:
+            self._queue.add(before.name_source)
         # Deleting a Service copy fails with a conflict if another client has just modified the
         # copy. A source with running delegates is synced periodically, which retries the deletion.
         # A source without delegates is not, so sync it whenever one of its copies changes.
@@ -272,6 +284,9 @@ class ServiceCopyController:
         cached = self._services.objects.get(key.namespace, {}).get(key.name)
         if cached is None:
             await self._create(source, key, spec)
+        elif cached.name_source == source:
+            # The name Service still leads to the source. Its deletion causes another sync.
+            await self._delete(key, cached)
         elif cached.source != source:
             own_selector = cached.spec.selector if cached.spec else None
             reason = "a Service with that name already selects other pods. Rename one of the two"

@@ -1,7 +1,7 @@
-"""Evaluation of the ingress rules of NetworkPolicies, as the Kubernetes API defines them.
+"""Evaluation of NetworkPolicies, as the Kubernetes API defines them.
 
-The gateway enforces these rules for remote pods, because the target's network cannot see the
-original client. See
+mcs enforces these rules for remote pods, because the network of neither cluster sees both ends of
+a connection. See
 https://kubernetes.io/docs/reference/kubernetes-api/policy-resources/network-policy-v1/
 """
 
@@ -21,14 +21,16 @@ Spec = Mapping[str, Any]
 
 
 class IngressClient(NamedTuple):
-    """The client of a connection, as NetworkPolicies see it.
+    """The other end of a connection, as the NetworkPolicies of a pod see it.
+
+    This is the client for an ingress rule, and the server for an egress rule.
 
     Attributes:
-        address: The IP address of the client.
-        namespace: The namespace of the client pod. It is empty if the client is not a pod or uses
-            the host network.
+        address: The IP address of the peer, or "" for a remote pod that has no address here.
+        namespace: The namespace of the peer. It is empty if the peer is not a pod or uses the host
+            network.
         namespace_labels: The labels of that namespace.
-        labels: The labels of the client pod.
+        labels: The labels of the peer's pod.
     """
 
     address: str
@@ -37,12 +39,14 @@ class IngressClient(NamedTuple):
     labels: Labels = {}
 
 
-def select_isolating_policies(policies: Iterable[Spec], labels: Labels) -> list[Spec]:
-    """Return the policies of a namespace that restrict ingress to a pod with these labels."""
+def select_isolating_policies(
+    policies: Iterable[Spec], labels: Labels, direction: str = "Ingress"
+) -> list[Spec]:
+    """Return the policies that restrict the `Ingress` or `Egress` of a pod with these labels."""
     return [
         policy
         for policy in policies
-        if "Ingress" in (policy.get("policyTypes") or ["Ingress"])
+        if direction in (policy.get("policyTypes") or ["Ingress"])
         and matches_selector(policy.get("podSelector") or {}, labels)
     ]
 
@@ -68,6 +72,30 @@ def is_ingress_allowed(
         and _covers_client(rule.get("from"), namespace, client)
         for policy in policies
         for rule in policy.get("ingress") or ()
+    )
+
+
+def is_egress_allowed(
+    policies: Sequence[Spec],
+    namespace: str,
+    server: IngressClient,
+    port: int,
+    port_names: Iterable[str] = (),
+) -> bool:
+    """Return whether a pod may open a TCP connection to a port of a server.
+
+    Args:
+        policies: The policies that restrict the egress of the pod.
+        namespace: The namespace of the pod.
+        server: The server to which the pod connects.
+        port: The port number on the server.
+        port_names: The names that the server gives to that port.
+    """
+    return not policies or any(
+        _covers_port(rule.get("ports"), port, port_names)
+        and _covers_client(rule.get("to"), namespace, server)
+        for policy in policies
+        for rule in policy.get("egress") or ()
     )
 
 
@@ -102,6 +130,9 @@ def _covers_client(peers: Sequence[Spec] | None, namespace: str, client: Ingress
 
 def _is_peer(peer: Spec, namespace: str, client: IngressClient) -> bool:
     if block := peer.get("ipBlock"):
+        if not client.address:
+            # Only a block that contains every address is certain to contain an unknown one.
+            return str(block["cidr"]).endswith("/0") and not block.get("except")
         excluded = [_is_in_cidr(client.address, cidr) for cidr in block.get("except") or ()]
         return _is_in_cidr(client.address, block["cidr"]) and not any(excluded)
     if not client.namespace:

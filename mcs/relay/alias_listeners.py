@@ -1,0 +1,159 @@
+"""The target's side of a connection from a delegate to a Service of its source.
+
+The relay listens on the ports of the alias Services. It identifies each client by its IP address,
+and accepts only the delegates of the source to which the alias belongs.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+from collections import defaultdict
+from functools import partial
+from typing import Final
+
+import msgspec
+
+from mcs.errors import BadSettings, Refused, Unavailable
+from mcs.kubernetes.kinds import SERVICES
+from mcs.kubernetes.objects.alias_services import AliasService, parse_alias_service
+from mcs.ports import DuplexConnection
+from mcs.relay.context import RelayContext
+from mcs.relay.pods import PodIdentity
+from mcs.relay.service_requests import (
+    SERVICE_TOPIC,
+    ServiceConnectRequest,
+    ServiceRefused,
+    report_refusal,
+)
+from mcs.runtime.informers.informer import Informer
+from mcs.tunnel.splice import splice
+
+# A container can open a connection before its kubelet has reported the address of the pod. A client
+# with an unknown address therefore waits this long.
+ADDRESS_WAIT_S: Final = 10.0
+# The maximum number of waiting connections from one unknown address.
+MAX_WAITING_PER_ADDRESS: Final = 128
+LISTEN_RETRY_S: Final = 1.0
+
+_logger = logging.getLogger(__name__)
+
+
+class AliasListeners:
+    """A controller that accepts the connections to the alias Services of a target."""
+
+    def __init__(self, context: RelayContext) -> None:
+        self._context = context
+        self._aliases = Informer(
+            context.cluster,
+            SERVICES,
+            context.clock,
+            keep=lambda item: parse_alias_service(item, context.settings.namespace, context.keys),
+            on_change=self._on_alias,
+            labels=context.keys.source_label,
+        )
+        # The aliases that use each port of the relay, by name.
+        self._routes: dict[int, dict[str, AliasService]] = {}
+        self._changed = asyncio.Event()
+        self._waiting: defaultdict[str, int] = defaultdict(int)
+        context.prerequisites.append(self._aliases.synced)
+
+    async def run(self) -> None:
+        """Listen on the ports of all alias Services until cancelled."""
+        listeners: dict[int, asyncio.Task[None]] = {}
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._aliases.run())
+            while True:
+                await self._changed.wait()
+                self._changed.clear()
+                for port in listeners.keys() - self._routes.keys():
+                    listeners.pop(port).cancel()
+                for port in self._routes.keys() - listeners.keys():
+                    listeners[port] = tasks.create_task(self._listen(port))
+
+    def _on_alias(self, before: AliasService | None, after: AliasService | None) -> None:
+        if before is not None:
+            for port in set(before.relay_ports.values()):
+                del self._routes[port][before.name]
+                if not self._routes[port]:
+                    del self._routes[port]
+        if after is not None:
+            for port in after.relay_ports.values():
+                self._routes.setdefault(port, {})[after.name] = after
+        self._changed.set()
+
+    async def _listen(self, port: int) -> None:
+        while True:
+            try:
+                async with self._context.network.listen(port, partial(self._accept, port)):
+                    await asyncio.Future()
+            except BadSettings as error:
+                _logger.warning("an alias Service is unreachable: %s", error)
+                await self._context.clock.sleep(LISTEN_RETRY_S)
+
+    async def _accept(self, relay_port: int, connection: DuplexConnection, address: str) -> None:
+        aliases = list(self._routes.get(relay_port, {}).values())
+        # If two aliases claim this port, the client could reach the wrong Service. The agent
+        # resolves such a conflict within seconds.
+        if len(aliases) != 1:
+            connection.abort()
+            return
+        [alias] = aliases
+        port = next(port for port, used in alias.relay_ports.items() if used == relay_port)
+        client = f"client {address}"
+        try:
+            delegate = await self._identify(address, alias.source)
+            client = f"pod {delegate}"
+            request = ServiceConnectRequest(proxy=delegate.proxy, service=alias.original, port=port)
+            tunnel = await self._open_tunnel(alias.source, request)
+        except ServiceRefused as refusal:
+            report_refusal(client, f"{alias.original}:{port} of cluster {alias.source}", refusal)
+            connection.abort()
+            return
+        await splice(connection, tunnel)
+
+    async def _open_tunnel(self, source: str, request: ServiceConnectRequest) -> DuplexConnection:
+        payload = msgspec.msgpack.encode(request)
+        try:
+            return await self._context.tunnels.open(source, SERVICE_TOPIC, payload)
+        except Refused as error:
+            raise ServiceRefused("refused by the source", str(error)) from error
+        except Unavailable as error:
+            raise ServiceRefused("source unreachable", str(error)) from error
+
+    async def _identify(self, address: str, source: str) -> PodIdentity:
+        """Return the delegate of `source` that has an address.
+
+        Raises:
+            ServiceRefused: The address belongs to another client, or to more than one pod.
+        """
+        pods = self._context.pods
+        self._waiting[address] += 1
+        wait_s = ADDRESS_WAIT_S if self._waiting[address] <= MAX_WAITING_PER_ADDRESS else 0
+        try:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(wait_s):
+                    while not self._is_decided(address, source):
+                        await pods.wait_for_change()
+        finally:
+            self._waiting[address] -= 1
+            if not self._waiting[address]:
+                del self._waiting[address]
+        holders = list(pods.list_at(address))
+        if len(holders) == 1 and holders[0].source == source:
+            return holders[0]
+        raise ServiceRefused(
+            "unknown client",
+            f"only pods from cluster {source} may connect, and they need an IP address of their "
+            "own. Check that the pod does not use hostNetwork, and that the network does not "
+            "change the source address of connections to Services",
+        )
+
+    def _is_decided(self, address: str, source: str) -> bool:
+        """Return whether waiting longer would not change who has an address.
+
+        The address of a terminating pod may already belong to a new pod.
+        """
+        holders = list(self._context.pods.list_at(address))
+        return len(holders) == 1 and (holders[0].source == source or holders[0].deadline_s is None)

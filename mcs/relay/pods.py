@@ -1,0 +1,149 @@
+"""The relay's cache of the identity and the addresses of all pods in its cluster."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Mapping
+from datetime import datetime
+from typing import Final, NamedTuple
+
+import msgspec
+
+from mcs.kubernetes.kinds import CamelCaseStruct, Kind, Object, Pod
+from mcs.kubernetes.ownership import find_delegate_owner
+from mcs.names import Keys, split_placement_id
+from mcs.ports import Clock, Cluster
+from mcs.runtime.informers.informer import Informer
+
+
+class _NamedPort(CamelCaseStruct, frozen=True, kw_only=True):
+    name: str = ""
+    container_port: int = 0
+
+
+class _PortOwner(CamelCaseStruct, frozen=True, kw_only=True):
+    ports: tuple[_NamedPort, ...] | None = None
+
+
+class _NetworkSpec(CamelCaseStruct, frozen=True, kw_only=True):
+    host_network: bool = False
+    service_account_name: str = "default"
+    containers: tuple[_PortOwner, ...] = ()
+    init_containers: tuple[_PortOwner, ...] | None = None
+
+
+class _PodAddress(CamelCaseStruct, frozen=True, kw_only=True):
+    ip: str = ""
+
+
+class _NetworkStatus(CamelCaseStruct, frozen=True, kw_only=True):
+    phase: str = ""
+    pod_ip: str | None = msgspec.field(name="podIP", default=None)
+    pod_ips: tuple[_PodAddress, ...] | None = msgspec.field(name="podIPs", default=None)
+
+
+class _NetworkPod(Object, frozen=True, kw_only=True):
+    spec: _NetworkSpec = _NetworkSpec()
+    status: _NetworkStatus = _NetworkStatus()
+
+
+_PODS: Final = Kind(_NetworkPod, "Pod", "pods")
+
+
+class PodIdentity(NamedTuple):
+    """A pod that has not ended, as the client or the server of a connection.
+
+    Attributes:
+        addresses: One address for each IP family, starting with the primary address.
+        named_ports: The number of each named container port.
+        account: The name of the pod's ServiceAccount.
+        deadline_s: The Unix time at which the grace period of a deleted pod ends, or else None.
+        source: The source cluster of a delegate, or "" for any other pod.
+        proxy: The uid of a delegate's proxy.
+    """
+
+    namespace: str
+    name: str
+    uid: str
+    labels: Mapping[str, str]
+    addresses: tuple[str, ...]
+    has_host_network: bool
+    named_ports: Mapping[str, int]
+    account: str
+    deadline_s: float | None
+    source: str
+    proxy: str
+
+    def __str__(self) -> str:
+        return f"{self.namespace}/{self.name}"
+
+
+class PodDirectory:
+    """A cache of the pods that have not ended, by uid and by address."""
+
+    def __init__(self, cluster: Cluster, keys: Keys, clock: Clock) -> None:
+        self._keys = keys
+        self._by_uid: dict[str, PodIdentity] = {}
+        self._by_address: dict[str, dict[str, PodIdentity]] = {}
+        self._changed = asyncio.Event()
+        self._informer = Informer(
+            cluster, _PODS, clock, keep=self._convert, on_change=self._on_change
+        )
+        self.synced = self._informer.synced
+
+    async def run(self) -> None:
+        """Watch the pods until cancelled."""
+        await self._informer.run()
+
+    def get(self, uid: str) -> PodIdentity | None:
+        """Return the pod with this uid, or None if it has ended or does not exist."""
+        return self._by_uid.get(uid)
+
+    def list_at(self, address: str) -> Collection[PodIdentity]:
+        """Return the pods that report an address as their own.
+
+        Pods with the host's network are left out. The result has several pods if one of them has
+        lost the address and its status does not show that yet, or for a proxy and its stand-in.
+        """
+        return self._by_address.get(address, {}).values()
+
+    async def wait_for_change(self) -> None:
+        """Wait until any pod has changed."""
+        self._changed.clear()
+        await self._changed.wait()
+
+    def _convert(self, pod: _NetworkPod) -> PodIdentity | None:
+        metadata, spec, status = pod.metadata, pod.spec, pod.status
+        if status.phase in ("Succeeded", "Failed"):
+            return None
+        addresses = [status.pod_ip, *(item.ip for item in status.pod_ips or ())]
+        containers = (*(spec.init_containers or ()), *spec.containers)
+        ports = [port for container in containers for port in container.ports or () if port.name]
+        owner = find_delegate_owner(Pod(metadata=metadata), self._keys)
+        deadline = metadata.deletion_timestamp
+        return PodIdentity(
+            namespace=metadata.namespace,
+            name=metadata.name,
+            uid=metadata.uid,
+            labels=metadata.labels or {},
+            addresses=tuple(dict.fromkeys(filter(None, addresses))),
+            has_host_network=spec.host_network,
+            named_ports={port.name: port.container_port for port in ports},
+            account=spec.service_account_name,
+            deadline_s=datetime.fromisoformat(deadline).timestamp() if deadline else None,
+            source=owner.source if owner else "",
+            proxy=split_placement_id(owner.placement)[0] if owner else "",
+        )
+
+    def _on_change(self, before: PodIdentity | None, after: PodIdentity | None) -> None:
+        if before is not None:
+            del self._by_uid[before.uid]
+            for address in () if before.has_host_network else before.addresses:
+                del self._by_address[address][before.uid]
+                if not self._by_address[address]:
+                    del self._by_address[address]
+        if after is not None:
+            self._by_uid[after.uid] = after
+            for address in () if after.has_host_network else after.addresses:
+                self._by_address.setdefault(address, {})[after.uid] = after
+        self._changed.set()

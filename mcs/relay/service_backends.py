@@ -1,0 +1,138 @@
+"""The choice of the backend for a connection from a remote pod to a Service of this source."""
+
+from __future__ import annotations
+
+import hashlib
+import itertools
+from typing import NamedTuple
+
+from mcs.kubernetes.objects.network_policies import (
+    IngressClient,
+    is_egress_allowed,
+    is_ingress_allowed,
+    select_isolating_policies,
+)
+from mcs.kubernetes.objects.open_services import (
+    BackendEndpoint,
+    RoutingService,
+    ServiceName,
+    list_backends,
+)
+from mcs.relay.context import RelayContext
+from mcs.relay.pods import PodIdentity
+from mcs.relay.service_requests import ServiceRefused
+from mcs.runtime.informers.open_services import OpenServiceInformer
+from mcs.runtime.network_policies import NetworkPolicyAuthorizer
+
+
+class ServiceRoute(NamedTuple):
+    """A client that may use a Service.
+
+    Attributes:
+        client: The proxy of the remote pod.
+        key: The name of the Service, after following ExternalName Services.
+        allows_any_address: Whether endpoints count even if they are not pods of the namespace.
+    """
+
+    client: PodIdentity
+    key: ServiceName
+    service: RoutingService
+    allows_any_address: bool
+
+
+class BackendChooser:
+    """A load balancer that applies NetworkPolicies as if the proxy were the client."""
+
+    def __init__(
+        self,
+        context: RelayContext,
+        services: OpenServiceInformer,
+        policies: NetworkPolicyAuthorizer,
+    ) -> None:
+        self._pods = context.pods
+        self._namespaces = context.namespaces
+        self._services = services
+        self._policies = policies
+        self._connection_numbers = itertools.count()
+
+    def choose(self, route: ServiceRoute, port: int) -> tuple[str, int]:
+        """Return the address and the port of a backend.
+
+        Raises:
+            ServiceRefused: No backend is ready, or NetworkPolicies allow none.
+        """
+        spec = route.service.spec
+        ready = [
+            backend
+            for backend in list_backends(
+                spec, self._services.get_slices(route.key), route.key.host, port
+            )
+            if route.allows_any_address or self._find_pod(route.key, backend[0])
+        ]
+        if not ready:
+            raise ServiceRefused(
+                "no backend", f"Service {route.key} has no ready pod for TCP port {port}"
+            )
+        # Every replica of the relay computes the same order for a client with session affinity, and
+        # the client keeps its backend when other backends leave (rendezvous hashing).
+        is_sticky = spec.session_affinity == "ClientIP"
+        seed = route.client.uid + ("" if is_sticky else f"/{next(self._connection_numbers)}")
+        ready.sort(
+            key=lambda backend: hashlib.blake2b(
+                f"{seed}/{backend[0].addresses[0]}".encode(), digest_size=8
+            ).digest()
+        )
+        for endpoint, backend_port in ready:
+            denial = self._find_denial(route, endpoint, backend_port)
+            if not denial:
+                return endpoint.addresses[0], backend_port
+        raise ServiceRefused("network policy", denial)
+
+    def _find_pod(self, key: ServiceName, endpoint: BackendEndpoint) -> PodIdentity | None:
+        """Return the endpoint's pod, if it is in the Service's namespace and has that address.
+
+        Anyone who may write EndpointSlices can add any address to a Service.
+        """
+        pod = self._pods.get(endpoint.pod_uid)
+        if pod is None or pod.namespace != key.namespace:
+            return None
+        return pod if endpoint.addresses[0] in pod.addresses else None
+
+    def _find_denial(self, route: ServiceRoute, endpoint: BackendEndpoint, port: int) -> str:
+        """Return which NetworkPolicies deny a connection to an endpoint, or "" if none do."""
+        address, client = endpoint.addresses[0], route.client
+        named = self._find_pod(route.key, endpoint)
+        # A pod with the host's network counts as an address, and has no policies of its own.
+        pods = [named] if named else self._pods.list_at(address)
+        servers: list[PodIdentity | None] = [pod for pod in pods if not pod.has_host_network]
+        egress = select_isolating_policies(
+            self._policies.get_policies(client.namespace), client.labels, "Egress"
+        )
+        for server in servers or [None]:
+            ports = server.named_ports if server else {}
+            names = [name for name, number in ports.items() if number == port]
+            peer = self._describe(server, address)
+            if not is_egress_allowed(egress, client.namespace, peer, port, names):
+                return (
+                    f"the egress NetworkPolicies of pod {client} do not allow port {port} of "
+                    f"Service {route.key}"
+                )
+            if server is None:
+                continue
+            ingress = select_isolating_policies(
+                self._policies.get_policies(server.namespace), server.labels
+            )
+            origin = self._describe(client, next(iter(client.addresses), ""))
+            if not is_ingress_allowed(ingress, server.namespace, origin, port, names):
+                return (
+                    f"the ingress NetworkPolicies of the pods of Service {route.key} do not allow "
+                    f"pod {client} on port {port}"
+                )
+        return ""
+
+    def _describe(self, pod: PodIdentity | None, address: str) -> IngressClient:
+        if pod is None:
+            return IngressClient(address)
+        namespace = self._namespaces.get(pod.namespace)
+        labels = (namespace.metadata.labels if namespace else None) or {}
+        return IngressClient(address, pod.namespace, labels, pod.labels)

@@ -1,0 +1,245 @@
+"""The source's side of a connection from a remote pod to one of the source's Services.
+
+The relay does not trust the target. It checks each request against its own copy of the log and its
+own caches, because a proxy is bound only after its containers have started, and because the agent
+may be down. It repeats the checks while the connection is open.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Callable
+from typing import Final
+
+import msgspec
+
+from mcs.errors import Unavailable
+from mcs.kubernetes.consent import includes_target, list_targets_of_accounts, list_targets_of_object
+from mcs.kubernetes.kinds import SERVICE_ACCOUNTS
+from mcs.kubernetes.objects.open_services import API_SERVER, EXTERNAL_NAME
+from mcs.log.placement_ledger import PlacementLedger
+from mcs.names import TARGET_LABELS
+from mcs.ports import DuplexConnection
+from mcs.projections.placement import Placement
+from mcs.relay.context import RelayContext
+from mcs.relay.pods import PodIdentity
+from mcs.relay.service_backends import BackendChooser, ServiceRoute
+from mcs.relay.service_requests import (
+    SERVICE_TOPIC,
+    ServiceConnectRequest,
+    ServiceRefused,
+    report_refusal,
+)
+from mcs.runtime.endless_tasks import EndlessTaskGroup
+from mcs.runtime.informers.informer import Informer
+from mcs.runtime.informers.open_services import OpenServiceInformer, has_own_consent
+from mcs.runtime.network_policies import NetworkPolicyAuthorizer
+
+# The interval at which open connections are checked again.
+RECHECK_S: Final = 1.0
+# The time that a request waits for the relay to read the placement of its proxy.
+LEDGER_WAIT_S: Final = 5.0
+# The connections of an ended pod stay open for this long, because the last data that the pod has
+# sent may still be on its way.
+ENDED_LINGER_S: Final = 10.0
+# A deleted proxy stays until its target reports the end of the delegate. A target that withholds
+# this report keeps its access only for this long after the end of the grace period.
+OVERDUE_S: Final = 60.0
+CONNECT_TIMEOUT_S: Final = 5.0
+_NOT_RUNNING: Final = "pod not running"
+
+
+class _TrackedConnection:
+    """A `DuplexConnection` to a backend, which reports when it has been closed or aborted."""
+
+    def __init__(
+        self, connection: DuplexConnection, on_end: Callable[[_TrackedConnection], None]
+    ) -> None:
+        self._connection = connection
+        self._on_end = on_end
+
+    async def read(self) -> bytes:
+        return await self._connection.read()
+
+    async def write(self, data: bytes) -> None:
+        await self._connection.write(data)
+
+    async def finish_writing(self) -> None:
+        await self._connection.finish_writing()
+
+    async def close(self) -> None:
+        self._on_end(self)
+        await self._connection.close()
+
+    def abort(self) -> None:
+        self._on_end(self)
+        self._connection.abort()
+
+    def call_when_broken(self, callback: Callable[[], None]) -> None:
+        if register := getattr(self._connection, "call_when_broken", None):
+            register(callback)
+
+
+class _Session(msgspec.Struct):
+    """The open connections of one pod to one port of a Service.
+
+    Attributes:
+        allowed_s: When the last check has succeeded, by the monotonic clock.
+    """
+
+    client: str
+    allowed_s: float
+    connections: set[_TrackedConnection] = set()
+
+
+class ServiceConnector:
+    """A controller that connects remote pods to the open Services of this source."""
+
+    def __init__(self, context: RelayContext) -> None:
+        self._context = context
+        cluster, clock = context.cluster, context.clock
+        self._placements = PlacementLedger.for_source(context.log, context.name)
+        self._services = OpenServiceInformer(cluster, clock, context.namespaces)
+        self._policies = NetworkPolicyAuthorizer(cluster, clock, context.namespaces)
+        self._accounts = Informer(
+            cluster,
+            SERVICE_ACCOUNTS,
+            clock,
+            keep=lambda account: list_targets_of_object(account.metadata.labels) or None,
+        )
+        self._backends = BackendChooser(context, self._services, self._policies)
+        self._sessions: dict[tuple[str, ServiceConnectRequest], _Session] = {}
+        self._ledger_changed = asyncio.Event()
+        self._placements.subscribe(lambda *_: self._ledger_changed.set())
+        self._has_read_log = asyncio.Event()
+        context.prerequisites += [
+            *self._services.synced,
+            self._policies.synced,
+            self._accounts.synced,
+            self._has_read_log,
+        ]
+        context.tunnels.add_handler(SERVICE_TOPIC, self._connect)
+
+    async def run(self) -> None:
+        """Keep the caches current, and end connections that lose their permission."""
+        async with EndlessTaskGroup() as tasks:
+            for part in (self._placements, self._services, self._policies, self._accounts):
+                tasks.create_task(part.run())
+            await self._placements.wait_until_caught_up()
+            self._has_read_log.set()
+            while True:
+                await self._context.clock.sleep(RECHECK_S)
+                self._recheck_sessions()
+
+    async def _connect(self, target: str, payload: bytes) -> DuplexConnection:
+        """Authorize a target's request, and return a connection to a backend.
+
+        Raises:
+            ServiceRefused: The request is not allowed, or no backend accepts the connection.
+        """
+        try:
+            request = msgspec.msgpack.decode(payload, type=ServiceConnectRequest)
+        except msgspec.DecodeError as error:
+            raise ServiceRefused("malformed request", "the request is malformed") from error
+        await self._wait_for_placement(target, request.proxy)
+        proxy = self._context.pods.get(request.proxy)
+        client = f"pod {proxy} in cluster {target}" if proxy else f"a client in cluster {target}"
+        try:
+            route = self._authorize(target, request)
+            backend = await self._dial(route, *self._backends.choose(route, request.port))
+        except ServiceRefused as refusal:
+            report_refusal(client, _describe_service(request), refusal)
+            raise
+        new = _Session(client, self._context.clock.monotonic())
+        session = self._sessions.setdefault((target, request), new)
+        connection = _TrackedConnection(backend, session.connections.discard)
+        session.connections.add(connection)
+        return connection
+
+    async def _wait_for_placement(self, target: str, uid: str) -> None:
+        """Wait briefly if the target may have read the placement of a proxy before this relay."""
+        ledger = self._placements.ledger
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(LEDGER_WAIT_S):
+                while self._context.pods.get(uid) is not None and not any(
+                    item.target == target for item in ledger.by_proxy.get(uid, {}).values()
+                ):
+                    self._ledger_changed.clear()
+                    await self._ledger_changed.wait()
+
+    def _authorize(self, target: str, request: ServiceConnectRequest) -> ServiceRoute:
+        """Check that a proxy runs in a target, and that the Service is open to that target.
+
+        Raises:
+            ServiceRefused: A check has failed.
+        """
+        placement = self._placements.ledger.get_live_placement(request.proxy)
+        proxy = self._context.pods.get(request.proxy)
+        if (
+            placement is None
+            or proxy is None
+            or placement.target != target
+            or not placement.holds_capacity
+            or (proxy.deadline_s and self._context.clock.now() > proxy.deadline_s + OVERDUE_S)
+        ):
+            raise ServiceRefused(_NOT_RUNNING, f"the pod does not run in cluster {target}")
+        if request.service == API_SERVER and self._keeps_identity(proxy, placement):
+            api_server = self._services.get(API_SERVER)
+            if api_server is not None:
+                return ServiceRoute(proxy, API_SERVER, api_server, allows_any_address=True)
+        resolved = self._services.resolve(request.service, target)
+        # The same message covers missing and closed Services, so a target cannot probe for names.
+        if resolved is None or resolved[1].spec.type == EXTERNAL_NAME:
+            raise ServiceRefused(
+                "Service not open",
+                f"the Service does not exist or is not open to cluster {target}. To open it, give "
+                f"it the label {TARGET_LABELS}{target}=enabled",
+            )
+        key, service = resolved
+        return ServiceRoute(proxy, key, service, has_own_consent(service, target))
+
+    def _keeps_identity(self, proxy: PodIdentity, placement: Placement) -> bool:
+        """Return whether a pod uses its own ServiceAccount, and the labels still allow that."""
+        namespace = self._context.namespaces.get(proxy.namespace)
+        targets = list_targets_of_accounts(namespace.metadata.labels if namespace else None)
+        targets |= self._accounts.objects.get(proxy.namespace, {}).get(proxy.account, frozenset())
+        return placement.uses_source_identity and includes_target(targets, placement.target)
+
+    async def _dial(self, route: ServiceRoute, address: str, port: int) -> DuplexConnection:
+        try:
+            async with asyncio.timeout(CONNECT_TIMEOUT_S):
+                return await self._context.network.connect(address, port)
+        except TimeoutError as error:
+            raise ServiceRefused(
+                "backend unreachable",
+                f"a pod of Service {route.key} does not respond on port {port}. If a NetworkPolicy "
+                f"blocks the relay, `mcs check` prints the missing policy",
+            ) from error
+        except Unavailable as error:
+            raise ServiceRefused(
+                "backend unreachable",
+                f"a pod of Service {route.key} does not accept connections on port {port}",
+            ) from error
+
+    def _recheck_sessions(self) -> None:
+        now_s = self._context.clock.monotonic()
+        for (target, request), session in list(self._sessions.items()):
+            if not session.connections:
+                del self._sessions[target, request]
+                continue
+            try:
+                self._authorize(target, request)
+                session.allowed_s = now_s
+            except ServiceRefused as refusal:
+                if refusal.reason != _NOT_RUNNING:
+                    report_refusal(session.client, _describe_service(request), refusal)
+                elif now_s < session.allowed_s + ENDED_LINGER_S:
+                    continue
+                for connection in list(session.connections):
+                    connection.abort()
+
+
+def _describe_service(request: ServiceConnectRequest) -> str:
+    # The name comes from another cluster, so keep control characters and long texts out of the log.
+    return f"{ascii(str(request.service)[:200])[1:-1]}:{request.port}"
