@@ -19,6 +19,7 @@ from mcs.names import DEFAULT_DOMAIN
 SOURCE: Final = "source"
 TARGET: Final = "target"
 RELAY: Final = "relay"
+DEFAULT_CLUSTER_DOMAIN: Final = "cluster.local"
 
 
 class LeaseSettings(msgspec.Struct, frozen=True, kw_only=True):
@@ -46,6 +47,7 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
         labels: The labels by which pods can select the cluster, in addition to its name.
         joined_networks: Name patterns of the targets whose pod IPs are reachable from this cluster.
         relay: Whether `mcs relay` runs in the agent's namespace.
+        cluster_domain: The DNS domain of this cluster's Services.
         stand_in_image: The container image of stand-in pods, or "" to create no stand-ins.
         token_renewal_s: The longest interval between renewals of a delegate's tokens.
         pools: The node pools that can scale up. Their node counts are not set.
@@ -67,6 +69,7 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
     labels: dict[str, str] = {}
     joined_networks: tuple[str, ...] = ()
     relay: bool = False
+    cluster_domain: str = DEFAULT_CLUSTER_DOMAIN
     stand_in_image: str = ""
     token_renewal_s: float = 1800.0
     pools: tuple[NodePoolObserved, ...] = ()

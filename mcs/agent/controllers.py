@@ -27,6 +27,7 @@ from mcs.agent.peers.results import TaskResultResponder
 from mcs.agent.peers.usage import PodMetricsResponder
 from mcs.agent.reporters.delegate_events import DelegateEventReporter
 from mcs.agent.reporters.karpenter import KarpenterReader
+from mcs.agent.source_services.catalog import CatalogResponder
 from mcs.agent.virtual_nodes.cluster_profiles import ClusterProfileController
 from mcs.agent.virtual_nodes.controller import VirtualNodeController
 from mcs.agent.virtual_nodes.kubelet_api import KubeletApi
@@ -69,6 +70,8 @@ async def run_proxy_controllers(context: AgentContext) -> None:
         tasks.create_task(context.sealed.answer(TOKENS_TOPIC, tokens.handle_request))
         tasks.create_task(context.sealed.answer(MANIFESTS_TOPIC, manifests.handle_request))
         tasks.create_task(context.sealed.answer(SERVICES, services.handle_request))
+        if context.settings.relay:
+            tasks.create_task(CatalogResponder(context, feedback.ledger, feedback.ready).run())
 
 
 async def run_virtual_node_controllers(context: AgentContext) -> None:

@@ -85,6 +85,11 @@ from mcs.commands.cli_support.processes import (
     "`mcs manifests agent --relay` deploys the relay and sets this option.",
 )
 @option_with_env_var(
+    "--cluster-domain DOMAIN",
+    help="DNS domain of this cluster's Services. Default: the domain in /etc/resolv.conf if the "
+    "agent runs in a pod, and otherwise cluster.local.",
+)
+@option_with_env_var(
     "--stand-in-image IMAGE",
     help="Container image of mcs for the stand-in pods that give remote pods an address in this "
     "cluster. It requires --relay. Default: Services reach remote pods through the agent.",

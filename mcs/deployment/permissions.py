@@ -305,6 +305,31 @@ PERMISSIONS: Final = (
         )
     ),
     Permission(
+        PermissionScope.OWN_NAMESPACE,
+        ["services"],
+        ["create", "patch", "delete"],
+        "maintain the alias Services through which delegates reach the Services of their source",
+        "mcs-agent-services",
+        roles=[TARGET, RELAY],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        [ENDPOINT_SLICES.plural],
+        _WATCH,
+        "check that an alias Service leads to the relay before a delegate starts",
+        group=ENDPOINT_SLICES.group,
+        roles=[TARGET, RELAY],
+    ),
+    Permission(
+        PermissionScope.OPTED_IN,
+        [ENDPOINT_SLICES.plural],
+        ["create", "patch", "delete"],
+        "let delegates resolve the headless Services of their source",
+        "mcs-agent-endpoints",
+        group=ENDPOINT_SLICES.group,
+        roles=[TARGET, RELAY],
+    ),
+    Permission(
         PermissionScope.OPTED_IN,
         ["services"],
         ["create", "patch", "delete"],

@@ -342,6 +342,7 @@ class ServiceSpec(CamelCaseStruct, frozen=True, kw_only=True):
     internal_traffic_policy: str | None = None
     external_traffic_policy: str | None = None
     ip_families: tuple[str, ...] | None = None
+    external_name: str | None = None
 
 
 class Service(Object, frozen=True, kw_only=True):

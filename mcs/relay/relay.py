@@ -11,8 +11,10 @@ import contextlib
 from collections.abc import Sequence
 from typing import Final
 
+from mcs.relay.alias_listeners import AliasListeners
 from mcs.relay.context import RelayContext, RelayController
 from mcs.relay.delegate_ports import DelegatePortServer
+from mcs.relay.service_connections import ServiceConnector
 from mcs.relay.stand_ins import StandInListener
 from mcs.runtime.endless_tasks import EndlessTaskGroup
 from mcs.settings import SOURCE, TARGET
@@ -23,6 +25,8 @@ ENDPOINT_REMOVAL_S: Final = 2.0
 RELAY_CONTROLLERS: Final[tuple[tuple[str, RelayController], ...]] = (
     (SOURCE, lambda context: StandInListener(context).run()),
     (TARGET, lambda context: DelegatePortServer(context).run()),
+    (TARGET, lambda context: AliasListeners(context).run()),
+    (SOURCE, lambda context: ServiceConnector(context).run()),
 )
 """All controllers, each paired with the cluster role that requires it."""
 
@@ -50,6 +54,7 @@ class Relay:
             for controller in self._controllers:
                 tasks.create_task(controller(context))
             tasks.create_task(context.namespaces.run())
+            tasks.create_task(context.pods.run())
             tasks.create_task(context.delegates.run())
             await context.namespaces.synced.wait()
             # A relay with incomplete caches would refuse valid connections, which another replica

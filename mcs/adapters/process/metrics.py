@@ -90,6 +90,11 @@ _SERVICE_COUNTERS: Final = {
         "stream",
         "Number of frames that a reader found to be missing from the log",
     ),
+    "service_connections_refused": (
+        "mcs_service_connections_refused",
+        "reason",
+        "Number of connections to the Services of a source that the relay refused or ended",
+    ),
     "gateway_bytes": (
         "mcs_gateway_bytes",
         "service",

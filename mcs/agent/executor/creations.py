@@ -24,6 +24,7 @@ from mcs.agent.executor.references import check_priority_class, check_referenced
 from mcs.agent.executor.tolerations import find_missing_tolerations
 from mcs.agent.identity.token_controller import DelegateTokenController
 from mcs.agent.peers.manifests import SourcePodManifestFetcher, build_delegate
+from mcs.agent.source_services.controller import SourceServiceController
 from mcs.decisions import rejections
 from mcs.decisions.delegate_reconciler import DelegateCreationState
 from mcs.errors import AlreadyExists, BadManifest, ClusterError, Conflict, NotFound
@@ -145,7 +146,8 @@ class CreateRequestTracker:
 class DelegateCreator:
     """The part of the executor that creates delegates and follows up on unanswered requests.
 
-    The executor runs the background tasks of `manifests`, `copies`, `tokens` and `sets`.
+    The executor runs the background tasks of `manifests`, `copies`, `tokens`, `services` and
+    `sets`.
     """
 
     def __init__(self, context: AgentContext) -> None:
@@ -153,6 +155,7 @@ class DelegateCreator:
         self.manifests = SourcePodManifestFetcher(context.sealed, context.clock)
         self.copies = CopyController(context)
         self.tokens = DelegateTokenController(context)
+        self.services = SourceServiceController(context)
         self.sets = DelegateSetController(context)
         self._cluster = context.cluster
         self._pods = context.pods
@@ -187,6 +190,10 @@ class DelegateCreator:
         objects, spec = self._context.objects, cast(Json, manifest["spec"])
         if rejection := await check_priority_class(self._cluster, objects, placement, spec):
             return self._reject(placement, rejection)
+        if delay := await self.services.prepare(placement, manifest):
+            reason = f"waiting for the aliases of the Services of cluster {placement.source}"
+            retry_s = REPORT_AFTER_S if delay.is_notified else BLOCKED_RETRY_S / 2
+            return DelegateCreationBlocker(reason, retry_s, delay.problem)
         warning = await prefer_cloud_role_of_target(self._cluster, placement, spec, text)
         add_gang_gate(manifest, placement)
         metadata = msgspec.convert(manifest["metadata"], Metadata)

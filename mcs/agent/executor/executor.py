@@ -134,6 +134,7 @@ class PlacementExecutor:
             tasks.create_task(self._creator.manifests.run())
             tasks.create_task(self._creator.copies.run())
             tasks.create_task(self._creator.tokens.run())
+            tasks.create_task(self._creator.services.run(self._queue.add))
             tasks.create_task(self._sets.run())
             await self._queue.run()
 

@@ -78,9 +78,11 @@ def run_until_stopped(
 
 def to_agent_settings(options: dict[str, Any]) -> AgentSettings:
     """Convert a command's options to the settings of an agent."""
+    from mcs.adapters.process.cluster_domain import detect_cluster_domain
     from mcs.settings import AgentSettings
 
     derived = {
+        "cluster_domain": options.get("cluster_domain") or detect_cluster_domain(),
         "roles": list_roles(options),
         "lease": {"namespace": options["namespace"]},
         "labels": dict(each.split("=", 1) for each in options.get("labels", ())),

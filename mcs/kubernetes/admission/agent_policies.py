@@ -28,12 +28,15 @@ from mcs.kubernetes.admission.stand_in_policy import build_cel_allows_stand_in_w
 from mcs.kubernetes.consent import OPEN_ALL
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.nodes.virtual_nodes import LEASE_NAMESPACE
+from mcs.kubernetes.objects.alias_services import ALIAS_PREFIX, NAME_SLICE_MANAGER
 from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES, GATEWAY_MANAGER, MANAGED_BY_LABEL
 from mcs.kubernetes.pods.identity import MAX_TOKEN_LIFETIME_S
 from mcs.names import (
+    ALIAS_PORTS,
     NAMESPACE_ENABLED,
     NAMESPACE_LABEL,
     PROVIDER,
+    RELAY_APP,
     SCHEDULER_NAME,
     TARGET_LABELS,
     VIRTUAL_NODE_PREFIX,
@@ -112,7 +115,7 @@ def build_agent_policies(namespace: str, user: str, keys: Keys, image: str = IMA
             _cel_allows_node_write(),
             "write only virtual nodes, which must keep their taint and have no allocatable pods",
         ),
-        *_build_service_policy(user, keys),
+        *_build_service_policy(namespace, user, keys),
         *_build_endpoint_slice_policy(user),
         *_build_restriction(
             "mcs-agent-leases",
@@ -175,7 +178,7 @@ def _build_delegate_change_policy(user: str, keys: Keys) -> list[Json]:
 
 
 def _build_endpoint_slice_policy(user: str) -> list[Json]:
-    """Build the policy that limits the agent to the EndpointSlices of its gateway."""
+    """Build the policy that limits the agent to the slices of its gateway and name Services."""
     return _build_restriction(
         "mcs-agent-endpoints",
         user,
@@ -184,9 +187,9 @@ def _build_endpoint_slice_policy(user: str) -> list[Json]:
                 _WRITE_OPERATIONS, [ENDPOINT_SLICES.plural], group=ENDPOINT_SLICES.group
             )
         ],
-        f"({_CREATED} || {_cel_is_gateway_slice('oldObject')}) && "
-        f"({_DELETED} || {_cel_is_gateway_slice('object')})",
-        "write only the EndpointSlices of its gateway",
+        f"({_CREATED} || {_cel_is_own_slice('oldObject')}) && "
+        f"({_DELETED} || {_cel_is_own_slice('object')})",
+        "write only the EndpointSlices of its gateway and of its name Services",
     )
 
 
@@ -274,31 +277,62 @@ def _build_role_binding_policy(namespace: str, user: str) -> list[Json]:
     )
 
 
-def _build_service_policy(user: str, keys: Keys) -> list[Json]:
-    """Build the policy that lets the agent write only copies of Services.
+def _build_service_policy(namespace: str, user: str, keys: Keys) -> list[Json]:
+    """Build the policy that lets the agent write only the Services that stand for a source's.
 
-    A copy selects only the delegates of one source and has no external IPs, so it cannot capture
-    traffic for the cluster's own pods or addresses.
+    In the agent's own namespace, those are the alias Services, which lead only to the alias ports
+    of the relay. In other namespaces, they are the copies, which select only the delegates of one
+    source, and the name Services, which have no address. None of them has external IPs, so none can
+    capture traffic for the cluster's own pods or addresses.
     """
     source = build_cel_label_value("object", keys.source_label)
+    has_cluster_type = "object.spec.type == 'ClusterIP'"
+    is_alias = (
+        f"object.metadata.name.startsWith({quote_cel(ALIAS_PREFIX)}) && {has_cluster_type} && "
+        f"object.spec.?selector[?'app.kubernetes.io/name'].orValue('') == {quote_cel(RELAY_APP)}"
+        " && object.spec.?ports.orValue([]).all(p, type(p.targetPort) == int && "
+        f"p.targetPort >= {ALIAS_PORTS.start} && p.targetPort < {ALIAS_PORTS.stop})"
+    )
     is_copy = (
-        f"{source} != '' && "
+        f"{has_cluster_type} && "
         f"object.spec.?selector[?{quote_cel(keys.source_label)}].orValue('') == {source}"
-        " && object.spec.type == 'ClusterIP' && !has(object.spec.externalIPs)"
+    )
+    is_name = (
+        "!has(object.spec.selector) && "
+        "(object.spec.type == 'ExternalName' || object.spec.?clusterIP.orValue('') == 'None')"
+    )
+    # Only another client can have added a selector to a name Service, in order to take it over.
+    completes_takeover = (
+        f"!({_CREATED}) && oldObject.spec.type == 'ExternalName' && has(oldObject.spec.selector)"
+        f" && {has_cluster_type} && object.spec.?selector.orValue({{}}) == oldObject.spec.selector"
+    )
+    is_allowed = (
+        f"{source} != '' && !has(object.spec.externalIPs) && "
+        f"(request.namespace == {quote_cel(namespace)} ? ({is_alias}) : "
+        f"(({is_copy}) || ({is_name}) || ({completes_takeover})))"
     )
     return _build_restriction(
         "mcs-agent-services",
         user,
         [build_resource_rule(_WRITE_OPERATIONS, ["services"])],
         f"({_CREATED} || {build_cel_label_value('oldObject', keys.source_label)} != '') && "
-        f"({_DELETED} || ({is_copy}))",
-        "write only its copies of Services, which must select the delegates of one source cluster",
+        f"({_DELETED} || ({is_allowed}))",
+        "write only its copies of Services, which must select the delegates of one source cluster, "
+        "and its alias Services and name Services",
     )
 
 
-def _cel_is_gateway_slice(variable: str) -> str:
-    """Return a CEL expression that matches an EndpointSlice that the gateway manages."""
-    return f"{build_cel_label_value(variable, MANAGED_BY_LABEL)} == {quote_cel(GATEWAY_MANAGER)}"
+def _cel_is_own_slice(variable: str) -> str:
+    """Return a CEL expression that matches an EndpointSlice of the gateway or of a name Service.
+
+    The slice of a name Service has no ports, so kube-proxy sends no traffic to its addresses.
+    """
+    manager = build_cel_label_value(variable, MANAGED_BY_LABEL)
+    return (
+        f"({manager} == {quote_cel(GATEWAY_MANAGER)} || "
+        f"({manager} == {quote_cel(NAME_SLICE_MANAGER)} && "
+        f"(!has({variable}.ports) || {variable}.ports == null || size({variable}.ports) == 0)))"
+    )
 
 
 def _cel_allows_node_write() -> str:
