@@ -111,6 +111,8 @@ class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
         unreachable: The kubeconfig contexts that could not be reached, each with its error.
         workflows: The enabled namespaces that contain Argo Workflows in other clusters.
         missing_argo_objects: The missing objects that Argo steps need to report their results.
+        lent_account_bindings: The bindings that give a lent ServiceAccount permissions outside its
+            namespace, by the account's namespace and name.
     """
 
     name: str = ""
@@ -134,6 +136,7 @@ class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
     unreachable: tuple[str, ...] = ()
     workflows: frozenset[str] = frozenset()
     missing_argo_objects: tuple[str, ...] = ()
+    lent_account_bindings: Mapping[tuple[str, str], tuple[str, ...]] = {}
 
     @property
     def federation_member(self) -> ClusterMember | None:

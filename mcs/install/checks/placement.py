@@ -19,6 +19,7 @@ from mcs.install.checks.check import (
     format_shell_command,
 )
 from mcs.install.checks.cluster_facts import ClusterFacts
+from mcs.kubernetes.consent import includes_target
 from mcs.kubernetes.kinds import ROLES
 from mcs.kubernetes.objects.referenced_objects import source_may_use_object
 from mcs.kubernetes.objects.task_results import RESULTS_ROLE
@@ -111,6 +112,16 @@ def _check_kubelet_endpoints(facts: ClusterFacts) -> Iterator[HealthProblem]:
             )
 
 
+def _check_lent_accounts(facts: ClusterFacts) -> Iterator[HealthProblem]:
+    for (namespace, name), bindings in sorted(facts.lent_account_bindings.items()):
+        yield HealthProblem(
+            f"ServiceAccount {namespace}/{name} is lent to other clusters, which can use its "
+            f"permissions outside the namespace: {', '.join(bindings)}",
+            "remove these bindings, or lend only accounts that lack them",
+            warning=True,
+        )
+
+
 def _check_argo_results(facts: ClusterFacts) -> Iterator[HealthProblem]:
     """Report namespaces that lack the CRDs or RBAC that remote Argo Workflows steps need.
 
@@ -120,6 +131,13 @@ def _check_argo_results(facts: ClusterFacts) -> Iterator[HealthProblem]:
         if facts.state is None or facts.get_allowed_sources(facts.name, namespace) is None:
             # mcs is not enabled for this namespace in this cluster. No remote workflow step can run
             # in the namespace, so it does not need the Argo objects.
+            continue
+        if any(
+            includes_target(facts.state.objects.get_consent(source, namespace).identity, facts.name)
+            for source in facts.state.membership.members
+            if source != facts.name
+        ):
+            # Steps that keep their identity report their results directly to their source.
             continue
         role = facts.state.objects.get(facts.name, ROLES.name, RESULTS_ROLE, namespace)
         missing = [*facts.missing_argo_objects, *([f"Role {RESULTS_ROLE}"] if role is None else [])]
@@ -158,6 +176,12 @@ PLACEMENT_CHECKS: Final[tuple[HealthCheckDefinition[ClusterFacts], ...]] = (
     ),
     HealthCheckDefinition(
         "pods-accepted", "namespaces accept pods", _check_pods_accepted, NEEDS_INSTALLATION
+    ),
+    HealthCheckDefinition(
+        "lent-accounts",
+        "lent ServiceAccounts have permissions only in their namespace",
+        _check_lent_accounts,
+        NEEDS_INSTALLATION,
     ),
     HealthCheckDefinition(
         "argo", "steps of Argo Workflows can report results", _check_argo_results, NEEDS_MEMBERSHIP

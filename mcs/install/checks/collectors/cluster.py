@@ -15,6 +15,7 @@ from mcs.deployment.workloads import DeploymentSettings
 from mcs.errors import ClusterError
 from mcs.install.checks.cluster_facts import ClusterFacts
 from mcs.install.checks.collectors import admission, installation
+from mcs.install.checks.collectors.lent_accounts import find_far_reaching_lent_accounts
 from mcs.install.checks.collectors.preflight import fetch_caller_identity
 from mcs.install.checks.collectors.virtual_nodes import read_virtual_nodes
 from mcs.kubernetes.admission.registration import find_fallback_cluster
@@ -120,6 +121,8 @@ async def _read_admission(
     enabled = [name for name in labels if labels[name].get(NAMESPACE_LABEL) == NAMESPACE_ENABLED]
     fields: dict[str, Any] = {"labels": labels}
     fields["refusals"] = await admission.find_pod_rejections(cluster, enabled)
+    if known.is_source:
+        fields["lent_account_bindings"] = await find_far_reaching_lent_accounts(cluster, labels)
     if registered is not None:
         fields["webhook"] = await admission.read_webhook_facts(
             cluster, registered, wanted, known.namespace, days_left
