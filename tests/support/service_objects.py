@@ -1,0 +1,52 @@
+"""Services, EndpointSlices and labels of consent in an in-memory cluster."""
+
+import contextlib
+
+from mcs.errors import AlreadyExists
+from mcs.kubernetes.kinds import NAMESPACES, SERVICES
+from mcs.kubernetes.objects.open_services import BACKEND_SLICES, SLICE_SERVICE_LABEL
+from mcs.names import TARGET_LABELS
+
+OPEN_TO_C2 = {f"{TARGET_LABELS}c2": "enabled"}
+
+
+async def open_namespace(cluster, namespace="default", value="services", target="c2"):
+    """Set the label of consent on a namespace, or remove the label if `value` is None."""
+    with contextlib.suppress(AlreadyExists):
+        await cluster.create(NAMESPACES, {"metadata": {"name": namespace}})
+    labels = {TARGET_LABELS + target: value}
+    await cluster.patch(NAMESPACES, namespace, {"metadata": {"labels": labels}})
+
+
+async def create_service(cluster, name="db", namespace="default", metadata=None, **fields):
+    """Create a Service for port 5432. A field with the value None is left out."""
+    spec = {"selector": {"app": name}, "clusterIP": "10.0.9.9", "ports": [{"port": 5432}]} | fields
+    manifest = {
+        "metadata": {"name": name, **(metadata or {})},
+        "spec": {field: value for field, value in spec.items() if value is not None},
+    }
+    return await cluster.create(SERVICES, manifest, namespace=namespace)
+
+
+async def create_external_name(cluster, name, external_name):
+    absent = dict.fromkeys(["selector", "clusterIP", "ports"])
+    await create_service(cluster, name, type="ExternalName", externalName=external_name, **absent)
+
+
+async def set_endpoints(cluster, service, endpoints, ports=(5432,), namespace="default", labels=()):
+    """Create or replace the EndpointSlice of a Service. A port is a number or a dict."""
+    manifest = {
+        "metadata": {"name": service, "labels": {SLICE_SERVICE_LABEL: service, **dict(labels)}},
+        "addressType": "IPv4",
+        "endpoints": list(endpoints),
+        "ports": [port if isinstance(port, dict) else {"port": port} for port in ports],
+    }
+    try:
+        await cluster.create(BACKEND_SLICES, manifest, namespace=namespace)
+    except AlreadyExists:
+        await cluster.patch(BACKEND_SLICES, service, manifest, namespace=namespace)
+
+
+def build_endpoint(address, uid="", hostname=None, **conditions):
+    endpoint = {"addresses": [address], "conditions": conditions, "hostname": hostname}
+    return endpoint | ({"targetRef": {"uid": uid}} if uid else {})
