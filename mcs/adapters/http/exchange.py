@@ -8,16 +8,22 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import socket
 from typing import Final
 
 import h11
 
+from mcs.adapters.http.chunked import ChunkedDecoder
 from mcs.errors import Unavailable
 from mcs.ports import HttpRequest, HttpResponse
 
 READ_BYTES: Final = 256 * 1024
 # When a connection is closed, the peer has this long to receive the buffered data.
 _CLOSE_S: Final = 1.0
+# A chunked body that trickles in is read at most once in this interval. Passing on each line of a
+# log separately would cost both agents and NATS more CPU time than the line itself.
+_BATCH_S: Final = 0.02
+_BATCH_BYTES: Final = 64 * 1024
 
 
 class TcpConnection:
@@ -79,11 +85,14 @@ class HttpConnection(TcpConnection):
     ) -> None:
         super().__init__(reader, writer)
         self._http = h11.Connection(role)
-        # After a protocol upgrade, this holds any bytes of the new protocol that arrived together
-        # with the HTTP headers.
+        self._socket = writer.get_extra_info("socket")
+        # The bytes of an upgraded protocol or of a chunked body that arrived together with the HTTP
+        # headers.
         self._trailing_data: bytes | None = None
         self._upgraded = False
         self._body_ended = False
+        self._chunks: ChunkedDecoder | None = None
+        self._next_batch_s = 0.0
 
     async def read_request(self) -> HttpRequest | None:
         """Read the request line and headers, or return None if the client disconnects first.
@@ -116,6 +125,11 @@ class HttpConnection(TcpConnection):
             raise Unavailable("the server closed the connection without sending a response")
         headers = tuple((key.decode(), value.decode("latin-1")) for key, value in event.headers)
         self._set_response(HttpResponse(event.status_code, headers))
+        # h11 accepts no transfer coding other than "chunked".
+        has_body = request.method != "HEAD" and event.status_code not in (101, 204, 304)
+        if has_body and any(key == "transfer-encoding" for key, _ in headers):
+            self._chunks = ChunkedDecoder()
+            self._trailing_data = self._http.trailing_data[0]
 
     async def send_response(self, response: HttpResponse) -> None:
         """Send the status and headers of a response.
@@ -140,18 +154,14 @@ class HttpConnection(TcpConnection):
                 data, self._trailing_data = self._trailing_data, None
                 return data
             return await super().read()
-        body = bytearray()
-        while not (body or self._body_ended):
+        if self._chunks is not None:
+            return await self._read_chunks(self._chunks)
+        if not self._body_ended:
             event = await self._read_event()
-            # Collect all chunks that have already arrived, because a kubelet sends each log line as
-            # a separate chunk. A protocol error is suppressed so that the data before it is
-            # returned first. h11 raises the error again on the next read.
-            with contextlib.suppress(h11.RemoteProtocolError):
-                while isinstance(event, h11.Data):
-                    body += event.data
-                    event = self._http.next_event()
-                self._body_ended = event is not h11.NEED_DATA
-        return bytes(body)
+            if isinstance(event, h11.Data):
+                return bytes(event.data)
+            self._body_ended = True
+        return b""
 
     async def write(self, data: bytes) -> None:
         """Send a part of the body, or raw bytes if the connection was upgraded.
@@ -178,6 +188,34 @@ class HttpConnection(TcpConnection):
         with contextlib.suppress(Unavailable):
             while await super().read():
                 pass
+
+    async def _read_chunks(self, chunks: ChunkedDecoder) -> bytes:
+        """Return the data of all chunks that have arrived, or empty bytes after the last chunk."""
+        loop = asyncio.get_running_loop()
+        while not chunks.ended:
+            chunks.check()
+            received, self._trailing_data = self._trailing_data, None
+            if not received:
+                if (wait_s := self._next_batch_s - loop.time()) > 0:
+                    await self._collect_batch(wait_s)
+                if not (received := await super().read()):
+                    raise Unavailable("the connection broke: the HTTP body is incomplete")
+                self._next_batch_s = loop.time() + _BATCH_S if len(received) < _BATCH_BYTES else 0.0
+            if data := chunks.feed(received):
+                return data
+        return b""
+
+    async def _collect_batch(self, wait_s: float) -> None:
+        """Wait, and keep the kernel from waking this process for each small packet meanwhile."""
+        self._set_low_water_mark(_BATCH_BYTES)
+        try:
+            await asyncio.sleep(wait_s)
+        finally:
+            self._set_low_water_mark(1)
+
+    def _set_low_water_mark(self, size_bytes: int) -> None:
+        with contextlib.suppress(OSError):
+            self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, size_bytes)
 
     def _set_response(self, response: HttpResponse) -> None:
         self.response = response
