@@ -11,6 +11,7 @@ network request would.
 from __future__ import annotations
 
 import asyncio
+import heapq
 import itertools
 from collections.abc import Awaitable, Callable, Sequence
 from enum import Enum, auto
@@ -81,6 +82,8 @@ class MemoryBroker:
         self.observers: list[BrokerListener] = []
         self.route: Callable[[str, bytes], Sequence[float]] = lambda _subject, _data: (0.0,)
         """A hook that returns the delay in seconds of each copy of a published message."""
+        self._in_transit: list[tuple[float, int, str, bytes]] = []
+        self._message_numbers = itertools.count()
 
     def connect(self) -> MemoryLog:
         """Open a new connection to this broker."""
@@ -165,8 +168,18 @@ class MemoryBroker:
                 if name is None or reader.name is name:
                     reader.serve()
 
-    def deliver(self, subject: str, data: bytes) -> None:
-        """Pass a published message to the subscribers that are connected."""
+    def send(self, subject: str, data: bytes) -> None:
+        """Schedule the delivery of a published message, as the `route` hook directs."""
+        loop = asyncio.get_running_loop()
+        for delay_s in self.route(subject, data):
+            # Timers with the same deadline fire in any order, so each timer delivers the message
+            # that is next in this queue.
+            due_s = loop.time() + delay_s
+            heapq.heappush(self._in_transit, (due_s, next(self._message_numbers), subject, data))
+            loop.call_at(due_s, self._deliver_next)
+
+    def _deliver_next(self) -> None:
+        _, _, subject, data = heapq.heappop(self._in_transit)
         for connection in self.connections:
             for pattern, receive in list(connection.subscriptions.values()):
                 if connection.connected and matches(pattern, subject):
@@ -318,12 +331,7 @@ class MemoryLog:
         if len(data) > self.broker.max_payload:
             raise TooLarge(f"a message of {len(data)} bytes exceeds the maximum message size")
         self._check_connected()
-        loop = asyncio.get_running_loop()
-        for delay_s in self.broker.route(subject, data):
-            if delay_s:
-                loop.call_later(delay_s, self.broker.deliver, subject, data)
-            else:
-                loop.call_soon(self.broker.deliver, subject, data)
+        self.broker.send(subject, data)
 
     async def subscribe(
         self, subject: str, receive: Callable[[str, bytes], None]

@@ -23,6 +23,9 @@ _SEND_BUFFER_BYTES: Final = 16 * 1024
 # Received chunks below this size are joined, because each chunk has a memory overhead.
 _SMALL_CHUNK_BYTES: Final = 4096
 _MAX_REFUSAL_BYTES: Final = 4096
+# A closed connection is reset after this time if the peer has neither finished writing nor taken
+# the last data. Such a peer may be waiting for this end to read.
+_LINGER_S: Final = 60.0
 
 
 class ReplicaDraining(Unavailable):
@@ -56,6 +59,7 @@ class TunnelConnection:
         self._schedule = schedule
         self._is_outgoing = opening is not None
         self._is_accepted = self._is_closed = self._is_released = False
+        self._closed_s = 0.0
         self._failure: Unavailable | None = None
         self._on_broken: Callable[[], None] | None = None
         self._waiters: list[asyncio.Future[None]] = []
@@ -149,6 +153,7 @@ class TunnelConnection:
         """Stop reading, and end the connection after the data that was written so far."""
         if not self._is_closed and not self.has_ended and self._failure is None:
             self._has_finished = True
+            self._closed_s = self._clock.monotonic()
             self._end_with(Record(RecordKind.CLOSE, self.id))
         self._stop_reading()
 
@@ -263,11 +268,13 @@ class TunnelConnection:
         self._release_if_ended()
         return size_bytes + len(data)
 
-    def return_idle_credit(self) -> None:
-        """Give up the credit beyond the initial window if nothing was written since the last call.
-
-        The peer reserves memory for the credit, which its busy connections could use instead.
-        """
+    def release_unused(self) -> None:
+        """Give up what the connection has stopped using. The session calls this periodically."""
+        is_lingering = self._is_closed and self._unsent and not self._has_peer_finished
+        if is_lingering and self._clock.monotonic() - self._closed_s > _LINGER_S:
+            self._discard_unsent()
+            self._end_with(Record(RecordKind.RESET, self.id))
+        # The peer reserves memory for this end's credit, which busy connections could use instead.
         excess = self._credit - INITIAL_WINDOW_BYTES
         if excess > 0 and not (self._has_written or self._unsent or self._has_finished):
             self._credit -= excess

@@ -30,6 +30,8 @@ SILENT_AFTER_S: Final = 3.0
 ABANDON_AFTER_S: Final = 65.0
 # The process that started a session ends it after this time without connections.
 IDLE_AFTER_S: Final = 300.0
+# How often a session checks that its peer still owns the published key of its cluster.
+REPLACEMENT_CHECK_S: Final = 3.0
 # The data in one frame. NATS accepts messages of up to 1 MiB.
 FRAME_BYTES: Final = 256 * 1024
 # A peer that lets this many refusals pile up does not acknowledge what it receives.
@@ -50,7 +52,8 @@ class TunnelSession:
         publish: Sends a NATS message to the peer process.
         on_open: Called with each `OPEN` record, and must call `admit` or `reject`. It is None at
             the end that opens the connections.
-        is_peer_replaced: Returns whether the peer process is known to have stopped for good.
+        is_peer_replaced: Returns whether another process now acts for the peer cluster. It is None
+            if that cannot be known.
 
     Attributes:
         is_retired: Whether the peer process is shutting down, and accepts no new connections.
@@ -65,7 +68,7 @@ class TunnelSession:
         *,
         publish: Callable[[bytes], Awaitable[None]],
         on_open: Callable[[TunnelSession, Record], None] | None,
-        is_peer_replaced: Callable[[], Awaitable[bool]],
+        is_peer_replaced: Callable[[], Awaitable[bool]] | None,
     ) -> None:
         self.budget = budget
         self.is_outgoing = on_open is None
@@ -150,7 +153,9 @@ class TunnelSession:
 
     async def run(self) -> None:
         """Send frames until the session ends, and then notify the peer."""
-        watching = asyncio.create_task(self._watch())
+        watchers = [
+            asyncio.create_task(run()) for run in (self._watch, self._watch_for_replacement)
+        ]
         try:
             while not self.end_reason:
                 self._wake.clear()
@@ -161,7 +166,8 @@ class TunnelSession:
                 # Publishing does not yield to the event loop. Let the writers provide more data.
                 await asyncio.sleep(0)
         finally:
-            watching.cancel()
+            for watcher in watchers:
+                watcher.cancel()
             self.end("the tunnel has stopped")
             await self._send(self._link.end())
 
@@ -178,7 +184,7 @@ class TunnelSession:
             self._link.is_frame_due = True
             self._wake.set()
             for connection in self._connections.values():
-                connection.return_idle_credit()
+                connection.release_unused()
             unused_s = self._clock.monotonic() - self._used_s
             is_unwanted = self.is_retired or (self.is_outgoing and unused_s > IDLE_AFTER_S)
             # Every replica responds to a handshake, but the peer uses only the first response.
@@ -187,8 +193,12 @@ class TunnelSession:
                 self.end("the session is not in use")
             elif self.silent_s > ABANDON_AFTER_S:
                 self.end(f"cluster {cluster} has not responded for {ABANDON_AFTER_S:g} s")
-            elif self.silent_s > SILENT_AFTER_S and await self._is_peer_replaced():
-                self.end(f"the process in cluster {cluster} that carried the connection is gone")
+
+    async def _watch_for_replacement(self) -> None:
+        while self._is_peer_replaced is not None:
+            await self._clock.sleep(REPLACEMENT_CHECK_S)
+            if await self._is_peer_replaced():
+                self.end(f"a new process in cluster {self.budget.cluster} has taken over")
 
     def _receive_opening(self, record: Record) -> None:
         if self._on_open is None or record.connection <= self._last_id:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from typing import Final
+from typing import Any, Final
 
 from mcs.errors import Unavailable
 from mcs.ports import DuplexConnection
@@ -21,6 +21,7 @@ async def splice(
     count: Callable[[int], None] = lambda _: None,
     *,
     limiters: Sequence[BandwidthLimiter] = (),
+    half_close: bool = True,
 ) -> None:
     """Copy bytes in both directions until both have ended, and then close both connections.
 
@@ -32,6 +33,7 @@ async def splice(
         other: The connection to join it with.
         count: Called with the size of each copied chunk.
         limiters: Bandwidth limits, each of which applies to the sum of both directions.
+        half_close: If false, the end of either direction also ends the other direction.
     """
     loop = asyncio.get_running_loop()
     broken: asyncio.Future[None] = loop.create_future()
@@ -50,23 +52,27 @@ async def splice(
         for origin, sink in ((one, other), (other, one))
     ]
     copying = asyncio.gather(*directions)
-    is_complete = False
+    awaited: list[asyncio.Future[Any]] = [copying] if half_close else [*directions]
+    unclosed: Sequence[DuplexConnection] = (one, other)
     try:
-        await asyncio.wait((copying, broken), return_when=asyncio.FIRST_COMPLETED)
-        if not copying.done():
-            await asyncio.wait((copying,), timeout=GRACE_S)
-        is_complete = copying.done() and all(copying.result())
+        await asyncio.wait([*awaited, broken], return_when=asyncio.FIRST_COMPLETED)
+        if not any(each.done() for each in awaited):
+            await asyncio.wait(awaited, timeout=GRACE_S, return_when=asyncio.FIRST_COMPLETED)
+        for direction in directions:
+            direction.cancel()
+        results = [direction.result() for direction in directions if direction.done()]
+        if results.count(True) >= (2 if half_close else 1):
+            await one.close()
+            await other.close()
+            unclosed = ()
     except Unavailable:
         pass
     finally:
-        if not is_complete:
-            one.abort()
-            other.abort()
-            for direction in directions:
-                direction.cancel()
-            await asyncio.gather(copying, *directions, return_exceptions=True)
-    await one.close()
-    await other.close()
+        for connection in unclosed:
+            connection.abort()
+        for direction in directions:
+            direction.cancel()
+        await asyncio.gather(copying, *directions, return_exceptions=True)
 
 
 async def _copy(

@@ -18,7 +18,7 @@ from collections import defaultdict
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any, Final
 
-from mcs.errors import NoAnswer, Refused, Unavailable
+from mcs.errors import LogError, NoAnswer, Refused, Unavailable
 from mcs.events import subjects
 from mcs.ports import Clock, DuplexConnection, MessageBus, Sealing
 from mcs.runtime.counters import COUNTERS
@@ -36,13 +36,15 @@ RESPONSE_TIMEOUT_S: Final = 4.0
 # How long to wait for the handler in a cluster that is responsive.
 OPEN_TIMEOUT_S: Final = 40.0
 RETRY_S: Final = 0.25
-# The number of sessions that one cluster may start with this process. It needs one per replica.
+# The number of sessions with one cluster, in each direction. Each of its replicas needs one.
 MAX_SESSIONS: Final = 16
 # A probe is a connection with this topic, which the peer refuses without calling a handler.
 _PROBE_TOPIC: Final = ""
 
 ConnectionHandler = Callable[[str, bytes], Awaitable[DuplexConnection]]
 """A function that authorizes and dials a connection, given the peer cluster and its request."""
+
+_Tasks = dict[asyncio.Task[None], None]
 
 _logger = logging.getLogger(__name__)
 
@@ -90,7 +92,9 @@ class Tunnels:
         self._session_ids = itertools.count(1)
         self._handshake_locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._traffic = TrafficMeter()
-        self._tasks: set[asyncio.Task[None]] = set()
+        # The dicts are ordered sets, so that simulations are reproducible.
+        self._session_tasks: _Tasks = {}
+        self._connection_tasks: _Tasks = {}
         self._running = asyncio.Event()
         self._draining = asyncio.Event()
 
@@ -142,6 +146,7 @@ class Tunnels:
                 session.is_retired |= isinstance(error, ReplicaDraining)
                 if not retry or self._clock.monotonic() - started_s >= 2 * RESPONSE_TIMEOUT_S:
                     raise NoAnswer(f"cluster {cluster} does not respond: {error}") from error
+                await self._clock.sleep(RETRY_S)
             else:
                 return connection
 
@@ -177,7 +182,7 @@ class Tunnels:
         """Accept no new connections from other clusters, and wait until all connections end."""
         self._draining.set()
         while any(budget.opened or budget.accepted for budget in self._budgets.values()) or not all(
-            session.is_idle or not session.is_usable for session in self._list_sessions()
+            session.is_idle for session in self._list_sessions()
         ):
             await self._clock.sleep(RETRY_S)
 
@@ -194,9 +199,10 @@ class Tunnels:
         self._running.clear()
         for session in self._list_sessions():
             session.end(f"the {self._service} of cluster {self._cluster} has stopped")
-        # Ending the sessions breaks their connections, which ends the tasks that splice them.
-        if self._tasks:
-            await asyncio.wait(self._tasks)
+        for task in self._connection_tasks:
+            task.cancel()
+        if tasks := [*self._session_tasks, *self._connection_tasks]:
+            await asyncio.wait(tasks)
 
     def _list_sessions(self) -> list[TunnelSession]:
         return [session for sessions in self._sessions.values() for session in sessions.values()]
@@ -260,16 +266,6 @@ class Tunnels:
     async def _respond_to_handshake(self, subject: str, request: bytes) -> bytes:
         cluster, id = subjects.get_request_sender(subject), next(self._session_ids)
         agreed, response = await self._handshaker.respond(subject, request, id)
-        incoming = [
-            session
-            for session in self._sessions[cluster].values()
-            if not session.is_outgoing and not session.end_reason
-        ]
-        if len(incoming) >= MAX_SESSIONS:
-            evicted = max(incoming, key=lambda session: (session.is_idle, session.silent_s))
-            if evicted.is_usable and not evicted.is_idle:
-                raise Refused(f"cluster {cluster} already has {MAX_SESSIONS} sessions")
-            evicted.end(f"cluster {cluster} has started too many sessions")
         if not self._running.is_set():
             raise Refused("the tunnel has stopped")
         self._start_session(cluster, id, agreed, is_outgoing=False)
@@ -278,6 +274,7 @@ class Tunnels:
     def _start_session(
         self, cluster: str, id: int, agreed: AgreedSession, *, is_outgoing: bool
     ) -> None:
+        self._make_room_for_session(cluster, is_outgoing=is_outgoing)
         if cluster not in self._budgets:
             self._budgets[cluster] = PeerBudget(cluster, self._limits, self._clock)
         budget = self._budgets[cluster]
@@ -288,23 +285,28 @@ class Tunnels:
             self._clock,
             publish=functools.partial(self._bus.publish, subject),
             on_open=None if is_outgoing else self._accept,
-            is_peer_replaced=functools.partial(self._has_key_changed, cluster, agreed.peer_key),
+            is_peer_replaced=self._find_key
+            and functools.partial(_has_key_changed, self._find_key, cluster, agreed.peer_key),
         )
-        self._start_task(session.run()).add_done_callback(lambda _: self._sessions[cluster].pop(id))
+        task = _start_task(session.run(), self._session_tasks)
+        task.add_done_callback(lambda _: self._sessions[cluster].pop(id))
 
-    async def _has_key_changed(self, cluster: str, key: str) -> bool:
-        if self._find_key is not None:
-            with contextlib.suppress(Unavailable, TimeoutError):
-                # The session sends no heartbeats while it waits for this result.
-                async with asyncio.timeout(HEARTBEAT_S):
-                    return await self._find_key(cluster) not in (key, "")
-        return False
+    def _make_room_for_session(self, cluster: str, *, is_outgoing: bool) -> None:
+        """End the least useful session with a cluster if it has reached `MAX_SESSIONS`.
 
-    def _start_task(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
-        task = asyncio.create_task(work)
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
-        return task
+        Raises:
+            Refused: All of the sessions carry connections.
+        """
+        sessions = [
+            session
+            for session in self._sessions[cluster].values()
+            if session.is_outgoing == is_outgoing and not session.end_reason
+        ]
+        if len(sessions) >= MAX_SESSIONS:
+            evicted = max(sessions, key=lambda session: (session.is_idle, session.silent_s))
+            if evicted.is_usable and not evicted.is_idle:
+                raise Refused(f"cluster {cluster} already has {MAX_SESSIONS} sessions")
+            evicted.end(f"there are too many sessions with cluster {cluster}")
 
     def _receive(self, subject: str, message: bytes) -> None:
         sessions = self._sessions.get(subjects.get_request_sender(subject))
@@ -333,7 +335,9 @@ class Tunnels:
         else:
             connection = session.admit(opening)
             request = opening.data[opening.number :]
-            task = self._start_task(self._serve(connection, budget.cluster, topic, request))
+            task = _start_task(
+                self._serve(connection, budget.cluster, topic, request), self._connection_tasks
+            )
             # Cancel the handler if the peer gives up. Once the handler has returned, `splice`
             # replaces this callback.
             connection.call_when_broken(functools.partial(_cancel_from_outside, task))
@@ -356,6 +360,19 @@ class Tunnels:
             return
         COUNTERS["tunnel_refusals", cluster] += 1
         connection.refuse(reason)
+
+
+def _start_task(work: Coroutine[Any, Any, None], running: _Tasks) -> asyncio.Task[None]:
+    task = asyncio.create_task(work)
+    running[task] = None
+    task.add_done_callback(running.pop)
+    return task
+
+
+async def _has_key_changed(find_key: KeyFinder, cluster: str, key: str) -> bool:
+    with contextlib.suppress(LogError):
+        return await find_key(cluster) not in (key, "")
+    return False
 
 
 def _cancel_from_outside(task: asyncio.Task[None]) -> None:

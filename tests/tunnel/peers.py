@@ -1,7 +1,9 @@
 """Processes with tunnels on an in-memory NATS broker."""
 
 import asyncio
+import hashlib
 import itertools
+import random
 
 from mcs.testing.event_log import MemoryBroker
 from mcs.testing.sealing import PlainSealing
@@ -76,3 +78,31 @@ async def read_all(connection):
     while data := await connection.read():
         chunks.append(data)
     return b"".join(chunks)
+
+
+async def transfer(writer, reader, size, *, finish=True, seed=0):
+    """Send `size` random bytes, check that they arrive unchanged, and return the seconds taken."""
+    loop, block = asyncio.get_running_loop(), random.Random(seed).randbytes(min(size, 100_003))
+    started_s, sent, received = loop.time(), hashlib.sha256(), hashlib.sha256()
+
+    async def send():
+        for offset in range(0, size, len(block)):
+            # Each block starts differently, so that reordered blocks change the digest.
+            data = (offset.to_bytes(8, "little") + block)[: min(len(block), size - offset)]
+            sent.update(data)
+            await writer.write(data)
+        if finish:
+            await writer.finish_writing()
+
+    async def receive():
+        missing = size
+        while (finish or missing) and (data := await reader.read()):
+            received.update(data)
+            missing -= len(data)
+        assert missing == 0, "the connection ended cleanly before all data had arrived"
+
+    for result in await asyncio.gather(receive(), send(), return_exceptions=True):
+        if result is not None:
+            raise result
+    assert received.digest() == sent.digest()
+    return loop.time() - started_s

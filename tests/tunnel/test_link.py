@@ -1,0 +1,154 @@
+"""Tests that connections stay intact when NATS loses, duplicates and delays frames."""
+
+import asyncio
+import contextlib
+import random
+
+import pytest
+
+from mcs.adapters.nats.event_log import connect
+from mcs.adapters.process.sealing import HpkeEncryption
+from mcs.errors import Unavailable
+from mcs.runtime.counters import COUNTERS
+from mcs.tunnel.limits import MIB
+from mcs.tunnel.link import MIN_IN_FLIGHT_BYTES
+from mcs.tunnel.session import FRAME_BYTES
+from tests.attacks.federation import CLUSTERS, running_server
+from tests.tunnel.peers import Peers, accept_connections, transfer
+from tools.polling import eventually
+from tools.servers.partitionable_link import PartitionableLink
+
+
+def disturb_frames(peers, rng):
+    loss, duplication, delay = (rng.choice((0, 0.02, 0.2)) for _ in range(3))
+
+    def route(_subject, _data):
+        copies = (rng.random() >= loss) + (rng.random() < duplication)
+        return [0.01 + (rng.random() < delay) * rng.expovariate(2) for _ in range(copies)]
+
+    peers.broker.route = route
+
+
+@pytest.mark.virtual_time
+@pytest.mark.parametrize("seed", range(40))
+async def test_each_direction_arrives_complete_or_ends_with_an_error(seed):
+    rng = random.Random(seed)
+
+    async def use(client, server):
+        is_aborted = rng.random() < 0.3
+        if is_aborted:
+            victim = rng.choice((client, server))
+            asyncio.get_running_loop().call_later(rng.expovariate(5), victim.abort)
+        results = await asyncio.gather(
+            *(
+                transfer(*ends, int(2 ** rng.uniform(0, 21)), seed=rng.random())
+                for ends in ((client, server), (server, client))
+            ),
+            return_exceptions=True,
+        )
+        await client.close()
+        await server.close()
+        for result in results:
+            assert isinstance(result, float | Unavailable if is_aborted else float), result
+
+    async with Peers() as peers:
+        a, b = peers.start("a"), peers.start("b")
+        servers = accept_connections(b)
+        clients = [await a.open("b", "test", b"") for _ in range(rng.randint(1, 8))]
+        disturb_frames(peers, rng)
+
+        await asyncio.gather(*map(use, clients, servers))
+
+        await asyncio.wait_for(asyncio.gather(a.drain(), b.drain()), 60)
+        budgets = a._budgets["b"], b._budgets["a"]
+        assert [(each.borrowed_bytes, each.unacknowledged_bytes) for each in budgets] == [
+            (0, 0)
+        ] * 2
+
+
+@pytest.mark.virtual_time
+async def test_a_slow_network_causes_no_retransmission_and_only_a_short_queue():
+    rate, sent, queued_s = 200_000, [], []
+    async with Peers() as peers:
+        servers = accept_connections(peers.start("b"))
+        client = await peers.start("a").open("b", "test", b"")
+        busy_until_s = 0.0
+
+        def route(subject, data):
+            nonlocal busy_until_s
+            if not subject.startswith("mcs.ctl.b."):
+                return (0,)
+            now_s = peers.clock.monotonic()
+            busy_until_s = max(busy_until_s, now_s) + len(data) / rate
+            sent.append(len(data))
+            queued_s.append(busy_until_s - now_s)
+            return (queued_s[-1],)
+
+        peers.broker.route = route
+        await transfer(client, servers[0], 10 * MIB)
+
+    assert sum(sent) < 10.1 * MIB
+    assert max(queued_s) < 4
+
+
+@pytest.mark.virtual_time
+async def test_many_senders_together_stay_below_the_slow_consumer_limit_of_nats():
+    senders, pending = 12, []
+    async with Peers() as peers:
+        peers.broker.route = lambda *_: (0.03,)
+        receiver = peers.start("b")
+        servers = accept_connections(receiver)
+        clients = [await peers.start(f"a{each}").open("b", "test", b"") for each in range(senders)]
+        chunk = bytes(MIB)
+
+        async def write(client):
+            while True:
+                await client.write(chunk)
+
+        async def read(server):
+            while await server.read():
+                pass
+
+        tasks = [*map(asyncio.create_task, (*map(write, clients), *map(read, servers)))]
+        await asyncio.sleep(0.6)
+        # From now on, the frames for the receiver pile up in NATS.
+        peers.broker.route = lambda subject, data: (
+            pending.append(len(data)) or () if subject.startswith("mcs.ctl.b.") else (0.03,)
+        )
+        await asyncio.sleep(2)
+        for task in tasks:
+            task.cancel()
+
+    assert 8 * MIB < sum(pending) < 32 * MIB + senders * (MIN_IN_FLIGHT_BYTES + FRAME_BYTES)
+
+
+@pytest.mark.live
+@pytest.mark.parametrize("fault", ["restart", "cut"])
+async def test_a_transfer_survives_a_fault_of_a_real_nats_server(tmp_path, fault):
+    one, other = (member.name for member in CLUSTERS[:2])
+    async with contextlib.AsyncExitStack() as stack:
+        nats = await stack.enter_async_context(running_server(tmp_path))
+        link = await stack.enter_async_context(PartitionableLink(nats.server.port))
+        credentials = nats.credentials(CLUSTERS[0])
+        bus = await connect(f"nats://127.0.0.1:{link.port}", credentials=credentials, timeout_s=60)
+        stack.push_async_callback(bus.close)
+        other_bus = await nats.connect(CLUSTERS[1])
+        peers = await stack.enter_async_context(Peers())
+        servers = accept_connections(peers.start(other, bus=other_bus, sealing=HpkeEncryption()))
+        client = await peers.start(one, bus=bus, sealing=HpkeEncryption()).open(other, "test", b"")
+        goal = COUNTERS["tunnel_received_bytes", one] + MIB
+        transfers = asyncio.gather(
+            transfer(client, servers[0], 48 * MIB), transfer(servers[0], client, 48 * MIB, seed=1)
+        )
+        await eventually(lambda: COUNTERS["tunnel_received_bytes", one] > goal, interval_s=0.001)
+
+        if fault == "restart":
+            await nats.server.kill()
+            assert not transfers.done()
+            await nats.server.start()
+        else:
+            link.silence()
+            link.heal(forget=True)
+
+        await asyncio.wait_for(transfers, 60)
+        assert bus.disconnects > 0
