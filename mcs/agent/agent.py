@@ -35,13 +35,13 @@ from mcs.agent.membership import (
 )
 from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.agent.reporters.heartbeat import publish_heartbeats
+from mcs.agent.sealed.exchanges import AgentExchanges
 from mcs.agent.sealed.requests import SealedRequests
-from mcs.agent.sealed.streams import SealedStreams
 from mcs.errors import ClusterError, LeadershipLost, LogLost, McsError, Unavailable
 from mcs.events.observations import ClusterJoined
 from mcs.log.checked_log import IntegrityCheckedLog
 from mcs.names import Keys
-from mcs.ports import Clock, Cluster, EventLog, NodeServers, RequestReplyClient, Sealing
+from mcs.ports import Clock, Cluster, EventLog, MessageBus, NodeServers, Sealing
 from mcs.runtime.control.resyncs import serve_resync_requests
 from mcs.runtime.endless_tasks import EndlessTaskGroup
 from mcs.runtime.retry import retry
@@ -92,8 +92,8 @@ class Agent:
         *,
         cluster: Cluster,
         log: EventLog,
-        requests: RequestReplyClient,
-        streams: RequestReplyClient | None = None,
+        requests: MessageBus,
+        streams: MessageBus | None = None,
         servers: NodeServers | None = None,
         sealing: Sealing,
         clock: Clock,
@@ -227,10 +227,10 @@ class Agent:
                     sealing=self._sealing,
                     draw_id=self._draw_id,
                 ),
-                streams=SealedStreams(
+                streams=AgentExchanges(
                     self.settings.cluster,
                     log=checked_log,
-                    requests=self._streams,
+                    bus=self._streams,
                     sealing=self._sealing,
                     clock=self._clock,
                     draw_id=self._draw_id,
@@ -278,6 +278,7 @@ class Agent:
             )
             for controller in self._controllers:
                 tasks.create_task(controller(context))
+            tasks.create_task(context.streams.run())
             tasks.create_task(context.recorder.run())
             tasks.create_task(context.namespaces.run())
             tasks.create_task(context.cluster_status.run())

@@ -10,8 +10,8 @@ from mcs.agent.leader_election import LeaderElector
 from mcs.agent.observer.namespace_preferences import NamespacePreferences
 from mcs.agent.observer.observer import ClusterObserver
 from mcs.agent.observer.publisher import ObservationPublisher
+from mcs.agent.sealed.exchanges import AgentExchanges
 from mcs.agent.sealed.requests import SealedRequests
-from mcs.agent.sealed.streams import SealedStreams
 from mcs.log.cluster_status import ClusterStatus
 from mcs.log.placement_ledger import PlacementLedger
 from mcs.names import Keys, parse_cluster_name
@@ -37,7 +37,7 @@ class AgentContext:
         cluster: The API server. Once this process has lost the Lease, a write is not sent and
             raises `LeadershipLost`, which ends the epoch.
         sealed: Encrypted requests to and from other agents.
-        streams: Encrypted streams to and from other agents.
+        streams: Encrypted HTTP exchanges with other agents, such as `kubectl logs`.
         servers: Opens ports for virtual nodes and the gateway. None if API servers cannot reach
             this process.
         placements: The placements in this cluster. None if the cluster is not a target.
@@ -52,7 +52,7 @@ class AgentContext:
         log: EventLog,
         requests: RequestReplyClient,
         sealed: SealedRequests,
-        streams: SealedStreams,
+        streams: AgentExchanges,
         servers: NodeServers | None,
         clock: Clock,
         lease: LeaderElector,

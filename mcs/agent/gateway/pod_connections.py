@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 
 from mcs.agent.peers.pod_streams import PodStreamRequest, read_error_text
-from mcs.agent.sealed.streams import SealedStreams
+from mcs.agent.sealed.exchanges import AgentExchanges
 from mcs.errors import Unavailable
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.nodes.port_forward import (
@@ -50,7 +50,7 @@ class PodConnection:
 
 
 async def connect_to_pod(
-    streams: SealedStreams, target: str, proxy: Pod, port: int
+    streams: AgentExchanges, target: str, proxy: Pod, port: int
 ) -> PodConnection:
     """Open a connection to a port of the proxy's delegate in cluster `target`.
 

@@ -1,4 +1,6 @@
-"""Encrypted byte streams between agents, built on NATS request-reply.
+"""Encrypted byte streams to and from agents of earlier releases, built on NATS request-reply.
+
+`mcs.agent.sealed.exchanges` falls back to this protocol if the other agent has no tunnel.
 
 The client fetches each part of a stream with a separate request, which provides flow control. A
 slow reader delays no other stream, and a fast reader keeps several requests in flight. If no data
@@ -126,17 +128,11 @@ class SealedStreams:
     async def open(self, cluster: str, payload: bytes) -> HttpExchange:
         """Open a byte stream to the agent of `cluster`, and wait for the HTTP response headers.
 
-        A stream to this cluster itself is handled within the process.
-
         Raises:
             Refused: The agent refuses the stream, for example because it serves too many.
             NoAnswer: The agent does not respond in time.
             Unavailable: The log, which holds the public keys, is unreachable.
         """
-        if cluster == self._name:
-            if self._open is None:
-                raise NoAnswer("this agent does not accept connections to its pods yet")
-            return await self._open(cluster, payload)
         until_s = self._clock.monotonic() + RESPONSE_TIMEOUT_S
         while True:
             key = await find_public_key(self._log, cluster)
