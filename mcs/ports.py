@@ -484,7 +484,7 @@ class NodeServers(Protocol):
 
     def listen(
         self,
-        accept: Callable[[Connection, str], Awaitable[None]],
+        accept: Callable[[DuplexConnection, str], Awaitable[None]],
         *,
         avoid: AbstractSet[int] = frozenset(),
     ) -> AbstractAsyncContextManager[int]:
@@ -492,7 +492,7 @@ class NodeServers(Protocol):
 
         Args:
             accept: The connection handler, which also receives the client's address. The connection
-                is closed when the handler returns.
+                is closed when the handler returns, and reset if it raises an exception.
             avoid: Ports that should not be chosen if possible. Recently closed ports are avoided
                 too.
 

@@ -11,7 +11,6 @@ import contextlib
 import datetime as dt
 import ipaddress
 import logging
-import socket
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
@@ -21,12 +20,13 @@ import h11
 from cryptography import x509
 
 from mcs.adapters.certificates import SERVER_AUTH, build_subject, create_ca, issue_certificate
-from mcs.adapters.http.exchange import READ_BYTES, HttpConnection, TcpConnection
+from mcs.adapters.http.exchange import READ_BYTES, HttpConnection
 from mcs.adapters.http.server_tls import create_server_context, load_certificate
+from mcs.adapters.tcp import SystemTcpNetwork
 from mcs.errors import BadSettings, Unavailable
 from mcs.kubernetes.nodes.remote_command import ExitStatusTracker, protocol_sends_exit_status
 from mcs.kubernetes.nodes.virtual_nodes import KUBELET_PORT_COUNT
-from mcs.ports import Connection, HttpExchange, HttpRequest, HttpResponse
+from mcs.ports import DuplexConnection, HttpExchange, HttpRequest, HttpResponse
 
 # Virtual nodes and the gateway's Services get their ports from the same range. This many ports at
 # the start of the range are reserved for virtual nodes, so that users cannot take all ports by
@@ -34,12 +34,13 @@ from mcs.ports import Connection, HttpExchange, HttpRequest, HttpResponse
 RESERVED_NODE_PORTS: Final = 200
 # This timeout applies to the TLS handshake, and separately to the request headers.
 HEADER_TIMEOUT_S: Final = 10.0
-# TCP keepalive probes start after a gateway connection has been idle for this long.
-KEEPALIVE_IDLE_S: Final = 60
 # An agent that shuts down has this long to send an error to each connected client.
 SHUTDOWN_NOTICE_S: Final = 1.0
 # At most this many connections to one virtual node are allowed to wait for a response.
 MAX_PENDING_CONNECTIONS: Final = 512
+_NO_FREE_PORT: Final = (
+    "no port is free for virtual nodes and Services: choose another port range with --node-port"
+)
 _CERTIFICATE_LIFETIME: Final = dt.timedelta(days=3650)
 
 KubeletHandler = Callable[[str, HttpRequest, Mapping[str, Any] | None], Awaitable[HttpExchange]]
@@ -136,7 +137,7 @@ class TcpNodeServers:
     @contextlib.asynccontextmanager
     async def listen(
         self,
-        accept: Callable[[Connection, str], Awaitable[None]],
+        accept: Callable[[DuplexConnection, str], Awaitable[None]],
         *,
         avoid: AbstractSet[int] = frozenset(),
     ) -> AsyncIterator[int]:
@@ -144,7 +145,7 @@ class TcpNodeServers:
 
         Args:
             accept: The handler for a connection, which also receives the client's IP address. The
-                connection is closed when the handler returns.
+                connection is closed when the handler returns, and reset if it raises an exception.
             avoid: Ports to use only if no other port is free.
 
         Yields:
@@ -153,37 +154,20 @@ class TcpNodeServers:
         Raises:
             BadSettings: No port is free.
         """
-
-        async def handle_connection(
-            reader: asyncio.StreamReader, writer: asyncio.StreamWriter
-        ) -> None:
-            connection = TcpConnection(reader, writer)
-            # When a connection is closed, data that is still in asyncio's write buffer can be lost
-            # if the client reads slowly. Disable the buffer, so that a write returns only after the
-            # kernel has accepted all the data.
-            writer.transport.set_write_buffer_limits(0)
-            _enable_keepalive(writer.get_extra_info("socket"))
-            task = asyncio.current_task()
-            assert task is not None
-            connections.add(task)
-            try:
-                await accept(connection, writer.get_extra_info("peername")[0])
-            except Unavailable as error:
-                _logger.debug("gateway connection ended: %s", error)
-            except asyncio.CancelledError:
-                # Swallow the cancellation, which asyncio would log as an error.
-                pass
-            finally:
-                connections.discard(task)
-                await connection.close()
-
-        connections: set[asyncio.Task[Any]] = set()
         free = [port for port in self._free_ports if port not in self._node_ports]
-        port, server = await self._listen(handle_connection, sorted(free, key=avoid.__contains__))
-        try:
-            yield port
-        finally:
-            await self._stop(port, server, connections)
+        network = SystemTcpNetwork(self.address)
+        async with contextlib.AsyncExitStack() as stack:
+            for port in sorted(free, key=avoid.__contains__):
+                try:
+                    await stack.enter_async_context(network.listen(port, accept))
+                except BadSettings:
+                    # Another program is using this port.
+                    continue
+                del self._free_ports[port]
+                stack.callback(self._free_ports.setdefault, port)
+                yield port
+                return
+        raise BadSettings(_NO_FREE_PORT)
 
     async def _stop(
         self, port: int, server: asyncio.Server, connections: set[asyncio.Task[Any]]
@@ -198,7 +182,7 @@ class TcpNodeServers:
         self,
         accept: Callable[..., Awaitable[None]],
         ports: Sequence[int],
-        tls: ssl.SSLContext | None = None,
+        tls: ssl.SSLContext,
     ) -> tuple[int, asyncio.Server]:
         """Start a server on the first available port, and return the port and the server."""
         for port in ports:
@@ -209,17 +193,14 @@ class TcpNodeServers:
                     port,
                     ssl=tls,
                     limit=READ_BYTES,
-                    ssl_handshake_timeout=HEADER_TIMEOUT_S if tls else None,
+                    ssl_handshake_timeout=HEADER_TIMEOUT_S,
                 )
             except OSError:
                 # Another program is using this port.
                 continue
             self._free_ports.pop(port, None)
             return port, server
-        raise BadSettings(
-            "no port is free for virtual nodes and Services: choose another port range with "
-            "--node-port"
-        )
+        raise BadSettings(_NO_FREE_PORT)
 
     def _create_tls_context(self, client_ca: str) -> ssl.SSLContext:
         context = create_server_context()
@@ -238,17 +219,6 @@ class TcpNodeServers:
                 f"cannot load the TLS certificates for virtual nodes: {error}"
             ) from error
         return context
-
-
-def _enable_keepalive(client: socket.socket) -> None:
-    """Enable TCP keepalive, so that a connection closes a few minutes after its client vanishes.
-
-    A client that is alive but does not read stays connected.
-    """
-    client.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-    # Not every operating system supports this option.
-    if option := getattr(socket, "TCP_KEEPIDLE", 0):
-        client.setsockopt(socket.IPPROTO_TCP, option, KEEPALIVE_IDLE_S)
 
 
 async def _handle_request(

@@ -24,7 +24,7 @@ from typing import Final, NamedTuple
 
 from mcs.agent.context import AgentContext
 from mcs.agent.copies.shared_services import ServiceKey
-from mcs.agent.gateway.pod_connections import BandwidthLimiter, connect_to_pod, forward_traffic
+from mcs.agent.gateway.pod_connections import connect_to_pod, forward_traffic
 from mcs.agent.gateway.slices import EndpointSliceWriter
 from mcs.agent.stand_ins.controller import StandInController
 from mcs.errors import BadSettings, McsError, Refused, Unavailable
@@ -49,12 +49,13 @@ from mcs.kubernetes.status.reachability import (
     service_selector_matches,
 )
 from mcs.names import VIRTUAL_NODE_PREFIX, is_virtual_node_name
-from mcs.ports import Connection
+from mcs.ports import DuplexConnection
 from mcs.runtime.counters import COUNTERS
 from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.informers.services import CachedService, ServiceInformer
 from mcs.runtime.network_policies import NetworkPolicyAuthorizer
 from mcs.runtime.workqueue import WorkQueue
+from mcs.tunnel.limits import BandwidthLimiter
 
 WORKERS: Final = 8
 # The delay between a change and the next sync, so that a burst of pods causes only one sync.
@@ -409,7 +410,7 @@ class ServiceGateway:
             await listening.stack.aclose()
 
     async def _accept(
-        self, key: ServiceKey, port: ServicePort, client: Connection, address: str
+        self, key: ServiceKey, port: ServicePort, client: DuplexConnection, address: str
     ) -> None:
         """Forward a client connection to one of the Service's pods, chosen by round robin.
 

@@ -8,7 +8,7 @@ import ssl
 import pytest
 
 from mcs.adapters.certificates import CLIENT_AUTH, build_subject, create_ca, issue_certificate
-from mcs.adapters.http import exchange, node_server
+from mcs.adapters.http import node_server
 from mcs.adapters.http.node_server import TcpNodeServers
 from mcs.errors import BadSettings, Unavailable
 from mcs.ports import HttpResponse
@@ -286,8 +286,7 @@ async def test_services_cannot_use_the_ports_reserved_for_virtual_nodes(monkeypa
                 pass
 
 
-async def test_a_slow_client_receives_all_data_before_the_connection_closes(monkeypatch):
-    monkeypatch.setattr(exchange, "_CLOSE_S", 0.0)
+async def test_a_slow_client_receives_all_data_before_the_connection_closes():
     size = 8_000_000
 
     async def accept(client, _address):

@@ -113,6 +113,15 @@ class Client:
     async def write(self, data):
         self.heard += data
 
+    async def finish_writing(self):
+        pass
+
+    async def close(self):
+        pass
+
+    def abort(self):
+        pass
+
 
 class Home(Source):
     """A source whose agent can be reached by Services."""

@@ -1,4 +1,4 @@
-"""Tests for port-forward connections to pods, and for their bandwidth limit."""
+"""Tests for port-forward connections to pods."""
 
 import asyncio
 
@@ -8,12 +8,14 @@ import pytest
 from aiohttp import web
 
 from mcs.adapters.http.exchange import HttpConnection
-from mcs.agent.gateway.pod_connections import BURST_S, BandwidthLimiter, connect_to_pod
+from mcs.agent.gateway.pod_connections import PodConnection, connect_to_pod, forward_traffic
 from mcs.agent.peers.pod_streams import PodStreamRequest, TextResponse
 from mcs.errors import Unavailable
 from mcs.kubernetes.kinds import Metadata, Pod
 from mcs.kubernetes.nodes.kubelet_api import select_upgrade_headers
 from mcs.ports import HttpRequest
+from mcs.testing.tcp import create_connection_pair
+from tests.tunnel.peers import read_all
 
 pytestmark = pytest.mark.real_time  # these tests use sockets
 
@@ -88,6 +90,11 @@ async def test_connecting_to_a_pod_port_on_which_nothing_listens_fails():
         await pod.close()
 
 
+async def test_a_websocket_that_ends_without_a_close_frame_is_an_error():
+    with pytest.raises(Unavailable, match="broke"):
+        await PodConnection(TextResponse(101, "")).read()
+
+
 async def test_an_endless_error_response_is_truncated():
     class Talker(TextResponse):
         async def read(self):
@@ -102,33 +109,21 @@ async def test_an_endless_error_response_is_truncated():
             await connect_to_pod(Streams(), "c2", PROXY, 80)
 
 
-class Clock:
-    """A clock that advances only when a task sleeps."""
+@pytest.mark.parametrize("end", ["pod closes", "pod fails", "client half-closes"])
+async def test_the_client_sees_a_clean_end_only_if_the_pod_closed_the_connection(end):
+    async with Kubelet() as kubelet:
+        pod = await connect_to_pod(kubelet, "c2", PROXY, 1 if end == "pod fails" else 8888)
+        client, near = create_connection_pair()
+        if end == "pod closes":
+            await client.write(b"bye")
+        elif end == "client half-closes":
+            await client.finish_writing()
 
-    def __init__(self):
-        self.now_s = 1000.0
+        await forward_traffic("default/lab", near, pod)
+        await pod.close()
 
-    def monotonic(self):
-        return self.now_s
-
-    async def sleep(self, seconds):
-        self.now_s += seconds
-
-
-async def passing(pace, clock, *sizes):
-    """Return how many seconds the limiter takes to pass chunks of these sizes."""
-    begun_s = clock.now_s
-    for size in sizes:
-        await pace.consume(size)
-    return clock.now_s - begun_s
-
-
-async def test_the_bandwidth_limiter_allows_a_burst_and_then_enforces_the_rate():
-    clock = Clock()
-    pace = BandwidthLimiter(clock, 100.0)
-
-    assert await passing(pace, clock, 100, 100 * (BURST_S - 1)) == 0
-    assert await passing(pace, clock, *[50] * 20) == 10
-    # A long pause must not allow more than one burst.
-    clock.now_s += 60
-    assert await passing(pace, clock, 100 * BURST_S + 500) == 5
+    if end == "pod closes":
+        assert await read_all(client) == b"BYE"
+    else:
+        with pytest.raises(Unavailable):
+            await client.read()
