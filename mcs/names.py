@@ -282,6 +282,11 @@ class Keys(msgspec.Struct, frozen=True):
         return self.key("local")
 
     @property
+    def allow_resize_annotation(self) -> str:
+        """The virtual node annotation that lets the node show the CPU and memory for resizes."""
+        return self.key("allow-resize")
+
+    @property
     def cluster_labels_annotation(self) -> str:
         """The annotation on the local virtual node with the cluster's labels, as `a=1,b=2`."""
         return self.key("cluster-labels")

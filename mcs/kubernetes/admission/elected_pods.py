@@ -241,6 +241,11 @@ def _admit_update(
         return PodRefusal(
             message=f"pod {_format_pod_name(metadata, namespace)}: {problem}", code=_TOO_LARGE
         )
+    pin = keys.clustername_annotation
+    if old_spec.get("nodeName") and pin in old_annotations and pin not in annotations:
+        # A bound pod cannot change its cluster, so an update that overwrites all annotations would
+        # otherwise be refused.
+        trusted[pin] = str(old_annotations[pin])
     if old_spec.get("schedulerName") == SCHEDULER_NAME:
         wanted, aside = build_proxy_spec(user_spec)
     else:
