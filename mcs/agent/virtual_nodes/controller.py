@@ -27,6 +27,7 @@ from mcs.kubernetes.nodes.virtual_nodes import KubeletAddress
 from mcs.kubernetes.ownership import PodRole, is_virtual_node
 from mcs.names import format_virtual_node_name
 from mcs.ports import Patch
+from mcs.quantities import Resources
 from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.timestamps import format_metav1_micro_time, format_metav1_time
 from mcs.runtime.workqueue import WorkQueue
@@ -69,6 +70,7 @@ class VirtualNodeController:
         self._clock = clock = context.clock
         self._keys = context.keys
         self._cluster_labels = context.settings.all_labels
+        self._has_relay = context.settings.relay
         self._targets = targets
         self._endpoint_of = endpoint_of
         self._queue = WorkQueue(self._reconcile, clock, name="virtual nodes", workers=WORKERS)
@@ -193,14 +195,13 @@ class VirtualNodeController:
         at, name = format_metav1_time(self._clock.now()), node.metadata.name
         self._version = self._version or await self._cluster.version()
         endpoint = await self._endpoint_of(name) if self._endpoint_of is not None else None
-        heartbeat = self._targets.get_heartbeat(target) if target != self._name else None
         patch = virtual_nodes.build_node_status_patch(
             node,
             self._version,
             lost=lost,
             endpoint=endpoint,
             declare=node.metadata.uid not in self._declared,
-            largest_node=heartbeat.largest_node if heartbeat else None,
+            largest_node=self._get_resize_limit(target, node),
             at=at,
         )
         if patch is not None:
@@ -209,6 +210,16 @@ class VirtualNodeController:
             )
             self._declared.add(node.metadata.uid)
             _logger.debug("patched the status of node %s (target lost: %s)", name, lost)
+
+    def _get_resize_limit(self, target: str, node: Node) -> Resources:
+        """Return the size of a target's largest node, or {} if its virtual node must not show it.
+
+        Some add-ons count the CPU of every node, so an existing installation has to opt in.
+        """
+        choice = (node.metadata.annotations or {}).get(self._keys.allow_resize_annotation)
+        is_allowed = self._has_relay if choice is None else choice == "true"
+        heartbeat = self._targets.get_heartbeat(target)
+        return heartbeat.largest_node if heartbeat and is_allowed and target != self._name else {}
 
     async def _remove(self, target: str, node: Node | None) -> float | None:
         """Delete a removed target's node, or mark it NotReady while proxies are bound to it."""

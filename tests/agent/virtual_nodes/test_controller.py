@@ -351,3 +351,23 @@ async def test_declared_node_features_are_written_only_once_even_if_the_api_serv
             await settled()
 
     assert ["ExtendWebSocketsToKubelet" in each for each in patches if each] == [True]
+
+
+async def test_a_virtual_node_shows_the_size_for_resizes_only_after_an_operator_opts_in():
+    source = Source()
+
+    async def version():
+        return "v1.36.3"
+
+    source.cluster.version = version
+    async with source.acting():
+        source.join("c2", largest_node={"cpu": 4000})
+        await source.becomes("True")
+        assert (await source.node(NODE)).status.allocatable == {"pods": "0"}
+
+        patch = {"metadata": {"annotations": {KEYS.allow_resize_annotation: "true"}}}
+        await source.cluster.patch(NODES, NODE, patch)
+
+        await eventually(
+            lambda: source.node(NODE), accept=lambda node: "cpu" in node.status.allocatable
+        )
