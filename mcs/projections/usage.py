@@ -1,7 +1,9 @@
 """Accumulates resource usage over time for each source, namespace, user and target.
 
-A pod's requests count as used from the decision that places it until its delegate has ended. The
-usage in a period is the difference between `UsageMeter.get_totals` at its end and its start.
+A pod's requests count as used from the decision that places it until its delegate has ended. After
+a resize, the CPU and memory that the delegate reports count instead.
+
+The usage in a period is the difference between `UsageMeter.get_totals` at its end and its start.
 """
 
 from __future__ import annotations
@@ -10,7 +12,9 @@ from collections.abc import Collection, Iterable
 
 import msgspec
 
+from mcs.events.frames import SCHEMA_WITH_RELAYS
 from mcs.projections.listeners import PlacementListener
+from mcs.projections.placement import Placement
 from mcs.projections.state import State
 from mcs.quantities import CPU, MEMORY, PODS, Resources, gpus
 
@@ -81,6 +85,7 @@ class UsageMeter(PlacementListener):
                     holder = UsageKey(placement.source, placement.namespace, user, placement.target)
                     self._holding[id] = _get_now_ms(state), holder, placement.requests
                     self._count(holder.target, 1)
+                self._follow_resize(state, placement)
             elif ended := self._holding.pop(id, None):
                 _add_usage(self._sums, ended, _get_now_ms(state))
                 self._count(ended[1].target, -1)
@@ -91,6 +96,20 @@ class UsageMeter(PlacementListener):
         for allocation in self._holding.values():
             _add_usage(sums, allocation, now_ms)
         return sums
+
+    def _follow_resize(self, state: State, placement: Placement) -> None:
+        """Meter a placement with its delegate's CPU and memory, if its proxy has been resized."""
+        proxy, seen = state.backlog.proxies.get(placement.uid), placement.seen
+        if state.schema < SCHEMA_WITH_RELAYS or proxy is None or seen is None or not seen.node:
+            return
+        held, requests = self._holding[placement.id], placement.requests
+        for name in (CPU, MEMORY):
+            # The delegate shows whether the target has accepted the resize.
+            if proxy.requests.get(name) != requests.get(name) and name in seen.requests:
+                requests = {**requests, name: seen.requests[name]}
+        if requests != held[2]:
+            _add_usage(self._sums, held, _get_now_ms(state))
+            self._holding[placement.id] = _get_now_ms(state), held[1], requests
 
     def _count(self, target: str, change: int) -> None:
         count = self.running.get(target, 0) + change

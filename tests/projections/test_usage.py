@@ -2,21 +2,33 @@
 
 import pytest
 
+from mcs.events.observations import Phase
 from mcs.log.reader import StreamPositions, fold
-from mcs.projections.state import Listener, State
+from mcs.projections.listeners import PlacementListener
+from mcs.projections.state import State
 from mcs.projections.usage import UsageKey, UsageMeter, add_usage_totals, to_usage_hours
 from mcs.quantities import PODS
+from tests.log_builder import World, delegate, node, proxy
 from tests.random_histories import RandomWorld
 from tests.support.logs import WorldLog
 
 
-class StepwiseSum(Listener):
+class StepwiseSum(PlacementListener):
     """A listener that adds up, message by message, what pods hold until the next message."""
 
     def __init__(self):
         self.summed = {}
         self.users = {}
         self.last_ms = 0
+        self.resized = {}
+
+    def after_placement_events(self, state, placements):
+        for each in filter(None, map(state.ledger.placements.get, placements)):
+            owner = state.backlog.proxies.get(each.uid)
+            if owner and each.seen and each.seen.node:
+                is_resized = owner.requests.get("cpu") != each.requests.get("cpu")
+                actual = each.seen.requests.get("cpu")
+                self.resized[each.id] = {"cpu": actual} if is_resized and actual else {}
 
     def before_observation(self, state, message):
         self.add_elapsed_time(state)
@@ -40,7 +52,9 @@ class StepwiseSum(Listener):
         self.users = {each.id: self.users.get(each.id, users.get(each.uid, "")) for each in live}
         for each in live:
             holder = UsageKey(each.source, each.namespace, self.users[each.id], each.target)
-            found = add_usage_totals(found, {holder: {**each.requests, PODS: 1}})
+            found = add_usage_totals(
+                found, {holder: {**each.requests, **self.resized.get(each.id, {}), PODS: 1}}
+            )
         return found
 
 
@@ -58,3 +72,30 @@ async def test_the_usage_meter_gives_the_same_totals_as_summing_usage_after_ever
     for holder, amounts in expected.held(state).items():
         targets[holder.target] = targets.get(holder.target, 0) + amounts[PODS]
     assert meter.running == targets
+
+
+@pytest.mark.parametrize(("granted", "core_s"), [(800, 2 + 8), (200, 2 + 2)])
+async def test_usage_and_free_capacity_follow_a_resize_that_the_target_has_accepted(
+    granted, core_s
+):
+    world = World()
+    world.join("c1", roles=("source",))
+    world.join("c2", node(cpu=1000))
+    world.proxies("c1", proxy(cpu=200))
+    world.cycle()
+    world.delegates("c2", "c1", delegate("u1.1", node="n1", phase=Phase.RUNNING))
+    world.tick(times=10)
+
+    world.proxies("c1", proxy(cpu=800, digest="d2"))
+    world.cycle()
+    resized = delegate("u1.1", node="n1", phase=Phase.RUNNING, requests={"cpu": granted})
+    world.delegates("c2", "c1", resized)
+    world.tick(times=10)
+    world.mark()
+    meter = UsageMeter()
+    state, log = State(meter), WorldLog(world).connection
+    await fold(log, state, await StreamPositions.from_log(log))
+
+    [row] = to_usage_hours(meter.get_totals(state.now_ns // 1_000_000))
+    assert row.core_hours * 3600 == pytest.approx(core_s, abs=0.05)
+    assert state.inventory.placed["u1.1"].requests == {"cpu": granted}
