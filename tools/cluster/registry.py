@@ -5,6 +5,7 @@ This lets any manifest start a container without internet access. To serve until
 
 - If a container has no arguments, or they name a program that the image lacks, the container starts
   a web server on port 80.
+- The image `pause` only sleeps.
 - An image whose name contains `missing` does not exist.
 - An image whose name contains `private` requires the user `puller` with the password `secret`.
 - If the last part of the image name matches a given program (`argoexec` above), the image has that
@@ -90,6 +91,9 @@ class Registry(ThreadingHTTPServer):
         if "missing" in name:
             return None
         program = name.rpartition("/")[2]
+        if program == "pause":
+            # A web server in the sandbox would occupy port 80 of every pod.
+            return build_image(name, [self.base_layer], {"Entrypoint": ["sleep", "2147483647"]})
         if program in self._programs:
             layers = [self.base_layer, self._programs[program]]
             return build_image(name, layers, {"Entrypoint": [program]})
