@@ -21,13 +21,13 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import os
 import resource
 import signal
 import socket
 import struct
 import sys
-from collections.abc import Callable, Coroutine
-from typing import Any, Final
+from typing import Final
 
 PROBLEM_PREFIX: Final = "unreachable: "
 """The start of a log line that the agent copies into the `Ready` condition of the proxy."""
@@ -65,7 +65,7 @@ class StandInServer:
         self._bind_address = bind_address
         # The relay's IP address is resolved once for each subscription, not for each client.
         self._relay_address = ""
-        self._listeners: dict[int, asyncio.Task[None]] = {}
+        self._listeners: dict[int, socket.socket] = {}
         self._connections = set[asyncio.Task[None]]()
         self._last_closed_s = 0.0
         self._logged = ""
@@ -82,7 +82,9 @@ class StandInServer:
                 if self._connections:
                     await asyncio.wait(self._connections)
         finally:
-            tasks = [following, *self._listeners.values(), *self._connections]
+            for port in [*self._listeners]:
+                self._stop_listening(port)
+            tasks = [following, *self._connections]
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
@@ -121,21 +123,23 @@ class StandInServer:
     def _open_ports(self, ports: list[int]) -> str:
         """Listen on exactly these ports, and return the problem if a port cannot be opened."""
         for port in self._listeners.keys() - {*ports, self._readiness_port}:
-            self._listeners.pop(port).cancel()
+            self._stop_listening(port)
         problem = ""
         for port in ports:
             try:
-                self._listen(port, self._forward)
+                self._listen(port)
             except OSError as error:
-                problem = f"the stand-in cannot listen on port {port} ({error.strerror})"
+                problem = (
+                    f"the stand-in cannot listen on port {port} ({os.strerror(error.errno or 0)})"
+                )
         return problem
 
     def _report(self, problem: str) -> None:
         """Pass or fail the readiness probe, and log each change of the state."""
-        if not problem:
-            self._listen(self._readiness_port, _close_probe)
-        elif listener := self._listeners.pop(self._readiness_port, None):
-            listener.cancel()
+        if problem:
+            self._stop_listening(self._readiness_port)
+        else:
+            self._listen(self._readiness_port)
         ports = sorted(self._listeners.keys() - {self._readiness_port})
         line = PROBLEM_PREFIX + problem if problem else f"forwarding the ports {ports}"
         if line != self._logged:
@@ -143,35 +147,47 @@ class StandInServer:
             sys.stdout.write(line + "\n")
             sys.stdout.flush()
 
-    def _listen(self, port: int, serve: _ConnectionHandler) -> None:
+    def _listen(self, port: int) -> None:
         if port in self._listeners:
             return
         both_families = not self._bind_address and socket.has_dualstack_ipv6()
-        listener = socket.create_server(
+        listener = self._listeners[port] = socket.create_server(
             (self._bind_address, port),
             family=socket.AF_INET6 if both_families else socket.AF_INET,
             dualstack_ipv6=both_families,
             backlog=socket.SOMAXCONN,
-            # A port can be opened again before the cancelled task has closed its previous socket.
-            reuse_port=True,
         )
         listener.setblocking(False)
-        task = self._listeners[port] = asyncio.create_task(self._accept(listener, port, serve))
-        task.add_done_callback(lambda _: listener.close())
+        self._watch(port)
 
-    async def _accept(self, listener: socket.socket, port: int, serve: _ConnectionHandler) -> None:
-        while True:
-            try:
-                client, address = await asyncio.get_running_loop().sock_accept(listener)
-            except OSError:
-                # The process has run out of file descriptors. Clients wait in the backlog.
-                await asyncio.sleep(FIRST_RETRY_S)
-                continue
-            # A socket for both IP families reports IPv4 clients as IPv4-mapped IPv6 addresses.
-            if forwarding := serve(client, port, address[0].removeprefix("::ffff:")):
-                task = asyncio.create_task(forwarding)
-                self._connections.add(task)
-                task.add_done_callback(self._connections.discard)
+    def _watch(self, port: int) -> None:
+        if listener := self._listeners.get(port):
+            asyncio.get_running_loop().add_reader(listener, self._accept, listener, port)
+
+    def _stop_listening(self, port: int) -> None:
+        if listener := self._listeners.pop(port, None):
+            asyncio.get_running_loop().remove_reader(listener)
+            listener.close()
+
+    def _accept(self, listener: socket.socket, port: int) -> None:
+        try:
+            client, address = listener.accept()
+        except (BlockingIOError, ConnectionAbortedError):
+            return
+        except OSError:
+            # The process has run out of file descriptors. Clients wait in the backlog.
+            loop = asyncio.get_running_loop()
+            loop.remove_reader(listener)
+            loop.call_later(FIRST_RETRY_S, self._watch, port)
+            return
+        if port == self._readiness_port:
+            client.close()
+            return
+        # A socket for both IP families reports IPv4 clients as IPv4-mapped IPv6 addresses.
+        task = asyncio.create_task(self._forward(client, port, address[0].removeprefix("::ffff:")))
+        self._connections.add(task)
+        task.add_done_callback(self._connections.discard)
+        task.add_done_callback(lambda _: client.close())
 
     async def _forward(self, client: socket.socket, port: int, address: str) -> None:
         """Connect a client to the relay. If either side fails, reset the other side."""
@@ -193,13 +209,6 @@ class StandInServer:
             pass
         finally:
             self._last_closed_s = loop.time()
-
-
-_ConnectionHandler = Callable[[socket.socket, int, str], Coroutine[Any, Any, None] | None]
-
-
-def _close_probe(client: socket.socket, _port: int, _address: str) -> None:
-    client.close()
 
 
 def _configure(connection: socket.socket) -> socket.socket:
