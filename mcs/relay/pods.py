@@ -5,49 +5,14 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection, Mapping
 from datetime import datetime
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
-import msgspec
-
-from mcs.kubernetes.kinds import CamelCaseStruct, Kind, Object, Pod
+from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.ownership import find_delegate_owner
+from mcs.kubernetes.pods.network_view import NETWORK_PODS, NetworkPod
 from mcs.names import Keys, split_placement_id
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.informer import Informer
-
-
-class _NamedPort(CamelCaseStruct, frozen=True, kw_only=True):
-    name: str = ""
-    container_port: int = 0
-
-
-class _PortOwner(CamelCaseStruct, frozen=True, kw_only=True):
-    ports: tuple[_NamedPort, ...] | None = None
-
-
-class _NetworkSpec(CamelCaseStruct, frozen=True, kw_only=True):
-    host_network: bool = False
-    service_account_name: str = "default"
-    containers: tuple[_PortOwner, ...] = ()
-    init_containers: tuple[_PortOwner, ...] | None = None
-
-
-class _PodAddress(CamelCaseStruct, frozen=True, kw_only=True):
-    ip: str = ""
-
-
-class _NetworkStatus(CamelCaseStruct, frozen=True, kw_only=True):
-    phase: str = ""
-    pod_ip: str | None = msgspec.field(name="podIP", default=None)
-    pod_ips: tuple[_PodAddress, ...] | None = msgspec.field(name="podIPs", default=None)
-
-
-class _NetworkPod(Object, frozen=True, kw_only=True):
-    spec: _NetworkSpec = _NetworkSpec()
-    status: _NetworkStatus = _NetworkStatus()
-
-
-_PODS: Final = Kind(_NetworkPod, "Pod", "pods")
 
 
 class PodIdentity(NamedTuple):
@@ -87,7 +52,7 @@ class PodDirectory:
         self._by_address: dict[str, dict[str, PodIdentity]] = {}
         self._changed = asyncio.Event()
         self._informer = Informer(
-            cluster, _PODS, clock, keep=self._convert, on_change=self._on_change
+            cluster, NETWORK_PODS, clock, keep=self._convert, on_change=self._on_change
         )
         self.synced = self._informer.synced
 
@@ -112,13 +77,11 @@ class PodDirectory:
         self._changed.clear()
         await self._changed.wait()
 
-    def _convert(self, pod: _NetworkPod) -> PodIdentity | None:
+    def _convert(self, pod: NetworkPod) -> PodIdentity | None:
         metadata, spec, status = pod.metadata, pod.spec, pod.status
         if status.phase in ("Succeeded", "Failed"):
             return None
         addresses = [status.pod_ip, *(item.ip for item in status.pod_ips or ())]
-        containers = (*(spec.init_containers or ()), *spec.containers)
-        ports = [port for container in containers for port in container.ports or () if port.name]
         owner = find_delegate_owner(Pod(metadata=metadata), self._keys)
         deadline = metadata.deletion_timestamp
         return PodIdentity(
@@ -128,7 +91,7 @@ class PodDirectory:
             labels=metadata.labels or {},
             addresses=tuple(dict.fromkeys(filter(None, addresses))),
             has_host_network=spec.host_network,
-            named_ports={port.name: port.container_port for port in ports},
+            named_ports=pod.get_named_ports(),
             account=spec.service_account_name,
             deadline_s=datetime.fromisoformat(deadline).timestamp() if deadline else None,
             source=owner.source if owner else "",

@@ -1,4 +1,4 @@
-"""Admission warnings for workloads whose elected pods receive traffic from a Service."""
+"""Admission warnings for workloads whose elected pods serve or use a Service."""
 
 from __future__ import annotations
 
@@ -8,10 +8,23 @@ from typing import Final
 
 import msgspec
 
+from mcs.agent.source_services.closed_services import (
+    MAX_WARNINGS,
+    ClosedServiceFinder,
+    describe_closed_service,
+    selects_any,
+)
 from mcs.errors import ClusterError
+from mcs.kubernetes.admission.review_response import decode_review_request
 from mcs.kubernetes.admission.stateful_sets import decode_stateful_set, list_stateful_set_warnings
-from mcs.kubernetes.admission.workload_review import decode_workload_review, list_service_warnings
+from mcs.kubernetes.admission.workload_review import (
+    WorkloadReview,
+    decode_workload_review,
+    list_service_warnings,
+)
+from mcs.kubernetes.json_data import get_dict
 from mcs.kubernetes.kinds import SERVICES
+from mcs.kubernetes.status.reachability import is_target_network_joined
 from mcs.names import Keys
 from mcs.ports import Cluster
 
@@ -21,13 +34,22 @@ _logger = logging.getLogger(__name__)
 
 
 class WorkloadAdmissionHandler:
-    """An admission handler that warns if a Service may not reach a workload's remote pods.
+    """An admission handler that warns about the Services of a workload's remote pods.
 
     `name` is this cluster's name. `joined` lists the clusters whose pod networks it reaches
     directly.
     """
 
-    def __init__(self, name: str, cluster: Cluster, joined: Sequence[str], keys: Keys) -> None:
+    def __init__(
+        self,
+        name: str,
+        cluster: Cluster,
+        joined: Sequence[str],
+        keys: Keys,
+        *,
+        has_relay: bool = False,
+    ) -> None:
+        self._has_relay = has_relay
         self._name = name
         self._cluster = cluster
         self._joined = joined
@@ -49,4 +71,19 @@ class WorkloadAdmissionHandler:
         messages = list_service_warnings(review, services, self._name, self._joined, self._keys)
         if stateful_set is not None:
             messages += list_stateful_set_warnings(stateful_set, services, self._keys)
+        messages += await self._list_closed_service_warnings(review, body)
         return _OK, review.encode_response(messages)
+
+    async def _list_closed_service_warnings(self, review: WorkloadReview, body: bytes) -> list[str]:
+        """Return a warning for each Service that the pods use, but cannot reach remotely."""
+        target = (review.pods.annotations or {}).get(self._keys.clustername_annotation, "").strip()
+        if is_target_network_joined(target, (self._name, *self._joined)):
+            return []
+        workload = decode_review_request(body).object or {}
+        spec = get_dict(get_dict(get_dict(workload, "spec"), "template"), "spec")
+        closed = await ClosedServiceFinder(self._cluster).find(review.namespace, spec, target)
+        return [
+            describe_closed_service(service, target, has_relay=self._has_relay)
+            for service in closed
+            if not selects_any(service, review.namespace, [review.pods.labels or {}])
+        ][:MAX_WARNINGS]

@@ -146,6 +146,15 @@ def is_tcp(port: ServicePort) -> bool:
     return port.protocol in (None, "TCP")
 
 
+def is_covered_by_namespace_label(spec: ServiceSpec) -> bool:
+    """Return whether the label of its namespace suffices to open a Service.
+
+    A Service without a selector needs its own label, because its endpoints are written by hand and
+    can be any address that the relay reaches. The relay never connects to an external name.
+    """
+    return bool(spec.selector) or spec.type == EXTERNAL_NAME
+
+
 def list_client_ports(spec: ServiceSpec, slices: Iterable[BackendSlice]) -> tuple[ServicePort, ...]:
     """Return the ports to which the clients of a Service connect.
 

@@ -20,6 +20,7 @@ from mcs.kubernetes.objects.open_services import (
     BackendSlice,
     RoutingService,
     ServiceName,
+    is_covered_by_namespace_label,
     parse_cluster_dns_name,
 )
 from mcs.ports import Clock, Cluster
@@ -71,17 +72,13 @@ class OpenServiceInformer:
             yield from (service for service in services.values() if self.is_open(service, target))
 
     def is_open(self, service: RoutingService, target: str) -> bool:
-        """Return whether a Service is open to a target.
-
-        The label of a namespace does not open a Service without a selector, because the endpoints
-        of such a Service are written by hand and can be any address that the relay reaches.
-        """
+        """Return whether a Service is open to a target."""
         if has_own_consent(service, target):
             return True
         namespace = self._namespaces.get(service.metadata.namespace)
         return (
             namespace is not None
-            and bool(service.spec.selector or service.spec.type == EXTERNAL_NAME)
+            and is_covered_by_namespace_label(service.spec)
             and includes_target(list_targets_of_services(namespace.metadata.labels), target)
         )
 
