@@ -132,7 +132,14 @@ class PreemptionPlanner:
         """Return the best cluster and node where one of these pods fits by preemption, or None."""
         if not self.may_preempt(pods):
             return None
-        option = self._find_option(pods, self._selection.list_allowed_clusters(pods))
+        source, limits = pods.key.source, self._selection.limits
+        clusters = (
+            name
+            for name in self._selection.list_allowed_clusters(pods)
+            if not limits.is_active
+            or limits.has_room(source, name, self._resolve(pods, name).requests)
+        )
+        option = self._find_option(pods, clusters)
         if option is None:
             return None
         self._accept(option)

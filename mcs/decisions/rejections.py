@@ -76,6 +76,16 @@ def reject_disallowed_source(placement: Placement, kind: str, name: str) -> Dele
     )
 
 
+def reject_by_tenancy_policy(placement: Placement, message: str) -> DelegateRejected:
+    """Return the rejection of a delegate that the target's TenancyPolicy does not allow."""
+    return _build_rejection(placement, SOURCE_NOT_ACCEPTED, message)
+
+
+def reject_over_limit(placement: Placement, message: str) -> DelegateRejected:
+    """Return the rejection of a delegate whose source has reached its limit in the target."""
+    return _build_rejection(placement, QUOTA_EXCEEDED, message)
+
+
 def accepts_delegates(namespace: Namespace) -> bool:
     """Return whether a namespace has the label that allows mcs to create delegates in it."""
     return (namespace.metadata.labels or {}).get(NAMESPACE_LABEL) == NAMESPACE_ENABLED

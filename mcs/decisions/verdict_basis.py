@@ -53,6 +53,8 @@ def find_facts_behind_verdict(
     The reservations of the current cycle are not included.
     """
     match verdict:
+        case Insufficient(source_limit=True):
+            return FactsBehindVerdict((("proxy", proxy.uid),), ())
         case Excluded():
             return FactsBehindVerdict(_list_exclusion_facts(state, proxy, cluster, verdict), ())
         case Fits() | GroupTooLarge():

@@ -41,7 +41,7 @@ def build_delegate_set_crd(keys: Keys) -> Json:
 
 
 def build_crd(kind: Kind[Any], schema: Json, **version_fields: object) -> Json:
-    """Build the CustomResourceDefinition of a namespaced kind that has a single version.
+    """Build the CustomResourceDefinition of a kind that has a single version.
 
     Additional keyword arguments become fields of that version.
     """
@@ -52,7 +52,7 @@ def build_crd(kind: Kind[Any], schema: Json, **version_fields: object) -> Json:
         "metadata": {"name": f"{kind.plural}.{kind.group}"},
         "spec": {
             "group": kind.group,
-            "scope": "Namespaced",
+            "scope": "Namespaced" if kind.namespaced else "Cluster",
             "names": {"kind": kind.name, "plural": kind.plural, "singular": kind.name.lower()},
             "versions": [{**version, "schema": {"openAPIV3Schema": schema}, **version_fields}],
         },

@@ -29,6 +29,12 @@ PRIORITY_CUTOFF_LABEL: Final = " priority cutoff"
 The scheduler uses the label to keep pods off these nodes. See `format_priority_cutoff`.
 """
 
+POOL_LABEL: Final = " node pool"
+"""The label that names the cluster and pool of a prospective node. No pod can select it.
+
+The scheduler uses the label to keep pods off the pools that are closed to their source.
+"""
+
 _OS_LABEL: Final = "kubernetes.io/os"
 _DISK: Final = {EPHEMERAL_STORAGE: 1 << 50}
 """The disk size assumed for a pool that declares none, so that any pod's request fits."""
@@ -59,9 +65,14 @@ def format_priority_cutoff(cluster: str, min_priority: int) -> str:
     return f"{cluster}/{min_priority}"
 
 
+def format_pool_label(cluster: str, pool: str) -> str:
+    """Return the value of `POOL_LABEL` for a node pool."""
+    return f"{cluster}/{pool}"
+
+
 def build_prospective_node(cluster: str, pool: NodePoolObserved, name: str) -> NodeState:
     """Return the node that a pool would get if it scaled up."""
-    labels = dict(pool.labels)
+    labels = {**pool.labels, POOL_LABEL: format_pool_label(cluster, pool.name)}
     if pool.choices is None or not pool.choices.includes(_OS_LABEL):
         labels.setdefault(_OS_LABEL, "linux")
     if pool.min_priority is not None:

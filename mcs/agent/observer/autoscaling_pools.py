@@ -73,6 +73,14 @@ class AutoscalingPools:
         """Return the pools that can scale up, with a node count of zero."""
         return [pool for name in self.list_names() if (pool := self.build_pool(name))]
 
+    def list_known_pools(self) -> list[NodePoolObserved]:
+        """Return all pools. A NodePool that cannot scale up now has only its name and its label."""
+        return [
+            self._declared.get(name)
+            or NodePoolObserved(name=name, nodes=0, labels={KARPENTER_POOL_LABEL: name})
+            for name in self.list_names()
+        ]
+
     def build_pool(self, name: str) -> NodePoolObserved | None:
         """Return a pool with a node count of zero, or None if the pool cannot scale up."""
         pool = self._declared.get(name)

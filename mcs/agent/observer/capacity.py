@@ -86,6 +86,10 @@ class CapacityReporter:
             msgspec.structs.replace(pool, nodes=nodes) for pool, nodes in sizes
         )
 
+    def list_known_pools(self) -> list[NodePoolObserved]:
+        """Return the declared pools and Karpenter's NodePools, even if they cannot scale up."""
+        return self._autoscaling.list_known_pools()
+
     def list_pool_taints(self) -> list[Taint]:
         """Return the taints that new nodes of the autoscaling pools will have."""
         return [taint for pool in self._autoscaling.list_pools() for taint in pool.taints]

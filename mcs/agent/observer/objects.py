@@ -7,6 +7,7 @@ import msgspec
 from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.events import subjects
 from mcs.events.observations import ObjectGone, ObjectObserved
+from mcs.events.tenancy import TAKEN_NAMES_SCOPE
 from mcs.kubernetes.kinds import NAMESPACES, QUOTAS
 from mcs.runtime.informers.objects import ReferencedObjectInformer
 
@@ -21,8 +22,8 @@ class ReferencedObjectReporter:
         self._publisher = publisher
         self._objects = objects
         # The namespaces that have opted in to running pods from other clusters. The set also
-        # contains "", which is the namespace of cluster-scoped objects.
-        self._opted_in: set[str] = {""}
+        # contains "", which is the namespace of cluster-scoped objects, and `TAKEN_NAMES_SCOPE`.
+        self._opted_in: set[str] = {"", TAKEN_NAMES_SCOPE}
         self._resyncing = True
         # A counter for each namespace in which a ResourceQuota has rejected a delegate. The counter
         # is incremented each time that quota is freed after a rejection.

@@ -31,18 +31,21 @@ from mcs.decisions.policies.registry import parse_policy_or_default
 from mcs.decisions.policies.sums import ReplicaScoreFormula, to_replica_score_formula
 from mcs.decisions.runtime_classes import RuntimeClassResolver, resolve_runtime_class
 from mcs.decisions.scale_up import get_log_time_unix_s, list_unmet_priority_cutoffs
+from mcs.decisions.source_limits import SourceLimits, list_closed_pools
 from mcs.events.constraints import Constraints, NodeSelectorTerm, Requirement
 from mcs.events.decisions import Excluded, Exclusion, Fits
 from mcs.kubernetes.objects.dependencies import PRIORITY_CLASS
 from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster
 from mcs.projections.nodes import NodeTable
 from mcs.projections.prospective_nodes import (
+    POOL_LABEL,
     PRIORITY_CUTOFF_LABEL,
     build_prospective_node,
     is_prospective_node,
 )
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
+from mcs.projections.tenancy import get_source_rule
 from mcs.quantities import Resources
 
 _T = TypeVar("_T")
@@ -59,7 +62,12 @@ class ClusterSelector:
     """The chooser of a cluster and node for each pod, which tracks its own reservations."""
 
     def __init__(
-        self, state: State, *, apart: bool = False, nodes: NodeTable | None = None
+        self,
+        state: State,
+        *,
+        apart: bool = False,
+        nodes: NodeTable | None = None,
+        limits: SourceLimits | None = None,
     ) -> None:
         """Create a selector for a state.
 
@@ -68,6 +76,7 @@ class ClusterSelector:
             apart: Whether to use private scores, so that reservations do not affect the shared
                 cache.
             nodes: The nodes to choose from, if not the real ones.
+            limits: The limits of the sources, if they are shared with another selector.
         """
         self.filter = ClusterFilter(state)
         clusters = self.filter.clusters
@@ -80,10 +89,13 @@ class ClusterSelector:
         self._has_prospective_nodes = table is state.inventory.prospects
         # The result of `list_unmet_priority_cutoffs` for each PriorityClass name.
         self._unmet_cutoffs: dict[str, tuple[str, ...]] = {}
+        # The result of `list_closed_pools` for each source.
+        self._closed_pools: dict[str, tuple[str, ...]] = {}
         filter_key, passing = self.scores.passing
         if filter_key == self.filter.key and len(passing) <= MAX_RANKINGS:
             self.filter.passing = passing
         self.scores.passing = self.filter.key, self.filter.passing
+        self.limits = limits or SourceLimits(state, self.filter)
         self.prepared: dict[
             EquivalenceClass, tuple[ClusterRanking, Scoring, ReplicaScoreFormula | None]
         ] = {}
@@ -100,7 +112,7 @@ class ClusterSelector:
         prospects.set_backed_off_pools(
             self._state.rests.get_node_pool_backoffs(self._state.elapsed_ms).keys()
         )
-        return ClusterSelector(self._state, apart=self._apart, nodes=prospects)
+        return ClusterSelector(self._state, apart=self._apart, nodes=prospects, limits=self.limits)
 
     def get_cache_key(self, state: State) -> object:
         """Return a value that changes whenever a pod's placement or verdicts could change."""
@@ -118,6 +130,7 @@ class ClusterSelector:
             and state.policy.grow_after_s > 0
             and get_log_time_unix_s(state),
             growing and [usage.change_count for usage in state.inventory.usage.values()],
+            self.limits.get_cache_key(),
         )
 
     def choose(
@@ -140,6 +153,14 @@ class ClusterSelector:
         if prepared is None:
             prepared = self.prepared[pods] = self._prepare_scoring(pods)
         best = self.scores.find_best_cluster_and_node(*prepared)
+        if (
+            self.limits.is_active
+            and best is not None
+            and not self.limits.has_room(pods.key.source, best[0], pods.requests)
+        ):
+            # The source has reached its limit since the scoring was prepared.
+            del self.prepared[pods]
+            return self.choose(pods)
         return NodeChoice(*best) if best is not None else None
 
     def count_replicas(self, pods: EquivalenceClass, cluster: str) -> int:
@@ -202,6 +223,8 @@ class ClusterSelector:
 
     def _get_variant_verdicts(self, pods: EquivalenceClass) -> VerdictsByCluster:
         reasons = self._get_real_node_verdicts(pods)
+        if self.limits.is_active:
+            reasons = self.limits.add_verdicts(pods, reasons)
         backed_off = self._get_pool_backoff_verdicts(pods) if self._state.rests.known else {}
         if not backed_off:
             return reasons
@@ -235,7 +258,8 @@ class ClusterSelector:
         for key, backoff in self._state.rests.get_node_pool_backoffs(
             self._state.elapsed_ms
         ).items():
-            if key in pools and key[0] in open_to:
+            rule = get_source_rule(self._state, key[0], pods.key.source)
+            if key in pools and key[0] in open_to and rule.allows_scale_up(key[1]):
                 node = build_prospective_node(key[0], pools[key].seen, "")
                 if fits_empty_node(pods.requests, pods.constraints, node):
                     # This text is stored in decisions, so it must not change.
@@ -271,16 +295,27 @@ class ClusterSelector:
         )
 
     def _get_constraints(self, pods: EquivalenceClass) -> Constraints:
-        """Return the pods' constraints, extended to avoid the pools that ignore their priority."""
+        """Return the pods' constraints, extended to avoid the pools that cannot grow for them.
+
+        Such a pool ignores the priority of the pods, or is closed to their source.
+        """
         if not self._has_prospective_nodes:
             return pods.constraints
         name = next((each.name for each in pods.key.needs if each.kind == PRIORITY_CLASS), "")
         if name not in self._unmet_cutoffs:
             self._unmet_cutoffs[name] = list_unmet_priority_cutoffs(self._state, name)
-        if not (unmet := self._unmet_cutoffs[name]):
+        source = pods.key.source
+        if source not in self._closed_pools:
+            self._closed_pools[source] = list_closed_pools(self._state, source)
+        unmet, closed = self._unmet_cutoffs[name], self._closed_pools[source]
+        if not (unmet or closed):
             return pods.constraints
-        avoid = Requirement(key=PRIORITY_CUTOFF_LABEL, operator="NotIn", values=unmet)
-        return add_required_affinity_term(pods.constraints, NodeSelectorTerm(labels=(avoid,)))
+        avoid = tuple(
+            Requirement(key=key, operator="NotIn", values=values)
+            for key, values in ((PRIORITY_CUTOFF_LABEL, unmet), (POOL_LABEL, closed))
+            if values
+        )
+        return add_required_affinity_term(pods.constraints, NodeSelectorTerm(labels=avoid))
 
     def _get_ranking(
         self, pods: EquivalenceClass, among: Sequence[str] | None = None
@@ -289,6 +324,8 @@ class ClusterSelector:
         encoded = pods.key.shape if constraints is pods.constraints else b""
         shape = self.scores.get_shape_capacity(pods.requests, constraints, encoded)
         where = self.filter.get_allowed_target_flags(pods.key)
+        if self.limits.is_active:
+            where = self.limits.restrict(pods, where)
         if among is not None:
             where = where & np.isin(self.filter.clusters, among)
         key = (self._policy_text, pods.key.key_without_group_name, among is not None)

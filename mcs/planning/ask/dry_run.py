@@ -17,6 +17,7 @@ import msgspec
 from mcs.decisions.capacity.selection import ClusterSelector, NodeChoice
 from mcs.decisions.node_fit import fits_empty_node
 from mcs.decisions.runtime_classes import resolve_runtime_class
+from mcs.decisions.source_limits import could_fit_limits
 from mcs.errors import BadSettings
 from mcs.events.decisions import (
     Excluded,
@@ -35,6 +36,7 @@ from mcs.planning.forecast import forecast_if_federation_is_small
 from mcs.projections.prospective_nodes import build_prospective_node
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
+from mcs.projections.tenancy import get_source_rule
 from mcs.quantities import CPU, MEMORY, Resources
 from mcs.text.amounts import format_iso_time
 from mcs.text.cluster_verdicts import ClusterVerdict, explain_verdicts
@@ -196,6 +198,7 @@ def _build_result(
     # the suggestion can use that capacity too.
     for event in started:
         selection.cancel_reservation(NodeChoice(event.target, event.node), event.requests)
+        selection.limits.reserve(proxy.source, event.target, event.requests, -1)
     return msgspec.structs.replace(
         answer,
         verdicts=verdicts,
@@ -226,10 +229,13 @@ def _is_temporarily_excluded(row: ClusterVerdict) -> bool:
 
 
 def _could_run_on_empty_node(state: State, proxy: Proxy, cluster: str) -> bool:
-    """Return whether the pod fits on an empty node that the cluster has or can add."""
+    """Return whether the pod fits on an empty node that the cluster has or can add for it."""
+    if not could_fit_limits(state, proxy, cluster):
+        return False
     nodes = list(state.inventory.nodes.get(cluster, {}).values())
+    rule = get_source_rule(state, cluster, proxy.source)
     for (name, _), pool in state.inventory.prospects.pools.items():
-        if name == cluster:
+        if name == cluster and rule.allows_scale_up(pool.seen.name):
             nodes.append(build_prospective_node(cluster, pool.seen, ""))
     proxy = resolve_runtime_class(state, proxy, cluster)
     return any(fits_empty_node(proxy.requests, proxy.constraints, node) for node in nodes)
@@ -245,7 +251,11 @@ def _suggest_smaller_requests(
             msgspec.structs.replace(proxy, requests=requests)
         )
         free = [
-            selection.count_replicas(pods, name) for name in selection.list_allowed_clusters(pods)
+            min(
+                selection.count_replicas(pods, name),
+                selection.limits.count_replicas(proxy.source, name, requests)[0],
+            )
+            for name in selection.list_allowed_clusters(pods)
         ]
         return sum(free) if proxy.group is None or proxy.group.spread else max(free, default=0)
 

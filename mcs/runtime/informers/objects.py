@@ -15,9 +15,10 @@ from mcs.events.observations import ObjectObserved
 from mcs.kubernetes.kinds import NAMESPACES, ROLES, Kind
 from mcs.kubernetes.objects.referenced_objects import REPORTED_KINDS, observe_referenced_object
 from mcs.kubernetes.objects.task_results import RESULTS_ROLE
-from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL
+from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, Keys
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.informer import Informer
+from mcs.runtime.informers.tenancy import TenancyInformer
 
 ObjectHandler = Callable[[ObjectObserved | None, ObjectObserved | None], None]
 """A callback for changes of an object, which must not block or raise.
@@ -33,9 +34,13 @@ class ReferencedObjectInformer:
 
     All namespaces are watched, so that the objects of a namespace are already cached when mcs is
     enabled for it.
+
+    Attributes:
+        tenancy: The cache of the TenancyPolicy, whose observations count as such objects too.
     """
 
-    def __init__(self, cluster: Cluster, clock: Clock) -> None:
+    def __init__(self, cluster: Cluster, clock: Clock, keys: Keys | None = None) -> None:
+        self.tenancy = TenancyInformer(cluster, clock, keys or Keys(), self._notify)
         self._handlers: list[ObjectHandler] = []
         self._informers = [
             Informer(
@@ -54,6 +59,7 @@ class ReferencedObjectInformer:
         for informer in self._informers:
             for by_name in informer.objects.values():
                 yield from by_name.values()
+        yield from self.tenancy.reported.values()
 
     def get_placement_properties(self, kind: Kind[Any]) -> dict[str, str] | None:
         """Return the placement-relevant properties of each object of a cluster-scoped kind.
@@ -74,11 +80,14 @@ class ReferencedObjectInformer:
         async with asyncio.TaskGroup() as tasks:
             for informer in self._informers:
                 tasks.create_task(informer.run())
+            tasks.create_task(self.tenancy.watch_namespaces())
+            tasks.create_task(self.tenancy.watch_policy())
 
     async def wait_until_synced(self) -> None:
         """Wait until the initial list of every watched kind has been cached."""
         for informer in self._informers:
             await informer.synced.wait()
+        await self.tenancy.wait_until_synced()
 
     def _notify(self, before: ObjectObserved | None, after: ObjectObserved | None) -> None:
         for handler in self._handlers:
