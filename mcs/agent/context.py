@@ -81,7 +81,7 @@ class AgentContext:
         self.cluster_status = ClusterStatus(log)
         is_target = TARGET in settings.roles
         self.placements = PlacementLedger.for_target(log, self.name) if is_target else None
-        self.objects = ReferencedObjectInformer(self.cluster, clock)
+        self.objects = ReferencedObjectInformer(self.cluster, clock, self.keys)
         self.observer = ClusterObserver(
             publisher,
             clock,

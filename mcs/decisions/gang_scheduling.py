@@ -27,6 +27,7 @@ from mcs.decisions.gang_placement import (
 from mcs.decisions.preemption import PreemptionPlanner
 from mcs.decisions.retry_order import list_search_stages
 from mcs.decisions.scale_up import may_scale_up
+from mcs.decisions.source_limits import LimitedGangCapacity
 from mcs.events.decisions import Fits, GroupIncomplete, GroupTooLarge, PodPlaced
 from mcs.events.frames import SCHEMA_WITH_GUARANTEE
 from mcs.events.groups import GangStart
@@ -153,6 +154,9 @@ def _reserve(
         )
         for pods in dict.fromkeys(classes)
     }
+    if selection.limits.is_active:
+        resolve = selection.runtime_classes.resolve
+        capacity = LimitedGangCapacity(capacity, selection.limits, resolve)
     return place_gang([members[pods] for pods in classes], capacity, spread=spread)
 
 

@@ -221,6 +221,8 @@ class PlacementCycle:
             return False
         if choice.node:
             self.selection.reserve(choice, event.requests)
+        if self.selection.limits.is_active:
+            self.selection.limits.reserve(proxy.source, choice.target, event.requests)
         if proxy.constraints.topology:
             self._topology.count_placement(proxy, choice)
         if proxy.group is not None:
@@ -266,6 +268,7 @@ class PlacementCycle:
         if events and not self._budget.try_add_all_decisions(events):
             for event in events:
                 self.selection.cancel_reservation(outcome.places[event.uid], event.requests)
+                self.selection.limits.reserve(event.source, event.target, event.requests, -1)
             if self._budget.fits_empty_cycle(events):
                 return None
             outcome = GangOutcome(waiting_for=WaitingReasons({}, GroupExceedsCycleBudget()))
@@ -292,6 +295,8 @@ class PlacementCycle:
                 verdicts = exclude_too_small_clusters(self._state, first, verdicts)
             verdicts = self._topology.add_exclusions(unplaced.pods, verdicts)
             if unplaced.pods.key.group:
+                member = proxies[unplaced.pods.orders[0][2]]
+                verdicts = self.selection.limits.add_group_verdicts(member, verdicts)
                 verdicts = mark_group_too_large(verdicts)
             reasons = WaitingReasons(verdicts)
         changed = (

@@ -84,6 +84,8 @@ def format_verdict(verdict: Verdict) -> str:
     match verdict:
         case Fits():
             return "fits, in a later cycle"
+        case Insufficient(resource=resource, source_limit=True):
+            return f"over the {resource} limit that it sets for the pod's cluster"
         case Insufficient(resource=resource):
             return f"not enough {resource} on any one node"
         case Excluded(reason=reason, detail=detail):

@@ -28,13 +28,21 @@ _IDENTITY_KINDS: Final = frozenset({SERVICE_ACCOUNT, ROLES.name})
 
 
 def find_unusable_referenced_object(
-    objects: ReferencedObjects, pods: EquivalenceKey, target: str, *, keeps_identity: bool = False
+    objects: ReferencedObjects,
+    pods: EquivalenceKey,
+    target: str,
+    *,
+    keeps_identity: bool = False,
+    is_on_demand: bool = False,
 ) -> Excluded | None:
     """Return an exclusion if the pods cannot use a referenced object in the target, or None.
 
     `keeps_identity` says whether the pods use the ServiceAccount of their source in this target.
+    `is_on_demand` says whether the target creates their namespace, which then need not exist yet.
     """
     namespace = objects.get_allowed_sources(target, NAMESPACE, pods.namespace, pods.namespace)
+    if is_on_demand:
+        namespace = AllowedSources(frozenset({pods.source}))
     if namespace is None:
         return Excluded(reason=Exclusion.NAMESPACE_NOT_ENABLED, detail=pods.namespace)
     is_local = target == pods.source

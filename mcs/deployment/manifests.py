@@ -20,6 +20,7 @@ from mcs.deployment.rbac import (
 from mcs.deployment.relay import build_relay_objects
 from mcs.deployment.shared_namespaces import build_shared_namespace_objects
 from mcs.deployment.task_results import build_argo_task_result_objects
+from mcs.deployment.tenancy import build_tenancy_policy_crd
 from mcs.deployment.workloads import (
     DeploymentSettings,
     build_deployment,
@@ -44,6 +45,10 @@ from mcs.kubernetes.admission.gate_policies import (
     build_gate_warning_policy,
 )
 from mcs.kubernetes.admission.hold_policy import build_hold_policy
+from mcs.kubernetes.admission.namespace_policies import (
+    NAMESPACE_POLICY_NAMES,
+    build_namespace_policies,
+)
 from mcs.kubernetes.admission.policies import (
     DELEGATES_POLICY,
     NODES_POLICY,
@@ -127,7 +132,11 @@ def build_agent_objects(
     keys = Keys(settings.domain)
     return [
         *build_namespace_and_account(namespace, AGENT_APP),
-        *([build_delegate_set_crd(keys)] if TARGET in roles else []),
+        *(
+            [build_delegate_set_crd(keys), build_tenancy_policy_crd(keys)]
+            if TARGET in roles
+            else []
+        ),
         *relay_objects,
         *build_agent_rbac(namespace, keys, [*roles, RELAY] if relay else roles),
         build_service(AGENT_APP, namespace, {"webhook": (443, WEBHOOK_PORT)}),
@@ -250,7 +259,10 @@ def _select_policies(policies: list[Json], roles: Sequence[str]) -> list[Json]:
     Only a source has virtual nodes, and only its agent may write nodes. Other clusters get no
     policies for nodes, because GKE Autopilot rejects such policies.
     """
-    omitted = () if SOURCE in roles else (NODES_POLICY, AGENT_NODES_POLICY)
+    omitted = [
+        *(() if SOURCE in roles else (NODES_POLICY, AGENT_NODES_POLICY)),
+        *(() if TARGET in roles else NAMESPACE_POLICY_NAMES),
+    ]
     return [each for each in policies if cast(Json, each["metadata"])["name"] not in omitted]
 
 
@@ -277,6 +289,7 @@ def _build_policies(namespace: str, keys: Keys, image: str) -> list[Json]:
         *build_hold_policy(keys),
         *build_fallback_policy(keys),
         *build_agent_policies(namespace, user, keys, image),
+        *build_namespace_policies(user, keys),
     ]
 
 

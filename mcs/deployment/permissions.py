@@ -23,8 +23,9 @@ from mcs.kubernetes.objects.devices import DEVICE_KINDS
 from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES
 from mcs.kubernetes.objects.referenced_objects import REPORTED_KINDS
 from mcs.kubernetes.objects.task_results import RESULTS_ROLE, TASK_RESULTS
+from mcs.kubernetes.objects.tenancy import get_tenancy_policy_kind
 from mcs.kubernetes.pods.delegate_sets import get_delegate_set_kind
-from mcs.names import Keys
+from mcs.names import EXEC_ROLE, Keys
 from mcs.settings import RELAY, SOURCE, TARGET
 
 AGENT_APP: Final = "mcs-agent"
@@ -513,11 +514,39 @@ PERMISSIONS: Final = (
     ),
 )
 
+NAMESPACE_PERMISSIONS: Final = tuple(
+    Permission(
+        *(PermissionScope.CLUSTER, resources, verbs, reason),
+        limited_by="" if verbs == ["bind"] else "mcs-agent-namespaces, mcs-agent-templates",
+        group=group,
+        names=[EXEC_ROLE] if verbs == ["bind"] else (),
+        roles=[TARGET],
+    )
+    for group, resources, verbs, reason in (
+        (
+            *("", ["namespaces"], ["create", "delete"]),
+            "create the namespaces that the TenancyPolicy allows, and delete them when empty",
+        ),
+        (
+            *("", ["resourcequotas", "limitranges"], ["create"]),
+            "create the ResourceQuota and the LimitRange of such a namespace",
+        ),
+        (
+            *("networking.k8s.io", ["networkpolicies"], ["create"]),
+            "create the NetworkPolicy of such a namespace",
+        ),
+        (
+            *(RBAC_GROUP, ["clusterroles"], ["bind"]),
+            "allow kubectl exec in such a namespace, if its template does",
+        ),
+    )
+)
+
 
 def list_agent_permissions(keys: Keys) -> tuple[Permission, ...]:
-    """Return all permissions of the agent, including the permission for DelegateSets.
+    """Return all permissions of the agent, including those for the custom resources of mcs.
 
-    The API group of DelegateSets depends on the domain of `keys`.
+    The API group of these resources depends on the domain of `keys`.
     """
     kind = get_delegate_set_kind(keys)
     verbs = ["get", "list", "create", "patch", "delete"]
@@ -525,4 +554,9 @@ def list_agent_permissions(keys: Keys) -> tuple[Permission, ...]:
     for_delegate_sets = Permission(
         PermissionScope.CLUSTER, [kind.plural], verbs, reason, group=kind.group, roles=[TARGET]
     )
-    return (*PERMISSIONS, for_delegate_sets)
+    policy = get_tenancy_policy_kind(keys)
+    reason = "read which namespaces, resources and node pools other clusters may use"
+    for_policy = Permission(
+        PermissionScope.CLUSTER, [policy.plural], _WATCH, reason, group=policy.group, roles=[TARGET]
+    )
+    return (*PERMISSIONS, *NAMESPACE_PERMISSIONS, for_delegate_sets, for_policy)

@@ -87,9 +87,13 @@ class Fits(EventPart, tag="fits", tag_field="verdict", frozen=True, kw_only=True
 
 
 class Insufficient(EventPart, tag="insufficient", tag_field="verdict", frozen=True, kw_only=True):
-    """The verdict that no eligible node has enough free capacity of the named resource."""
+    """The verdict that no eligible node has enough free capacity of the named resource.
+
+    If `source_limit` is true, the target's limit for the pod's source has too little left instead.
+    """
 
     resource: str
+    source_limit: bool = False
 
 
 class Excluded(

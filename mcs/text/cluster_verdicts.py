@@ -29,6 +29,7 @@ from mcs.quantities import CPU, MEMORY, PODS
 from mcs.text.amounts import format_amount, format_duration
 from mcs.text.decision_text import describe_verdict
 from mcs.text.styled_text import StyledText, build_text, good, node, wait
+from mcs.text.tenancy import describe_closed_pools, describe_source_limit
 
 
 class ClusterVerdict(msgspec.Struct, frozen=True, kw_only=True):
@@ -88,8 +89,15 @@ def explain_verdicts(
         return ()
     topology = TopologyPlanner(state, selector)
     verdicts = topology.add_exclusions(line, selector.get_verdicts(line))
+    if proxy.group is not None and not proxy.group.spread:
+        verdicts = selector.limits.add_group_verdicts(proxy, verdicts)
     rankings = map(selector.score_clusters, topology.list_variants(line))
     ranking = next(filter(None, rankings), dict[str, int]())
+    ranking = {
+        name: score
+        for name, score in ranking.items()
+        if not isinstance(verdicts[name], Insufficient)
+    }
     best = min(ranking, key=lambda name: (-ranking[name], name), default="")
     weights = selector.scores.get_affinity_weights(line.constraints)
     tied = [name for name in sorted(ranking) if ranking[name] == ranking[best]]
@@ -100,6 +108,7 @@ def explain_verdicts(
             score=selector.compute_cluster_fit(proxy, name).total if name in ranking else 0,
             words=build_text(
                 *_describe_verdict(state, selector, proxy, name, verdicts[name]),
+                describe_closed_pools(state, proxy, name, verdicts[name]),
                 f", preferred with weight {weight}" if (weight := weights.get_weight(name)) else "",
             ),
             chosen=name == best,
@@ -142,6 +151,7 @@ def _reserve(
             build_reservation_for_pod_ahead(proxy, choice.node)
         )
         selection.reserve(choice, proxy.requests)
+        selection.limits.reserve(proxy.source, choice.target, proxy.requests)
 
 
 def _reserve_group(
@@ -172,6 +182,8 @@ def _describe_verdict(
             return build_text(
                 good("fits"), f": capacity for {count} such pod{'s' if count != 1 else ''}"
             )
+        case Insufficient(resource=resource, source_limit=True):
+            return describe_source_limit(state, selection.limits, proxy, name, resource)
         case Insufficient(resource=resource):
             return _describe_shortage(state, selection, proxy, name, resource)
         case Excluded(reason=Exclusion.BACKOFF):

@@ -18,9 +18,11 @@ import msgspec
 from mcs.agent.context import AgentContext
 from mcs.agent.copies.copy_controller import CopyController
 from mcs.agent.executor.cloud_roles import CLOUD_ROLE_OF_SOURCE, prefer_cloud_role_of_target
+from mcs.agent.executor.created_namespaces import READY_POLL_S, CreatedNamespaceController
 from mcs.agent.executor.delegate_sets import DelegateSetController
 from mcs.agent.executor.gang_gates import add_gang_gate
 from mcs.agent.executor.references import check_priority_class, check_referenced_objects
+from mcs.agent.executor.source_limits import SourceLimitGuard
 from mcs.agent.executor.tolerations import find_missing_tolerations
 from mcs.agent.identity.token_controller import DelegateTokenController
 from mcs.agent.peers.manifests import SourcePodManifestFetcher, build_delegate
@@ -146,8 +148,8 @@ class CreateRequestTracker:
 class DelegateCreator:
     """The part of the executor that creates delegates and follows up on unanswered requests.
 
-    The executor runs the background tasks of `manifests`, `copies`, `tokens`, `services` and
-    `sets`.
+    The executor runs the background tasks of `manifests`, `copies`, `tokens`, `services`,
+    `sets` and `created_namespaces`.
     """
 
     def __init__(self, context: AgentContext) -> None:
@@ -157,6 +159,8 @@ class DelegateCreator:
         self.tokens = DelegateTokenController(context)
         self.services = SourceServiceController(context)
         self.sets = DelegateSetController(context)
+        self.created_namespaces = CreatedNamespaceController(context)
+        self.limits = SourceLimitGuard(context)
         self._cluster = context.cluster
         self._pods = context.pods
         self._namespaces = context.namespaces
@@ -178,6 +182,17 @@ class DelegateCreator:
         namespace = await self._check_namespace(placement)
         if isinstance(namespace, DelegateRejected):
             return self._reject(placement, namespace)
+        obstacle = await self.created_namespaces.prepare_namespace(placement, namespace)
+        if isinstance(obstacle, DelegateRejected):
+            return self._reject(placement, obstacle)
+        if obstacle:
+            return DelegateCreationBlocker(obstacle, READY_POLL_S, obstacle)
+        return await self._create_in_namespace(placement, namespace)
+
+    async def _create_in_namespace(
+        self, placement: Placement, namespace: Namespace
+    ) -> CreationOutcome:
+        """Create a delegate in a namespace that accepts it, once its manifest is complete."""
         manifest = self._prepare_manifest(placement)
         if isinstance(manifest, DelegateRejected):
             return self._reject(placement, manifest)
@@ -185,10 +200,12 @@ class DelegateCreator:
             return manifest
         # Read the cached text before the next `await`, which may replace or drop it.
         text = self.manifests.get(placement) or ""
-        if rejection := await check_referenced_objects(self._cluster, placement, manifest):
-            return self._reject(placement, rejection)
         objects, spec = self._context.objects, cast(Json, manifest["spec"])
-        if rejection := await check_priority_class(self._cluster, objects, placement, spec):
+        if rejection := (
+            await check_referenced_objects(self._cluster, placement, manifest)
+            or await check_priority_class(self._cluster, objects, placement, spec)
+            or await self.created_namespaces.check_class(placement, namespace, spec)
+        ):
             return self._reject(placement, rejection)
         if delay := await self.services.prepare(placement, manifest):
             reason = f"waiting for the aliases of the Services of cluster {placement.source}"
@@ -199,11 +216,10 @@ class DelegateCreator:
         metadata = msgspec.convert(manifest["metadata"], Metadata)
         owners = await self.sets.add_delegate(placement, metadata, namespace)
         raw_metadata = cast(Json, manifest["metadata"])
-        return await self._send(
-            placement,
-            {**manifest, "metadata": {**raw_metadata, "ownerReferences": owners}},
-            warning,
-        )
+        manifest = {**manifest, "metadata": {**raw_metadata, "ownerReferences": owners}}
+        if rejection := await self.limits.admit_delegate(placement, manifest):
+            return self._reject(placement, rejection)
+        return await self._send(placement, manifest, warning)
 
     async def _start_local_pod(self, placement: Placement) -> CreationOutcome:
         """Remove the gate or the hold of a local pod, so that it runs as an ordinary pod."""
@@ -354,15 +370,19 @@ class DelegateCreator:
     async def _check_namespace(self, placement: Placement) -> Namespace | DelegateRejected:
         """Return the delegate's namespace, or a rejection if it does not accept delegates.
 
-        The informer can lag behind, so a rejection is confirmed with the API server.
+        The informer can lag behind, so a rejection is confirmed with the API server. A missing
+        namespace is created if the TenancyPolicy allows that.
         """
         known = self._namespaces.get(placement.namespace)
         if known is not None and rejections.check_namespace(placement, known) is None:
             return known
+        current: Namespace | DelegateRejected | None
         try:
             current = await self._cluster.get(NAMESPACES, placement.namespace)
         except NotFound:
-            current = None
+            current = await self.created_namespaces.create_namespace(placement)
+        if isinstance(current, DelegateRejected):
+            return current
         if rejection := rejections.check_namespace(placement, current):
             return rejection
         assert current is not None, "a missing namespace is a rejection"

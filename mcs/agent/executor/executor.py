@@ -96,7 +96,7 @@ class PlacementExecutor:
         self._blockers = DelegateBlockerReporter(context)
         self._gang_gates = GangGateOpener(context.cluster, self._queue.add)
         self._keys = context.keys
-        self._updates = DelegateUpdater(context, creator.manifests, creator.copies)
+        self._updates = DelegateUpdater(context, creator.manifests, creator.copies, creator.limits)
         # The placements whose delegate the watch has reported as deleted. The observer publishes
         # these deletions, so the executor does not.
         self._seen_deleted: set[str] = set()
@@ -136,6 +136,7 @@ class PlacementExecutor:
             tasks.create_task(self._creator.tokens.run())
             tasks.create_task(self._creator.services.run(self._queue.add))
             tasks.create_task(self._sets.run())
+            tasks.create_task(self._creator.created_namespaces.run())
             await self._queue.run()
 
     def _assume_creates_in_flight(self) -> None:

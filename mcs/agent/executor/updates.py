@@ -14,6 +14,7 @@ import msgspec
 
 from mcs.agent.context import AgentContext
 from mcs.agent.copies.copy_controller import CopyController
+from mcs.agent.executor.source_limits import SourceLimitGuard
 from mcs.agent.peers.manifests import SourcePodManifestFetcher, build_delegate
 from mcs.errors import BadManifest, Conflict, Forbidden, Invalid, NotFound
 from mcs.events.observations import DelegateConnected
@@ -57,7 +58,11 @@ class DelegateUpdater:
     """The part of the executor that patches delegates to match their proxies."""
 
     def __init__(
-        self, context: AgentContext, manifests: SourcePodManifestFetcher, copies: CopyController
+        self,
+        context: AgentContext,
+        manifests: SourcePodManifestFetcher,
+        copies: CopyController,
+        limits: SourceLimitGuard,
     ) -> None:
         self._name = context.name
         self._cluster = context.cluster
@@ -67,6 +72,7 @@ class DelegateUpdater:
         self._publisher = context.publisher
         self._manifests = manifests
         self._copies = copies
+        self._limits = limits
 
     async def update(self, placement: Placement, pod: Pod) -> float | None:
         """Patch a delegate if its proxy has changed since the delegate was last updated.
@@ -166,6 +172,8 @@ class DelegateUpdater:
 
     async def _resize(self, pod: Pod, placement: Placement, change: SpecChange) -> tuple[Pod, str]:
         """Resize a delegate. Return the delegate, and the reason if the resize was refused."""
+        if refusal := await self._limits.admit_resize(placement, pod, change.spec):
+            return pod, refusal
         try:
             return await self._patch(
                 pod, build_delegate_spec_patch(pod, change), RESIZE_SUBRESOURCE

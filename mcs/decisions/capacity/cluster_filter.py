@@ -6,6 +6,7 @@ import numpy as np
 
 from mcs.decisions.capacity.shapes import PassFlags
 from mcs.decisions.consent_filter import check_consent, get_source_access
+from mcs.decisions.namespace_rules import check_namespace_on_demand
 from mcs.decisions.reference_filter import (
     check_default_priority_class,
     find_unusable_referenced_object,
@@ -38,6 +39,7 @@ class ClusterFilter:
         ]
         self.clusters = tuple(member.name for member in self.members)
         self._members = members
+        self._state = state
         self._objects = state.objects
         self._default_classes: dict[str, tuple[str, ReportedPriorityClass] | None] = {}
         self._exclusions = [_find_exclusion(member) for member in self.members]
@@ -47,7 +49,7 @@ class ClusterFilter:
             self._exclusions,
             [(member.removing, member.heartbeat.relay) for member in self.members],
             {place: backoff.reason for place, backoff in self._backoffs.items()},
-            state.objects.version,
+            (state.objects.version, state.schema),
             [name for name in members if self.is_source_alive(name)],
             [(name, dict(each.cordons)) for name, each in sorted(members.items()) if each.cordons],
         )
@@ -87,11 +89,17 @@ class ClusterFilter:
         if self._members[pods.source].cordons.get(name):
             return Excluded(reason=Exclusion.VIRTUAL_NODE_CORDONED)
         target = self.members[target_index]
+        on_demand = check_namespace_on_demand(self._state, pods, name)
         access = get_source_access(self._objects, pods, target)
         unmet = (
-            check_consent(self._objects, pods, target, access)
+            (on_demand if isinstance(on_demand, Excluded) else None)
+            or check_consent(self._objects, pods, target, access)
             or find_unusable_referenced_object(
-                self._objects, pods, name, keeps_identity=access.identity
+                self._objects,
+                pods,
+                name,
+                keeps_identity=access.identity,
+                is_on_demand=on_demand is True,
             )
             or self._check_default_class(pods, name)
         )

@@ -12,6 +12,7 @@ from typing import Final, cast
 
 from mcs import IMAGE
 from mcs.kubernetes.admission.hold_policy import build_cel_is_held
+from mcs.kubernetes.admission.namespace_policies import CEL_IS_TEMPLATE_OBJECT
 from mcs.kubernetes.admission.not_elected import NOT_ELECTED
 from mcs.kubernetes.admission.policies import (
     NOT_OPTED_IN_SELECTOR,
@@ -33,6 +34,7 @@ from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES, GATEWAY_MANAG
 from mcs.kubernetes.pods.identity import MAX_TOKEN_LIFETIME_S
 from mcs.names import (
     ALIAS_PORTS,
+    EXEC_ROLE,
     NAMESPACE_ENABLED,
     NAMESPACE_LABEL,
     PROVIDER,
@@ -264,13 +266,17 @@ def _cel_allows_pod_write(namespace: str, keys: Keys) -> str:
 
 
 def _build_role_binding_policy(namespace: str, user: str) -> list[Json]:
-    """Build the policy that limits the agent's RoleBindings to granting `COPIES_ROLE` to itself."""
+    """Build the policy that limits the agent's RoleBindings to granting `COPIES_ROLE` to itself.
+
+    The only exception is `EXEC_ROLE`, in a created namespace whose template allows that role.
+    """
     return _build_restriction(
         "mcs-agent-roles",
         user,
         [build_resource_rule(["CREATE", "UPDATE"], ["rolebindings"], group=_RBAC)],
         f"{_OPTED_IN} && request.namespace != {quote_cel(namespace)} && "
-        f"object.roleRef.name == {quote_cel(COPIES_ROLE)} && "
+        f"(object.roleRef.name == {quote_cel(COPIES_ROLE)} || "
+        f"(object.roleRef.name == {quote_cel(EXEC_ROLE)} && {CEL_IS_TEMPLATE_OBJECT})) && "
         f"object.subjects.all(s, s.kind == 'User' && s.name == {quote_cel(user)})",
         f"bind only the role {COPIES_ROLE}, only to itself, and only in namespaces with the label "
         f"{NAMESPACE_LABEL}={NAMESPACE_ENABLED}",
