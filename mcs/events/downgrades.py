@@ -101,6 +101,16 @@ def _strip_added_fields(schema: int, event: Observation) -> tuple[Observation, .
     return (_reset_added_fields(schema, event),)
 
 
+def _strip_relays(event: Observation) -> tuple[Observation, ...]:
+    """Remove the fields of schema 8, and the consent that older schedulers would ignore.
+
+    Without the consent, the current rules reach the same decisions as those schedulers.
+    """
+    if isinstance(event, ObjectObserved) and event.kind == "Consent":
+        return ()
+    return _strip_added_fields(8, event)
+
+
 def _reset_added_fields(schema: int, struct: _S) -> _S:
     changes = dict(_get_added_defaults(schema, type(struct)))
     for name in struct.__struct_fields__:
@@ -125,7 +135,7 @@ DOWNGRADES: Final[dict[int, Callable[[Observation], tuple[Observation, ...]]]] =
     5: _strip_priorities,
     6: _strip_priority_class_sources,
     7: partial(_strip_added_fields, 7),
-    8: partial(_strip_added_fields, 8),
+    8: _strip_relays,
 }
 """For each schema version, the function that converts its events to the previous version.
 

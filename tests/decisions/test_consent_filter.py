@@ -6,10 +6,17 @@ import pytest
 from mcs.decisions.reason_text import format_verdict
 from mcs.events.constraints import Dependency
 from mcs.events.decisions import PlacementRestated, PodDeferred, PodPlaced, Policy
+from mcs.events.downgrades import downgrade
 from mcs.events.object_values import Consent
 from mcs.events.observations import ObjectGone, ObjectObserved
+from mcs.kubernetes.pod_templates import find_pod_templates
+from mcs.names import Keys
+from mcs.planning.ask.dry_run import dry_run_pods
+from mcs.planning.what_if.recording_simulation import WhatIfChange, simulate_recording
 from mcs.projections.ledger import Ledger
 from tests.log_builder import World, excluded, node, proxy
+from tests.planning.histories import RunningPodsWorld
+from tests.planning.what_if.test_recording_simulation import record
 
 ARGO_STEP = (
     Dependency(kind="ServiceAccount", name="runner"),
@@ -148,3 +155,41 @@ def test_a_compaction_keeps_what_a_placement_may_use():
     restated = next(event for event in events if isinstance(event, PlacementRestated))
 
     assert access(Ledger().apply(restated)) == (True, True)
+
+
+def test_an_older_scheduler_gets_no_consent_that_would_change_a_recomputed_decision():
+    given = consent("default", services=("c2",))
+
+    assert (downgrade(given, 7), downgrade(given, 8)) == ((), (given,))
+
+
+@pytest.mark.parametrize(("identity", "starts"), [("", {"c2": 1}), ("target", {})])
+def test_a_dry_run_knows_that_an_account_is_lent(identity, starts):
+    world, keys = federation(consent("default/runner", identity=("c2",))), Keys()
+    pod = {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": "a", "annotations": {keys.identity_annotation: identity}},
+        "spec": {"serviceAccountName": "runner", "containers": [{"name": "main"}]},
+    }
+
+    [answer] = dry_run_pods(world.state, find_pod_templates([pod], "default"), "c1", keys)
+
+    assert answer.starts == starts
+
+
+async def test_a_what_if_simulation_waits_for_a_relay_as_long_as_the_scheduler_did():
+    world = RunningPodsWorld()
+    world.join("c1")
+    world.join("c2", node())
+    world.capacity("c1", consent("default", services=("c2",)))
+    world.submit("c1", ("u1", 5, 200))
+    world.wait(4)
+    world.heartbeat("c2", relay=True)
+    world.settle()
+    world.wait(10)
+
+    recording = await record(world)
+
+    assert len(recording.outcome.runs) == 1
+    assert simulate_recording(recording, WhatIfChange()).runs == recording.outcome.runs

@@ -21,7 +21,7 @@ from mcs.adapters.kubernetes.transport import CONNECTIONS, ApiServerTransport
 from mcs.adapters.kubernetes.watch import WATCH_TIMEOUT_S, get_idle_timeout_s, read_watch_events
 from mcs.errors import Expired, Invalid
 from mcs.kubernetes.kinds import Kind, MetadataOnlyObject, Object
-from mcs.kubernetes.objects.tokens import TOKEN_SUBRESOURCE
+from mcs.kubernetes.pods.tokens import TOKEN_SUBRESOURCE
 from mcs.ports import Manifest, ObjectListResult, Patch, WatchEvent
 
 T = TypeVar("T", bound=Object)

@@ -21,14 +21,14 @@ from mcs.kubernetes.consent import includes_target, list_targets_of_accounts, li
 from mcs.kubernetes.json_data import get_dict
 from mcs.kubernetes.kinds import CONFIG_MAPS, NAMESPACES, SERVICE_ACCOUNTS, Pod
 from mcs.kubernetes.objects.dependencies import DEFAULT_ACCOUNT
-from mcs.kubernetes.objects.tokens import (
+from mcs.kubernetes.pod_phase import get_phase
+from mcs.kubernetes.pods.identity import CA_KEY, MAX_TOKEN_LIFETIME_S, ROOT_CA, list_lent_tokens
+from mcs.kubernetes.pods.tokens import (
     TOKEN_REQUESTS,
     TOKEN_SUBRESOURCE,
     build_token_request,
     read_token_lifetime_s,
 )
-from mcs.kubernetes.pod_phase import get_phase
-from mcs.kubernetes.pods.identity import CA_KEY, MAX_TOKEN_LIFETIME_S, ROOT_CA, list_lent_tokens
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.names import NAMESPACE_ENABLED, TARGET_LABELS
 from mcs.projections.ledger import Ledger

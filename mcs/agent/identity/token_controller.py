@@ -25,9 +25,9 @@ from mcs.agent.identity.messages import BATCH_SIZE, TOKENS_TOPIC, LentTokens, re
 from mcs.agent.sealed.requests import request_batch
 from mcs.errors import AlreadyExists, ClusterError, NotFound, Unavailable
 from mcs.kubernetes.kinds import SECRETS, Pod
-from mcs.kubernetes.objects.tokens import build_token_secret
 from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.pods.identity import make_token_secret_name
+from mcs.kubernetes.pods.tokens import build_token_secret
 from mcs.projections.placement import Placement
 from mcs.runtime.endless_tasks import EndlessTaskGroup
 from mcs.runtime.informers.pods import PodEvent

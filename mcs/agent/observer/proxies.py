@@ -72,7 +72,12 @@ class ProxyReporter:
         self._labels = labels
         self._consent = consent
         if consent is not None:
-            consent.on_confirmed = self._republish
+            self.wait_for_consent(consent)
+
+    def wait_for_consent(self, consent: ConsentReporter) -> None:
+        """Publish each new proxy only after `consent` has confirmed the labels that concern it."""
+        self._consent = consent
+        consent.on_confirmed = self._republish
 
     def start_resync(self) -> None:
         """Start a resync, during which every proxy and virtual node is published again."""

@@ -114,7 +114,7 @@ def remove_source_cloud_roles(
     Returns:
         The names of the variables that still name a role of the source.
     """
-    remaining = {}
+    remaining: dict[str, None] = {}
     for kind in _CONTAINERS:
         for container in get_list(spec, kind):
             added = admitted.variables.get(str(container.get("name")), ())

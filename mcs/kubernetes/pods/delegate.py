@@ -137,18 +137,9 @@ def build_delegate_manifest(
         metadata = get_dict(user_pod, "metadata")
         labels = cast(dict[str, str], get_dict(metadata, "labels"))
         spec_digest = compute_spec_digest(user_spec := get_dict(user_pod, "spec"))
-        spec = _remove_source_fields(user_spec)
-        spec = _keep_account(spec, user_pod) if keeps_identity else _remove_api_token(spec)
-        _set_hostname(spec, pod.name)
-        # Few pods need the following rewrites. A substring search in the JSON text is cheaper than
-        # walking through every spec.
-        if '"labelSelector"' in manifest:
-            expand_match_label_keys(spec, labels)
-        if SPARK_PROPERTIES_FILE in manifest and not keeps_identity:
-            set_spark_driver_pod_name(spec, name)
         added_annotations = build_safe_to_evict_annotation(user_pod, pod.namespace)
-        if '"fieldPath"' in manifest:
-            rewrite_field_refs(spec, keys, finds_proxy=keeps_identity)
+        spec = _convert_spec(manifest, user_pod, keys, name, keeps_identity=keeps_identity)
+        _set_hostname(spec, pod.name)
         spec, copied = (
             redirect_spec_to_copied_objects(spec, source) if target != source else (spec, ())
         )
@@ -186,6 +177,24 @@ def build_delegate_manifest(
     needs_update = "status" in user_pod or "ephemeralContainers" in user_spec
     digest = "" if needs_update else compute_manifest_digest(manifest)
     return _add_sync_annotations(delegate, digest, spec_digest, keys)
+
+
+def _convert_spec(
+    manifest: str, user_pod: Json, keys: Keys, name: str, *, keeps_identity: bool
+) -> Json:
+    """Return the spec for the delegate `name`, given the user's pod as text and as JSON data."""
+    spec = _remove_source_fields(get_dict(user_pod, "spec"))
+    spec = _keep_account(spec, user_pod) if keeps_identity else _remove_api_token(spec)
+    # Few pods need the following rewrites. A substring search in the JSON text is cheaper than
+    # walking through every spec.
+    if '"labelSelector"' in manifest:
+        labels = cast(dict[str, str], get_dict(get_dict(user_pod, "metadata"), "labels"))
+        expand_match_label_keys(spec, labels)
+    if SPARK_PROPERTIES_FILE in manifest and not keeps_identity:
+        set_spark_driver_pod_name(spec, name)
+    if '"fieldPath"' in manifest:
+        rewrite_field_refs(spec, keys, finds_proxy=keeps_identity)
+    return spec
 
 
 def _add_sync_annotations(delegate: Json, digest: str, spec_digest: str, keys: Keys) -> Json:

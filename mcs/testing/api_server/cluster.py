@@ -29,7 +29,7 @@ import msgspec
 from mcs.adapters.kubernetes.decoding import get_decoder
 from mcs.errors import NotFound, Unreachable
 from mcs.kubernetes.kinds import NAMESPACES, PODS, Kind, Namespace, Object
-from mcs.kubernetes.objects.tokens import TOKEN_SUBRESOURCE
+from mcs.kubernetes.pods.tokens import TOKEN_SUBRESOURCE
 from mcs.ports import (
     Clock,
     HttpExchange,

@@ -64,6 +64,7 @@ class Target:
         pools=(),
         labels=None,
         preferences=None,
+        relay=False,
     ):
         self.log = log or Log()
         self.clock = HandClock()
@@ -89,6 +90,7 @@ class Target:
             cluster=self.cluster,
             cluster_status=self.cluster_status,
             source="source" in roles,
+            relay=relay,
             placements=self.ledger,
             objects=self.objects,
             pools=pools,
