@@ -92,12 +92,8 @@ class ClusterObserver:
         self.proxies = None
         self._consent = ConsentReporter(publisher, cluster, clock) if source and relay else None
         if source:
-            self.proxies = ProxyReporter(
-                publisher, keys, pods, cluster, clock, labels=labels or {}, consent=self._consent
-            )
-            self.proxies.is_awaiting_node = self._scale_ups.is_accepted
-            if preferences is not None:
-                self.proxies.defaults = preferences.get_defaults
+            self.proxies = ProxyReporter(publisher, keys, pods, cluster, clock, labels=labels or {})
+            self._connect_proxy_reporter(self.proxies, preferences)
         self.delegates = None
         if placements is not None:
             self.delegates = DelegateReporter(
@@ -219,6 +215,15 @@ class ClusterObserver:
                 await self._wake.wait()
                 self._wake.clear()
                 await self._resync()
+
+    def _connect_proxy_reporter(
+        self, proxies: ProxyReporter, preferences: NamespacePreferences | None
+    ) -> None:
+        proxies.is_awaiting_node = self._scale_ups.is_accepted
+        if preferences is not None:
+            proxies.defaults = preferences.get_defaults
+        if self._consent is not None:
+            proxies.wait_for_consent(self._consent)
 
     async def _start_consent_reporter(self, tasks: asyncio.TaskGroup) -> None:
         """Publish the source's consent, which the scheduler must know before it sees a proxy."""
