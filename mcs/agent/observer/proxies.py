@@ -43,8 +43,7 @@ _logger = logging.getLogger(__name__)
 class ProxyReporter:
     """A reporter of the proxies and virtual nodes in a source.
 
-    A pending proxy is published only after `missing` has looked up its dependencies. A new proxy
-    also waits for `consent`, which is None unless the cluster runs a relay.
+    A pending proxy is published only after `missing` has looked up its dependencies.
 
     Attributes:
         defaults: Returns the cluster preferences of a pod's namespace.
@@ -60,7 +59,6 @@ class ProxyReporter:
         clock: Clock,
         *,
         labels: Mapping[str, str] = {},
-        consent: ConsentReporter | None = None,
     ) -> None:
         self.defaults: Callable[[Pod], tuple[Preference, ...]] = lambda _: ()
         self.is_awaiting_node: Callable[[str], bool] = lambda _: False
@@ -70,9 +68,7 @@ class ProxyReporter:
         self._keys = keys
         self._pods = pods
         self._labels = labels
-        self._consent = consent
-        if consent is not None:
-            self.wait_for_consent(consent)
+        self._consent: ConsentReporter | None = None
 
     def wait_for_consent(self, consent: ConsentReporter) -> None:
         """Publish each new proxy only after `consent` has confirmed the labels that concern it."""
