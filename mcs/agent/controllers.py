@@ -28,6 +28,7 @@ from mcs.agent.peers.usage import PodMetricsResponder
 from mcs.agent.reporters.delegate_events import DelegateEventReporter
 from mcs.agent.reporters.karpenter import KarpenterReader
 from mcs.agent.source_services.catalog import CatalogResponder
+from mcs.agent.source_services.closed_services import ClosedServiceWarner
 from mcs.agent.virtual_nodes.cluster_profiles import ClusterProfileController
 from mcs.agent.virtual_nodes.controller import VirtualNodeController
 from mcs.agent.virtual_nodes.kubelet_api import KubeletApi
@@ -59,6 +60,8 @@ async def run_proxy_controllers(context: AgentContext) -> None:
     services = ServiceRequestHandler(context, feedback.ledger, feedback.services, feedback.ready)
     tokens = TokenIssuer(context, feedback.ledger, feedback.ready)
     gangs = GangEvictor(context, feedback.ledger, feedback.ready)
+    warner = ClosedServiceWarner(context, feedback.ledger, feedback.ready)
+    feedback.subscribe(warner.on_ledger_changed)
     feedback.subscribe(manifests.on_ledger_changed)
     feedback.subscribe(gangs.on_ledger_changed)
     async with EndlessTaskGroup() as tasks:
@@ -66,6 +69,7 @@ async def run_proxy_controllers(context: AgentContext) -> None:
         tasks.create_task(local_wait.run())
         tasks.create_task(ProxyEvictor(context).run())
         tasks.create_task(gangs.run())
+        tasks.create_task(warner.run())
         tasks.create_task(context.sealed.answer(TOPIC, originals.handle_request))
         tasks.create_task(context.sealed.answer(TOKENS_TOPIC, tokens.handle_request))
         tasks.create_task(context.sealed.answer(MANIFESTS_TOPIC, manifests.handle_request))

@@ -116,7 +116,9 @@ async def start_webhook(
         return review_annotation_mistakes(body, keys, await labels())
 
     evictions = EvictionAdmissionHandler(settings.cluster, cluster, keys)
-    workloads = WorkloadAdmissionHandler(settings.cluster, cluster, settings.joined_networks, keys)
+    workloads = WorkloadAdmissionHandler(
+        settings.cluster, cluster, settings.joined_networks, keys, has_relay=settings.relay
+    )
     handlers = {
         PODS_PATH: admit,
         EVICTION_PATH: evictions.review,

@@ -11,6 +11,7 @@ from mcs.install.checks.cluster_facts import ClusterFacts
 from mcs.install.checks.federation import FEDERATION_CHECKS
 from mcs.install.checks.nats import NATS_CHECKS
 from mcs.install.checks.placement import PLACEMENT_CHECKS
+from mcs.install.checks.relay_access import RELAY_ACCESS_CHECK
 from mcs.install.checks.webhook import WEBHOOK_CHECKS
 
 CLUSTER_CHECKS: Final[tuple[HealthCheckDefinition[ClusterFacts], ...]] = (
@@ -18,6 +19,7 @@ CLUSTER_CHECKS: Final[tuple[HealthCheckDefinition[ClusterFacts], ...]] = (
     *AGENT_CHECKS,
     *WEBHOOK_CHECKS,
     *PLACEMENT_CHECKS,
+    RELAY_ACCESS_CHECK,
 )
 
 ALL_CHECKS: Final[tuple[HealthCheckDefinition[Any], ...]] = (

@@ -111,6 +111,8 @@ class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
         unreachable: The kubeconfig contexts that could not be reached, each with its error.
         workflows: The enabled namespaces that contain Argo Workflows in other clusters.
         missing_argo_objects: The missing objects that Argo steps need to report their results.
+        missing_relay_policies: The NetworkPolicy that the relay needs to reach an open Service, by
+            the Service's namespace and name.
         lent_account_bindings: The bindings that give a lent ServiceAccount permissions outside its
             namespace, by the account's namespace and name.
     """
@@ -136,6 +138,7 @@ class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
     unreachable: tuple[str, ...] = ()
     workflows: frozenset[str] = frozenset()
     missing_argo_objects: tuple[str, ...] = ()
+    missing_relay_policies: Mapping[tuple[str, str], Mapping[str, object]] = {}
     lent_account_bindings: Mapping[tuple[str, str], tuple[str, ...]] = {}
 
     @property

@@ -17,6 +17,7 @@ from mcs.install.checks.cluster_facts import ClusterFacts
 from mcs.install.checks.collectors import admission, installation
 from mcs.install.checks.collectors.lent_accounts import find_far_reaching_lent_accounts
 from mcs.install.checks.collectors.preflight import fetch_caller_identity
+from mcs.install.checks.collectors.relay_access import find_missing_relay_policies
 from mcs.install.checks.collectors.virtual_nodes import read_virtual_nodes
 from mcs.kubernetes.admission.registration import find_fallback_cluster
 from mcs.kubernetes.json_data import Json
@@ -123,6 +124,9 @@ async def _read_admission(
     fields["refusals"] = await admission.find_pod_rejections(cluster, enabled)
     if known.is_source:
         fields["lent_account_bindings"] = await find_far_reaching_lent_accounts(cluster, labels)
+    if known.is_source and known.has_relay:
+        missing = await find_missing_relay_policies(cluster, labels, known.namespace)
+        fields["missing_relay_policies"] = missing
     if registered is not None:
         fields["webhook"] = await admission.read_webhook_facts(
             cluster, registered, wanted, known.namespace, days_left
