@@ -166,6 +166,7 @@ def _list_user_annotations(keys: Keys) -> tuple[str, ...]:
         keys.group_size_annotation,
         keys.group_placement_annotation,
         keys.identity_annotation,
+        keys.stand_in_annotation,
     )
 
 
