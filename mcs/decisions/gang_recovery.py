@@ -126,6 +126,9 @@ def _inspect(state: State, members: GroupMembers) -> StartingGang | None:
     start = max(starts, key=lambda each: (each.at_ms, each.id))
     founders = [each for each in latest if _find_start(state, each.uid) == start]
     is_complete = sum(each.started for each in latest) >= members.size
+    if members.is_inferred:
+        # Plain pods would not be evicted after a partial start, so the first start is final.
+        is_complete = any(each.started or each.is_bound_locally for each in active)
     return StartingGang(members, start, active, founders, is_complete)
 
 

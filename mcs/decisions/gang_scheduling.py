@@ -51,6 +51,9 @@ class GangOutcome(NamedTuple):
         fits: False if the group does not fit.
         group_cluster: The cluster that members must follow, if any.
         starts: Whether the gang starts with `places`, because none of its members runs.
+        is_gathering: Whether an inferred group waits for further members, without a deferral.
+        awaited_cluster: A busy cluster that is large enough for an inferred group, if the source is
+            too small.
     """
 
     places: dict[str, NodeChoice] = {}
@@ -58,6 +61,8 @@ class GangOutcome(NamedTuple):
     fits: bool = True
     group_cluster: str = ""
     starts: bool = False
+    is_gathering: bool = False
+    awaited_cluster: str = ""
 
 
 def place_group(
@@ -85,9 +90,10 @@ def place_group(
         if each.seen is not None
     ]
     grows = may_scale_up(state, state.backlog.proxies[waiting[0]])
-    for excluded in _list_clusters_to_skip(selection, classes, group_cluster):
-        for capacity in _list_capacities(selection, preemption, classes[0], taken, grows=grows):
-            places = _reserve(selection, classes, excluded, capacity, members.may_span_clusters)
+    for excluded in list_clusters_to_skip(selection, classes, group_cluster):
+        for capacity in list_capacities(selection, preemption, classes[0], taken, grows=grows):
+            spread = members.may_span_clusters
+            places = reserve_members(selection, classes, excluded, capacity, spread=spread)
             if places is not None:
                 chosen = [NodeChoice(place.cluster, place.node) for place in places]
                 reserved = dict(zip(waiting[:count], chosen, strict=True))
@@ -95,7 +101,7 @@ def place_group(
     return GangOutcome(fits=False, group_cluster=group_cluster)
 
 
-def _list_clusters_to_skip(
+def list_clusters_to_skip(
     selection: ClusterSelector, classes: Sequence[EquivalenceClass], group_cluster: str
 ) -> Iterator[set[str]]:
     """Yield the clusters that each stage of the search skips (see `retry_order`)."""
@@ -112,7 +118,7 @@ def _list_clusters_to_skip(
         )
 
 
-def _list_capacities(
+def list_capacities(
     selection: ClusterSelector,
     preemption: PreemptionPlanner,
     first: EquivalenceClass,
@@ -120,6 +126,7 @@ def _list_capacities(
     *,
     grows: bool,
 ) -> Iterator[GangCapacity[EquivalenceClass]]:
+    """Yield the free capacity, and then the capacity after preemption and after scaling up."""
     yield FreeGangCapacity(selection, grows=False, taken=taken)
     if preemption.may_preempt(first):
         yield preemption
@@ -127,12 +134,13 @@ def _list_capacities(
         yield FreeGangCapacity(selection, grows=True, taken=taken)
 
 
-def _reserve(
+def reserve_members(
     selection: ClusterSelector,
     classes: Sequence[EquivalenceClass],
     excluded: Collection[str],
     capacity: GangCapacity[EquivalenceClass],
-    spread: bool,
+    *,
+    spread: bool = False,
 ) -> tuple[MemberPlacement, ...] | None:
     """Reserve nodes for one pod of each class outside the excluded clusters, or return None."""
     conflicts = Counter(pods.key.conflict for pods in classes)
@@ -171,7 +179,7 @@ def reserve_in_other_cluster(
     Returns:
         The name of that cluster, or an empty string if the pods fit in no other cluster.
     """
-    places = _reserve(selection, pods, excluded, capacity, spread=False)
+    places = reserve_members(selection, pods, excluded, capacity)
     return places[0].cluster if places else ""
 
 
@@ -204,8 +212,11 @@ def choose_source_without_node(
     """Return a local placement without a node for a group member that fits nowhere, if allowed.
 
     The source's schedulers and autoscalers can then see the pod. Unlike a pod that only loses its
-    gate, the member has a placement, which keeps the rest of its group in the same cluster.
+    gate, the member has a placement, which keeps the rest of its group in the same cluster. A
+    member of an inferred group only loses its gate, so that its group can still go elsewhere.
     """
+    if proxy.is_in_inferred_group:
+        return None
     if not (proxy.can_be_held and proxy.can_run_locally and may_scale_up(state, proxy)):
         return None
     is_allowed = proxy.source in selection.list_allowed_clusters(pods)

@@ -12,6 +12,7 @@ Pending pod. The pod stays a proxy, and is held whenever another cluster tries t
     another controller's gate has been there for long  replace the gate of mcs with a hold
     rejected for good, and no cluster is left          fail the pod
     must not run in its source                         hold the pod, unless it is gated
+    its inferred group belongs in another cluster      hold the pod for a limited time
     deferred, or no scheduler reacts                   let the pod wait locally
 """
 
@@ -50,8 +51,16 @@ The first decision normally arrives sooner, even during a large burst.
 AUTOSCALER_REACTION_S: Final = 30.0
 """How long to wait for the source's autoscaler before failing a pod that a kubelet rejected."""
 
+FOLLOW_GROUP_S: Final = 600.0
+"""How long a member of an inferred group waits for its group's cluster before it starts locally."""
+
+CANNOT_FOLLOW_S: Final = 30.0
+"""The same time if more free capacity in that cluster would not help the pod."""
+
 _PATIENT_GATES: Final = ("kueue.x-k8s.io/",)
 """The prefixes of the gates whose controllers are known not to wait for other gates."""
+
+_ROUNDING_S: Final = 0.001
 
 _FORBIDDEN_LOCALLY: Final = frozenset(
     {
@@ -79,6 +88,7 @@ class WaitView(msgspec.Struct, frozen=True, kw_only=True):
         source: The name of the proxy's cluster.
         may_stay: Whether the pod's own rules allow it to run there as an ordinary pod.
         idle_s: The time since the pod was deferred, or since it started to wait for a decision.
+        age_s: The time since the pod was created.
         scale_up_in_s: The time until `grow_after_s` has passed for the pod. It is negative later.
         falls_back: Whether the pod may run in its source while no scheduler is active.
         trusts_gate: Whether it is certain that no request to remove the gate is still on its way.
@@ -91,6 +101,7 @@ class WaitView(msgspec.Struct, frozen=True, kw_only=True):
     source: str
     may_stay: bool = True
     idle_s: float = 0.0
+    age_s: float = 0.0
     scale_up_in_s: float = -UNGATE_AFTER_S
     falls_back: bool = True
     trusts_gate: bool = True
@@ -206,6 +217,9 @@ def _fail_if_refused(view: WaitView, keys: Keys) -> WaitStep | None:
     if deferred is None or refusal is None or deferred.group is not None or view.awaits_node:
         return None
     waits = _may_wait_locally(view, deferred)
+    if waits and _find_group_cluster(view, deferred):
+        # The verdict does not show whether the source could run the pod, so the source must try.
+        return None
     # The source stays a candidate after a failed attempt, because its scheduler keeps trying.
     exhausted = view.exhausted - {view.source} if waits else view.exhausted
     if is_any_cluster_left(deferred.reasons, exhausted):
@@ -251,8 +265,10 @@ def _wait_or_hold(view: WaitView, keys: Keys) -> WaitStep | None:
     if isinstance(verdict, Excluded) and verdict.reason in _UNREPORTED:
         # This verdict stems from a restart of the agent, and can hide that the source is cordoned.
         deferred = None
+    follows_s = _get_time_left_to_follow_s(view, deferred)
     if _is_waiting_locally(pod, keys):
-        return None if _may_wait_locally(view, deferred) else HoldPod(_format_idle_hold(pod))
+        stays = _may_wait_locally(view, deferred) and follows_s <= _ROUNDING_S
+        return None if stays else HoldPod(_format_idle_hold(pod))
     if not (is_gated(pod) or is_ungated(pod, keys)) or not _may_wait_locally(view, deferred):
         return None
     if deferred is None:
@@ -261,7 +277,33 @@ def _wait_or_hold(view: WaitView, keys: Keys) -> WaitStep | None:
     # time to bind the pod before the next attempt. Always wait a little longer than `grow_after_s`,
     # so that the mcs scheduler can plan a scale-up first and only one cluster adds a node.
     gated_s = UNGATE_AFTER_S - view.idle_s if view.log.latest is None else 0.0
-    return _after(max(gated_s, view.scale_up_in_s + UNGATE_AFTER_S), WaitLocally())
+    return _after(max(gated_s, follows_s, view.scale_up_in_s + UNGATE_AFTER_S), WaitLocally())
+
+
+def _find_group_cluster(view: WaitView, deferred: PodDeferred) -> str:
+    """Return the other cluster in which a pod's group runs or should run, or else ""."""
+    verdict = deferred.reasons.get(view.source)
+    if isinstance(verdict, Excluded) and verdict.reason is Exclusion.GROUP_ELSEWHERE:
+        return verdict.detail
+    return ""
+
+
+def _get_time_left_to_follow_s(view: WaitView, deferred: PodDeferred | None) -> float:
+    """Return for how much longer a pod must not split its inferred group by starting locally."""
+    if deferred is None or not (cluster := _find_group_cluster(view, deferred)):
+        return 0.0
+    limit_s = (
+        CANNOT_FOLLOW_S if is_lasting_exclusion(deferred.reasons.get(cluster)) else FOLLOW_GROUP_S
+    )
+    # Each attempt in the group's cluster resets `idle_s`, so the limit would never be reached.
+    return limit_s - (view.idle_s if view.log.latest is None else view.age_s)
+
+
+def is_lasting_exclusion(verdict: Verdict | None) -> bool:
+    """Return whether a cluster will not run a pod unless someone changes the pod or the cluster."""
+    return isinstance(verdict, Excluded) and not (
+        verdict.reason in _TEMPORARY_EXCLUSIONS or verdict.reason is Exclusion.BACKOFF
+    )
 
 
 def _may_wait_locally(view: WaitView, deferred: PodDeferred | None) -> bool:
@@ -284,4 +326,4 @@ def _format_idle_hold(pod: Pod) -> str:
 
 def _after(delay_s: float, step: WaitStep) -> WaitStep:
     # A delay that is only a rounding error would not advance the clock, and cause a busy loop.
-    return CheckAgain(delay_s) if delay_s > 0.001 else step
+    return CheckAgain(delay_s) if delay_s > _ROUNDING_S else step

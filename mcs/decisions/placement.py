@@ -30,8 +30,12 @@ from mcs.decisions.gang_scheduling import (
     choose_source_without_node,
     mark_gang_start,
     mark_group_too_large,
-    pin_to_group_cluster,
     place_group,
+)
+from mcs.decisions.inferred_placement import (
+    pin_follower,
+    place_inferred_group,
+    refine_member_verdicts,
 )
 from mcs.decisions.pod_decisions import build_pod_deferred, build_pod_placed
 from mcs.decisions.preemption import PreemptionPlanner
@@ -198,20 +202,19 @@ class PlacementCycle:
         self, queue: ActiveQueue, number: int, pods: EquivalenceClass, uid: str
     ) -> bool:
         """Try to place the next pod of an equivalence class. Return False if the cycle is full."""
-        followed = pods
+        followed, proxy = pods, self._state.backlog.proxies[uid]
         if pods.key.group and not pods.key.problem:
-            outcome = self._evaluate_group(self._state.backlog.proxies[uid].group_key)
+            outcome = self._evaluate_group(proxy.group_key)
             if outcome is None:
                 return False
             # The required members of the pod group were just placed together. Any additional
             # members are placed in the next cycle.
-            if outcome.places:
+            if outcome.places or outcome.is_gathering:
                 return True
-            followed = pin_to_group_cluster(pods, outcome.group_cluster)
+            followed = pin_follower(self.selection, pods, proxy, outcome.group_cluster)
             if outcome.waiting_for is not None or not outcome.fits:
                 self._unplaced.append(UnplacedPods(pods, followed, outcome.waiting_for))
                 return True
-        proxy = self._state.backlog.proxies[uid]
         choice = self._choose(followed, proxy)
         if choice is None:
             self._unplaced.append(UnplacedPods(pods, followed, None))
@@ -259,7 +262,11 @@ class PlacementCycle:
         cached = self._groups.get(gang)
         if cached is not None:
             return cached
-        outcome = place_group(self._state, self.selection, self.preemption, gang)
+        members = self._state.backlog.queue.groups[gang]
+        if members.is_inferred:
+            outcome = place_inferred_group(self._state, self.selection, self.preemption, members)
+        else:
+            outcome = place_group(self._state, self.selection, self.preemption, gang)
         proxies = self._state.backlog.proxies
         events = [
             self._build_decision(proxies[uid], choice) for uid, choice in outcome.places.items()
@@ -272,6 +279,8 @@ class PlacementCycle:
             if self._budget.fits_empty_cycle(events):
                 return None
             outcome = GangOutcome(waiting_for=WaitingReasons({}, GroupExceedsCycleBudget()))
+            if members.is_inferred:
+                outcome = GangOutcome(group_cluster=events[0].target)
         self._groups[gang] = outcome
         self._placed_uids.update(outcome.places)
         return outcome
@@ -290,13 +299,17 @@ class PlacementCycle:
         reasons, proxies = unplaced.reasons, self._state.backlog.proxies
         if reasons is None:
             verdicts = self.selection.get_verdicts(unplaced.judged_as)
+            first = proxies[unplaced.pods.orders[0][2]]
+            if first.is_in_inferred_group and not first.problem:
+                outcome = self._groups[first.group_key]
+                verdicts = refine_member_verdicts(
+                    self._state, self.selection, unplaced.pods, verdicts, outcome
+                )
             if unplaced.pods.key.blocked:
-                first = proxies[unplaced.pods.orders[0][2]]
                 verdicts = exclude_too_small_clusters(self._state, first, verdicts)
             verdicts = self._topology.add_exclusions(unplaced.pods, verdicts)
             if unplaced.pods.key.group:
-                member = proxies[unplaced.pods.orders[0][2]]
-                verdicts = self.selection.limits.add_group_verdicts(member, verdicts)
+                verdicts = self.selection.limits.add_group_verdicts(first, verdicts)
                 verdicts = mark_group_too_large(verdicts)
             reasons = WaitingReasons(verdicts)
         changed = (

@@ -17,7 +17,7 @@ from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 
 # The detail is stored in decisions, so it must not be reworded.
-_TOO_SMALL: Final = Excluded(reason=Exclusion.NO_NODES, detail="that are large enough")
+TOO_SMALL: Final = Excluded(reason=Exclusion.NO_NODES, detail="that are large enough")
 
 
 def exclude_too_small_clusters(
@@ -33,7 +33,7 @@ def exclude_too_small_clusters(
     ):
         return verdicts
     return {
-        cluster: _TOO_SMALL
+        cluster: TOO_SMALL
         if isinstance(verdict, Insufficient) and not _has_large_node(state, proxy, cluster)
         else verdict
         for cluster, verdict in verdicts.items()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from mcs.events.event import Count, EventPart, SinceSchema7
+from mcs.events.event import Count, EventPart, SinceSchema7, SinceSchema8
 
 
 class Group(EventPart, frozen=True, kw_only=True):
@@ -15,6 +15,11 @@ class Group(EventPart, frozen=True, kw_only=True):
         owner: The workload that created this member, as `<kind>/<identity>`, or "" for a bare pod.
             It separates the runs of a group whose name is reused.
         conflict: If set, this member cannot share a node with a member that has the same value.
+        inferred: Whether the agent derived the group from the pod's labels or owner. The size of
+            such a group is 1.
+        expected: The number of pods that the workload of an inferred group states, or 0.
+        expected_requests: The requests of the expected pods, if they differ from this member's.
+        parent: The UID of the remote pod that owns this member, and whose cluster it follows.
     """
 
     name: str
@@ -22,6 +27,10 @@ class Group(EventPart, frozen=True, kw_only=True):
     spread: bool = False
     owner: SinceSchema7[str] = ""
     conflict: SinceSchema7[str] = ""
+    inferred: SinceSchema8[bool] = False
+    expected: SinceSchema8[Count] = 0
+    expected_requests: SinceSchema8[dict[str, Count]] = {}
+    parent: SinceSchema8[str] = ""
 
     @property
     def owner_kind(self) -> str:

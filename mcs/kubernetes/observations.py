@@ -36,6 +36,7 @@ from mcs.kubernetes.pods.constraints import (
     extract_scheduling_constraints,
     list_non_mcs_scheduling_gates,
 )
+from mcs.kubernetes.pods.inferred_groups import infer_pod_group, spreads_across_clusters
 from mcs.kubernetes.pods.mirror_record import get_unmirrored_annotations
 from mcs.kubernetes.pods.pod_groups import add_node_conflict, parse_pod_group_leniently
 from mcs.kubernetes.pods.resource_requests import compute_bound_pod_requests, compute_pod_requests
@@ -151,6 +152,7 @@ def observe_proxy(pod: Pod, keys: Keys, labels: Mapping[str, str] = {}) -> Proxy
     the observation reports the problem instead. `labels` are the labels of the pod's cluster.
     """
     ended, ungated = get_phase(pod).ended, is_ungated(pod, keys)
+    declared_group = parse_pod_group_leniently(pod, keys)
     identity = ProxyObserved(
         uid=pod.metadata.uid,
         namespace=pod.metadata.namespace,
@@ -158,7 +160,7 @@ def observe_proxy(pod: Pod, keys: Keys, labels: Mapping[str, str] = {}) -> Proxy
         created=pod.metadata.creation_timestamp or "",
         priority=pod.spec.priority or 0,
         ended=ended,
-        group=parse_pod_group_leniently(pod, keys),
+        group=declared_group or infer_pod_group(pod.metadata, {}, keys),
         user=(pod.metadata.annotations or {}).get(keys.creator_annotation, "")[:MAX_USER_LENGTH],
         ungated=ungated,
         local_node=(pod.spec.node_name or "") if ungated else "",
@@ -177,6 +179,9 @@ def observe_proxy(pod: Pod, keys: Keys, labels: Mapping[str, str] = {}) -> Proxy
             )
         user = reconstruct_user_pod(pod, keys)
         rules = extract_topology_rules(user.spec, identity.namespace, pod.metadata.labels or {})
+        group = declared_group
+        if group is None and not spreads_across_clusters(rules, labels):
+            group = infer_pod_group(pod.metadata, user.spec, keys)
         observed = msgspec.structs.replace(
             identity,
             digest="" if is_local or ended else user.digest,
@@ -186,7 +191,7 @@ def observe_proxy(pod: Pod, keys: Keys, labels: Mapping[str, str] = {}) -> Proxy
                 user.pod.spec, user.pod.admitted_tolerations, rules
             ),
             dependencies=(*list_pod_dependencies(user.spec), *list_task_result_dependencies(pod)),
-            group=add_node_conflict(identity.group, pod, user.spec),
+            group=add_node_conflict(group, pod, user.spec),
             pinned_to=_find_pinned_cluster(pod, keys),
             # Another webhook or a queue can add a cluster label to the pod's node selector after
             # the pod was gated. No real node has that label, so the pod then needs a delegate.

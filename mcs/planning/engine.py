@@ -39,7 +39,7 @@ from mcs.events.observations import (
 from mcs.names import ALL_SOURCES, get_pool_of_prospective_node
 from mcs.planning.workload import NAMESPACE, ClusterDefinition
 from mcs.projections.decision_folds import fold_decision, fold_decisions
-from mcs.projections.group_runs import merge_incomplete_runs
+from mcs.projections.group_runs import merge_incomplete_runs, stop_gathering
 from mcs.projections.membership import ChannelProgress, ClusterMember
 from mcs.projections.observation_folds import OBSERVATION_FOLDS
 from mcs.projections.placement import Placement
@@ -121,6 +121,7 @@ def decide_until_stable(state: State) -> list[Decision]:
     for members in state.backlog.queue.groups.values():
         for *_, uid in members.waiting:
             state.backlog.proxies[uid].can_be_held = False
+    stop_gathering(state.backlog)
     while True:
         events, complete = decide(state)
         state.cycle += 1

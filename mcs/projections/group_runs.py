@@ -12,6 +12,9 @@ not all pods with one group name, but the pods of one *run*. A new member joins:
 The first pods of two Jobs do not show whether the Jobs are two runs, or two parts of one gang such
 as a launcher and its workers. The Jobs therefore begin as separate runs. Runs that are still
 incomplete after `SETTLE_MS` are merged.
+
+The name of an inferred group identifies its workload, so such a group has only one run. Its first
+members wait briefly for further members, so that the scheduler can choose a cluster for them all.
 """
 
 from __future__ import annotations
@@ -27,6 +30,15 @@ from mcs.projections.proxy import Proxy
 SETTLE_MS: Final = 5000
 """The time without a new member after which an owner is assumed to have created all of its pods."""
 
+GATHER_MS: Final = 2000
+"""The same time for an inferred group that does not state its number of pods."""
+
+MAX_GATHER_MS: Final = 10_000
+"""The longest wait for further members of an inferred group.
+
+It must be well below `local_wait.NO_DECISION_S`, after which an agent starts the pods by itself.
+"""
+
 _KINDS_WITHOUT_RUNS: Final = frozenset({"", "ReplicaSet", "ReplicationController", "StatefulSet"})
 """The owner kinds that do not separate runs, because one gang often has several such owners.
 
@@ -41,6 +53,8 @@ def choose_run(runs: Mapping[int, GroupMembers], group: Group) -> int:
         runs: The existing runs of the member's group, by number.
         group: The group settings that the member declares.
     """
+    if group.inferred:
+        return 0
     newest_first = sorted(runs, reverse=True)
     unfinished = [number for number in newest_first if not runs[number].has_finished]
     if group.size == 1 and unfinished:
@@ -59,9 +73,33 @@ def join_run(backlog: ProxyTable, proxy: Proxy, run: int) -> None:
     """Move a proxy that was just reported for the first time to the run that was chosen for it."""
     assert proxy.group is not None, "only a member of a group has a run"
     proxy.group_run = run
-    if proxy.group.size > 1 and proxy.group.owner_kind not in _KINDS_WITHOUT_RUNS:
+    if proxy.group.inferred:
+        _start_gathering(backlog, proxy, proxy.group)
+    elif proxy.group.size > 1 and proxy.group.owner_kind not in _KINDS_WITHOUT_RUNS:
         proxy.settles_ms = backlog.queue.now_ms + SETTLE_MS
     backlog.refresh_phase_and_indexes(proxy.uid)
+
+
+def stop_gathering(backlog: ProxyTable) -> None:
+    """End the wait of all inferred groups, for a simulation whose clock jumps between events."""
+    for _, uid in list(backlog.queue.settling):
+        if backlog.proxies[uid].is_in_inferred_group:
+            backlog.proxies[uid].settles_ms = 0
+            backlog.refresh_phase_and_indexes(uid)
+
+
+def _start_gathering(backlog: ProxyTable, proxy: Proxy, group: Group) -> None:
+    """Let a new member of an inferred group wait for further members, unless a member runs."""
+    members, now_ms = backlog.queue.groups.get(proxy.group_key), backlog.queue.now_ms
+    if members is None or len(members.served) > len(members.ended):
+        return
+    # The queue's order is the same after a restore from a snapshot, unlike that of `declared`.
+    others = (uid for *_, uid in members.waiting if uid != proxy.uid)
+    earlier = backlog.proxies.get(next(others, ""))
+    proxy.gathers_until_ms = earlier.gathers_until_ms if earlier else now_ms + MAX_GATHER_MS
+    wait_ms = SETTLE_MS if group.expected else GATHER_MS
+    if proxy.gathers_until_ms > now_ms:
+        proxy.settles_ms = min(now_ms + wait_ms, proxy.gathers_until_ms)
 
 
 def merge_incomplete_runs(backlog: ProxyTable) -> None:

@@ -47,6 +47,20 @@ class GroupMembers:
         return all(group.spread for group in self.declared.values())
 
     @property
+    def is_inferred(self) -> bool:
+        """Whether no member has declared the group with annotations."""
+        return all(group.inferred for group in self.declared.values())
+
+    @property
+    def is_gathering(self) -> bool:
+        """Whether further members may be about to appear, so that it is worth waiting for them."""
+        # A member that states the requests of the others creates them itself, after it has started.
+        return bool(self.settling) and not any(
+            group.expected_requests or 0 < group.expected <= len(self.declared)
+            for group in self.declared.values()
+        )
+
+    @property
     def has_finished(self) -> bool:
         """Whether the run is over, so that only replacements from its own owners may join it."""
         if len(self.served) > len(self.ended) or not self.ended:

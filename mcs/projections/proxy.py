@@ -161,6 +161,7 @@ class Proxy(msgspec.Struct, gc=False):
         group_run: The number of the run of its group to which it belongs (see `group_runs`).
         settles_ms: The log time until which its owner may create further members of the run, or 0
             if that time has passed.
+        gathers_until_ms: The latest log time until which its inferred group waits for further pods.
         can_be_held: Whether the source's agent can keep the pod from being bound even after its
             gate is gone. The agents of schemas before 7 cannot.
         local_node: The node to which the source's own scheduler has bound the waiting pod.
@@ -198,6 +199,7 @@ class Proxy(msgspec.Struct, gc=False):
     can_be_held: bool = False
     local_node: str = ""
     awaits_node: bool = False
+    gathers_until_ms: int = 0
     uses_target_identity: bool = False
 
     @property
@@ -254,9 +256,14 @@ class Proxy(msgspec.Struct, gc=False):
         return (
             self.can_be_held
             and self.can_run_locally
-            and self.group is None
+            and (self.group is None or self.group.inferred)
             and self.pinned_to in {"", self.source}
         )
+
+    @property
+    def is_in_inferred_group(self) -> bool:
+        """Whether the pod belongs to a group that no annotation declares."""
+        return self.group is not None and self.group.inferred
 
     @property
     def blocking_scheduling_gates(self) -> tuple[str, ...]:

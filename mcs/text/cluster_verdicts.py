@@ -10,7 +10,17 @@ from __future__ import annotations
 import msgspec
 
 from mcs.decisions.capacity.selection import ClusterSelector
-from mcs.decisions.gang_scheduling import place_group
+from mcs.decisions.gang_scheduling import (
+    GangOutcome,
+    list_active_placements,
+    place_group,
+)
+from mcs.decisions.inferred_placement import (
+    find_inferred_cluster,
+    pin_follower,
+    place_inferred_group,
+    refine_member_verdicts,
+)
 from mcs.decisions.preemption import PreemptionPlanner
 from mcs.decisions.runtime_classes import resolve_runtime_class
 from mcs.decisions.topology import TopologyPlanner
@@ -23,6 +33,7 @@ from mcs.decisions.verdict_basis import (
     get_free_capacity_by_node,
 )
 from mcs.events.decisions import Excluded, Exclusion, Fits, GroupTooLarge, Insufficient, Verdict
+from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import CPU, MEMORY, PODS
@@ -88,7 +99,10 @@ def explain_verdicts(
     if line is None or proxy.source not in state.membership.members:
         return ()
     topology = TopologyPlanner(state, selector)
-    verdicts = topology.add_exclusions(line, selector.get_verdicts(line))
+    if proxy.is_in_inferred_group:
+        line, verdicts = judge_follower(state, selector, proxy, line)
+    else:
+        verdicts = topology.add_exclusions(line, selector.get_verdicts(line))
     if proxy.group is not None and not proxy.group.spread:
         verdicts = selector.limits.add_group_verdicts(proxy, verdicts)
     rankings = map(selector.score_clusters, topology.list_variants(line))
@@ -116,6 +130,24 @@ def explain_verdicts(
         )
         for name in sorted(verdicts)
     )
+
+
+def judge_follower(
+    state: State, selector: ClusterSelector, proxy: Proxy, pods: EquivalenceClass
+) -> tuple[EquivalenceClass, VerdictsByCluster]:
+    """Pin a waiting member of an inferred group to the group's cluster, if the group has one.
+
+    Returns:
+        The pinned equivalence class, and each cluster's verdict on it.
+    """
+    members = state.backlog.queue.groups[proxy.group_key]
+    cluster = find_inferred_cluster(state, members, list_active_placements(state, members))
+    pinned, outcome = (
+        pin_follower(selector, pods, proxy, cluster),
+        GangOutcome(group_cluster=cluster),
+    )
+    verdicts = selector.get_verdicts(pinned)
+    return pinned, refine_member_verdicts(state, selector, pods, verdicts, outcome)
 
 
 def _build_basis(
@@ -163,10 +195,15 @@ def _reserve_group(
     """Reserve capacity for a whole pod group if `proxy` is the group's first waiting pod."""
     # `waiting[0]` is the queue entry of the group's first waiting pod. The entry is a tuple, and
     # its item at index 2 is the pod's uid.
-    if state.backlog.queue.groups[proxy.group_key].waiting[0][2] != proxy.uid:
+    members = state.backlog.queue.groups[proxy.group_key]
+    if not members.waiting or members.waiting[0][2] != proxy.uid:
         return
     preemption = PreemptionPlanner(state, selection)
-    for uid, choice in place_group(state, selection, preemption, proxy.group_key).places.items():
+    if members.is_inferred:
+        outcome = place_inferred_group(state, selection, preemption, members)
+    else:
+        outcome = place_group(state, selection, preemption, proxy.group_key)
+    for uid, choice in outcome.places.items():
         member = state.backlog.proxies[uid]
         reservations.setdefault(choice.target, []).append(
             build_reservation_for_pod_ahead(member, choice.node)

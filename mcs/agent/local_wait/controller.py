@@ -216,6 +216,7 @@ class LocalWaitController:
             view,
             # A new gated pod is the common case. Its spec is parsed only if the pod has to wait.
             may_stay=(is_gated(pod) and not view.idle_s and not log.latest) or self._may_stay(pod),
+            age_s=self._get_age_s(pod) if log.latest else 0.0,
             scale_up_in_s=grow_after_s - self._get_age_s(pod) if grow_after_s else -math.inf,
             falls_back=context.settings.falls_back,
             awaits_node=self._reporter.is_awaiting_node(uid),

@@ -17,6 +17,12 @@ from mcs.events.constraints import Dependency
 from mcs.kubernetes.kinds import CLAIMS, CONFIG_MAPS, SECRETS, Kind, Object
 from mcs.kubernetes.objects.claim_templates import CLAIM_TEMPLATES, ClaimTemplate
 from mcs.kubernetes.objects.dependencies import CLAIM_TEMPLATE
+from mcs.kubernetes.pods.spark_executors import (
+    SPARK_CONFIG_MAPS,
+    SparkExecutors,
+    estimate_spark_executors,
+    is_spark_config_map,
+)
 from mcs.ports import Clock, Cluster
 from mcs.runtime.workqueue import WorkQueue
 
@@ -93,6 +99,11 @@ class MissingObjectTracker:
         found = ((key.name, self._found.get(key)) for key in self._needed.get(uid, ()))
         return {name: item for name, item in found if isinstance(item, ClaimTemplate)}
 
+    def get_spark_executors(self, uid: str) -> SparkExecutors | None:
+        """Return the executors that a proxy will create if it is a Spark driver, or else None."""
+        found = (self._found.get(key) for key in self._needed.get(uid, ()))
+        return next((item for item in found if isinstance(item, SparkExecutors)), None)
+
     def forget(self, uid: str) -> None:
         """Stop tracking the dependencies of a proxy."""
         for key in self._needed.pop(uid, ()):
@@ -148,6 +159,11 @@ class MissingObjectTracker:
     async def _get(self, key: ObjectKey) -> Object | None:
         kind = _KINDS[key.kind]
         try:
+            if is_spark_config_map(key.kind, key.name):
+                settings = await self._cluster.get(
+                    SPARK_CONFIG_MAPS, key.name, namespace=key.namespace
+                )
+                return estimate_spark_executors(settings) or Object()
             found: Object = await self._cluster.get(kind, key.name, namespace=key.namespace)
         except NotFound:
             return None

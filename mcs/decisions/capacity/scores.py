@@ -308,6 +308,13 @@ class ClusterScores:
             total, verdict, shape.find_best_node(number) if isinstance(verdict, Fits) else ""
         )
 
+    def count_replicas_on_empty_nodes(
+        self, requests: Resources, constraints: Constraints, cluster: str
+    ) -> int:
+        """Return how many such pods would fit on a cluster's nodes if nothing else ran there."""
+        shape = self.get_shape_capacity(requests, constraints)
+        return shape.count_replicas_on_empty_nodes(self._columns.numbers[cluster])
+
     def list_nodes_with_room(
         self, requests: Resources, constraints: Constraints, cluster: str
     ) -> list[str]:

@@ -204,6 +204,17 @@ class PodShapeCapacity:
                     reasons[reason] += count
         return _find_most_common(reasons) if reasons else Excluded(reason=Exclusion.NO_NODES)
 
+    def count_replicas_on_empty_nodes(self, cluster: int) -> int:
+        """Return how many such pods would fit on a cluster's nodes if nothing else ran there."""
+        self._eligible.update((cluster,))
+        columns, rows = self._columns, self._columns.rows[cluster]
+        unknown = columns.resources[UNKNOWN_RESOURCE]
+        counts = np.full(rows.stop - rows.start, MAX_REPLICAS, np.int64)
+        for name, amount in self._requested:
+            offered = columns.offered[columns.resources.get(name, unknown), rows]
+            counts = np.minimum(counts, offered // min(amount, MAX_AMOUNT))
+        return int(counts[self._eligible.rows[rows]].sum())
+
     def _count_overcommitted(self, cluster: int) -> tuple[int, str]:
         """Return how many fewer pods fit because of overcommitted nodes, and the main resource."""
         requested = dict(self._requested)

@@ -11,6 +11,8 @@ The size of such a group is in another object (a PodGroup or Workload), which th
 read. The size annotation is therefore always required. Without it, the pod is placed on its own,
 and its user gets a warning.
 
+A pod without a group size can still belong to an inferred group (see `inferred_groups`).
+
 Delegates do not have these fields, because the target's scheduler would wait for an object that
 does not exist in the target.
 
@@ -66,9 +68,9 @@ def parse_pod_group(pod: Pod, keys: Keys) -> Group | None:
             "digits, '-', '_' and '.', starting and ending with a letter or digit"
         )
     name = annotated_name or find_native_group_name(pod)
-    if size is None and (
-        annotated_name is not None or keys.group_placement_annotation in annotations
-    ):
+    # `spread` needs no size, because on its own it keeps the pod out of an inferred group.
+    needs_size = keys.group_placement_annotation in annotations and placement != SPREAD
+    if size is None and (annotated_name is not None or needs_size):
         raise BadGroup(
             f"the pod group has no size: add annotation {keys.group_size_annotation} with the "
             'number of pods to place together, or with "1" to only keep the pods in one cluster'
@@ -80,7 +82,7 @@ def parse_pod_group(pod: Pod, keys: Keys) -> Group | None:
             f"annotation {keys.group_size_annotation} needs {keys.group_annotation}: add the "
             "missing annotation, with the name of the pod group as its value"
         )
-    if not _SIZE.match(size) or int(size) > MAX_GROUP_SIZE:
+    if parse_group_size(size) is None:
         raise BadGroup(
             f"annotation {keys.group_size_annotation} is {size!r}: "
             f"use a whole number from 1 to {MAX_GROUP_SIZE}"
@@ -91,6 +93,11 @@ def parse_pod_group(pod: Pod, keys: Keys) -> Group | None:
             f"or {SPREAD!r}"
         )
     return Group(name=name, size=int(size), spread=placement == SPREAD, owner=_identify_owner(pod))
+
+
+def parse_group_size(text: str) -> int | None:
+    """Return the number in a text, or None unless it is from 1 to `MAX_GROUP_SIZE`."""
+    return int(text) if _SIZE.match(text) and int(text) <= MAX_GROUP_SIZE else None
 
 
 def _identify_owner(pod: Pod) -> str:
@@ -110,7 +117,7 @@ def _identify_owner(pod: Pod) -> str:
 
 def add_node_conflict(group: Group | None, pod: Pod, user_spec: Json) -> Group | None:
     """Return a member's group with `conflict` set, if the member needs a node of its own."""
-    if group is None or group.size == 1:
+    if group is None or (group.size == 1 and not group.inferred):
         return group
     conflict = find_node_conflict(user_spec, pod.metadata.namespace, pod.metadata.labels or {})
     return msgspec.structs.replace(group, conflict=conflict)

@@ -10,6 +10,8 @@ from collections.abc import Sequence
 
 import msgspec
 
+from mcs.decisions.capacity.selection import ClusterSelector
+from mcs.decisions.local_wait import is_lasting_exclusion
 from mcs.decisions.reason_text import format_pool
 from mcs.decisions.user_messages import format_delegate_blocker
 from mcs.decisions.verdict_basis import FactsBehindVerdict
@@ -24,7 +26,11 @@ from mcs.projections.state import State
 from mcs.query.cache.fact_sources import VerdictEvidenceIndex
 from mcs.query.status.stuck_pods import get_unreachable_reason
 from mcs.text.amounts import format_duration
-from mcs.text.cluster_verdicts import ClusterVerdict, explain_verdicts_in_queue_order
+from mcs.text.cluster_verdicts import (
+    ClusterVerdict,
+    explain_verdicts_in_queue_order,
+    judge_follower,
+)
 from mcs.text.log_lines import LogLine
 from mcs.text.observation_text import style_phase
 from mcs.text.pod_names import ProxyName, split_placement_id_leniently
@@ -212,8 +218,25 @@ def _describe_unplaced(state: State, proxy: Proxy) -> StyledText:
         ahead = [entry[2] for entry in state.backlog.queue.waiting].index(proxy.uid)
         others = f", behind {ahead} other{'s' if ahead > 1 else ''}" if ahead else ""
         scale_up = ", and its own cluster is adding a node for it" if proxy.awaits_node else ""
-        return build_text(wait("it waits to be placed"), others, scale_up)
+        group = _describe_inferred_group(state, proxy)
+        return build_text(wait("it waits to be placed"), others, *group, scale_up)
     return build_text("it has ended")
+
+
+def _describe_inferred_group(state: State, proxy: Proxy) -> tuple[TextPiece, ...]:
+    """Return the part of a sentence that says where a waiting pod's inferred group is, if any."""
+    pods = state.backlog.queue.get_equivalence_class(proxy.uid)
+    is_known = proxy.source in state.membership.members
+    if pods is None or not is_known or proxy.group is None or not proxy.group.inferred:
+        return ()
+    name = proxy.group.name
+    pinned, verdicts = judge_follower(state, ClusterSelector(state, apart=True), proxy, pods)
+    if not pinned.key.led:
+        return (f", as a member of its group {name}",)
+    where = cluster(pinned.key.pin)
+    if is_lasting_exclusion(verdicts.get(pinned.key.pin)):
+        return (", but ", bad("it can never fit"), " in ", where, f", where its group {name} runs")
+    return (f", and follows its group {name} to ", where)
 
 
 def _describe_unreachable_target(state: State, placement: Placement) -> tuple[TextPiece, ...]:

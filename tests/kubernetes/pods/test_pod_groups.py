@@ -69,7 +69,7 @@ def test_a_kubernetes_scheduling_group_is_used_only_if_the_pod_has_a_group_size_
     ("fields", "message"),
     [
         ({"name": "g"}, f"add annotation {KEYS.group_size_annotation}"),
-        ({"placement": "spread"}, f"add annotation {KEYS.group_size_annotation}"),
+        ({"placement": "one-cluster"}, f"add annotation {KEYS.group_size_annotation}"),
         ({"size": "3"}, f"{KEYS.group_size_annotation} needs {KEYS.group_annotation}"),
         ({"name": "", "size": "3"}, f"{KEYS.group_annotation} is ''"),
         ({"name": "a/b", "size": "3"}, f"{KEYS.group_annotation} is 'a/b'"),
