@@ -115,6 +115,7 @@ class ProxyTable:
             proxy.deferred_group = previous.deferred_group
             proxy.group_run = previous.group_run
             proxy.settles_ms = previous.settles_ms
+            proxy.gathers_until_ms = previous.gathers_until_ms
             if previous.constraints.topology and not event.digest:
                 # The report of a pod that is bound in its source has no topology rules, but the pod
                 # still counts as a replica.

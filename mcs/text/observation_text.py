@@ -227,7 +227,9 @@ def _describe_proxy(event: ProxyObserved | ProxyDeleting | ProxyGone) -> StyledT
                 details.append(f", priority {event.priority}")
             if event.missing:
                 details += [", ", bad(f"missing {', '.join(map(str, event.missing))}")]
-            if event.group is not None:
+            if event.group is not None and event.group.inferred:
+                details.append(f", in the inferred group {event.group.name}")
+            elif event.group is not None:
                 spread = ", spread" if event.group.spread else ""
                 details.append(f", in group {event.group.name} of {event.group.size} pods{spread}")
             if event.problem:

@@ -31,6 +31,7 @@ from mcs.kubernetes.observations import (
 from mcs.kubernetes.ownership import PodRole
 from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.pods.identity import wants_target_identity
+from mcs.kubernetes.pods.spark_executors import add_spark_executors
 from mcs.names import Keys
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.pods import PodEvent, PodInformer
@@ -192,6 +193,8 @@ class ProxyReporter:
                 observed = msgspec.structs.replace(observed, missing=missing)
             if templates := self.missing.get_resource_claim_templates(uid):
                 observed = add_device_claim_requests(observed, templates)
+            if executors := self.missing.get_spark_executors(uid):
+                observed = add_spark_executors(observed, executors)
         stable = msgspec.structs.replace(observed, digest="")
         if self._filter.publish_if_changed(uid, observed, stable, urgent=urgent):
             _logger.debug("proxy %s: published", name, extra=get_proxy_log_fields(pod))
