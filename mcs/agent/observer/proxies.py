@@ -223,6 +223,8 @@ def _may_differ(before: Pod, after: Pod) -> bool:
     old, new = before.metadata, after.metadata
     return (
         before.spec != after.spec
+        # The generation also covers fields that `spec` omits, such as `resizePolicy`.
+        or old.generation != new.generation
         or before.status.phase != after.status.phase
         or (bool(after.spec.readiness_gates) and before.status != after.status)
         or (old.annotations, old.labels) != (new.annotations, new.labels)
