@@ -185,3 +185,20 @@ async def test_the_output_of_a_probe_or_hook_reaches_the_proxy_but_not_the_log_i
         assert await eventually(shown) == [message]
         assert world.log_contains(reason)
         assert not world.log_contains("hunter2")
+
+
+async def test_the_output_of_a_post_start_hook_becomes_an_event_outside_the_log_i10():
+    message = 'Exec lifecycle hook ([login hunter2]) failed - error: exit 1, message: "hunter3"'
+    async with Clusters().running() as world:
+        await world.runs()
+        await world.kill("kubelet")
+        state = {"waiting": {"reason": "PostStartHookError", "message": message}}
+        status = {"containerStatuses": [{"name": "main", "state": state}]}
+        await world.edit(world.target, {"status": status}, subresource="status")
+
+        await eventually(
+            lambda: world.source.list(EVENTS),
+            accept=lambda events: message in [each.message for each in events.items],
+        )
+        await eventually(lambda: world.log_contains("PostStartHookError"))
+        assert not world.log_contains("hunter")

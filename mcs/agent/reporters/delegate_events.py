@@ -16,9 +16,14 @@ from mcs.agent.context import AgentContext
 from mcs.agent.peers.probe_outputs import PROBE_OUTPUTS_TOPIC, ProbeOutputResponder
 from mcs.events.observations import DelegateReported, KubernetesEvent
 from mcs.events.subjects import delegate_channel
-from mcs.kubernetes.kinds import EVENTS, CoreEvent
+from mcs.kubernetes.kinds import EVENTS, CoreEvent, EventSource, ObjectReference, Pod
 from mcs.kubernetes.ownership import DelegateOwner
-from mcs.kubernetes.status.delegate_events import describe_start_failure_event, sanitize_event
+from mcs.kubernetes.status.delegate_events import (
+    POST_START_HOOK_REASON,
+    describe_start_failure_event,
+    sanitize_event,
+)
+from mcs.kubernetes.status.hook_failures import list_hook_failures
 from mcs.names import split_placement_id
 from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.informers.reflector import Reflector
@@ -170,3 +175,18 @@ class DelegateEventReporter:
     def _on_pod(self, event: PodEvent) -> None:
         if event.owner is not None and event.after is None:
             self._repeated.pop(event.owner.placement, None)
+        elif event.owner is not None and event.after is not None:
+            self._report_hook_failures(event.before, event.after)
+
+    def _report_hook_failures(self, before: Pod | None, after: Pod) -> None:
+        """Publish an Event for each new failure of a postStart hook in a delegate's status."""
+        for message in list_hook_failures(after):
+            if before is not None and message not in list_hook_failures(before):
+                event = CoreEvent(
+                    involved_object=ObjectReference(uid=after.metadata.uid),
+                    reason=POST_START_HOOK_REASON,
+                    message=message,
+                    type="Warning",
+                    source=EventSource(component="kubelet"),
+                )
+                self.update(event)

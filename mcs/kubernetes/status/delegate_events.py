@@ -32,9 +32,9 @@ _START_FAILURE_REASONS: Final = frozenset(
 See `pkg/kubelet/events/event.go`.
 """
 
-REASONS_WITH_OUTPUT: Final = frozenset(
-    {"Unhealthy", "ProbeWarning", "FailedPostStartHook", "FailedPreStopHook"}
-)
+POST_START_HOOK_REASON: Final = "FailedPostStartHook"
+_HOOK_REASONS: Final = (POST_START_HOOK_REASON, "FailedPreStopHook")
+REASONS_WITH_OUTPUT: Final = frozenset({"Unhealthy", "ProbeWarning", *_HOOK_REASONS})
 """Reasons of the Events whose message can contain the output of a probe or lifecycle hook."""
 
 # After ten different messages with the same reason, client-go adds the prefix in parentheses.
@@ -54,7 +54,7 @@ def sanitize_event(event: CoreEvent) -> KubernetesEvent:
     series = event.series.count if event.series else 0
     return KubernetesEvent(
         reason=(event.reason or "")[:_MAX_NAME_LENGTH],
-        message=_remove_container_output(event.message or "")[:MAX_MESSAGE_LENGTH],
+        message=_remove_container_output(event)[:MAX_MESSAGE_LENGTH],
         warning=event.type == "Warning",
         count=min(max(event.count or 0, series, 1), _MAX_COUNT),
         component=(source or event.reporting_component or "")[:_MAX_NAME_LENGTH],
@@ -68,8 +68,12 @@ def describe_start_failure_event(event: KubernetesEvent) -> str:
     return f"{event.reason}: {event.message}"
 
 
-def _remove_container_output(message: str) -> str:
-    """Remove the output of a probe or lifecycle hook from an Event message."""
+def _remove_container_output(event: CoreEvent) -> str:
+    """Return the message of an Event without the output of a probe or lifecycle hook."""
+    # The message about a hook can contain its command as well as its output.
+    if event.reason in _HOOK_REASONS:
+        return f"{event.reason.removeprefix('Failed')} failed"
+    message = event.message or ""
     match = _OUTPUT.match(message)
     if match is None:
         return message

@@ -92,7 +92,9 @@ def build_proxy_status_patch(
         )
         # The node's address changes with the agent's leader. Rewriting every proxy for that would
         # overload the API server, so an outdated address is replaced only with other changes.
-        if host_ip and host_ip != proxy.status.host_ip and (changes or not proxy.status.host_ip):
+        # For the same reason, an upgrade does not add the address to the pods of older versions.
+        is_missing = not proxy.status.host_ip and observed.spec_digest is not None
+        if host_ip and host_ip != proxy.status.host_ip and (changes or is_missing):
             changes |= {"hostIP": host_ip, "hostIPs": [{"$patch": "replace"}, {"ip": host_ip}]}
     annotations: dict[str, str | None] = {}
     labels: dict[str, str] = {}

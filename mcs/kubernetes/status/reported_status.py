@@ -20,12 +20,13 @@ from mcs.kubernetes.status.delegate_status import (
     DelegateStatus,
     extract_delegate_status,
 )
+from mcs.kubernetes.status.hook_failures import hide_hook_failures
 from mcs.names import Keys
 
 
 def build_reported_status(pod: Pod, keys: Keys) -> DelegateStatus:
     """Return the status to write to the log for a delegate or a local pod."""
-    status = extract_delegate_status(remove_mirrored_conditions(pod, keys))
+    status = hide_hook_failures(extract_delegate_status(remove_mirrored_conditions(pod, keys)))
     if find_local_placement(pod, keys) is not None:
         # No proxy shows the status of a local pod, so its resources would only enlarge the log.
         return replace(
