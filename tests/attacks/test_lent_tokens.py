@@ -61,15 +61,28 @@ async def test_a_target_gets_no_token_after_the_pod_has_ended():
         assert not await world.read_secrets()
 
 
-async def test_a_pod_that_imitates_a_delegate_gets_no_secret():
-    async with running(renewal_s=0.05) as world:
-        await world.create_pod()
-        await world.shows("Running")
-        real = (await world.delegate()).metadata
-        await world.target.create(NAMESPACES, {"metadata": {"name": "other"}})
-        metadata = {"name": real.name, "labels": real.labels, "annotations": real.annotations}
-        await world.target.create(PODS, {**POD, "metadata": metadata}, namespace="other")
+async def test_a_pod_that_imitates_a_delegate_before_it_exists_gets_no_secret():
+    async with running() as world:
+        requested, imitated = asyncio.Event(), asyncio.Event()
 
+        async def delay_tokens(request):
+            if request.subresource == "token":
+                requested.set()
+                await imitated.wait()
+
+        world.source.before = delay_tokens
+        uid = (await world.create_pod()).metadata.uid
+        await requested.wait()
+        await world.target.create(NAMESPACES, {"metadata": {"name": "other"}})
+        metadata = {
+            "name": "imitation",
+            "labels": {KEYS.proxy_uid_label: uid, KEYS.attempt_label: "1", KEYS.source_label: "c1"},
+            "annotations": {KEYS.tokens_annotation: "any"},
+        }
+        await world.target.create(PODS, {**POD, "metadata": metadata}, namespace="other")
+        await asyncio.sleep(0.1)
+
+        imitated.set()
         await asyncio.sleep(0.5)
 
         assert not await world.read_secrets("other")
