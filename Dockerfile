@@ -28,6 +28,11 @@ RUN pip wheel --no-deps --no-build-isolation --wheel-dir dist . \
         --output-file /opt/mcs/sbom.cdx.json /opt/mcs
 
 FROM ${PYTHON}
+# The base image has no bytecode for the standard library. Compiling it at each start would cost
+# every stand-in pod half a second of CPU time and 4 MiB of memory.
+RUN PYTHONHASHSEED=0 python -B -m compileall -q --invalidation-mode unchecked-hash \
+    -x '/(site-packages|idlelib|lib2to3|tkinter|test)/' \
+    "$(python -B -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
 COPY --from=build /opt/mcs /opt/mcs
 ENV PATH=/opt/mcs/bin:$PATH PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1
 USER 65532:65532
