@@ -161,6 +161,11 @@ PARTS = {
     "coredns": Part(
         module="github.com/coredns/coredns", packages={"coredns": "mcs.local/tools/coredns"}
     ),
+    "metrics-server": Part(
+        module="sigs.k8s.io/metrics-server",
+        packages={"metrics-server": "sigs.k8s.io/metrics-server/cmd/metrics-server"},
+        stamps=("k8s.io/client-go/pkg/version.gitVersion={version}",),
+    ),
     "krew": Part(module="sigs.k8s.io/krew", packages={"krew": "sigs.k8s.io/krew/cmd/krew"}),
     "kueue": Part(
         module="sigs.k8s.io/kueue",
@@ -193,7 +198,7 @@ PARTS = {
 
 # These third-party controllers are slow to compile, so `main` builds them only if they are named.
 CONTROLLERS = ("kueue", "karpenter", "tekton", "jobset", "kuberay", "trainer")
-_ONLY_IF_NAMED = (*CONTROLLERS, "conformance")
+_ONLY_IF_NAMED = (*CONTROLLERS, "conformance", "metrics-server")
 
 
 class BuildFailed(RuntimeError):
