@@ -70,7 +70,7 @@ class SocketConnection:
         """
         # The caller holds each chunk in memory until it can pass the chunk on. Use large chunks
         # only for a connection that has shown that its data keeps moving.
-        size = min(max(self._read_bytes // 16, MIN_READ_BYTES), MAX_READ_BYTES)
+        size = min(max(self._read_bytes // 64, MIN_READ_BYTES), MAX_READ_BYTES)
         while True:
             # Wait even if data is available, so that a fast connection lets other tasks run.
             self._readable = self._loop.create_future()

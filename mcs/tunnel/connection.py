@@ -18,7 +18,7 @@ from mcs.tunnel.limits import MIB, PeerBudget, TrafficMeter
 from mcs.tunnel.messages import INITIAL_WINDOW_BYTES, ProtocolViolation, Record, RecordKind
 
 MAX_WINDOW_BYTES: Final = 12 * MIB
-# A write returns once no more than this many bytes wait to be sent.
+# A write returns once no more than this many bytes wait to be sent, and the peer has room for them.
 _SEND_BUFFER_BYTES: Final = 16 * 1024
 # Received chunks below this size are joined, because each chunk has a memory overhead.
 _SMALL_CHUNK_BYTES: Final = 4096
@@ -93,6 +93,10 @@ class TunnelConnection:
         is_flushed = self._ending is None and self._first_record is None and not self._unsent
         return is_flushed and (is_over or self._is_peer_closed or self._failure is not None)
 
+    @property
+    def _is_congested(self) -> bool:
+        return self._unsent_bytes > min(self._credit, _SEND_BUFFER_BYTES)
+
     async def read(self) -> bytes:
         """Return the next bytes, or empty bytes once the peer has finished writing.
 
@@ -119,7 +123,7 @@ class TunnelConnection:
         return data
 
     async def write(self, data: bytes) -> None:
-        """Send bytes, and wait until the peer's window has room for nearly all of them.
+        """Send bytes, and wait until the peer's window has room for them.
 
         Raises:
             Unavailable: The connection broke, or one of its ends has closed it.
@@ -134,7 +138,7 @@ class TunnelConnection:
             self._unsent_bytes += len(data)
             self._has_written = True
             self._schedule(self)
-        while self._unsent_bytes > _SEND_BUFFER_BYTES:
+        while self._is_congested:
             await self._wait()
             self._check_writable()
 
@@ -161,7 +165,7 @@ class TunnelConnection:
         """Reset the connection, so that the peer gets an error."""
         if not self._is_closed and not self.has_ended and self._failure is None:
             # Send the data that the peer has room for, because it may explain the reset.
-            if self._unsent_bytes > min(self._credit, _SEND_BUFFER_BYTES):
+            if self._is_congested:
                 self._discard_unsent()
             self._end_with(Record(RecordKind.RESET, self.id))
             self._fail(Unavailable("the connection was aborted"))
@@ -195,7 +199,8 @@ class TunnelConnection:
     def refuse(self, reason: str) -> None:
         """Report to the peer why its connection was not opened."""
         if self._failure is None:
-            self._end_with(Record(RecordKind.REFUSE, self.id, 0, reason.encode()))
+            text = reason.encode(errors="replace")[:_MAX_REFUSAL_BYTES]
+            self._end_with(Record(RecordKind.REFUSE, self.id, 0, text))
             self._fail(Refused(reason))
 
     def break_off(self, failure: Unavailable) -> None:
@@ -258,12 +263,13 @@ class TunnelConnection:
             records.append(Record(RecordKind.DATA, self.id, 0, data))
             self._credit -= len(data)
             COUNTERS["tunnel_sent_bytes", self._budget.cluster] += len(data)
-            if self._unsent_bytes <= _SEND_BUFFER_BYTES:
+            if not self._is_congested:
                 self._notify()
         if self._unsent and self._credit:
             self._schedule(self)
         elif not self._unsent and self._ending is not None:
             records.append(self._ending)
+            size_bytes += len(self._ending.data)
             self._ending = None
         self._release_if_ended()
         return size_bytes + len(data)

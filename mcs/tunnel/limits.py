@@ -29,7 +29,7 @@ class TunnelLimits(msgspec.Struct, frozen=True, kw_only=True):
 
     max_connections: int = 2048
     bytes_per_second: int = 256 * MIB
-    buffer_bytes: int = 32 * MIB
+    buffer_bytes: int = 24 * MIB
     max_connections_by_cluster: tuple[tuple[str, int], ...] = ()
     bytes_per_second_by_cluster: tuple[tuple[str, int], ...] = ()
 

@@ -19,6 +19,8 @@ from mcs.ports import Cipher, Clock
 from mcs.tunnel.limits import MIB, PeerBudget, TrafficMeter
 from mcs.tunnel.messages import HEADER, ProtocolViolation, Record, TunnelFrame
 
+# The most data in one frame. NATS accepts messages of up to 1 MiB.
+FRAME_BYTES: Final = 256 * 1024
 # A session can always have this many unacknowledged bytes.
 MIN_IN_FLIGHT_BYTES: Final = 256 * 1024
 # This limit permits 133 MiB/s at a round-trip time of 60 ms.
@@ -97,15 +99,18 @@ class ReliableLink:
         """Whether any authentic frame has arrived."""
         return self._received_counter > 0
 
-    def build_frame(self, collect: Callable[[], list[Record]]) -> bytes | None:
+    def build_frame(self, collect: Callable[[int], list[Record]]) -> bytes | None:
         """Return the next NATS message, or None if there is nothing to send.
 
-        `collect` is called for new records only if the peer's window has room for them.
+        `collect` is called for new records only if the peer's window has room for them. It gets the
+        number of data bytes that fit into the frame.
         """
+        # On a slow network, a large frame would take so long that the session would seem silent.
+        room_bytes = min(max(self._peer_window, MIN_IN_FLIGHT_BYTES) // 8, FRAME_BYTES)
         batch = None
         if self._lost:
             batch = self._lost.popleft()
-        elif self._has_room() and (records := collect()):
+        elif self._has_room() and (records := collect(room_bytes)):
             batch = _Batch(records, _measure(records))
             self._count_unacknowledged(batch.size_bytes)
         elif not self.is_frame_due:

@@ -32,8 +32,6 @@ ABANDON_AFTER_S: Final = 65.0
 IDLE_AFTER_S: Final = 300.0
 # How often a session checks that its peer still owns the published key of its cluster.
 REPLACEMENT_CHECK_S: Final = 3.0
-# The data in one frame. NATS accepts messages of up to 1 MiB.
-FRAME_BYTES: Final = 256 * 1024
 # A peer that lets this many refusals pile up does not acknowledge what it receives.
 MAX_QUEUED_REFUSALS: Final = 16_384
 # One connection adds at most five records to a frame.
@@ -226,10 +224,9 @@ class TunnelSession:
         self._ready.pop(connection.id, None)
         self._used_s = self._clock.monotonic()
 
-    def _collect(self) -> list[Record]:
-        """Return the records for the next frame."""
+    def _collect(self, room_bytes: int) -> list[Record]:
+        """Return the records for the next frame, with about `room_bytes` bytes of data."""
         records: list[Record] = []
-        room_bytes = FRAME_BYTES
         while self._refusals and room_bytes > 0 and len(records) < _FULL_FRAME_RECORDS:
             records.append(self._refusals.popleft())
             room_bytes -= len(records[-1].data)

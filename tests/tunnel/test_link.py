@@ -11,8 +11,7 @@ from mcs.adapters.process.sealing import HpkeEncryption
 from mcs.errors import Unavailable
 from mcs.runtime.counters import COUNTERS
 from mcs.tunnel.limits import MIB
-from mcs.tunnel.link import MIN_IN_FLIGHT_BYTES
-from mcs.tunnel.session import FRAME_BYTES
+from mcs.tunnel.link import FRAME_BYTES, MIN_IN_FLIGHT_BYTES
 from tests.attacks.federation import CLUSTERS, running_server
 from tests.tunnel.peers import Peers, accept_connections, transfer
 from tools.polling import eventually
@@ -27,6 +26,24 @@ def disturb_frames(peers, rng):
         return [0.01 + (rng.random() < delay) * rng.expovariate(2) for _ in range(copies)]
 
     peers.broker.route = route
+
+
+def limit_rate(peers, recipient, rate):
+    """Limit the bytes per second to a cluster. Return lists of the frames' sizes and delays."""
+    sizes, delays_s, busy_until_s = [], [], 0.0
+
+    def route(subject, data):
+        nonlocal busy_until_s
+        if not subject.startswith(f"mcs.ctl.{recipient}."):
+            return (0,)
+        now_s = peers.clock.monotonic()
+        busy_until_s = max(busy_until_s, now_s) + len(data) / rate
+        sizes.append(len(data))
+        delays_s.append(busy_until_s - now_s)
+        return (delays_s[-1],)
+
+    peers.broker.route = route
+    return sizes, delays_s
 
 
 @pytest.mark.virtual_time
@@ -68,27 +85,31 @@ async def test_each_direction_arrives_complete_or_ends_with_an_error(seed):
 
 @pytest.mark.virtual_time
 async def test_a_slow_network_causes_no_retransmission_and_only_a_short_queue():
-    rate, sent, queued_s = 200_000, [], []
     async with Peers() as peers:
         servers = accept_connections(peers.start("b"))
         client = await peers.start("a").open("b", "test", b"")
-        busy_until_s = 0.0
-
-        def route(subject, data):
-            nonlocal busy_until_s
-            if not subject.startswith("mcs.ctl.b."):
-                return (0,)
-            now_s = peers.clock.monotonic()
-            busy_until_s = max(busy_until_s, now_s) + len(data) / rate
-            sent.append(len(data))
-            queued_s.append(busy_until_s - now_s)
-            return (queued_s[-1],)
-
-        peers.broker.route = route
+        sent, queued_s = limit_rate(peers, "b", 200_000)
         await transfer(client, servers[0], 10 * MIB)
 
     assert sum(sent) < 10.1 * MIB
     assert max(queued_s) < 4
+
+
+@pytest.mark.virtual_time
+async def test_a_session_stays_usable_during_a_transfer_over_a_very_slow_network():
+    async with Peers() as peers:
+        servers = accept_connections(peers.start("b"))
+        a = peers.start("a")
+        client = await a.open("b", "test", b"")
+        limit_rate(peers, "a", 40_000)
+        transferring = asyncio.create_task(transfer(servers[0], client, 4 * MIB))
+
+        for _ in range(5):
+            await asyncio.sleep(5)
+            await a.open("b", "test", b"", retry=False)
+
+        await transferring
+        assert len(a._list_sessions()) == 1
 
 
 @pytest.mark.virtual_time

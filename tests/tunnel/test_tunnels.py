@@ -33,6 +33,23 @@ async def test_the_handler_gets_the_peer_and_its_request_and_can_refuse():
             await peers.start("a").open("b", "test", b"db")
 
 
+async def test_many_long_refusals_fit_into_nats_messages():
+    reason = "x" * 1_100_000
+
+    async def refuse(*_):
+        raise Refused(reason)
+
+    async with Peers() as peers:
+        peers.start("b").add_handler("test", refuse)
+        a = peers.start("a")
+        await a.probe("b")
+
+        attempts = [a.open("b", "test", b"") for _ in range(400)]
+        errors = await asyncio.gather(*attempts, return_exceptions=True)
+
+        assert {type(error) for error in errors} == {Refused}
+
+
 async def test_a_failing_handler_reveals_only_the_type_of_its_error():
     async def fail(*_):
         raise KeyError("secret")
@@ -194,7 +211,7 @@ async def test_stalled_readers_do_not_slow_down_a_transfer_at_60_ms(stalled):
         writers = [tasks.create_task(each.write(bytes(MIB))) for each in servers[1:]]
         await asyncio.sleep(5)
 
-        assert 64 / await transfer(servers[0], clients[0], 64 * MIB) > 50
+        assert 96 / await transfer(servers[0], clients[0], 96 * MIB) > 50
         assert not any(writer.done() for writer in writers)
         for writer in writers:
             writer.cancel()
