@@ -28,6 +28,7 @@ import msgspec
 
 from bench.load import LoadGenerator
 from bench.report import Report, parse_arguments, percentile, print_progress
+from mcs.adapters.nats.credentials import NatsCredentials
 from mcs.adapters.nats.event_log import JetStream, connect
 from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.events import subjects
@@ -92,7 +93,9 @@ def _list_pod_uids(frame: ObservationFrame | DecisionFrame) -> list[str]:
 
 
 @contextlib.asynccontextmanager
-async def run_worker(folder: Path, url: str, *, echo: bool) -> AsyncIterator[Process]:
+async def run_worker(
+    folder: Path, url: str, *, echo: bool, credentials: NatsCredentials | None = None
+) -> AsyncIterator[Process]:
     """Run `mcs scheduler` or the echo baseline for the duration of a `with` block."""
     with contextlib.ExitStack() as stack:
         port = reserve_port()
@@ -102,6 +105,9 @@ async def run_worker(folder: Path, url: str, *, echo: bool) -> AsyncIterator[Pro
         if not echo:
             command = [sys.executable, "-m", "mcs", "scheduler", "--nats", url]
             command += ["--metrics-port", str(port.port)]
+        if credentials:
+            command += ["--nats-ca", credentials.tls_ca, "--nats-cert", credentials.tls_cert]
+            command += ["--nats-key", credentials.tls_key]
 
         def ready() -> bool:
             if echo:

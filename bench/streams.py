@@ -23,7 +23,7 @@ ELECTED: Final = {
     "multicluster.admiralty.io/elect": "",
     "multicluster.admiralty.io/clustername": "target",
 }
-MEGABYTES: Final = 200
+MEGABYTES: Final = 100
 LINES: Final = "yes 0123456789012345678901234567890123456789012345678901234567890 | head -c {}"
 
 
@@ -41,7 +41,7 @@ def build_logging_pod(megabytes: int, annotations: dict[str, str]) -> dict[str, 
 
 async def measure(federation: Federation, report: Report, *, short: bool) -> None:
     """Measure the first byte of `kubectl logs`, a short `kubectl exec`, and the log throughput."""
-    megabytes = MEGABYTES // 10 if short else MEGABYTES
+    megabytes = MEGABYTES // 5 if short else MEGABYTES
     binary = str(parts.locate("kubernetes")["kubectl"])
     await federation.planes["target"].kubectl(
         *("create", "rolebinding", "mcs-agent-exec", "--clusterrole=mcs-agent-exec"),
@@ -83,11 +83,18 @@ async def measure(federation: Federation, report: Report, *, short: bool) -> Non
         value, floor = (percentile(took[cluster], 50) for cluster in ("source", "target"))
         report.add(f"{name}, p50", value, "ms", floor)
         report.add(f"{name}, added at p50", value - floor, "ms")
-    rates = {
-        cluster: megabytes / await asyncio.to_thread(time_kubectl, cluster, "logs", "talk")
-        for cluster in ("target", "source")
-    }
-    report.add("logs: throughput", rates["source"], "MB/s", rates["target"])
+    cpu_before_s = {name: agent.cpu_seconds() for name, agent in federation.agents.items()}
+    rounds = 1 if short else 3
+    total_s = {"target": 0.0, "source": 0.0}
+    for cluster in [*total_s] * rounds:
+        total_s[cluster] += await asyncio.to_thread(time_kubectl, cluster, "logs", "talk")
+    total_mb = rounds * megabytes
+    report.add(
+        "logs: throughput", total_mb / total_s["source"], "MB/s", total_mb / total_s["target"]
+    )
+    for name, agent in federation.agents.items():
+        cpu_s = agent.cpu_seconds() - cpu_before_s[name]
+        report.add(f"logs: CPU of the {name}'s agent", 1000 * cpu_s / total_mb, "ms/MB")
 
 
 async def main() -> None:
