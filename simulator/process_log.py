@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from typing import Any, Final, Protocol, TypeVar
@@ -51,7 +52,7 @@ class BreakableConnection(Protocol):
 
 
 class ProcessLog(ABC):
-    """Base class that implements the `EventLog`, `Storage` and `Requests` ports for one process.
+    """Base class that implements the `EventLog`, `Storage` and `MessageBus` ports for one process.
 
     It reports every access to the observer, and tracks which messages the process knows.
     """
@@ -124,6 +125,18 @@ class ProcessLog(ABC):
         """Return the last message on a subject, or None if the subject has no messages."""
         self._observer.read(self._process, subject)
         return await self._execute(lambda: self._log.last(stream, subject))
+
+    async def publish(self, subject: str, data: bytes) -> None:  # noqa: ARG002 (required by the port)
+        """Fail, because only the tunnel publishes messages, and no simulated user opens one."""
+        raise NotImplementedError(f"the simulator does not deliver messages on {subject}")
+
+    async def subscribe(
+        self,
+        subject: str,  # noqa: ARG002 (required by the port)
+        receive: Callable[[str, bytes], None],  # noqa: ARG002 (required by the port)
+    ) -> Callable[[], Awaitable[None]]:
+        """Accept a subscription, which receives nothing because nothing is published."""
+        return functools.partial(asyncio.sleep, 0)
 
     @abstractmethod
     async def trim(self, stream: Stream, first: int) -> None:
