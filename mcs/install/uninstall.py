@@ -33,6 +33,7 @@ from mcs.kubernetes.admission.agent_policies import COPIES_ROLE
 from mcs.kubernetes.admission.policies import ADMISSION_API
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import (
+    CLAIMS,
     CONFIG_MAPS,
     LEASES,
     NAMESPACES,
@@ -50,6 +51,7 @@ from mcs.kubernetes.kinds import (
 )
 from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES, GATEWAY_MANAGER, MANAGED_BY_LABEL
 from mcs.kubernetes.objects.task_results import RESULTS_ROLE
+from mcs.kubernetes.objects.tenancy import CREATED_FOR_LABEL, build_opening_labels, get_creator
 from mcs.kubernetes.ownership import PodRole, classify_pod, find_hold, is_ungated
 from mcs.names import (
     EXEC_ROLE,
@@ -180,6 +182,7 @@ async def _remove(site: InstallationSite, progress: InstallProgress) -> None:
     virtual_node_pods = [*pods[PodRole.PROXY], *pods[PodRole.FOREIGN]]
     await delete_and_wait(site, PODS, virtual_node_pods, progress, grace_s=0)
     await _delete_namespaces(site, [TEST_NAMESPACE], progress)
+    await remove_created_namespaces(site, progress)
     await _delete_manifests(site, objects, progress)
     enabled = (await site.api.list(NAMESPACES, labels=NAMESPACE_LABEL)).items
     unused = [
@@ -193,6 +196,27 @@ async def _remove(site: InstallationSite, progress: InstallProgress) -> None:
     names = {each.metadata.name for each in enabled}
     await site.apply(map(build_namespace, sorted(names.difference(unused))))
     progress.done(f"Removed mcs from {site.name}")
+
+
+async def remove_created_namespaces(site: InstallationSite, progress: InstallProgress) -> None:
+    """Delete the namespaces that the agent created for other clusters, unless they are in use.
+
+    A namespace with pods or claims becomes an ordinary namespace. It keeps its quota and policies,
+    and a later installation neither opens nor deletes it.
+    """
+    bindings = (await site.api.list(ROLE_BINDINGS, labels=CREATED_FOR_LABEL)).items
+    await delete_and_wait(site, ROLE_BINDINGS, bindings, progress)
+    unused = []
+    for namespace in (await site.api.list(NAMESPACES, labels=CREATED_FOR_LABEL)).items:
+        name = namespace.metadata.name
+        contents = [await site.api.list(kind, namespace=name) for kind in (PODS, CLAIMS)]
+        if not any(each.items for each in contents):
+            unused.append(name)
+            continue
+        labels = dict.fromkeys(build_opening_labels(get_creator(namespace)))
+        await site.api.patch(NAMESPACES, name, {"metadata": {"labels": labels}})
+        progress.warn(f"Kept namespace {name} in {site.name}, because it has pods or volume claims")
+    await _delete_namespaces(site, unused, progress)
 
 
 def _list_agent_created_kinds(keys: Keys) -> list[tuple[Kind[Any], str]]:

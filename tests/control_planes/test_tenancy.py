@@ -5,18 +5,24 @@ All tests share one federation and one policy. c1 is the source, and c2 is the t
 
 import asyncio
 import copy
+import json
+import re
 
 import msgspec
 import pytest
 
+from mcs.deployment.tenancy import build_tenancy_policy
+from mcs.kubernetes.admission.namespace_policies import NAMESPACE_POLICY_NAMES
 from mcs.kubernetes.objects.tenancy import (
     CREATED_FOR_LABEL,
     NamespaceTemplate,
     build_namespace_manifest,
     build_template_objects,
 )
+from mcs.names import Keys
 from tests.attacks.conftest import refused
 from tests.control_planes.pods import DOMAIN, condition, path, plain, pod, template
+from tests.docs.pages import read_page
 from tools.cluster.api import ApiError
 from tools.federation import Federation
 from tools.polling import WaitTimeout, retry
@@ -287,6 +293,24 @@ async def test_an_agents_token_cannot_skip_or_weaken_the_objects_of_a_template(f
 async def test_the_api_server_refuses_an_invalid_policy(federation, policy, message):
     with pytest.raises(ApiError, match=message):
         await federation.planes["c2"].api.create(f"{POLICIES}?dryRun=All", policy)
+
+
+async def test_the_api_server_accepts_the_policies_of_the_manual_and_of_an_installation(federation):
+    page = read_page("administration/tenancy-policy.md")
+    policies = re.findall(r"```yaml\n(.*?)```", page, re.DOTALL)
+    assert policies
+
+    for text in *policies, json.dumps(build_tenancy_policy(["ci-*"], Keys())):
+        await federation.planes["c2"].kubectl("apply", "--dry-run=server", "-f", "-", stdin=text)
+
+
+async def test_the_admission_policies_of_the_templates_have_no_type_errors(federation):
+    for name in NAMESPACE_POLICY_NAMES:
+        policy = await federation.planes["c2"].api.wait(
+            f"/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies/{name}",
+            lambda found: found.get("status", {}).get("observedGeneration"),
+        )
+        assert policy["status"].get("typeChecking", {}).get("expressionWarnings") is None
 
 
 @pytest.mark.soak

@@ -1,9 +1,12 @@
 """Tests for the cleanup of pods that keep running after mcs is uninstalled."""
 
+from unittest.mock import Mock
+
 from mcs.adapters.process.clock import SystemClock
 from mcs.install.sites import InstallationSite
-from mcs.install.uninstall import remove_pod_finalizers
-from mcs.kubernetes.kinds import PODS
+from mcs.install.uninstall import remove_created_namespaces, remove_pod_finalizers
+from mcs.kubernetes.kinds import CLAIMS, NAMESPACES, PODS
+from mcs.kubernetes.objects.tenancy import NamespaceTemplate, build_namespace_manifest
 from mcs.names import Keys
 from mcs.testing.api_server.cluster import MemoryCluster
 
@@ -24,3 +27,17 @@ async def test_uninstall_removes_the_mcs_finalizer_from_all_pods():
     opened = await cluster.get(PODS, "opened", namespace="default")
     assert opened.metadata.finalizers == ("x/y",)
     assert await cluster.get(PODS, "plain", namespace="default") == plain
+
+
+async def test_uninstall_deletes_created_namespaces_unless_they_hold_data():
+    cluster, progress = MemoryCluster("c2", SystemClock()), Mock()
+    for name in "ci-empty", "ci-data":
+        await cluster.create(NAMESPACES, build_namespace_manifest(name, "c1", NamespaceTemplate()))
+    await cluster.create(CLAIMS, {"metadata": {"name": "data"}}, namespace="ci-data")
+
+    await remove_created_namespaces(InstallationSite("c2", "kind-c2", cluster), progress)
+
+    left = {each.metadata.name: each for each in (await cluster.list(NAMESPACES)).items}
+    assert left.keys() == {"ci-data", "default", "kube-system", "kube-node-lease"}
+    assert "multicluster-scheduler" not in str(left["ci-data"].metadata.labels)
+    assert "Kept namespace ci-data" in progress.warn.call_args.args[0]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from mcs.decisions.namespace_rules import check_namespace_on_demand
 from mcs.install.checks.agent import (
     NEEDS_HEARTBEAT,
     NEEDS_INSTALLATION,
@@ -24,6 +25,7 @@ from mcs.kubernetes.kinds import ROLES
 from mcs.kubernetes.objects.referenced_objects import source_may_use_object
 from mcs.kubernetes.objects.task_results import RESULTS_ROLE
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS, format_virtual_node_name
+from mcs.projections.equivalence import EquivalenceKey
 
 _ENABLED: Final = f"{NAMESPACE_LABEL}={NAMESPACE_ENABLED}"
 
@@ -33,12 +35,23 @@ def _format_label_command(facts: ClusterFacts, cluster: str, namespace: str, lab
     return format_kubectl_command(context, "label", "namespace", namespace, label)
 
 
+def _list_namespaces_that_need_labels(facts: ClusterFacts) -> Iterator[str]:
+    """Yield the enabled namespaces of a source, except those that a target creates on demand."""
+    state = facts.state
+    for namespace in facts.list_enabled_namespaces():
+        pods = EquivalenceKey(facts.name, namespace, "", b"")
+        if state is None or not any(
+            check_namespace_on_demand(state, pods, name) is True for name in facts.list_targets()
+        ):
+            yield namespace
+
+
 def _check_namespace_labels(facts: ClusterFacts) -> Iterator[HealthProblem]:
     """Report namespaces that are enabled for mcs in a source but not in a target, or vice versa."""
     others = [name for name in facts.list_targets() if name != facts.name]
     if not facts.is_source or not others:
         return
-    for namespace in facts.list_enabled_namespaces():
+    for namespace in _list_namespaces_that_need_labels(facts):
         if not facts.find_targets_with_enabled_namespace(namespace):
             yield HealthProblem(
                 f"namespace {namespace} has the label {_ENABLED} only in this cluster, so its pods "
@@ -61,7 +74,7 @@ def _check_allowed_sources(facts: ClusterFacts) -> Iterator[HealthProblem]:
     """Report namespaces that mcs is enabled for, but whose pods no target accepts."""
     if not facts.is_source:
         return
-    for namespace in facts.list_enabled_namespaces():
+    for namespace in _list_namespaces_that_need_labels(facts):
         targets = facts.find_targets_with_enabled_namespace(namespace)
         if targets and not any(
             source_may_use_object(facts.name, value) for value in targets.values()

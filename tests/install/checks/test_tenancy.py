@@ -1,0 +1,33 @@
+"""Tests for the checks that concern a target's TenancyPolicy."""
+
+import pytest
+
+from tests.decisions.test_namespace_rules import rule
+from tests.install.checks.test_agent import joined, problems
+
+
+@pytest.mark.parametrize(
+    ("entry", "text", "is_warning"),
+    [
+        (rule("c2", problem="bad amount"), "admits no pods: bad amount", False),
+        (rule("c7"), "no other cluster", True),
+        (rule("ALL", priority_classes=("btach",)), "PriorityClass btach", True),
+        (rule("c2", node_pools=("sopt",)), "node pool sopt", True),
+    ],
+)
+def test_a_mistake_in_the_policy_is_reported(entry, text, is_warning):
+    world = joined()
+    world.capacity("c1", entry)
+
+    problem = problems(world)["tenancy-policy"]
+
+    assert (text in problem.text, problem.warning) == (True, is_warning)
+
+
+def test_a_namespace_that_a_target_will_create_needs_no_label_there():
+    world, labels = joined(), {"ci-1": {"multicluster-scheduler": "enabled"}}
+    assert "namespace-labels" in problems(world, labels=labels)
+
+    world.capacity("c2", rule(patterns=("ci-*",), max_namespaces=1))
+
+    assert problems(world, labels=labels) == {}
