@@ -11,11 +11,8 @@ from mcs.install.checks.cluster_facts import ClusterFacts
 from mcs.install.checks.federation import FEDERATION_CHECKS
 from mcs.install.checks.nats import NATS_CHECKS
 from mcs.install.checks.placement import PLACEMENT_CHECKS
-<<<<<<< HEAD
 from mcs.install.checks.relay_access import RELAY_ACCESS_CHECK
-=======
 from mcs.install.checks.tenancy import TENANCY_CHECK
->>>>>>> 338f68d5 (Check, uninstall and document the TenancyPolicy)
 from mcs.install.checks.webhook import WEBHOOK_CHECKS
 
 CLUSTER_CHECKS: Final[tuple[HealthCheckDefinition[ClusterFacts], ...]] = (
@@ -23,11 +20,8 @@ CLUSTER_CHECKS: Final[tuple[HealthCheckDefinition[ClusterFacts], ...]] = (
     *AGENT_CHECKS,
     *WEBHOOK_CHECKS,
     *PLACEMENT_CHECKS,
-<<<<<<< HEAD
     RELAY_ACCESS_CHECK,
-=======
     TENANCY_CHECK,
->>>>>>> 338f68d5 (Check, uninstall and document the TenancyPolicy)
 )
 
 ALL_CHECKS: Final[tuple[HealthCheckDefinition[Any], ...]] = (
