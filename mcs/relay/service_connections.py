@@ -46,6 +46,7 @@ ENDED_LINGER_S: Final = 10.0
 # A deleted proxy stays until its target reports the end of the delegate. A target that withholds
 # this report keeps its access only for this long after the end of the grace period.
 OVERDUE_S: Final = 60.0
+CLEANUP_INTERVAL_S: Final = 60.0
 CONNECT_TIMEOUT_S: Final = 5.0
 _NOT_RUNNING: Final = "pod not running"
 
@@ -128,9 +129,21 @@ class ServiceConnector:
                 tasks.create_task(part.run())
             await self._placements.wait_until_caught_up()
             self._has_read_log.set()
+            tasks.create_task(self._forget_ended_placements())
             while True:
                 await self._context.clock.sleep(RECHECK_S)
                 self._recheck_sessions()
+
+    async def _forget_ended_placements(self) -> None:
+        """Keep the ledger from growing with every pod that this source has ever had."""
+        ledger = self._placements.ledger
+        while True:
+            await self._context.clock.sleep(CLEANUP_INTERVAL_S)
+            for uid in list(ledger.by_proxy):
+                live = ledger.get_live_placement(uid)
+                # A record without a decision comes from a late event about a forgotten placement.
+                if (live is None or not live.decided) and self._context.pods.get(uid) is None:
+                    ledger.remove_placements_of_proxy(uid)
 
     async def _connect(self, target: str, payload: bytes) -> DuplexConnection:
         """Authorize a target's request, and return a connection to a backend.

@@ -8,13 +8,21 @@ import pytest
 
 from mcs.errors import Refused, Unavailable
 from mcs.events.decisions import PodPlaced
+from mcs.events.observations import DelegateGone
+from mcs.events.subjects import delegate_channel
 from mcs.kubernetes.kinds import NAMESPACES, NETWORK_POLICIES, PODS, SERVICES
 from mcs.kubernetes.objects.alias_services import build_alias_manifest
 from mcs.kubernetes.objects.open_services import API_SERVER, ServiceName
 from mcs.relay.alias_listeners import AliasListeners
 from mcs.relay.context import RelayContext
 from mcs.relay.relay import Relay
-from mcs.relay.service_connections import ENDED_LINGER_S, OVERDUE_S, RECHECK_S, ServiceConnector
+from mcs.relay.service_connections import (
+    CLEANUP_INTERVAL_S,
+    ENDED_LINGER_S,
+    OVERDUE_S,
+    RECHECK_S,
+    ServiceConnector,
+)
 from mcs.relay.service_requests import SERVICE_TOPIC, ServiceConnectRequest
 from mcs.runtime.counters import COUNTERS
 from mcs.settings import SOURCE, TARGET, RelaySettings
@@ -62,6 +70,7 @@ class Relays:
         self.contexts = {name: self._build_context(name) for name in ("c1", "c2", "c3")}
         self.source, self.target = self.contexts["c1"].cluster, self.contexts["c2"].cluster
         self.stack = contextlib.AsyncExitStack()
+        self.controllers = {}
 
     def _build_context(self, name):
         bus, clock = self.log.broker.connect(), self.log.clock
@@ -86,7 +95,10 @@ class Relays:
         await self.add_delegate("delegate", CLIENT)
         await self.target.create(NAMESPACES, {"metadata": {"name": "mcs-system"}})
         await self.add_alias(DB)
-        relays = [Relay(context, CONTROLLERS) for context in self.contexts.values()]
+        relays = [
+            Relay(context, self.controllers.get(name, CONTROLLERS))
+            for name, context in self.contexts.items()
+        ]
         await self.stack.enter_async_context(running(*relays))
         return self
 
@@ -96,8 +108,15 @@ class Relays:
     async def place(self, name, **fields):
         uid = await create_pod(self.source, name, labels={"app": "client"}, nodeName="mcs-c2")
         placed = PodPlaced(
-            placement=f"{uid}.1", uid=uid, source="c1", target="c2",
-            namespace="default", name=name, delegate=name, digest="", node="n",
+            placement=f"{uid}.1",
+            uid=uid,
+            source="c1",
+            target="c2",
+            namespace="default",
+            name=name,
+            delegate=name,
+            digest="",
+            node="n",
             **fields,
         )
         self.log.decide(placed, target="c2", source="c1")
@@ -379,3 +398,19 @@ async def test_a_terminating_pod_may_connect_but_not_long_after_its_grace_period
 
         await asyncio.sleep(OVERDUE_S + 2)
         assert await relays.greet() == "reset"
+
+
+async def test_the_relay_forgets_a_placement_only_after_both_its_delegate_and_its_proxy_are_gone():
+    relays = Relays()
+    connector = ServiceConnector(relays.contexts["c1"])
+    relays.controllers = {"c1": [(SOURCE, lambda _: connector.run())]}
+    async with relays:
+        gone = DelegateGone(
+            placement=f"{await relays.place('ended')}.1", namespace="default", name="ended"
+        )
+        relays.log.observe("c2", delegate_channel("c1"), gone)
+        await relays.source.delete(PODS, "ended", namespace="default", grace_s=0)
+        await asyncio.sleep(CLEANUP_INTERVAL_S + 1)
+
+        assert list(connector._placements.ledger.by_proxy) == [relays.proxy]
+        assert await relays.greet() == "db-0"

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from functools import partial
 
 from tools.cluster import kubelet
-from tools.installation import browser, debian_packages, parts, python_tools
+from tools.installation import browser, debian_packages, parts, postgresql, python_tools
 from tools.servers import docker_engine, prometheus
 
 # This maps each program to the Debian package that provides it.
@@ -36,6 +36,7 @@ _INSTALLERS: dict[str, Callable[[], object]] = {
     "chromium": browser.locate_chromium,
     "containerd": kubelet.install,
     "docker": docker_engine.ensure_running,
+    "postgresql": postgresql.locate,
     "prometheus": partial(prometheus.locate, "prometheus"),
 }
 

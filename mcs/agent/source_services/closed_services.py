@@ -44,7 +44,7 @@ SERVICE_NOT_OPEN: Final = "ServiceNotOpen"
 # The limits for one pod.
 MAX_WARNINGS: Final = 3
 MAX_CONFIG_MAPS: Final = 4
-MAX_NAMESPACES: Final = 4
+MAX_OTHER_NAMESPACES: Final = 8
 # New pods are checked together after this delay. By then, `kubectl apply` has also created the
 # Services that follow a workload in its file.
 BATCH_S: Final = 3.0
@@ -70,14 +70,16 @@ class ClosedServiceFinder:
         names = [item.name for item in list_pod_dependencies(spec) if item.kind == CONFIG_MAP]
         for name in names[:MAX_CONFIG_MAPS]:
             references |= await self._read_once(self._search_config_map, namespace, name) or set()
-        others = sorted({item.service.namespace for item in references} - {namespace})
         # Most other candidates are parts of ordinary domain names, such as `com` or `io`.
-        labels = await self._read_once(self._list_namespace_labels) if references else None
-        existing = [name for name in (namespace, *others) if name in (labels or {})]
+        others = sorted({item.service.namespace for item in references} - {namespace})
+        candidates = {namespace, *others[:MAX_OTHER_NAMESPACES]}
         closed: dict[tuple[str, str], Service] = {}
         for reference in sorted(references):
             key = reference.service
-            if labels is None or key.namespace not in existing[:MAX_NAMESPACES]:
+            if key.namespace not in candidates:
+                continue
+            labels = await self._read_once(self._get_namespace_labels, key.namespace)
+            if labels is None:
                 continue
             service = (await self._read_once(self._list_services, key.namespace) or {}).get(
                 key.name
@@ -85,7 +87,7 @@ class ClosedServiceFinder:
             if (
                 service is not None
                 and _has_port(service, reference.port)
-                and not _is_open(service, labels[key.namespace], target)
+                and not _is_open(service, labels, target)
             ):
                 closed[key.namespace, key.name] = service
         return list(closed.values())
@@ -103,9 +105,8 @@ class ClosedServiceFinder:
         content = await self._cluster.read(CONFIG_MAPS, name, namespace=namespace)
         return find_service_references(join_config_map(get_dict(content, "data")), namespace)
 
-    async def _list_namespace_labels(self) -> dict[str, Mapping[str, str]]:
-        items = (await self._cluster.list(NAMESPACES)).items
-        return {item.metadata.name: item.metadata.labels or {} for item in items}
+    async def _get_namespace_labels(self, name: str) -> Mapping[str, str]:
+        return (await self._cluster.get(NAMESPACES, name)).metadata.labels or {}
 
     async def _list_services(self, namespace: str) -> dict[str, Service]:
         items = (await self._cluster.list(SERVICES, namespace=namespace)).items

@@ -325,6 +325,28 @@ async def test_services_that_select_the_peers_of_a_pod_stay_copies():
         assert names["head"].selector["role"] == "head"
 
 
+async def test_a_service_of_the_same_owner_is_left_to_a_peer_that_does_not_exist_yet(monkeypatch):
+    owner = {"apiVersion": "ray.io/v1", "kind": "RayCluster", "name": "ray", "uid": "ray"}
+    owned = {"ownerReferences": [owner]}
+    async with Clusters().running() as pair:
+        create = pair.source.cluster.create
+
+        async def create_with_owner(kind, manifest, **options):
+            return await create(
+                kind, manifest | {"metadata": manifest["metadata"] | owned}, **options
+            )
+
+        await pair.serve("unrelated", clusterIP="None")
+        monkeypatch.setattr(pair.source.cluster, "create", create_with_owner)
+        await pair.serve("head", clusterIP="None")
+        await pair.serve("local", clusterIP="None")
+        await set_endpoints(pair.source.cluster, "local", [build_endpoint("10.2.0.1", "other")])
+
+        hosts = get_hosts(await pair.start_pod())
+
+        assert hosts.keys() & {"head", "local", "unrelated"} == {"local", "unrelated"}
+
+
 async def test_an_alias_outlives_its_service_and_a_new_agent_until_its_last_pod_has_ended():
     async with Clusters().running() as pair:
         await pair.serve()
