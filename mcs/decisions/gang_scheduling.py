@@ -15,6 +15,7 @@ from typing import NamedTuple
 import msgspec
 
 from mcs.decisions.capacity.selection import ClusterSelector, NodeChoice
+from mcs.decisions.capacity.source_limits import LimitedGangCapacity
 from mcs.decisions.gang_capacity import FreeGangCapacity
 from mcs.decisions.gang_placement import (
     GangCapacity,
@@ -27,7 +28,6 @@ from mcs.decisions.gang_placement import (
 from mcs.decisions.preemption import PreemptionPlanner
 from mcs.decisions.retry_order import list_search_stages
 from mcs.decisions.scale_up import may_scale_up
-from mcs.decisions.source_limits import LimitedGangCapacity
 from mcs.events.decisions import Fits, GroupIncomplete, GroupTooLarge, PodPlaced
 from mcs.events.frames import SCHEMA_WITH_GUARANTEE
 from mcs.events.groups import GangStart

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
-from mcs.decisions.source_limits import SourceLimits, list_closed_pools_that_fit, sum_gang_requests
+from mcs.decisions.capacity.source_limits import (
+    SourceLimits,
+    list_closed_pools_that_fit,
+    sum_gang_requests,
+)
 from mcs.events.decisions import Excluded, Exclusion, Fits, Verdict
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State

@@ -8,8 +8,7 @@ import contextlib
 
 import pytest
 
-from mcs.decisions import source_limits
-from mcs.decisions.capacity import selection
+from mcs.decisions.capacity import selection, source_limits
 from mcs.errors import Unreachable
 from mcs.events import codec
 from mcs.events.constraints import HOSTNAME_LABEL
@@ -26,7 +25,7 @@ from mcs.kubernetes.kinds import (
 from mcs.kubernetes.nodes.karpenter_pools import KARPENTER_POOLS
 from mcs.kubernetes.objects.tenancy import CREATED_FOR_LABEL, get_tenancy_policy_kind
 from mcs.names import OPEN_NAMESPACE
-from mcs.ports import Stream
+from mcs.ports import Patch, Stream
 from tests.agent.test_controllers import Federation
 from tests.support.members import KEYS
 from tools.polling import eventually
@@ -192,3 +191,30 @@ async def test_the_executor_refuses_a_scale_up_of_a_closed_pool(monkeypatch):
         assert "scale up the pool gpus" in (await eventually(lambda: list_rejections(world)))[0]
         (delegate,) = await eventually(lambda: world.target.objects(PODS))
         assert "'operator': 'In', 'values': ['n1']" in str(delegate["spec"]["affinity"])
+
+
+async def test_a_resize_cannot_exceed_a_limit():
+    async def resize(cpu):
+        spec = {"containers": [{"name": "main", "resources": {"requests": {"cpu": cpu}}}]}
+        await world.source.patch(
+            *(PODS, "a", {"spec": spec}),
+            namespace="default",
+            subresource="resize",
+            type=Patch.STRATEGIC,
+        )
+
+    def get_cpu():
+        return world.target.objects(PODS)[0]["spec"]["containers"][0]["resources"]["requests"][
+            "cpu"
+        ]
+
+    async with run_with_policy(limits={"cpu": 1}) as world:
+        await submit(world, "default")
+        await world.shows("Running")
+
+        await resize("900m")
+        await eventually(lambda: get_cpu() == "900m")
+        await resize("2")
+
+        await eventually(lambda: "exceeded the cpu limit" in str(world.source.objects(PODS)))
+        assert get_cpu() == "900m"

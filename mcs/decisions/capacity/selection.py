@@ -24,6 +24,7 @@ from mcs.decisions.capacity.scores import (
     ClusterRanking,
     ClusterScores,
 )
+from mcs.decisions.capacity.source_limits import SourceLimits, list_closed_pools
 from mcs.decisions.node_fit import fits_empty_node
 from mcs.decisions.policies.candidates import Scoring
 from mcs.decisions.policies.preferring import POINTS, NodeAffinityBonusPolicy
@@ -31,7 +32,6 @@ from mcs.decisions.policies.registry import parse_policy_or_default
 from mcs.decisions.policies.sums import ReplicaScoreFormula, to_replica_score_formula
 from mcs.decisions.runtime_classes import RuntimeClassResolver, resolve_runtime_class
 from mcs.decisions.scale_up import get_log_time_unix_s, list_unmet_priority_cutoffs
-from mcs.decisions.source_limits import SourceLimits, list_closed_pools
 from mcs.events.constraints import Constraints, NodeSelectorTerm, Requirement
 from mcs.events.decisions import Excluded, Exclusion, Fits
 from mcs.kubernetes.objects.dependencies import PRIORITY_CLASS

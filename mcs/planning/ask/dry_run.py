@@ -15,9 +15,9 @@ from typing import Final
 import msgspec
 
 from mcs.decisions.capacity.selection import ClusterSelector, NodeChoice
+from mcs.decisions.capacity.source_limits import could_fit_limits
 from mcs.decisions.node_fit import fits_empty_node
 from mcs.decisions.runtime_classes import resolve_runtime_class
-from mcs.decisions.source_limits import could_fit_limits
 from mcs.errors import BadSettings
 from mcs.events.decisions import (
     Excluded,
