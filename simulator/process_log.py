@@ -126,7 +126,7 @@ class ProcessLog(ABC):
         self._observer.read(self._process, subject)
         return await self._execute(lambda: self._log.last(stream, subject))
 
-    async def publish(self, subject: str, data: bytes) -> None:  # noqa: ARG002 (required by the port)
+    async def publish(self, subject: str, data: bytes) -> None:
         """Fail, because only the tunnel publishes messages, and no simulated user opens one."""
         raise NotImplementedError(f"the simulator does not deliver messages on {subject}")
 
