@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
 import msgspec
 
 from mcs.adapters.http.webhook_certificates import CertificateAuthority
-from mcs.adapters.http.webhook_server import WebhookServer
+from mcs.adapters.http.webhook_server import ReviewHandler, WebhookServer
 from mcs.adapters.process.clock import SystemClock
 from mcs.agent.peers.evictions import EvictionAdmissionHandler
 from mcs.agent.webhook.certificates import CertificateSecret
+from mcs.agent.webhook.implied_election import fetch_child_annotations, is_in_elected_namespace
 from mcs.agent.webhook.log_budget import EventLogRateLimiter
 from mcs.agent.webhook.registration import WebhookRegistration
 from mcs.agent.webhook.runtime_classes import fetch_class_labels
@@ -21,10 +23,13 @@ from mcs.agent.webhook.webhook import WebhookController
 from mcs.agent.webhook.workloads import WorkloadAdmissionHandler
 from mcs.errors import BadSettings
 from mcs.kubernetes.admission.hints import review_annotation_mistakes
+from mcs.kubernetes.admission.implied_election import choose_namespace_annotations
 from mcs.kubernetes.admission.pod_review import review_pod
 from mcs.kubernetes.admission.registration import (
+    CHILDREN_PATH,
     EVICTION_PATH,
     HINTS_PATH,
+    NAMESPACE_PATHS,
     PODS_PATH,
     RESULTS_PATH,
     WORKLOADS_PATH,
@@ -32,6 +37,7 @@ from mcs.kubernetes.admission.registration import (
     WebhookUrl,
 )
 from mcs.kubernetes.admission.result_review import review_argo_task_result
+from mcs.kubernetes.json_data import Json
 from mcs.names import Keys
 from mcs.ports import Cluster
 from mcs.settings import TARGET, AgentSettings
@@ -94,33 +100,24 @@ async def start_webhook(
     Raises:
         BadSettings: The webhook URL is invalid.
     """
-    keys, budget = Keys(settings.domain), EventLogRateLimiter(SystemClock(), webhook.log_budget)
-    local_target = _get_local_target(settings)
-
-    async def admit(body: bytes) -> tuple[int, bytes]:
-        unavailable_reason = "" if webhook.refuse_while_away else await check_availability()
-        return review_pod(
-            body,
-            keys,
-            budget.charge_or_get_denial,
-            home=local_target,
-            labels=await labels(),
-            away=unavailable_reason,
-            class_labels=await fetch_class_labels(cluster, body),
-        )
+    keys = Keys(settings.domain)
 
     async def review_result(body: bytes) -> tuple[int, bytes]:
         return review_argo_task_result(body)
 
     async def serve_hints(body: bytes) -> tuple[int, bytes]:
-        return review_annotation_mistakes(body, keys, await labels())
+        # Most objects with a setting for mcs also have the annotation, which spares the lookup.
+        elects = keys.elect_annotation.encode() not in body and await is_in_elected_namespace(
+            cluster, body, keys
+        )
+        return review_annotation_mistakes(body, keys, await labels(), namespace_elects=elects)
 
     evictions = EvictionAdmissionHandler(settings.cluster, cluster, keys)
     workloads = WorkloadAdmissionHandler(
         settings.cluster, cluster, settings.joined_networks, keys, has_relay=settings.relay
     )
     handlers = {
-        PODS_PATH: admit,
+        **_build_pod_handlers(cluster, settings, webhook, check_availability, labels),
         EVICTION_PATH: evictions.review,
         RESULTS_PATH: review_result,
         WORKLOADS_PATH: workloads.review,
@@ -131,6 +128,42 @@ async def start_webhook(
     await stack.enter_async_context(server)
     controller = WebhookController(server, certificates, registration, SystemClock())
     return AdmissionWebhooks(evictions, controller, registration)
+
+
+def _build_pod_handlers(
+    cluster: Cluster,
+    settings: AgentSettings,
+    webhook: WebhookSettings,
+    check_availability: Callable[[], Awaitable[str]],
+    labels: Callable[[], Awaitable[Mapping[str, str]]],
+) -> dict[str, ReviewHandler]:
+    """Build the handlers that turn pods into proxies, by path (see `start_webhook`)."""
+    keys, budget = Keys(settings.domain), EventLogRateLimiter(SystemClock(), webhook.log_budget)
+
+    async def admit(
+        body: bytes, imply: Callable[[Json], Mapping[str, str]] | None = None
+    ) -> tuple[int, bytes]:
+        unavailable_reason = "" if webhook.refuse_while_away else await check_availability()
+        return review_pod(
+            body,
+            keys,
+            budget.charge_or_get_denial,
+            home=_get_local_target(settings),
+            labels=await labels(),
+            away=unavailable_reason,
+            class_labels=await fetch_class_labels(cluster, body),
+            imply=imply,
+        )
+
+    async def admit_child(body: bytes) -> tuple[int, bytes]:
+        annotations = await fetch_child_annotations(cluster, body, keys)
+        return await admit(body, lambda _: annotations)
+
+    handlers: dict[str, ReviewHandler] = {PODS_PATH: admit, CHILDREN_PATH: admit_child}
+    for scope, path in NAMESPACE_PATHS.items():
+        choose = partial(choose_namespace_annotations, scope=scope, keys=keys)
+        handlers[path] = partial(admit, imply=choose)
+    return handlers
 
 
 def build_webhook_registration(

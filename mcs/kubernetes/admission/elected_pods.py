@@ -16,6 +16,7 @@ import msgspec
 from mcs.errors import BadGroup, BadManifest
 from mcs.events.groups import Group
 from mcs.kubernetes.admission.hints import list_hints
+from mcs.kubernetes.admission.implied_election import IMPLIED_VALUES
 from mcs.kubernetes.admission.not_elected import has_elect_annotation
 from mcs.kubernetes.admission.review_response import RequestingUser
 from mcs.kubernetes.cluster_labels import excludes_cluster, needs_cluster_labels
@@ -46,7 +47,7 @@ from mcs.kubernetes.status.mirrored_values import MAX_ANNOTATION_BYTES
 from mcs.names import GATE, SCHEDULER_NAME, VIRTUAL_NODE_PREFIX, Keys, format_waiting_mark
 
 _TOO_LARGE: Final = 413
-_INVALID: Final = 422
+INVALID: Final = 422
 _RESERVED_ANNOTATION_BYTES: Final = 2048
 """The space that mcs needs for the annotations that it adds to a pod or to its delegate."""
 _LIFETIME_LOG_BYTES: Final = 3000
@@ -118,7 +119,7 @@ def admit_pod(
     try:
         user_spec = _recover_user_spec(spec, annotations, keys)
     except BadManifest as error:
-        return PodRefusal(message=_describe_incomplete_copy(name, error, keys), code=_INVALID)
+        return PodRefusal(message=_describe_incomplete_copy(name, error, keys), code=INVALID)
     pinned_to = annotations.get(keys.clustername_annotation, "").strip()
     may_stay = (
         bool(home) and pinned_to in {"", home} and not needs_cluster_labels(user_spec, labels)
@@ -127,7 +128,7 @@ def admit_pod(
         pinned_to not in {"", home} or excludes_cluster(user_spec, labels)
     )
     if is_excluded and user_spec.get("nodeName") and has_elect_annotation(annotations, keys):
-        return PodRefusal(message=_describe_excluded_node(name, user_spec, home), code=_INVALID)
+        return PodRefusal(message=_describe_excluded_node(name, user_spec, home), code=INVALID)
     trusted = (creator or RequestingUser()).to_annotations(keys)
     reason = _explain_not_elected(metadata, user_spec.get("nodeName"), keys)
     if may_stay and keys.group_size_annotation not in annotations:
@@ -163,7 +164,7 @@ def _admit_as_proxy(
     try:
         group = parse_pod_group(user_pod, keys)
     except BadGroup as error:
-        return PodRefusal(message=f"pod {name}: {error}", code=_INVALID)
+        return PodRefusal(message=f"pod {name}: {error}", code=INVALID)
     wanted, aside = (add_gate(user_spec), {}) if may_stay else build_proxy_spec(user_spec)
     unsized_group = find_native_group_name(user_pod) if group is None else ""
     return PodAdmission(
@@ -202,17 +203,7 @@ def _admit_update(
     old_spec = cast(Json, old.get("spec") or {})
     annotations = cast(dict[str, str], metadata.get("annotations") or {})
     old_annotations = cast(Json, cast(Json, old.get("metadata") or {}).get("annotations") or {})
-    trusted = {
-        key: str(old_annotations[key])
-        for key in keys.get_creator_annotation_keys()
-        if key in old_annotations
-    }
-    if keys.placement_annotation in old_annotations:
-        # Accept the update's value of the placement annotation. This is safe, because a separate
-        # admission policy allows only the agent to change that annotation.
-        trusted[keys.placement_annotation] = annotations.get(
-            keys.placement_annotation, str(old_annotations[keys.placement_annotation])
-        )
+    trusted = _select_annotations_to_keep(annotations, old_annotations, keys)
     if has_gate(old_spec) or not (is_proxy_spec(spec) or _was_proxy(old, keys)):
         annotation_patch = tuple(
             _patch_annotations(metadata, trusted, remove=keys.get_creator_annotation_keys())
@@ -232,7 +223,7 @@ def _admit_update(
     except BadManifest as error:
         return PodRefusal(
             message=_describe_incomplete_copy(_format_pod_name(metadata, namespace), error, keys),
-            code=_INVALID,
+            code=INVALID,
         )
     decoded_spec = _decode_with_spec(pod, user_spec).spec
     if problem := check_observation_size(
@@ -260,6 +251,28 @@ def _admit_update(
             *_patch_spec(spec, omit_merged_tolerations(wanted, old_spec)),
         ),
     )
+
+
+def _select_annotations_to_keep(
+    annotations: Mapping[str, str], old_annotations: Json, keys: Keys
+) -> dict[str, str]:
+    """Return the annotations that mcs has added to a pod, and that an update must not remove."""
+    trusted = {
+        key: str(old_annotations[key])
+        for key in keys.get_creator_annotation_keys()
+        if key in old_annotations
+    }
+    if keys.placement_annotation in old_annotations:
+        # Accept the update's value of the placement annotation. This is safe, because a separate
+        # admission policy allows only the agent to change that annotation.
+        trusted[keys.placement_annotation] = annotations.get(
+            keys.placement_annotation, str(old_annotations[keys.placement_annotation])
+        )
+    elect = old_annotations.get(keys.elect_annotation)
+    # The user's manifest lacks this annotation, so `kubectl replace` would remove it.
+    if elect in IMPLIED_VALUES and keys.elect_annotation not in annotations:
+        trusted[keys.elect_annotation] = str(elect)
+    return trusted
 
 
 def _was_proxy(old: Mapping[str, object], keys: Keys) -> bool:

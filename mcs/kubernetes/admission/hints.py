@@ -49,20 +49,26 @@ _MAX_KEYS: Final = 100
 """The maximum number of annotations or labels of an object that are compared with mcs keys."""
 _MIN_SIMILARITY: Final = 0.75
 """The `difflib` ratio from which a key counts as a misspelled mcs key."""
+_NEEDS_ELECT: Final = "does nothing without"
 _OK: Final = 200
 _BAD_REQUEST: Final = 400
 
 
 def review_annotation_mistakes(
-    body: bytes, keys: Keys, cluster_labels: Collection[str] = ()
+    body: bytes, keys: Keys, cluster_labels: Collection[str] = (), *, namespace_elects: bool = False
 ) -> tuple[int, bytes]:
-    """Return the HTTP status and body that allow an AdmissionReview (v1), with any warnings."""
+    """Return the HTTP status and body that allow an AdmissionReview (v1), with any warnings.
+
+    `namespace_elects` says whether the object's namespace elects pods without an annotation.
+    """
     try:
         request = decode_review_request(body)
         warnings = list_hints(request.kind.kind, request.object or {}, keys, cluster_labels)
     except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
         message = f"the body is not a valid AdmissionReview: {error}"
         return _BAD_REQUEST, msgspec.json.encode({"message": message})
+    if namespace_elects:
+        warnings = [text for text in warnings if _NEEDS_ELECT not in text]
     return _OK, encode_review_response(request.uid, warnings=warnings)
 
 
@@ -138,7 +144,7 @@ def _check_pod_metadata(metadata: Json, keys: Keys) -> Iterator[str]:
         if key != meant:
             yield f"annotation {key!r} does nothing: did you mean {meant}?"
         elif keys.elect_annotation not in annotations:
-            yield f"annotation {key} does nothing without {keys.elect_annotation}"
+            yield f"annotation {key} {_NEEDS_ELECT} {keys.elect_annotation}"
     for key, meant in _find_similar_keys(metadata, "labels", keys):
         yield f"label {key!r} does nothing: make it an annotation, {meant}"
 

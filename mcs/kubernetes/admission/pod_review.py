@@ -8,7 +8,7 @@ from typing import Final, cast
 
 import msgspec
 
-from mcs.kubernetes.admission.elected_pods import PodAdmission, PodRefusal, admit_pod
+from mcs.kubernetes.admission.elected_pods import INVALID, PodAdmission, PodRefusal, admit_pod
 from mcs.kubernetes.admission.not_elected import has_elect_annotation
 from mcs.kubernetes.admission.review_response import (
     AdmissionRequest,
@@ -34,6 +34,7 @@ def review_pod(
     labels: Mapping[str, str] = {},
     away: str = "",
     class_labels: str = "",
+    imply: Callable[[Json], Mapping[str, str]] | None = None,
 ) -> tuple[int, bytes]:
     """Return the HTTP status and body that respond to the AdmissionReview (v1) of a pod.
 
@@ -50,9 +51,13 @@ def review_pod(
         away: See `admit_pod`.
         class_labels: The node selector keys that a RuntimeClass gave a new pod (see
             `runtime_classes`).
+        imply: A function that returns the annotations for a new pod without the `elect` annotation
+            (see `implied_election`).
     """
     try:
         request = decode_review_request(body)
+        implied = _add_implied_annotations(request, imply, keys) if imply else None
+        request = request if implied is None else implied
         admit = partial(admit_pod, keys=keys, home=home, labels=labels, away=away)
         decision = _decide(request, admit)
         if class_labels and isinstance(decision, PodAdmission):
@@ -60,6 +65,8 @@ def review_pod(
         if isinstance(decision, PodAdmission) and decision.log_bytes and not request.dry_run:
             reason = over_budget(request.namespace, decision.log_bytes)
             decision = PodRefusal(message=reason, code=_TOO_MANY_REQUESTS) if reason else decision
+        if implied is not None:
+            decision = _complete_implied_election(decision, implied.object or {})
     except (msgspec.DecodeError, UnicodeError) as error:
         return _BAD_REQUEST, _encode_error(f"the body is not a valid AdmissionReview: {error}")
     # These errors mean that the body is valid JSON, but a field of the pod has the wrong type.
@@ -71,6 +78,37 @@ def review_pod(
         case PodRefusal(message=message, code=code):
             refusal: Json = {"message": message, "code": code}
             return _OK, encode_review_response(request.uid, refusal=refusal)
+
+
+def _add_implied_annotations(
+    request: AdmissionRequest, imply: Callable[[Json], Mapping[str, str]], keys: Keys
+) -> AdmissionRequest | None:
+    """Return the request with the annotations that `imply` adds to its pod, or None if none."""
+    pod = request.object or {}
+    metadata = get_dict(pod, "metadata")
+    annotations = get_dict(metadata, "annotations")
+    if request.operation != "CREATE" or keys.elect_annotation in annotations:
+        return None
+    if not (added := imply(pod)):
+        return None
+    metadata = {**metadata, "annotations": {**added, **annotations}}
+    return msgspec.structs.replace(request, object={**pod, "metadata": metadata})
+
+
+def _complete_implied_election(
+    decision: PodAdmission | PodRefusal, annotated: Json
+) -> PodAdmission | PodRefusal:
+    """Return the decision with a patch that adds the implied annotations.
+
+    The pod's user has not asked for mcs, so a pod that exceeds a limit of mcs is admitted as an
+    ordinary pod. Only the pod's own invalid settings for mcs are a reason to refuse it.
+    """
+    if isinstance(decision, PodRefusal):
+        warning = f"the pod is not elected, and runs in this cluster: {decision.message}"
+        return decision if decision.code == INVALID else PodAdmission(warnings=(warning,))
+    annotations = get_dict(get_dict(annotated, "metadata"), "annotations")
+    operation: Json = {"op": "add", "path": "/metadata/annotations", "value": annotations}
+    return msgspec.structs.replace(decision, operations=(operation, *decision.operations))
 
 
 def _decide(

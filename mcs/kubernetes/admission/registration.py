@@ -3,6 +3,7 @@
 Kubernetes calls the webhooks only in namespaces that opted in, and only for:
 
 - new pods with the `elect` annotation, and new copies of proxies
+- new pods that another pod owns, and new pods in namespaces with the `elect` label
 - changes to the spec of a proxy, and updates that overwrite what mcs added to a pod
 - newly elected workloads, and objects with a key that resembles an mcs annotation
 - evictions, and Argo task results that delegates write
@@ -31,10 +32,20 @@ import msgspec
 from mcs.kubernetes.admission.fallback_policy import build_cel_pod_uses_cluster_labels
 from mcs.kubernetes.admission.gate_policies import build_cel_drops_gate_or_finalizer
 from mcs.kubernetes.admission.hints import WORKLOAD_API_GROUPS, build_cel_has_mcs_like_key
+from mcs.kubernetes.admission.implied_election import (
+    CEL_IS_OWNED_BY_POD,
+    CEL_IS_TIED_TO_NODE,
+    CEL_RUNS_TO_COMPLETION,
+    ELECT_ALL,
+    ELECT_JOBS,
+    ELECTED_BY_NAMESPACE,
+    build_elected_namespace_selector,
+)
 from mcs.kubernetes.admission.policies import (
     ADMISSION_API,
     OPTED_IN_SELECTOR,
     build_cel_annotation_changed,
+    build_cel_annotation_value,
     build_cel_has_annotation,
     build_cel_is_elected,
     build_cel_is_gated,
@@ -48,11 +59,15 @@ from mcs.kubernetes.admission.policies import (
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.objects.task_results import INSTANCE_LABEL, MCS_INSTANCE_ID, TASK_RESULTS
+from mcs.kubernetes.pods.inferred_groups import ELECTED_BY_OWNER
 from mcs.names import Keys
 
 WEBHOOK: Final = "mcs-elected-pods"
 """The name of the MutatingWebhookConfiguration."""
 PODS_PATH: Final = "/mutate"
+CHILDREN_PATH: Final = "/children"
+NAMESPACE_PATHS: Final = {ELECT_JOBS: "/elect-jobs", ELECT_ALL: "/elect-all"}
+"""The path for each value of a namespace's `elect` label, which spares the agent a lookup."""
 EVICTION_PATH: Final = "/evict"
 RESULTS_PATH: Final = "/results"
 WORKLOADS_PATH: Final = "/workloads"
@@ -156,6 +171,7 @@ def build_webhook_configuration(
     if source:
         pods_path = PODS_PATH + suffix
         webhooks += _build_election_webhooks(at, ca_bundle, keys, home, pods_path)
+        webhooks += _build_implied_election_webhooks(at, ca_bundle, keys, suffix)
         webhooks += [workloads, hints, _build_restore_webhook(at, ca_bundle, keys, pods_path)]
     if target:
         webhooks += [evictions, results]
@@ -201,6 +217,43 @@ def _build_election_webhooks(
         "timeoutSeconds": FALLBACK_TIMEOUT_S,
     }
     return [{**required, "matchConditions": build_named_cel_expressions(remote_only)}, optional]
+
+
+def _build_implied_election_webhooks(
+    at: WebhookUrl | WebhookService, ca_bundle: bytes, keys: Keys, suffix: str
+) -> list[Json]:
+    """Build the webhooks for pods without the `elect` annotation (see `implied_election`).
+
+    If such a webhook fails, the pod is an ordinary pod. The webhook for children comes first, so
+    that a child follows its owner in an elected namespace too.
+    """
+
+    def build(name: str, path: str, mark: str, namespaces: Json, applies: str) -> Json:
+        # A pod with the webhook's own mark must match too, so that the API server calls the webhook
+        # again if a later webhook changes the pod.
+        condition = (
+            f"{build_cel_has_annotation('object', keys.elect_annotation)} ? "
+            f"{build_cel_annotation_value('object', keys.elect_annotation)} == {quote_cel(mark)} : "
+            f"{applies}"
+        )
+        return {
+            **_build_webhook(name, at, ca_bundle, keys, path + suffix),
+            "rules": [build_resource_rule(["CREATE"], ["pods"])],
+            "namespaceSelector": namespaces,
+            "objectSelector": build_non_delegate_selector(keys),
+            "matchConditions": build_named_cel_expressions({"implied": condition}),
+            "reinvocationPolicy": "IfNeeded",
+            "timeoutSeconds": FALLBACK_TIMEOUT_S,
+        }
+
+    can_move = f"!{CEL_IS_TIED_TO_NODE}"
+    by_scope = {ELECT_JOBS: f"{CEL_RUNS_TO_COMPLETION} && {can_move}", ELECT_ALL: can_move}
+    is_child = f"{CEL_IS_OWNED_BY_POD} && {can_move}"
+    webhooks = [build("children", CHILDREN_PATH, ELECTED_BY_OWNER, OPTED_IN_SELECTOR, is_child)]
+    for scope, applies in by_scope.items():
+        path, namespaces = NAMESPACE_PATHS[scope], build_elected_namespace_selector(keys, scope)
+        webhooks.append(build(f"elect-{scope}", path, ELECTED_BY_NAMESPACE, namespaces, applies))
+    return webhooks
 
 
 def _build_restore_webhook(

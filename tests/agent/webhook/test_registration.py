@@ -152,7 +152,8 @@ async def test_webhooks_are_served_only_on_unguessable_paths():
     paths = list_registered_webhook_paths(await registered(at))
 
     assert {path.rpartition("/")[0] for path in paths} == {
-        *("/mutate", "/workloads", "/hints", "/evict", "/results")
+        *("/mutate", "/children", "/elect-jobs", "/elect-all"),
+        *("/workloads", "/hints", "/evict", "/results"),
     }
     assert len(find_webhook_path_secret(await registered(at))) == 32
     assert all([await served.is_registered(path) for path in paths])
