@@ -9,6 +9,7 @@ import yaml
 from tests.containers.conftest import clusters
 from tests.control_planes.conftest import opt_in, remove
 from tests.controllers.queues import queue
+from tests.controllers.relayed import relayed_clusters
 from tests.docs.pages import sections
 from tools.cluster.cluster_dns import cluster_dns
 from tools.cluster.kube_proxy import kube_proxy
@@ -63,6 +64,13 @@ def namespace(federation):
     asyncio.run(start())
     yield name
     asyncio.run(remove(federation, name))
+
+
+@pytest.fixture(scope="package")
+def relayed():
+    """Start the clusters `source` and `target`, which only their relays connect."""
+    with relayed_clusters() as started:
+        yield started
 
 
 @pytest.fixture(scope="module")

@@ -6,8 +6,8 @@ import pytest
 
 from tests.containers.python import with_python
 from tests.containers.recipes import recipe
-from tests.containers.runs import LIMIT_S
-from tests.control_planes.pods import DOMAIN, ELECT, condition, path
+from tests.control_planes.pods import ELECT, condition, path
+from tests.controllers.relayed import list_groups, wait_for
 from tools.third_party.jobset import JobSet
 
 pytestmark = [
@@ -19,10 +19,10 @@ JOB_SETS = "/apis/jobset.x-k8s.io/v1alpha2/namespaces/default/jobsets"
 
 
 @pytest.fixture(scope="module")
-def federation(containers):
-    controller = JobSet(containers.planes["source"])
+def federation(relayed):
+    controller = JobSet(relayed.planes["source"])
     asyncio.run(controller.__aenter__())
-    yield containers
+    yield relayed
     controller.close()
 
 
@@ -30,11 +30,11 @@ def pod_template(replicated):
     return replicated["template"]["spec"]["template"]
 
 
-async def completed(plane, name):
+async def completed(federation, name):
     def is_completed(found):
         return condition(found, "Completed").get("status") == "True"
 
-    return await plane.api.wait(f"{JOB_SETS}/{name}", is_completed, LIMIT_S)
+    return await wait_for(federation, f"{JOB_SETS}/{name}", is_completed)
 
 
 async def test_the_jobset_recipe_runs_successfully_in_another_cluster(federation):
@@ -44,10 +44,11 @@ async def test_the_jobset_recipe_runs_successfully_in_another_cluster(federation
     source = federation.planes["source"]
     await source.apply([job_set])
 
-    await completed(source, "train")
+    await completed(federation, "train")
 
-    first = "batch.kubernetes.io/job-completion-index=0"
+    first = "job-name=train-workers-0,batch.kubernetes.io/job-completion-index=0"
     assert await source.kubectl("logs", "-l", first) == f"sum: {1 + 2 + 3}\n"
+    assert len((await list_groups(federation))["JobSet/train"]) == 4
 
 
 LEADER = """
@@ -87,7 +88,7 @@ async def test_a_jobset_restarts_all_of_its_jobs_when_its_leader_job_fails(feder
     source, target = federation.planes["source"], federation.planes["target"]
     await source.apply([job_set])
 
-    found = await completed(source, "again")
+    found = await completed(federation, "again")
 
     assert found["status"]["restarts"] == 1
 
@@ -99,7 +100,9 @@ async def test_a_jobset_restarts_all_of_its_jobs_when_its_leader_job_fails(feder
 
 
 def replicated(name, spec):
-    """Return a one-pod Job of the JobSet `again`. The first such Job creates the group."""
-    group = {ELECT: "", f"{DOMAIN}/group": "again", f"{DOMAIN}/group-size": "1"}
-    template = {"metadata": {"annotations": group}, "spec": {"restartPolicy": "Never", **spec}}
+    """Return a one-pod Job of the JobSet `again`."""
+    template = {
+        "metadata": {"annotations": {ELECT: ""}},
+        "spec": {"restartPolicy": "Never", **spec},
+    }
     return {"name": name, "template": {"spec": {"backoffLimit": 0, "template": template}}}

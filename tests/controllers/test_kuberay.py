@@ -1,13 +1,11 @@
 """A real KubeRay in one cluster, and the processes of a real Ray that compute in another one."""
 
-import shlex
-
 import pytest
 
 from tests.containers.python import with_python
-from tests.containers.recipes import allow_exec, recipe
-from tests.control_planes.pods import path
-from tools.cluster.cluster_dns import cluster_dns
+from tests.containers.recipes import recipe
+from tests.control_planes.pods import ELECT, path
+from tests.controllers.relayed import describe_pods, list_groups, wait_for
 from tools.installation.python_tools import locate_python
 from tools.third_party.kuberay import KubeRay
 
@@ -16,18 +14,14 @@ pytestmark = [
     pytest.mark.needs("containerd", "coredns", "ray"),
     pytest.mark.needs("kuberay"),
 ]
-RAY_CLUSTER = "/apis/ray.io/v1/namespaces/default/rayclusters/ray"
-RAY_JOB = "/apis/ray.io/v1/namespaces/default/rayjobs/sum"
+RAY_JOBS = "/apis/ray.io/v1/namespaces/default/rayjobs"
 SUM = f"sum: {sum(n * n for n in range(100))}"
 # Ray needs 40 s of CPU time to start.
 LIMIT_S = 600.0
 
 
-class Asking(KubeRay):
-    """A KubeRay operator that reaches heads by ClusterIP Services, using the cluster's DNS."""
-
-    def environment(self):
-        return {"ENABLE_RAY_HEAD_CLUSTER_IP_SERVICE": "true"}
+class ResolvingKubeRay(KubeRay):
+    """A KubeRay operator that uses the cluster's DNS, as it would in a pod."""
 
     def _process(self):
         process, servers = super()._process(), str(self.plane.folder / "resolv.conf")
@@ -37,64 +31,41 @@ class Asking(KubeRay):
         return process
 
 
-def recipe_with_ray():
-    """Return the recipe's RayCluster and Job, whose containers have this machine's Ray."""
-    ray, job = recipe("kuberay")
-    for each in (ray["spec"]["headGroupSpec"], *ray["spec"]["workerGroupSpecs"], job["spec"]):
-        template = each["template"]
-        template["spec"] = with_python(template["spec"], str(locate_python("ray").parents[1]))
-    return ray, job
-
-
-async def printed(plane, job):
-    """Return the output of a Job's successful pod. An earlier pod may fail (Ray issue 63202)."""
-    selected = f"labelSelector=job-name={job}&fieldSelector=status.phase=Succeeded"
-    [pod] = await plane.api.items(f"{path('default')}?{selected}")
-    return (await plane.kubectl("logs", pod["metadata"]["name"])).splitlines()
-
-
-async def test_the_ray_recipe_runs_successfully_on_remote_workers(containers):
-    """The head computes nothing. Its dashboard, half of Ray's processes, is left out."""
-    source = containers.planes["source"]
-    ray, job = recipe_with_ray()
-    ray["spec"]["headGroupSpec"]["rayStartParams"]["include-dashboard"] = "false"
-
-    def is_ready(found):
-        return found.get("status", {}).get("state") == "ready"
-
-    def succeeded(found):
-        return found["status"].get("succeeded")
-
-    async with KubeRay(source):
-        await source.apply([ray])
-        await source.api.wait(RAY_CLUSTER, is_ready, LIMIT_S)
-        await source.apply([job])
-        await source.api.wait(path("default", "squares", "jobs"), succeeded, LIMIT_S)
-    assert SUM in await printed(source, "squares")
-    await source.kubectl("delete", "raycluster/ray", "job/squares", "--cascade=foreground")
-
-
-async def test_a_ray_job_succeeds_when_its_head_pod_runs_in_another_cluster(containers):
-    source, target = containers.planes["source"], containers.planes["target"]
-    await allow_exec(target)
-    containers.extra["source-dns"] = cluster_dns(source)
-    await containers.extra["source-dns"].start()
-    ray, job = recipe_with_ray()
-    submitter = job["spec"]["template"]
-    [main] = submitter["spec"]["containers"]
-    entrypoint = shlex.join([*main.pop("command"), *main.pop("args")])
-    spec = {
-        "entrypoint": entrypoint.replace('"ray://ray-head-svc:10001"', ""),
-        "rayClusterSpec": ray["spec"],
-        "submitterPodTemplate": submitter,
+def build_ray_job(name, submitter_annotations):
+    """Return the recipe's RayJob, whose containers have this machine's Ray."""
+    [job] = recipe("kuberay")
+    job["metadata"]["name"], cluster = name, job["spec"]["rayClusterSpec"]
+    # This is KubeRay's default submitter, which would lack the mounts of the test's images.
+    image = cluster["headGroupSpec"]["template"]["spec"]["containers"][0]["image"]
+    submitter = {"restartPolicy": "Never", "containers": [{"name": "submitter", "image": image}]}
+    job["spec"]["submitterPodTemplate"] = {
+        "metadata": {"annotations": submitter_annotations},
+        "spec": submitter,
     }
-    metadata = {"name": "sum", "namespace": "default"}
+    groups = (cluster["headGroupSpec"], *cluster["workerGroupSpecs"])
+    for template in (job["spec"]["submitterPodTemplate"], *(each["template"] for each in groups)):
+        template["spec"] = with_python(template["spec"], str(locate_python("ray").parents[1]))
+    return job
 
-    def ended(found):
+
+@pytest.mark.parametrize("is_submitter_elected", [False, True], ids=["plain", "elected"])
+async def test_the_ray_recipe_runs_successfully_in_another_cluster(relayed, is_submitter_elected):
+    source, name = relayed.planes["source"], "elected" if is_submitter_elected else "plain"
+
+    def has_ended(found):
         return found.get("status", {}).get("jobDeploymentStatus") in ("Complete", "Failed")
 
-    async with Asking(source):
-        await source.apply([{**ray, "kind": "RayJob", "metadata": metadata, "spec": spec}])
-        status = (await source.api.wait(RAY_JOB, ended, LIMIT_S))["status"]
-    assert (status["jobDeploymentStatus"], status["jobStatus"]) == ("Complete", "SUCCEEDED"), status
-    assert SUM in await printed(source, "sum")
+    async with ResolvingKubeRay(source):
+        await source.apply([build_ray_job(name, {ELECT: ""} if is_submitter_elected else {})])
+        status = (await wait_for(relayed, f"{RAY_JOBS}/{name}", has_ended, LIMIT_S))["status"]
+        assert status.get("jobStatus") == "SUCCEEDED", (status, await describe_pods(relayed))
+        # An earlier pod of the submitter may have failed (Ray issue 63202).
+        selected = f"labelSelector=job-name={name}&fieldSelector=status.phase=Succeeded"
+        [submitter] = await source.api.items(f"{path('default')}?{selected}")
+        printed = await source.kubectl("logs", submitter["metadata"]["name"])
+        await source.kubectl("delete", "rayjob", name)
+
+    assert SUM in printed
+    members = (await list_groups(relayed))[f"RayCluster/{status['rayClusterName']}"]
+    assert len(members) >= 3
+    assert (submitter["metadata"]["name"] in members) == is_submitter_elected

@@ -8,10 +8,12 @@ from pathlib import Path
 import pytest
 import yaml
 
+from mcs.quantities import parse_all
 from tests.containers.python import with_python
 from tests.containers.recipes import get_recipe_page
 from tests.containers.runs import LIMIT_S
 from tests.control_planes.pods import pods_of
+from tests.controllers.relayed import describe_pods, list_groups
 from tests.docs.pages import commands
 from tools.installation.python_tools import locate_python
 
@@ -19,6 +21,7 @@ pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd", "coredns",
 
 COMMANDS = commands(get_recipe_page("spark"))
 ENTRYPOINT = Path(__file__).with_name("spark_image.py").read_text()
+KEEP_EXECUTORS = {"spark.kubernetes.executor.deleteOnTermination": "false"}
 SMALL = {
     "spark.driver.memory": "512m",
     "spark.executor.memory": "512m",
@@ -29,14 +32,13 @@ SMALL = {
 
 
 @pytest.fixture(scope="module", autouse=True)
-def service_accounts(containers):
-    """Run the recipe's commands that create a ServiceAccount in each cluster."""
+def service_accounts(relayed):
+    """Run the recipe's commands that create the driver's ServiceAccount in the source."""
 
     async def create():
-        for plane in containers.planes.values():
-            for program, *arguments in COMMANDS:
-                if program == "kubectl":
-                    await plane.kubectl(*arguments)
+        for program, *arguments in COMMANDS:
+            if program == "kubectl" and "create" in arguments:
+                await relayed.planes["source"].kubectl(*arguments)
 
     asyncio.run(create())
 
@@ -53,10 +55,10 @@ def installed():
     return variables, [str(spark.parents[3]), "/usr", *settings]
 
 
-async def submit(containers, mode, folder, **settings):
+async def submit(relayed, mode, folder, **settings):
     """Run the recipe's command for this deploy mode, and return its output."""
     variables, folders = await asyncio.to_thread(installed)
-    home, source = Path(variables["SPARK_HOME"]), containers.planes["source"]
+    home, source = Path(variables["SPARK_HOME"]), relayed.planes["source"]
     main = {"name": "main", "command": ["python3", "-c", ENTRYPOINT]}
     main["env"] = [{"name": name, "value": value} for name, value in variables.items()]
     # Java cannot read the administrator's private key.
@@ -89,6 +91,8 @@ async def submit(containers, mode, folder, **settings):
         # Four JVMs start, three of them in sequence.
         async with asyncio.timeout(2 * LIMIT_S):
             output, _ = await child.communicate()
+    except TimeoutError as error:
+        raise AssertionError(await describe_pods(relayed)) from error
     finally:
         if child.returncode is None:
             child.kill()
@@ -96,19 +100,28 @@ async def submit(containers, mode, folder, **settings):
     return output.decode()
 
 
-async def test_the_driver_and_the_executors_run_in_another_cluster(containers, tmp_path):
-    printed = await submit(containers, "cluster", tmp_path)
+async def test_the_driver_and_the_executors_run_in_another_cluster(relayed, tmp_path):
+    printed = await submit(relayed, "cluster", tmp_path, **KEEP_EXECUTORS)
 
-    source = containers.planes["source"]
+    source = relayed.planes["source"]
     [driver] = await pods_of(source, "default", "spark-role=driver")
     log = await source.kubectl("logs", driver["metadata"]["name"])
-    assert "Pi is roughly 3.1" in log, printed
+    assert "Pi is roughly 3.1" in log, printed + await describe_pods(relayed)
     assert driver["status"]["phase"] == "Succeeded"
+    [executor] = await pods_of(source, "default", "spark-role=executor")
+    assert executor["spec"]["nodeName"] == driver["spec"]["nodeName"] == "mcs-target"
+    application = driver["metadata"]["labels"]["spark-app-selector"]
+    members = (await list_groups(relayed))[f"Spark/{application}"]
+    assert members[executor["metadata"]["name"]][0]["parent"] == driver["metadata"]["uid"]
+    requests = parse_all(executor["spec"]["containers"][0]["resources"]["requests"])
+    assert requests in [
+        each.get("expected_requests") for each in members[driver["metadata"]["name"]]
+    ]
 
 
-async def test_spark_executors_run_in_another_cluster_in_client_mode(containers, tmp_path):
-    host = containers.planes["source"].machine.host
+async def test_spark_executors_run_in_another_cluster_in_client_mode(relayed, tmp_path):
+    host = relayed.planes["source"].machine.host
 
-    printed = await submit(containers, "client", tmp_path, spark_driver_host=host)
+    printed = await submit(relayed, "client", tmp_path, spark_driver_host=host)
 
     assert "Pi is roughly 3.1" in printed

@@ -6,8 +6,8 @@ import pytest
 
 from tests.containers.python import with_python
 from tests.containers.recipes import recipe
-from tests.containers.runs import LIMIT_S
 from tests.control_planes.pods import condition
+from tests.controllers.relayed import list_groups, wait_for
 from tools.third_party.jobset import JobSet
 from tools.third_party.trainer import Trainer, load_trainer_manifests
 
@@ -20,9 +20,9 @@ TRAIN_JOBS = "/apis/trainer.kubeflow.org/v1alpha1/namespaces/default/trainjobs"
 
 
 @pytest.fixture(scope="module")
-def source(containers):
+def source(relayed):
     """The cluster where TrainJobs are created, with Trainer's runtime for PyTorch."""
-    plane = containers.planes["source"]
+    plane = relayed.planes["source"]
     controllers = [JobSet(plane), Trainer(plane)]
 
     async def start():
@@ -42,13 +42,14 @@ def source(containers):
             each.close()
 
 
-async def test_the_kubeflow_trainer_recipe_runs_successfully_in_another_cluster(source):
+async def test_the_kubeflow_trainer_recipe_runs_successfully_in_another_cluster(relayed, source):
     await source.apply(recipe("trainer"))
 
     def is_complete(found):
         return condition(found, "Complete").get("status") == "True"
 
-    await source.api.wait(f"{TRAIN_JOBS}/train", is_complete, LIMIT_S)
+    await wait_for(relayed, f"{TRAIN_JOBS}/torch", is_complete)
 
-    first = "batch.kubernetes.io/job-completion-index=0"
+    first = "job-name=torch-node-0,batch.kubernetes.io/job-completion-index=0"
     assert await source.kubectl("logs", "-l", first) == f"sum: {1 + 2}\n"
+    assert len((await list_groups(relayed))["JobSet/torch"]) == 3
