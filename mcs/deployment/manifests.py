@@ -37,7 +37,10 @@ from mcs.kubernetes.admission.annotation_policies import (
     build_pod_binding_admission_policy,
 )
 from mcs.kubernetes.admission.change_policy import CHANGES_POLICY, build_unsupported_changes_policy
-from mcs.kubernetes.admission.fallback_policy import build_fallback_policy
+from mcs.kubernetes.admission.fallback_policy import (
+    build_fallback_policy,
+    build_namespace_fallback_policy,
+)
 from mcs.kubernetes.admission.gate_policies import (
     GATE_POLICY,
     GATE_WARNING_POLICY,
@@ -45,6 +48,7 @@ from mcs.kubernetes.admission.gate_policies import (
     build_gate_warning_policy,
 )
 from mcs.kubernetes.admission.hold_policy import build_hold_policy
+from mcs.kubernetes.admission.implied_election import build_namespace_label_policy
 from mcs.kubernetes.admission.namespace_policies import (
     NAMESPACE_POLICY_NAMES,
     build_namespace_policies,
@@ -288,6 +292,8 @@ def _build_policies(namespace: str, keys: Keys, image: str) -> list[Json]:
         build_policy_binding(GATE_WARNING_POLICY, "Warn"),
         *build_hold_policy(keys),
         *build_fallback_policy(keys),
+        *build_namespace_fallback_policy(keys),
+        *build_namespace_label_policy(keys),
         *build_agent_policies(namespace, user, keys, image),
         *build_namespace_policies(user, keys),
     ]

@@ -186,6 +186,7 @@ PARTS = {
     # Tests use only the Helm chart of this module, because its controller needs access to GitHub.
     "github-runners": Part(module="github.com/actions/actions-runner-controller", packages={}),
     "jobset": Part(module="sigs.k8s.io/jobset", packages={"jobset": "sigs.k8s.io/jobset"}),
+    "lws": Part(module="sigs.k8s.io/lws", packages={"lws": "sigs.k8s.io/lws/cmd"}),
     "kuberay": Part(
         module="github.com/ray-project/kuberay/ray-operator",
         packages={"kuberay": "github.com/ray-project/kuberay/ray-operator"},
@@ -197,8 +198,13 @@ PARTS = {
 }
 
 # These third-party controllers are slow to compile, so `main` builds them only if they are named.
+<<<<<<< Updated upstream
 CONTROLLERS = ("kueue", "karpenter", "tekton", "jobset", "kuberay", "trainer")
 _ONLY_IF_NAMED = (*CONTROLLERS, "conformance", "metrics-server")
+=======
+CONTROLLERS = ("kueue", "karpenter", "tekton", "jobset", "lws", "kuberay", "trainer")
+_ONLY_IF_NAMED = (*CONTROLLERS, "conformance")
+>>>>>>> Stashed changes
 
 
 class BuildFailed(RuntimeError):
