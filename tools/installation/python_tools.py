@@ -25,6 +25,10 @@ PACKAGES = {
         *("jupyterhub-kubespawner==7.1.0", "jupyterhub==6.1.1"),
         "jupyter-server==2.21.3",
     ),
+    "snakemake": (
+        *("snakemake==9.27.2", "snakemake-executor-plugin-kubernetes==0.5.1"),
+        "snakemake-storage-plugin-s3==0.3.6",
+    ),
     "spark": ("pyspark==4.1.4",),
     "moto": ("moto[s3]==5.2.7", "flask==3.1.3", "flask-cors==6.0.5"),
     "ray": ("ray[default]==2.53.0",),
