@@ -198,13 +198,8 @@ PARTS = {
 }
 
 # These third-party controllers are slow to compile, so `main` builds them only if they are named.
-<<<<<<< Updated upstream
-CONTROLLERS = ("kueue", "karpenter", "tekton", "jobset", "kuberay", "trainer")
-_ONLY_IF_NAMED = (*CONTROLLERS, "conformance", "metrics-server")
-=======
 CONTROLLERS = ("kueue", "karpenter", "tekton", "jobset", "lws", "kuberay", "trainer")
-_ONLY_IF_NAMED = (*CONTROLLERS, "conformance")
->>>>>>> Stashed changes
+_ONLY_IF_NAMED = (*CONTROLLERS, "conformance", "metrics-server")
 
 
 class BuildFailed(RuntimeError):
