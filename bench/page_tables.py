@@ -79,6 +79,20 @@ TABLES: Final = {
         PageRow("`kubectl logs`, throughput", "streams", "logs: throughput"),
         PageRow("`kubectl exec`, time to run `echo`", "streams", "exec: echo, p50"),
     ),
+    "tunnel": (
+        PageRow("One download at a round-trip time of 60 ms", "tunnel", "download, 60 ms"),
+        PageRow("One upload at a round-trip time of 60 ms", "tunnel", "upload, 60 ms"),
+        PageRow("One download without delay", "tunnel", "download, 0 ms"),
+        PageRow("New connections", "tunnel", "new connections"),
+        PageRow("Memory with 1,000 idle connections", "tunnel", "memory, 1,000 idle connections"),
+        PageRow(
+            "Memory with 1,000 connections whose readers have stalled",
+            "tunnel",
+            "memory, 1,000 stalled connections",
+        ),
+        PageRow("Decision latency during 50 MiB/s, p99", "tunnel", "scheduling, 50 MiB/s: p99"),
+        PageRow("Decision latency at full speed, p99", "tunnel", "scheduling, full speed: p99"),
+    ),
     "queries": (
         PageRow("Replaying the event log", "replay", "fold 1,000,271 events"),
         PageRow("`mcs what-if`, reading one pod", "replay", "what-if: reading, a pod"),
