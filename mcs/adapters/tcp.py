@@ -20,7 +20,7 @@ from mcs.errors import BadSettings, Unavailable
 from mcs.ports import DuplexConnection
 
 CONNECT_TIMEOUT_S: Final = 10.0
-MIN_READ_BYTES: Final = 16 * 1024
+MIN_READ_BYTES: Final = 8 * 1024
 MAX_READ_BYTES: Final = 256 * 1024
 _BACKLOG: Final = 4096
 _ACCEPT_RETRY_S: Final = 0.1

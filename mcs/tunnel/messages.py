@@ -17,7 +17,7 @@ from mcs.errors import McsError
 
 HEADER: Final = struct.Struct("!QQ")
 """The unencrypted start of a frame: the receiver's id of the session, and the frame's counter."""
-INITIAL_WINDOW_BYTES: Final = 32 * 1024
+INITIAL_WINDOW_BYTES: Final = 24 * 1024
 """The bytes that each side of a new connection may send before it receives a `CREDIT` record."""
 MAX_REQUEST_BYTES: Final = 64 * 1024
 """The maximum size of the request that opens a connection."""

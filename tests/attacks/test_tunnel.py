@@ -155,8 +155,8 @@ async def test_tiny_chunks_for_a_stalled_reader_take_no_more_memory_than_large_o
     async with attack() as (evil, servers):
         await evil.send(opening(1))
         servers[0].peer.write = lambda _: hang()
-        with memory_limit(5 * INITIAL_WINDOW_BYTES):
-            for _ in range(7):
+        with memory_limit(6 * INITIAL_WINDOW_BYTES):
+            for _ in range(5):
                 await evil.send(*[data(1, 2)] * MAX_RECORDS)
 
 

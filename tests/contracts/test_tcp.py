@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import random
+import sys
 
 import pytest
 
@@ -13,6 +14,21 @@ from tests.tunnel.peers import Peers, read_all
 
 HOST = "127.0.0.1"
 NETWORKS = {"sockets": lambda: SystemTcpNetwork(HOST), "memory": MemoryTcpNetwork}
+IDLE_SERVER = """
+import asyncio
+from mcs.adapters.tcp import SystemTcpNetwork
+
+async def accept(client, _address):
+    await client.write(b"half of it")
+    await asyncio.sleep(600)
+
+async def main():
+    async with SystemTcpNetwork("127.0.0.1").listen(0, accept) as port:
+        print(port, flush=True)
+        await asyncio.sleep(600)
+
+asyncio.run(main())
+"""
 
 
 @pytest.fixture(params=NETWORKS)
@@ -122,3 +138,19 @@ async def test_closing_a_listener_resets_its_connections_and_refuses_new_ones(ne
     await client.close()
     with pytest.raises(Unavailable, match="Connection refused"):
         await network.connect(HOST, port)
+
+
+async def test_the_clients_of_a_killed_process_get_a_reset():
+    server = await asyncio.create_subprocess_exec(
+        sys.executable, "-c", IDLE_SERVER, stdout=asyncio.subprocess.PIPE
+    )
+    try:
+        client = await SystemTcpNetwork().connect(HOST, int(await server.stdout.readline()))
+        assert await client.read() == b"half of it"
+    finally:
+        server.kill()
+        await server.communicate()
+
+    with pytest.raises(Unavailable, match="reset"):
+        await client.read()
+    await client.close()

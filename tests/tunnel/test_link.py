@@ -8,13 +8,16 @@ import pytest
 
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.process.sealing import HpkeEncryption
-from mcs.errors import Unavailable
+from mcs.deployment.nats_accounts import NatsMember, NatsRole
+from mcs.errors import NoAnswer, NoResponders, Unavailable
 from mcs.runtime.counters import COUNTERS
 from mcs.tunnel.limits import MIB
 from mcs.tunnel.link import FRAME_BYTES, MIN_IN_FLIGHT_BYTES
 from tests.attacks.federation import CLUSTERS, running_server
 from tests.tunnel.peers import Peers, accept_connections, transfer
 from tools.polling import eventually
+from tools.servers.nats_cluster import NatsCluster
+from tools.servers.nats_credentials import FederationCredentials
 from tools.servers.partitionable_link import PartitionableLink
 
 
@@ -173,3 +176,31 @@ async def test_a_transfer_survives_a_fault_of_a_real_nats_server(tmp_path, fault
 
         await asyncio.wait_for(transfers, 60)
         assert bus.disconnects > 0
+
+
+@pytest.mark.live
+async def test_replicas_on_different_servers_of_a_nats_cluster_take_over_from_each_other(tmp_path):
+    credentials = FederationCredentials(tmp_path / "credentials", "ab")
+    async with contextlib.AsyncExitStack() as stack:
+        nats = await stack.enter_async_context(
+            NatsCluster(tmp_path, configuration=credentials.configuration())
+        )
+        buses = []
+        for cluster, server in zip("abb", nats.servers, strict=True):
+            login = credentials.folder.get_login(NatsMember(NatsRole.CLUSTER, cluster))
+            buses.append(await connect(server.url, credentials=login.credentials, timeout_s=60))
+            stack.push_async_callback(buses[-1].close)
+        peers = await stack.enter_async_context(Peers())
+        a = peers.start("a", bus=buses[0])
+        # Agents recognize a peer without a tunnel by this error.
+        with pytest.raises(NoAnswer) as caught:
+            await a.open("b", "test", b"", retry=False)
+        assert isinstance(caught.value.__cause__, NoResponders)
+        replicas = [peers.start("b", bus=bus) for bus in buses[1:]]
+        servers = {replica: accept_connections(replica) for replica in replicas}
+
+        for _ in replicas:
+            client = await eventually(lambda: a.open("b", "test", b""), ignoring=(NoAnswer,))
+            chosen = next(replica for replica in servers if servers[replica])
+            await transfer(client, servers.pop(chosen)[-1], 8 * MIB)
+            await peers.stop(chosen)
