@@ -1,5 +1,7 @@
 """A real KubeRay in one cluster, and the processes of a real Ray that compute in another one."""
 
+import json
+
 import pytest
 
 from tests.containers.python import with_python
@@ -33,7 +35,8 @@ class ResolvingKubeRay(KubeRay):
 
 def build_ray_job(name, submitter_annotations):
     """Return the recipe's RayJob, whose containers have this machine's Ray."""
-    [job] = recipe("kuberay")
+    # The head and the workers share a template through a YAML alias, which JSON expands.
+    [job] = json.loads(json.dumps(recipe("kuberay")))
     job["metadata"]["name"], cluster = name, job["spec"]["rayClusterSpec"]
     # This is KubeRay's default submitter, which would lack the mounts of the test's images.
     image = cluster["headGroupSpec"]["template"]["spec"]["containers"][0]["image"]
