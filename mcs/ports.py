@@ -318,6 +318,8 @@ class MessageBus(RequestReplyClient, Protocol):
     async def publish(self, subject: str, data: bytes) -> None:
         """Send a message to the processes that currently subscribe to `subject`.
 
+        The call waits while earlier messages fill the send buffer.
+
         Raises:
             Unavailable: There is no connection, so nothing was sent.
             TooLarge: The server does not accept messages of this size.

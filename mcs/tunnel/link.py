@@ -28,6 +28,9 @@ MAX_IN_FLIGHT_BYTES: Final = 8 * MIB
 # The limit for all sessions that send to one process. By default, nats-server disconnects a client
 # as a slow consumer when 64 MiB are waiting for it.
 MAX_TOTAL_IN_FLIGHT_BYTES: Final = 24 * MIB
+# The least time between two retransmissions. Without it, a hostile peer could request a whole
+# window of data with each of its small frames.
+_RETRANSMISSION_INTERVAL_S: Final = 0.25
 # A receiver acknowledges this many bytes at once. Fewer bytes wait for its next frame.
 _ACKNOWLEDGE_BYTES: Final = MIN_IN_FLIGHT_BYTES // 2
 # Each record counts as this many additional bytes, which is about the memory that it occupies.
@@ -88,6 +91,7 @@ class ReliableLink:
         self._lost: deque[_Batch] = deque()
         self._unacknowledged_bytes = 0
         self._peer_window = MIN_IN_FLIGHT_BYTES
+        self._next_retransmission_s = 0.0
 
     @property
     def is_flushed(self) -> bool:
@@ -173,7 +177,9 @@ class ReliableLink:
         # The peer ignores frames with counters up to `echo` from now on. A batch that was sent in
         # such a frame and is still unacknowledged is therefore certainly lost. No timer is
         # involved, so a slow network never causes a retransmission.
-        if self._in_flight and self._in_flight[0].counter <= frame.echo:
+        is_lost = self._in_flight and self._in_flight[0].counter <= frame.echo
+        if is_lost and self.heard_s >= self._next_retransmission_s:
+            self._next_retransmission_s = self.heard_s + _RETRANSMISSION_INTERVAL_S
             self._lost.extendleft(reversed(self._in_flight))
             self._in_flight.clear()
 

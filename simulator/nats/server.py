@@ -132,7 +132,7 @@ class MemoryClient:
         self.subscriptions: dict[MemorySubscription, None] = {}
         # The adapter accesses this private send buffer of nats-py. Here it is always empty.
         self._pending: list[bytes] = []
-        self._pending_data_size = 0
+        self._pending_data_size = self.pending_data_size = 0
         self._server, self._delays, self._wait_until_running = server, delays, wait_until_running
         self._name, self._numbers = f"_INBOX.{number}", itertools.count(1)
         self._received: deque[tuple[MemorySubscription, Msg]] = deque()

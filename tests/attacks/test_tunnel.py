@@ -8,9 +8,11 @@ import tracemalloc
 import msgspec
 import pytest
 
+from mcs.adapters.nats.event_log import connect
 from mcs.adapters.process.sealing import HpkeEncryption
 from mcs.errors import NoAnswer, Refused, Unavailable
 from mcs.events import subjects
+from mcs.testing.nats_server import embedded_server
 from mcs.testing.sealing import PlainSealing
 from mcs.tunnel.handshake import Handshaker
 from mcs.tunnel.limits import MIB, TunnelLimits
@@ -27,6 +29,7 @@ from mcs.tunnel.messages import (
 from mcs.tunnel.tunnels import MAX_SESSIONS
 from tests.attacks.federation import CLUSTERS, running_server
 from tests.tunnel.peers import Peers, accept_connections, transfer
+from tools.servers.partitionable_link import PartitionableLink
 
 pytestmark = pytest.mark.virtual_time
 
@@ -146,6 +149,42 @@ async def test_a_peer_that_grants_endless_credit_and_never_acknowledges_holds_bo
 
         with memory_limit(10 * MIB), pytest.raises(TimeoutError):
             await asyncio.wait_for(servers[0].write(endless), 2)
+
+
+async def test_false_reports_of_losses_cause_few_retransmissions():
+    sizes = []
+    async with attack() as (evil, servers):
+        await evil.send(opening(1))
+        await evil.send(Record(RecordKind.CREDIT, 1, MIB))
+        await servers[0].write(bytes(MIB))
+        await evil.bus.subscribe("mcs.ctl.evil.>", lambda _, frame: sizes.append(len(frame)))
+
+        for _ in range(100):
+            await evil.send(echo=2**62)
+
+        assert MIB < sum(sizes) < 3 * MIB
+
+
+@pytest.mark.live
+async def test_a_peer_cannot_make_frames_pile_up_in_front_of_a_slow_nats_connection():
+    """A peer can acknowledge frames before it gets them, so only `publish` can stop the sender."""
+    async with embedded_server() as server, PartitionableLink(server.port) as link:
+        bus = await connect(f"nats://127.0.0.1:{link.port}", timeout_s=60)
+        link.silence()
+
+        async def flood():
+            for _ in range(400):
+                await bus.publish(HANDSHAKES, bytes(MIB // 4))
+                await asyncio.sleep(0)
+
+        flooding = asyncio.create_task(flood())
+        await asyncio.wait({flooding}, timeout=1)
+        pending_bytes = bus.connection.client.pending_data_size
+        link.heal()
+        await flooding
+        await bus.close()
+
+    assert pending_bytes < 3 * MIB
 
 
 async def test_tiny_chunks_for_a_stalled_reader_take_no_more_memory_than_large_ones():

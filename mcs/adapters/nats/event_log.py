@@ -64,6 +64,9 @@ _EXPECTED_LAST: Final = "Nats-Expected-Last-Sequence"
 # The client considers the connection broken after two unanswered pings at this interval.
 _PING_S: Final = 3
 _RECONNECT_S: Final = 0.5
+# `publish` waits while this many bytes have not been written to the connection.
+_MAX_UNSENT_BYTES: Final = 2 * 1024 * 1024
+_UNSENT_POLL_S: Final = 0.005
 
 
 async def connect(
@@ -136,6 +139,7 @@ class JetStream:
     def __init__(self, connection: NatsConnection) -> None:
         self.connection = connection
         self.snapshots = JetStreamSnapshots(connection)
+        self._publishing = asyncio.Lock()
         self._readers: list[JetStreamReader] = []
         self._responders: set[NatsRequestResponder] = set()
 
@@ -250,7 +254,13 @@ class JetStream:
 
     async def publish(self, subject: str, data: bytes) -> None:
         """Send a message to another mcs process, without waiting for a response."""
-        await self.connection.publish(subject, data)
+        # nats-py buffers any amount of data in front of a slow connection, and has no event for
+        # the buffer becoming empty. The lock makes the waiting senders take turns.
+        client = self.connection.client
+        async with self._publishing:
+            while client.is_connected and client.pending_data_size > _MAX_UNSENT_BYTES:  # noqa: ASYNC110 (see above)
+                await asyncio.sleep(_UNSENT_POLL_S)
+            await self.connection.publish(subject, data)
 
     async def subscribe(
         self, subject: str, receive: Callable[[str, bytes], None]
