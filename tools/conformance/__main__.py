@@ -91,7 +91,6 @@ class _Run:
             folder=self._folder,
             namespace_prefix=clusters.NAMESPACE_PREFIX,
             namespace_labels={} if self._arguments.plain else clusters.NAMESPACE_LABELS,
-            on_namespace=federation.open_namespace,
             on_failure=lambda attempt: federation.save_objects(
                 attempt.namespaces, attempt.log.with_suffix(".json")
             ),

@@ -10,7 +10,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from mcs.kubernetes.consent import OPEN_ALL
-from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS, TARGET_LABELS, Keys
+from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, TARGET_LABELS, Keys
 from tools.cluster import kubelet
 from tools.cluster.commands import Options
 from tools.cluster.kubelet import NodeOptions
@@ -71,6 +71,20 @@ kind: MutatingAdmissionPolicyBinding
 metadata: {{name: elect}}
 spec: {{policyName: elect}}
 """
+# The source enforces the Pod Security level that each test sets on its namespace.
+_TENANCY_POLICY = f"""
+apiVersion: {Keys().domain}/v1
+kind: TenancyPolicy
+metadata: {{name: default}}
+spec:
+  sources:
+    {SOURCE}:
+      namespaces:
+        patterns: ["{NAMESPACE_PREFIX}*"]
+        maxCount: 1000
+        podSecurity: privileged
+        allowExec: true
+"""
 
 
 def install() -> None:
@@ -102,24 +116,7 @@ class ConformanceFederation(Federation):
             raise_fence(plane.machine, nats_port)
             plane.processes["kwok"].kill()
         await self.planes[SOURCE].apply(_ELECT_POLICY)
-
-    async def open_namespace(self, name: str) -> None:
-        """Create a test's namespace in the target."""
-        labels = {NAMESPACE_LABEL: NAMESPACE_ENABLED, SOURCE_LABELS + SOURCE: NAMESPACE_ENABLED}
-        metadata = {"name": name, "labels": labels}
-        binding = {
-            "apiVersion": "rbac.authorization.k8s.io/v1",
-            "kind": "RoleBinding",
-            "metadata": {"name": "mcs-agent-exec", "namespace": name},
-            "roleRef": {"kind": "ClusterRole", "name": "mcs-agent-exec"},
-            "subjects": [
-                {"kind": "ServiceAccount", "namespace": "mcs-system", "name": name}
-                for name in ("mcs-agent", "mcs-relay")
-            ],
-        }
-        await self.planes[TARGET].apply(
-            [{"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}, binding]
-        )
+        await self.planes[TARGET].apply(_TENANCY_POLICY)
 
     async def save_objects(self, namespaces: Iterable[str], file: Path) -> None:
         """Write the pods, Events, Services and EndpointSlices of both clusters to a JSON file."""

@@ -46,7 +46,6 @@ class Suite:
         namespace_labels: Additional labels of each test namespace.
         grace_s: How long a test may exceed its time limit before its worker is killed. Some tests
             ignore the limit, and the others need time to clean up.
-        on_namespace: The function to call after a test has created a namespace.
         on_failure: The function to call before a failed test deletes its objects.
         on_result: The function to call after a test has ended.
     """
@@ -57,7 +56,6 @@ class Suite:
     namespace_prefix: str
     namespace_labels: Mapping[str, str]
     grace_s: float = 60.0
-    on_namespace: Callable[[str], Awaitable[None]]
     on_failure: Callable[[Attempt], Awaitable[None]]
     on_result: Callable[[Attempt], None]
 
@@ -130,6 +128,7 @@ class _Worker:
                     async for line in reader:
                         reply = await self._handle(json.loads(line))
                         writer.write(json.dumps(reply).encode() + b"\n")
+                await process.wait()
             self._finish(passed=False, message="The test crashed its worker.")
         except TimeoutError:
             await self._report_failure()
@@ -158,7 +157,6 @@ class _Worker:
                 return {"log": str(test.log), "limit_s": test.limit_s}
             case "namespace" if attempt:
                 attempt.namespaces.append(request["name"])
-                await self._suite.on_namespace(request["name"])
             case "node" if attempt and request["name"] in attempt.namespaces:
                 attempt.nodes.add(request["node"])
             case "failure":
