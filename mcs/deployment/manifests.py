@@ -29,7 +29,11 @@ from mcs.deployment.workloads import (
     build_service_account,
     build_service_monitor_objects,
 )
-from mcs.kubernetes.admission.agent_policies import AGENT_NODES_POLICY, build_agent_policies
+from mcs.kubernetes.admission.agent_policies import (
+    AGENT_NODES_POLICY,
+    build_agent_policies,
+    build_stand_in_image_policy,
+)
 from mcs.kubernetes.admission.annotation_policies import (
     ANNOTATIONS_POLICY,
     BINDINGS_POLICY,
@@ -77,6 +81,7 @@ UI_APP: Final = "mcs-ui"
 WEBHOOK_PORT: Final = 9443
 RELAY_VARIABLE: Final = "MCS_RELAY"
 """The environment variable that the agent has in a cluster with a relay."""
+STAND_IN_IMAGE_VARIABLE: Final = "MCS_STAND_IN_IMAGE"
 # Any address may connect to these ports. Virtual nodes authenticate their clients, and the gateway
 # enforces the NetworkPolicies of the pods behind it.
 _NODE_PORTS: Final = range(KUBELET_PORT, KUBELET_PORT + KUBELET_PORT_COUNT)
@@ -133,7 +138,7 @@ def build_agent_objects(
     relay_objects = build_relay_objects(settings, roles, environment) if relay else []
     if refuse_while_away:
         environment["MCS_REFUSE_WHILE_AWAY"] = "true"
-    keys = Keys(settings.domain)
+    keys, has_stand_ins = Keys(settings.domain), relay and SOURCE in roles
     return [
         *build_namespace_and_account(namespace, AGENT_APP),
         *(
@@ -144,7 +149,9 @@ def build_agent_objects(
         *relay_objects,
         *build_agent_rbac(namespace, keys, [*roles, RELAY] if relay else roles),
         build_service(AGENT_APP, namespace, {"webhook": (443, WEBHOOK_PORT)}),
-        *_select_policies(_build_policies(namespace, keys, settings.image), roles),
+        *_select_policies(
+            _build_policies(namespace, keys, settings.image if has_stand_ins else None), roles
+        ),
         _build_webhooks(
             *(namespace, keys, roles),
             "" if refuse_while_away else cluster,
@@ -209,7 +216,7 @@ def _build_agent_deployment(
 ) -> Json:
     variables = {**environment, "MCS_FOREIGN_CERTIFICATE": "true"}
     if relay:
-        variables |= {RELAY_VARIABLE: "true", "MCS_STAND_IN_IMAGE": settings.image}
+        variables |= {RELAY_VARIABLE: "true", STAND_IN_IMAGE_VARIABLE: settings.image}
     deployment = build_deployment(AGENT_APP, settings, "agent", variables, WEBHOOK_PORT)
     template = cast(Json, cast(Json, deployment["spec"])["template"])
     cast(Json, template["metadata"])["annotations"] = {**SECRET_PATHS_ANNOTATION}
@@ -270,7 +277,7 @@ def _select_policies(policies: list[Json], roles: Sequence[str]) -> list[Json]:
     return [each for each in policies if cast(Json, each["metadata"])["name"] not in omitted]
 
 
-def _build_policies(namespace: str, keys: Keys, image: str) -> list[Json]:
+def _build_policies(namespace: str, keys: Keys, stand_in_image: str | None) -> list[Json]:
     """Build the admission policies and their bindings."""
     user = f"system:serviceaccount:{namespace}:{AGENT_APP}"
     return [
@@ -294,7 +301,12 @@ def _build_policies(namespace: str, keys: Keys, image: str) -> list[Json]:
         *build_fallback_policy(keys),
         *build_namespace_fallback_policy(keys),
         *build_namespace_label_policy(keys),
-        *build_agent_policies(namespace, user, keys, image),
+        *build_agent_policies(namespace, user, keys),
+        *(
+            []
+            if stand_in_image is None
+            else build_stand_in_image_policy(namespace, user, stand_in_image)
+        ),
         *build_namespace_policies(user, keys),
     ]
 

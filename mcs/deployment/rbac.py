@@ -1,6 +1,6 @@
 """RBAC objects for the agent and for `mcs cert-controller`.
 
-The rules of the agent come from the table in `mcs.deployment.permissions`.
+The rules of the agent come from the table in `mcs.deployment.agent_permissions`.
 """
 
 from __future__ import annotations
@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final, cast
 
+from mcs.deployment.agent_permissions import list_agent_permissions
 from mcs.deployment.permissions import (
     ADMISSION_GROUP,
     AGENT_APP,
@@ -15,7 +16,6 @@ from mcs.deployment.permissions import (
     WEBHOOK_SECRET,
     Permission,
     PermissionScope,
-    list_agent_permissions,
 )
 from mcs.kubernetes.admission.agent_policies import COPIES_ROLE
 from mcs.kubernetes.admission.registration import WEBHOOK

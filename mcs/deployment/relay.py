@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
 
-from mcs.deployment.permissions import Permission, PermissionScope
 from mcs.deployment.protection import build_disruption_budget, build_network_policy
 from mcs.deployment.rbac import build_account_subject, build_role_with_binding, build_rule
+from mcs.deployment.relay_permissions import RELAY_PERMISSIONS
 from mcs.deployment.workloads import (
     DeploymentSettings,
     build_deployment,
@@ -17,42 +16,8 @@ from mcs.deployment.workloads import (
     build_service_monitor_objects,
 )
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES
 from mcs.names import ALIAS_PORTS, RELAY_APP, STAND_IN_PORT, format_stand_in_namespace
 from mcs.settings import SOURCE
-
-_READ: Final = ("get", "list", "watch")
-
-RELAY_PERMISSIONS: Final = (
-    Permission(
-        PermissionScope.CLUSTER,
-        ["namespaces", "pods", "services"],
-        _READ,
-        "identify the client and the server of each connection",
-    ),
-    Permission(
-        PermissionScope.CLUSTER,
-        ["serviceaccounts"],
-        _READ,
-        "check which remote pods may connect to the API server",
-        roles=[SOURCE],
-    ),
-    Permission(
-        PermissionScope.CLUSTER,
-        [ENDPOINT_SLICES.plural],
-        _READ,
-        "choose a backend of a Service",
-        group=ENDPOINT_SLICES.group,
-        roles=[SOURCE],
-    ),
-    Permission(
-        PermissionScope.CLUSTER,
-        ["networkpolicies"],
-        _READ,
-        "apply NetworkPolicies to connections from and to remote pods",
-        group="networking.k8s.io",
-    ),
-)
 
 
 def build_relay_objects(

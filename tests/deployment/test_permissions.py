@@ -5,15 +5,19 @@ import json
 import pytest
 import yaml
 
+from mcs.deployment.agent_permissions import list_agent_permissions
 from mcs.deployment.manifests import render_agent_manifests
-from mcs.deployment.permissions import PermissionScope, list_agent_permissions
+from mcs.deployment.permissions import PermissionScope
 from mcs.deployment.rbac import build_agent_rbac
+from mcs.deployment.relay_permissions import RELAY_PERMISSIONS
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.names import Keys
+from mcs.settings import RELAY, SOURCE, TARGET
 from tests.docs.pages import read_page
 
 KEYS = Keys()
 PERMISSIONS = list_agent_permissions(KEYS)
+ALL_ROLES = (SOURCE, TARGET, RELAY)
 READS = {"get", "list", "watch"}
 
 
@@ -41,10 +45,20 @@ def test_the_documentation_lists_every_permission_of_the_agent(scope):
     ]
 
 
+def test_the_relay_may_only_read_and_the_documentation_lists_its_permissions():
+    _, _, after = read_page("security/rbac.md").partition("\n## Permissions of the relay\n")
+    listed = [line for line in after.partition("\n#")[0].splitlines() if line.startswith("| ")]
+
+    assert listed[1:] == [row(permission) for permission in RELAY_PERMISSIONS]
+    for permission in RELAY_PERMISSIONS:
+        assert READS.issuperset(permission.verbs)
+        assert "secrets" not in permission.resources
+
+
 def test_the_manifests_grant_exactly_the_permissions_in_the_table():
     granted = {
         (group, resource, verb, tuple(rule.get("resourceNames", ())))
-        for role in build_agent_rbac("mcs-system", KEYS)
+        for role in build_agent_rbac("mcs-system", KEYS, ALL_ROLES)
         for rule in role.get("rules", ())
         for group in rule["apiGroups"]
         for resource in rule["resources"]
@@ -56,12 +70,12 @@ def test_the_manifests_grant_exactly_the_permissions_in_the_table():
         for resource in permission.resources
         for verb in permission.verbs
     }
-    assert "*" not in json.dumps(build_agent_rbac("mcs-system", KEYS))
+    assert "*" not in json.dumps(build_agent_rbac("mcs-system", KEYS, ALL_ROLES))
 
 
 def test_admission_policies_limit_the_cluster_wide_write_permissions_of_the_agent():
     settings = DeploymentSettings(image="i", namespace="mcs-system", nats="n")
-    manifests = yaml.safe_load_all(render_agent_manifests(settings, cluster="c1"))
+    manifests = yaml.safe_load_all(render_agent_manifests(settings, cluster="c1", relay=True))
     policies = {
         each["metadata"]["name"]: each["spec"]["matchConstraints"]["resourceRules"]
         for each in manifests

@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from mcs import cli
-from mcs.deployment.permissions import list_agent_permissions
+from mcs.deployment.agent_permissions import list_agent_permissions
 from mcs.names import Keys
 
 RECORDED = Path(__file__).parents[1] / "histories/exports/5ecdc32/whole"

@@ -59,6 +59,12 @@ agent:
     # run in these clusters show their real IP addresses, and Services send traffic directly to
     # those addresses. May be repeated.
     # joinedNetwork: []
+    # DNS domain of this cluster's Services. Default: the domain in /etc/resolv.conf if the agent
+    # runs in a pod, and otherwise cluster.local.
+    # clusterDomain: ''
+    # Longest interval between renewals of the ServiceAccount tokens that delegates in this cluster
+    # get from their source. A token is always renewed at half of its lifetime.
+    # tokenRenewal: 1800.0
     # Node pool that an autoscaler can scale up, such as a100=8xnvidia.com/gpu,96cpu,1Ti,max=8. Give
     # the free capacity of a new node and the maximum number of nodes. You can append labels
     # (KEY=VALUE) and taints (KEY=VALUE:EFFECT). Use NAME=any if the cluster adds nodes to fit any

@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, cast
 
-from mcs import IMAGE
 from mcs.kubernetes.admission.hold_policy import build_cel_is_held
 from mcs.kubernetes.admission.namespace_policies import CEL_IS_TEMPLATE_OBJECT
 from mcs.kubernetes.admission.not_elected import NOT_ELECTED
@@ -63,14 +62,13 @@ _DAEMON_SET_LABEL: Final = "pod-template-generation"
 """A label that only DaemonSet pods have."""
 
 
-def build_agent_policies(namespace: str, user: str, keys: Keys, image: str = IMAGE) -> list[Json]:
+def build_agent_policies(namespace: str, user: str, keys: Keys) -> list[Json]:
     """Build the policies and bindings that restrict the agent.
 
     Args:
         namespace: The namespace in which the agent runs.
         user: The user name of the agent's service account.
         keys: The annotation and label keys of mcs.
-        image: The container image of mcs, which stand-in pods must use.
     """
     return [
         *_build_restriction(
@@ -81,10 +79,10 @@ def build_agent_policies(namespace: str, user: str, keys: Keys, image: str = IMA
                 build_resource_rule(["UPDATE"], ["pods/status"]),
             ],
             f"request.namespace == {quote_cel(format_stand_in_namespace(namespace))} ? "
-            f"({build_cel_allows_stand_in_write(namespace, image, keys)}) : "
+            f"({build_cel_allows_stand_in_write(namespace, keys)}) : "
             f"({_cel_allows_pod_write(namespace, keys)})",
-            "create only delegates, in namespaces that opted in, and stand-ins with the image of "
-            "mcs. It may change only these pods, elected pods and pods on virtual nodes",
+            "create only delegates, in namespaces that opted in, and stand-in pods. "
+            "It may change only these pods, elected pods and pods on virtual nodes",
         ),
         *_build_restriction(
             "mcs-agent-bindings",
@@ -176,6 +174,23 @@ def _build_delegate_change_policy(user: str, keys: Keys) -> list[Json]:
         [build_resource_rule(["UPDATE"], ["pods/ephemeralcontainers", "pods/resize"])],
         f"{build_cel_label_value('oldObject', keys.proxy_uid_label)} != ''",
         "resize only delegates, and may add ephemeral containers only to delegates",
+    )
+
+
+def build_stand_in_image_policy(namespace: str, user: str, image: str) -> list[Json]:
+    """Build the policy that lets the agent create stand-in pods only with the image of mcs.
+
+    This is a separate policy, so that the policies of a cluster without a relay name no image.
+    """
+    stand_ins = {"kubernetes.io/metadata.name": format_stand_in_namespace(namespace)}
+    return _build_restriction(
+        "mcs-agent-stand-in-image",
+        user,
+        [build_resource_rule(["CREATE"], ["pods"])],
+        f"object.spec.containers.all(c, c.image == {quote_cel(image)})",
+        "create stand-in pods only with the image that the manifests of mcs were generated for. "
+        "If another tool rewrites image names, pass the rewritten name as --image",
+        namespaces={"matchLabels": stand_ins},
     )
 
 

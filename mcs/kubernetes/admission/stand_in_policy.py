@@ -11,7 +11,7 @@ from mcs.kubernetes.pods.stand_ins import build_stand_in_command
 from mcs.names import Keys
 
 
-def build_cel_allows_stand_in_write(mcs_namespace: str, image: str, keys: Keys) -> str:
+def build_cel_allows_stand_in_write(mcs_namespace: str, keys: Keys) -> str:
     """Return CEL that matches the creation of a stand-in, a metadata update or a deletion.
 
     The agent cannot write the status, because the relay identifies a stand-in by its `podIP`.
@@ -19,7 +19,6 @@ def build_cel_allows_stand_in_write(mcs_namespace: str, image: str, keys: Keys) 
     command = ", ".join(map(quote_cel, build_stand_in_command(mcs_namespace)))
     absent_in_container = ("args", "envFrom", "lifecycle", "livenessProbe", "startupProbe")
     container = [
-        f"c.image == {quote_cel(image)}",
         f"c.?command.orValue([]) == [{command}]",
         *(f"!has(c.{field})" for field in absent_in_container),
         "c.?env.orValue([]).all(e, !has(e.valueFrom) || has(e.valueFrom.fieldRef))",

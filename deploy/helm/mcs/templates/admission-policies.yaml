@@ -157,20 +157,21 @@ spec:
       && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule'')) || ((oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
       == ''mcs'' || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && oldObject.metadata.?annotations[?''{{ .Values.domain }}/placement''].orValue('''')
       == oldObject.metadata.uid + ''.waiting'') || (!has(oldObject.spec.nodeName) && oldObject.metadata.?labels[?''{{ .Values.domain }}/hold''].orValue('''').startsWith(oldObject.metadata.uid
-      + ''.''))) ? ((has(request.subResource) ? request.subResource : '''') != '''' || (has(oldObject.spec.nodeName)
-      && ((has(object.metadata.annotations) && ''{{ .Values.domain }}/elect'' in object.metadata.annotations
-      ? [object.metadata.annotations[''{{ .Values.domain }}/elect'']] : []) != (has(oldObject.metadata.annotations)
-      && ''{{ .Values.domain }}/elect'' in oldObject.metadata.annotations ? [oldObject.metadata.annotations[''{{ .Values.domain }}/elect'']]
-      : []) || (has(object.metadata.annotations) && ''{{ .Values.domain }}/clustername'' in object.metadata.annotations
-      ? [object.metadata.annotations[''{{ .Values.domain }}/clustername'']] : []) != (has(oldObject.metadata.annotations)
-      && ''{{ .Values.domain }}/clustername'' in oldObject.metadata.annotations ? [oldObject.metadata.annotations[''{{ .Values.domain }}/clustername'']]
-      : [])))) : ((object.spec.?schedulerName.orValue('''') == ''mcs'' ? object.spec.?tolerations.orValue([]).exists(t,
-      t.?effect.orValue('''') in ['''', ''NoSchedule''] && (t.?operator.orValue('''') == ''Exists'' ?
-      t.?key.orValue('''') in ['''', ''virtual-kubelet.io/provider''] : t.?key.orValue('''') == ''virtual-kubelet.io/provider''
-      && t.?value.orValue('''') == ''mcs'')) : (object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
-      == ''mcs'' || object.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && object.spec.?tolerations.orValue([]).exists(t,
-      t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?operator.orValue('''') == ''Equal''
-      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule'')))'
+      + ''.''))) ? ((has(request.subResource) ? request.subResource : '''') != '''' ? !has(oldObject.spec.nodeName)
+      : (has(oldObject.spec.nodeName) && ((has(object.metadata.annotations) && ''{{ .Values.domain }}/elect''
+      in object.metadata.annotations ? [object.metadata.annotations[''{{ .Values.domain }}/elect'']] : [])
+      != (has(oldObject.metadata.annotations) && ''{{ .Values.domain }}/elect'' in oldObject.metadata.annotations
+      ? [oldObject.metadata.annotations[''{{ .Values.domain }}/elect'']] : []) || (has(object.metadata.annotations)
+      && ''{{ .Values.domain }}/clustername'' in object.metadata.annotations ? [object.metadata.annotations[''{{ .Values.domain }}/clustername'']]
+      : []) != (has(oldObject.metadata.annotations) && ''{{ .Values.domain }}/clustername'' in oldObject.metadata.annotations
+      ? [oldObject.metadata.annotations[''{{ .Values.domain }}/clustername'']] : [])))) : ((object.spec.?schedulerName.orValue('''')
+      == ''mcs'' ? object.spec.?tolerations.orValue([]).exists(t, t.?effect.orValue('''') in ['''', ''NoSchedule'']
+      && (t.?operator.orValue('''') == ''Exists'' ? t.?key.orValue('''') in ['''', ''virtual-kubelet.io/provider'']
+      : t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?value.orValue('''') == ''mcs''))
+      : (object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs'' || object.spec.?nodeName.orValue('''').startsWith(''mcs-''))
+      && object.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('''') == ''virtual-kubelet.io/provider''
+      && t.?operator.orValue('''') == ''Equal'' && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''')
+      == ''NoSchedule'')))'
   variables:
   - name: change
     expression: '(oldObject.spec.?schedulingGates.orValue([]).exists(g, g.name == ''multicluster-scheduler/placement'')
@@ -186,12 +187,12 @@ spec:
       + ''.''))) ? (has(request.subResource) ? request.subResource : '''') : ''election'''
   validations:
   - expression: variables.change != 'ephemeralcontainers'
-    message: cannot add a debug container to a proxy pod. Add it to the delegate instead, whose cluster
-      and name are in the Placed Event of this pod
+    message: cannot add a debug container to an elected pod that has no node yet. Wait until the pod has
+      started
     reason: Forbidden
   - expression: variables.change != 'resize'
-    message: the resources of an elected pod cannot be changed. Delete the pod, and create it again with
-      the new resources
+    message: cannot resize an elected pod that has no node yet. Wait until the pod has started, or create
+      it again with the new resources
     reason: Forbidden
   - expression: variables.change != 'election'
     message: pods are elected when they are created, so an existing pod cannot become a proxy. Delete
@@ -494,8 +495,8 @@ spec:
       && t.?value.orValue('''') == ''mcs'')) : (object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
       == ''mcs'' || object.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && object.spec.?tolerations.orValue([]).exists(t,
       t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?operator.orValue('''') == ''Equal''
-      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule''))) && !has(object.spec.nodeName)
-      && !object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == ''DaemonSet'' && o.?controller.orValue(false))
+      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule''))) && !(has(object.spec.nodeName)
+      || object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == ''DaemonSet'' && o.?controller.orValue(false)))
       && (object.spec.?topologySpreadConstraints.orValue([]).exists(t, t.whenUnsatisfiable != ''ScheduleAnyway''
       && ('','' + params.metadata.?annotations[?''{{ .Values.domain }}/cluster-labels''].orValue('''') +
       '','').contains('','' + t.topologyKey + ''='')) || (object.spec.?affinity.?podAffinity.?requiredDuringSchedulingIgnoredDuringExecution.orValue([])
@@ -534,6 +535,119 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
+  name: mcs-namespace-fallback
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchLabels:
+        multicluster-scheduler: enabled
+      matchExpressions:
+      - key: '{{ .Values.domain }}/elect'
+        operator: In
+        values: [jobs, all]
+    objectSelector:
+      matchExpressions:
+      - key: '{{ .Values.domain }}/proxy-uid'
+        operator: DoesNotExist
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [pods]
+      scope: Namespaced
+  matchConditions:
+  - name: has-cluster-rule
+    expression: '!object.metadata.?annotations[?''{{ .Values.domain }}/elect''].hasValue() && !(has(object.spec.nodeName)
+      || object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == ''DaemonSet'' && o.?controller.orValue(false)))
+      && ((object.metadata.?annotations[?''{{ .Values.domain }}/clustername''].orValue('''').trim() != ''''
+      && !('','' + params.metadata.?annotations[?''{{ .Values.domain }}/cluster-labels''].orValue('''')
+      + '','').contains('',cluster.clusterset.k8s.io='' + object.metadata.?annotations[?''{{ .Values.domain }}/clustername''].orValue('''').trim()
+      + '','')) || object.metadata.?annotations[?''{{ .Values.domain }}/group-size''].hasValue() || object.spec.?topologySpreadConstraints.orValue([]).exists(t,
+      t.whenUnsatisfiable != ''ScheduleAnyway'' && ('','' + params.metadata.?annotations[?''{{ .Values.domain }}/cluster-labels''].orValue('''')
+      + '','').contains('','' + t.topologyKey + ''='')) || (object.spec.?affinity.?podAffinity.?requiredDuringSchedulingIgnoredDuringExecution.orValue([])
+      + object.spec.?affinity.?podAntiAffinity.?requiredDuringSchedulingIgnoredDuringExecution.orValue([])).exists(t,
+      ('','' + params.metadata.?annotations[?''{{ .Values.domain }}/cluster-labels''].orValue('''') + '','').contains('',''
+      + t.topologyKey + ''='')) || object.spec.?nodeSelector.orValue({}).exists(k, ('','' + params.metadata.?annotations[?''{{ .Values.domain }}/cluster-labels''].orValue('''')
+      + '','').contains('','' + k + ''='')) || object.spec.?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution.?nodeSelectorTerms.orValue([]).exists(t,
+      t.?matchExpressions.orValue([]).exists(e, ('','' + params.metadata.?annotations[?''{{ .Values.domain }}/cluster-labels''].orValue('''')
+      + '','').contains('','' + e.key + ''='') && (e.operator != ''NotIn'' || e.?values.orValue([]).exists(v,
+      ('','' + params.metadata.?annotations[?''{{ .Values.domain }}/cluster-labels''].orValue('''') + '','').contains('',''
+      + e.key + ''='' + v + '',''))))))'
+  variables: []
+  validations:
+  - expression: namespaceObject.metadata.?labels[?'{{ .Values.domain }}/elect'].orValue('') != 'all' &&
+      !(object.spec.?restartPolicy.orValue('') in ['Never', 'OnFailure'])
+    message: this pod is elected by its namespace, and has a cluster name, a pod group or a rule about
+      cluster labels, so only mcs can place the pod. However, the mcs webhook did not admit it. Create
+      the pod again when the mcs agent of this cluster is running
+    reason: Forbidden
+  paramKind:
+    apiVersion: v1
+    kind: Node
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-namespace-fallback
+spec:
+  policyName: mcs-namespace-fallback
+  validationActions: [Deny]
+  paramRef:
+    selector:
+      matchLabels:
+        '{{ .Values.domain }}/local': 'true'
+    parameterNotFoundAction: Allow
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-elect-label
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE, UPDATE]
+      resources: [namespaces]
+      scope: Cluster
+  matchConditions:
+  - name: has-elect
+    expression: object.metadata.?labels[?'{{ .Values.domain }}/elect'].hasValue() || object.metadata.?annotations[?'{{ .Values.domain }}/elect'].hasValue()
+  variables: []
+  validations:
+  - expression: '!object.metadata.?labels[?''{{ .Values.domain }}/elect''].hasValue() || object.metadata.?labels[?''{{ .Values.domain }}/elect''].orValue('''')
+      in [''jobs'', ''all''] || object.metadata.?labels[?''{{ .Values.domain }}/elect''].orValue('''') in
+      [''0'', ''false'', ''no'', ''off'']'
+    message: the label {{ .Values.domain }}/elect elects no pods with this value. Use jobs for the pods
+      that run to completion, or all for all pods
+    reason: Forbidden
+  - expression: '!object.metadata.?annotations[?''{{ .Values.domain }}/elect''].hasValue() || object.metadata.?labels[?''{{ .Values.domain }}/elect''].hasValue()'
+    message: the annotation {{ .Values.domain }}/elect does nothing on a Namespace. Set the label {{ .Values.domain }}/elect
+      to jobs or all instead
+    reason: Forbidden
+  - expression: '!(object.metadata.?labels[?''{{ .Values.domain }}/elect''].orValue('''') in [''jobs'',
+      ''all'']) || object.metadata.?labels[?''multicluster-scheduler''].orValue('''') == ''enabled'''
+    message: the label {{ .Values.domain }}/elect elects no pods until the namespace is enabled for mcs.
+      Add the label multicluster-scheduler=enabled
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-elect-label
+spec:
+  policyName: mcs-elect-label
+  validationActions: [Warn]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
   name: mcs-agent-pods
 spec:
   failurePolicy: Fail
@@ -557,9 +671,20 @@ spec:
     expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
   variables: []
   validations:
-  - expression: 'request.operation == ''CREATE'' ? object.metadata.?labels[?''{{ .Values.domain }}/proxy-uid''].orValue('''')
-      != '''' && namespaceObject.metadata.?labels[?''multicluster-scheduler''].orValue('''') == ''enabled''
-      && request.namespace != ''{{ .Release.Namespace }}'' : oldObject.metadata.?labels[?''{{ .Values.domain }}/proxy-uid''].orValue('''')
+  - expression: 'request.namespace == ''{{ .Release.Namespace }}-stand-ins'' ? (request.operation == ''CREATE''
+      ? (object.metadata.?labels[?''{{ .Values.domain }}/stand-in-for''].orValue('''') != '''' && object.spec.?automountServiceAccountToken.orValue(true)
+      == false && object.spec.?securityContext.?runAsNonRoot.orValue(false) == true && !object.spec.?priorityClassName.orValue('''').startsWith(''system-'')
+      && !has(object.spec.volumes) && !has(object.spec.initContainers) && !has(object.spec.nodeName) &&
+      !has(object.spec.hostNetwork) && !has(object.spec.hostPID) && !has(object.spec.hostIPC) && size(object.spec.containers)
+      == 1 && object.spec.containers.all(c, c.?command.orValue([]) == [''python'', ''-I'', ''-m'', ''mcs.stand_in'',
+      ''mcs-relay.{{ .Release.Namespace }}.svc'', ''10200'', ''10199'', ''$(POD_UID)''] && !has(c.args)
+      && !has(c.envFrom) && !has(c.lifecycle) && !has(c.livenessProbe) && !has(c.startupProbe) && c.?env.orValue([]).all(e,
+      !has(e.valueFrom) || has(e.valueFrom.fieldRef)) && c.?readinessProbe.?tcpSocket.hasValue() && !has(c.readinessProbe.tcpSocket.host)
+      && c.?securityContext.?allowPrivilegeEscalation.orValue(true) == false)) : request.operation ==
+      ''DELETE'' || (request.?subResource.orValue('''') == '''' && object.spec == oldObject.spec)) : (request.operation
+      == ''CREATE'' ? object.metadata.?labels[?''{{ .Values.domain }}/proxy-uid''].orValue('''') != ''''
+      && namespaceObject.metadata.?labels[?''multicluster-scheduler''].orValue('''') == ''enabled'' &&
+      request.namespace != ''{{ .Release.Namespace }}'' : oldObject.metadata.?labels[?''{{ .Values.domain }}/proxy-uid''].orValue('''')
       != '''' || (request.operation == ''UPDATE'' && request.?subResource.orValue('''') == '''' ? (oldObject.spec.?schedulingGates.orValue([]).exists(g,
       g.name == ''multicluster-scheduler/placement'') || oldObject.metadata.?annotations[?''{{ .Values.domain }}/placement''].orValue('''')
       != '''' || oldObject.metadata.?labels[?''{{ .Values.domain }}/hold''].orValue('''').startsWith(oldObject.metadata.uid
@@ -572,9 +697,9 @@ spec:
       || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-'') || oldObject.spec.?schedulingGates.orValue([]).exists(g,
       g.name == ''multicluster-scheduler/placement'') || (oldObject.metadata.?annotations[?''{{ .Values.domain }}/placement''].orValue('''')
       != '''' && !has(oldObject.spec.nodeName)) || oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
-      != '''' || ''{{ .Values.domain }}/delegate'' in oldObject.metadata.?finalizers.orValue([])))'
-    message: the agent of mcs may create only delegates, in namespaces that opted in, and may change only
-      elected pods, delegates and pods on virtual nodes
+      != '''' || ''{{ .Values.domain }}/delegate'' in oldObject.metadata.?finalizers.orValue([]))))'
+    message: the agent of mcs may create only delegates, in namespaces that opted in, and stand-in pods.
+      It may change only these pods, elected pods and pods on virtual nodes
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -666,6 +791,39 @@ spec:
       - key: pod-template-generation
         operator: DoesNotExist
     parameterNotFoundAction: Allow
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-agent-delegate-changes
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [UPDATE]
+      resources: [pods/ephemeralcontainers, pods/resize]
+      scope: Namespaced
+  matchConditions:
+  - name: by-the-agent
+    expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
+  variables: []
+  validations:
+  - expression: oldObject.metadata.?labels[?'{{ .Values.domain }}/proxy-uid'].orValue('') != ''
+    message: the agent of mcs may resize only delegates, and may add ephemeral containers only to delegates
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-agent-delegate-changes
+spec:
+  policyName: mcs-agent-delegate-changes
+  validationActions: [Deny]
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -794,12 +952,18 @@ spec:
     expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
   variables: []
   validations:
-  - expression: (request.operation == 'CREATE' || oldObject.metadata.?labels[?'{{ .Values.domain }}/source'].orValue('')
-      != '') && (request.operation == 'DELETE' || (object.metadata.?labels[?'{{ .Values.domain }}/source'].orValue('')
-      != '' && object.spec.?selector[?'{{ .Values.domain }}/source'].orValue('') == object.metadata.?labels[?'{{ .Values.domain }}/source'].orValue('')
-      && object.spec.type == 'ClusterIP' && !has(object.spec.externalIPs)))
+  - expression: '(request.operation == ''CREATE'' || oldObject.metadata.?labels[?''{{ .Values.domain }}/source''].orValue('''')
+      != '''') && (request.operation == ''DELETE'' || (object.metadata.?labels[?''{{ .Values.domain }}/source''].orValue('''')
+      != '''' && !has(object.spec.externalIPs) && (request.namespace == ''{{ .Release.Namespace }}'' ? (object.metadata.name.startsWith(''alias-'')
+      && object.spec.type == ''ClusterIP'' && object.spec.?selector[?''app.kubernetes.io/name''].orValue('''')
+      == ''mcs-relay'' && object.spec.?ports.orValue([]).all(p, type(p.targetPort) == int && p.targetPort
+      >= 20000 && p.targetPort < 30000)) : ((object.spec.type == ''ClusterIP'' && object.spec.?selector[?''{{ .Values.domain }}/source''].orValue('''')
+      == object.metadata.?labels[?''{{ .Values.domain }}/source''].orValue('''')) || (!has(object.spec.selector)
+      && (object.spec.type == ''ExternalName'' || object.spec.?clusterIP.orValue('''') == ''None'')) ||
+      (!(request.operation == ''CREATE'') && oldObject.spec.type == ''ExternalName'' && has(oldObject.spec.selector)
+      && object.spec.type == ''ClusterIP'' && object.spec.?selector.orValue({}) == oldObject.spec.selector)))))'
     message: the agent of mcs may write only its copies of Services, which must select the delegates of
-      one source cluster
+      one source cluster, and its alias Services and name Services
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -831,10 +995,13 @@ spec:
     expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
   variables: []
   validations:
-  - expression: (request.operation == 'CREATE' || oldObject.metadata.?labels[?'endpointslice.kubernetes.io/managed-by'].orValue('')
-      == 'mcs-gateway') && (request.operation == 'DELETE' || object.metadata.?labels[?'endpointslice.kubernetes.io/managed-by'].orValue('')
-      == 'mcs-gateway')
-    message: the agent of mcs may write only the EndpointSlices of its gateway
+  - expression: (request.operation == 'CREATE' || (oldObject.metadata.?labels[?'endpointslice.kubernetes.io/managed-by'].orValue('')
+      == 'mcs-gateway' || (oldObject.metadata.?labels[?'endpointslice.kubernetes.io/managed-by'].orValue('')
+      == 'mcs-names' && (!has(oldObject.ports) || oldObject.ports == null || size(oldObject.ports) ==
+      0)))) && (request.operation == 'DELETE' || (object.metadata.?labels[?'endpointslice.kubernetes.io/managed-by'].orValue('')
+      == 'mcs-gateway' || (object.metadata.?labels[?'endpointslice.kubernetes.io/managed-by'].orValue('')
+      == 'mcs-names' && (!has(object.ports) || object.ports == null || size(object.ports) == 0))))
+    message: the agent of mcs may write only the EndpointSlices of its gateway and of its name Services
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -903,8 +1070,10 @@ spec:
   variables: []
   validations:
   - expression: namespaceObject.metadata.?labels[?'multicluster-scheduler'].orValue('') == 'enabled' &&
-      request.namespace != '{{ .Release.Namespace }}' && object.roleRef.name == 'mcs-copies' && object.subjects.all(s,
-      s.kind == 'User' && s.name == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent')
+      request.namespace != '{{ .Release.Namespace }}' && (object.roleRef.name == 'mcs-copies' || (object.roleRef.name
+      == 'mcs-agent-exec' && object.metadata.?labels[?'multicluster-scheduler/created-for'].orValue('')
+      != '' && namespaceObject.metadata.?labels[?'multicluster-scheduler/created-for'].orValue('') !=
+      '')) && object.subjects.all(s, s.kind == 'User' && s.name == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent')
     message: the agent of mcs may bind only the role mcs-copies, only to itself, and only in namespaces
       with the label multicluster-scheduler=enabled
     reason: Forbidden
@@ -916,4 +1085,389 @@ metadata:
 spec:
   policyName: mcs-agent-roles
   validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-agent-tokens
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [serviceaccounts/token]
+      scope: Namespaced
+  matchConditions:
+  - name: by-the-agent
+    expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
+  variables: []
+  validations:
+  - expression: object.spec.?boundObjectRef.?kind.orValue('') == 'Pod' && object.spec.expirationSeconds
+      <= 3600
+    message: the agent of mcs may request only tokens that are bound to a pod and expire within an hour
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-agent-tokens
+spec:
+  policyName: mcs-agent-tokens
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-agent-lent-accounts
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [serviceaccounts/token]
+      scope: Namespaced
+  matchConditions:
+  - name: by-the-agent
+    expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
+  variables: []
+  validations:
+  - expression: params.metadata.name != request.name || params.metadata.?labels.orValue({}).exists(k,
+      k.startsWith('to.multicluster-scheduler/') && params.metadata.labels[k] == 'enabled') || namespaceObject.metadata.?labels.orValue({}).exists(k,
+      k.startsWith('to.multicluster-scheduler/') && namespaceObject.metadata.labels[k] == 'all')
+    message: the agent of mcs may request tokens only for ServiceAccounts that a to.multicluster-scheduler/
+      label lends
+    reason: Forbidden
+  paramKind:
+    apiVersion: v1
+    kind: ServiceAccount
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-agent-lent-accounts
+spec:
+  policyName: mcs-agent-lent-accounts
+  validationActions: [Deny]
+  paramRef:
+    selector: {}
+    parameterNotFoundAction: Deny
+{{- if and (has "source" .Values.agent.roles) (or (.Values.relay).enabled .Values.agent.shareNamespace) }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-agent-stand-in-image
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: '{{ .Release.Namespace }}-stand-ins'
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [pods]
+      scope: Namespaced
+  matchConditions:
+  - name: by-the-agent
+    expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
+  variables: []
+  validations:
+  - expression: object.spec.containers.all(c, c.image == '{{ .Values.image }}')
+    message: the agent of mcs may create stand-in pods only with the image that the manifests of mcs were
+      generated for. If another tool rewrites image names, pass the rewritten name as --image
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-agent-stand-in-image
+spec:
+  policyName: mcs-agent-stand-in-image
+  validationActions: [Deny]
+{{- end }}
+{{- if has "target" .Values.agent.roles }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-agent-namespaces
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE, DELETE]
+      resources: [namespaces]
+      scope: Cluster
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [resourcequotas]
+      scope: Namespaced
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [limitranges]
+      scope: Namespaced
+    - apiGroups: [networking.k8s.io]
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [networkpolicies]
+      scope: Namespaced
+  matchConditions:
+  - name: by-the-agent
+    expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
+  variables: []
+  validations:
+  - expression: 'request.kind.kind != ''Namespace'' ? (object.metadata.?labels[?''multicluster-scheduler/created-for''].orValue('''')
+      != '''' && namespaceObject.metadata.?labels[?''multicluster-scheduler/created-for''].orValue('''')
+      != '''') : request.operation == ''CREATE'' ? object.metadata.?labels[?''multicluster-scheduler/created-for''].orValue('''')
+      != '''' : oldObject.metadata.?labels[?''multicluster-scheduler/created-for''].orValue('''') != '''''
+    message: the agent of mcs may create and delete namespaces, and create their quotas and policies,
+      only with the label multicluster-scheduler/created-for
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-agent-namespaces
+spec:
+  policyName: mcs-agent-namespaces
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-agent-templates
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchExpressions:
+      - key: multicluster-scheduler/created-for
+        operator: Exists
+    objectSelector:
+      matchExpressions:
+      - key: multicluster-scheduler/created-for
+        operator: Exists
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [namespaces]
+      scope: Cluster
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [resourcequotas]
+      scope: Namespaced
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [limitranges]
+      scope: Namespaced
+    - apiGroups: [networking.k8s.io]
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [networkpolicies]
+      scope: Namespaced
+    - apiGroups: [rbac.authorization.k8s.io]
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [rolebindings]
+      scope: Namespaced
+  matchConditions:
+  - name: by-the-agent
+    expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
+  variables:
+  - name: name
+    expression: 'request.kind.kind == ''Namespace'' ? object.metadata.name : request.namespace'
+  - name: source
+    expression: 'request.kind.kind == ''Namespace'' ? object.metadata.?labels[?''multicluster-scheduler/created-for''].orValue('''')
+      : namespaceObject.metadata.?labels[?''multicluster-scheduler/created-for''].orValue('''')'
+  - name: template
+    expression: dyn(params).spec.?sources[?variables.source].?namespaces.or(dyn(params).spec.?sources[?'ALL'].?namespaces).orValue(dyn({}))
+  - name: matches
+    expression: variables.source != 'ALL' && !variables.name.matches('^(default|(kube|mcs|openshift|gke|gmp)(-.*)?|.*-system|.*-stand-ins)$')
+      && variables.template.?patterns.orValue([]).exists(p, variables.name.matches('^' + p.replace('*',
+      '.*') + '$'))
+  validations:
+  - expression: variables.matches
+    message: the agent of mcs may create only namespaces that match a pattern of the TenancyPolicy, and
+      whose name is not reserved
+    reason: Forbidden
+  - expression: request.kind.kind != 'Namespace' || (object.metadata.labels[?('multicluster-scheduler')].orValue('')
+      == 'enabled' && object.metadata.labels[?('from.multicluster-scheduler/' + variables.source)].orValue('')
+      == 'enabled' && object.metadata.labels[?('multicluster-scheduler/created-for')].orValue('') == variables.source
+      && object.metadata.labels[?('pod-security.kubernetes.io/enforce')].orValue('') == variables.template.?podSecurity.orValue('baseline')
+      && object.metadata.labels[?('kubernetes.io/metadata.name')].orValue('') == variables.name && variables.template.?labels.orValue({}).all(k,
+      object.metadata.labels[?k] == variables.template.?labels.orValue({})[?k]) && size(object.metadata.labels)
+      == 5 + size(variables.template.?labels.orValue({})) && object.metadata.?annotations.orValue({})
+      == variables.template.?annotations.orValue({}) && !has(object.metadata.finalizers) && !has(dyn(object.metadata).ownerReferences))
+    message: the agent of mcs may create a Namespace only as the template in the TenancyPolicy describes
+      it
+    reason: Forbidden
+  - expression: request.kind.kind != 'ResourceQuota' || (object.metadata.name == 'mcs' && !has(dyn(object).spec.scopes)
+      && !has(dyn(object).spec.scopeSelector) && size(dyn(object).spec.?hard.orValue({})) == size(variables.template.?quota.orValue({}))
+      && variables.template.?quota.orValue({}).all(k, quantity(dyn(object).spec.hard[k]).compareTo(quantity(string(variables.template.?quota.orValue({})[k])))
+      == 0))
+    message: the agent of mcs may create a ResourceQuota only as the template in the TenancyPolicy describes
+      it
+    reason: Forbidden
+  - expression: request.kind.kind != 'LimitRange' || (object.metadata.name == 'mcs' && has(variables.template.limitRange)
+      && size(dyn(object).spec.limits) == 1 && dyn(object).spec.limits[0].type == 'Container' && variables.template.limitRange.all(f,
+      variables.template.limitRange[f].all(k, quantity(dyn(object).spec.limits[0][f][k]).compareTo(quantity(string(variables.template.limitRange[f][k])))
+      == 0)))
+    message: the agent of mcs may create a LimitRange only as the template in the TenancyPolicy describes
+      it
+    reason: Forbidden
+  - expression: request.kind.kind != 'NetworkPolicy' || (object.metadata.name == 'mcs' && has(variables.template.networkPolicy)
+      && size(dyn(object).spec.?podSelector.orValue({})) == 0 && ['policyTypes', 'ingress', 'egress'].all(f,
+      dyn(object).spec[?f].orValue([]) == variables.template.networkPolicy[?f].orValue([])))
+    message: the agent of mcs may create a NetworkPolicy only as the template in the TenancyPolicy describes
+      it
+    reason: Forbidden
+  - expression: request.kind.kind != 'RoleBinding' || (variables.template.?allowExec.orValue(false))
+    message: the agent of mcs may create a RoleBinding only as the template in the TenancyPolicy describes
+      it
+    reason: Forbidden
+  paramKind:
+    apiVersion: '{{ .Values.domain }}/v1'
+    kind: TenancyPolicy
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-agent-templates
+spec:
+  policyName: mcs-agent-templates
+  validationActions: [Deny]
+  paramRef:
+    name: default
+    parameterNotFoundAction: Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-agent-template-pods
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchExpressions:
+      - key: multicluster-scheduler/created-for
+        operator: Exists
+    objectSelector:
+      matchExpressions:
+      - key: '{{ .Values.domain }}/proxy-uid'
+        operator: Exists
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [pods]
+      scope: Namespaced
+  matchConditions:
+  - name: by-the-agent
+    expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
+  variables:
+  - name: name
+    expression: 'request.kind.kind == ''Namespace'' ? object.metadata.name : request.namespace'
+  - name: source
+    expression: 'request.kind.kind == ''Namespace'' ? object.metadata.?labels[?''multicluster-scheduler/created-for''].orValue('''')
+      : namespaceObject.metadata.?labels[?''multicluster-scheduler/created-for''].orValue('''')'
+  - name: template
+    expression: dyn(params).spec.?sources[?variables.source].?namespaces.or(dyn(params).spec.?sources[?'ALL'].?namespaces).orValue(dyn({}))
+  - name: matches
+    expression: variables.source != 'ALL' && !variables.name.matches('^(default|(kube|mcs|openshift|gke|gmp)(-.*)?|.*-system|.*-stand-ins)$')
+      && variables.template.?patterns.orValue([]).exists(p, variables.name.matches('^' + p.replace('*',
+      '.*') + '$'))
+  validations:
+  - expression: variables.matches
+    message: the agent of mcs may create pods only in the namespaces that the TenancyPolicy allows
+    reason: Forbidden
+  - expression: '!has(variables.template.priorityClasses) || object.spec.?priorityClassName.orValue('''')
+      == '''' || object.spec.priorityClassName in variables.template.priorityClasses'
+    message: the agent of mcs may use only the PriorityClasses that the TenancyPolicy allows in this namespace
+    reason: Forbidden
+  paramKind:
+    apiVersion: '{{ .Values.domain }}/v1'
+    kind: TenancyPolicy
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-agent-template-pods
+spec:
+  policyName: mcs-agent-template-pods
+  validationActions: [Deny]
+  paramRef:
+    name: default
+    parameterNotFoundAction: Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-agent-template-quota
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchExpressions:
+      - key: multicluster-scheduler/created-for
+        operator: Exists
+    objectSelector:
+      matchExpressions:
+      - key: '{{ .Values.domain }}/proxy-uid'
+        operator: Exists
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [pods]
+      scope: Namespaced
+  matchConditions:
+  - name: by-the-agent
+    expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
+  variables: []
+  validations:
+  - expression: '!params.spec.?hard.hasValue() || params.status.?hard.hasValue()'
+    message: the agent of mcs may create pods only after the ResourceQuota has taken effect
+    reason: Forbidden
+  paramKind:
+    apiVersion: v1
+    kind: ResourceQuota
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-agent-template-quota
+spec:
+  policyName: mcs-agent-template-quota
+  validationActions: [Deny]
+  paramRef:
+    name: mcs
+    parameterNotFoundAction: Deny
+{{- end }}
 {{- end }}

@@ -17,10 +17,10 @@ rules:
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [get, list, watch]
+{{- end }}
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
   verbs: [get, list, watch]
-{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -118,13 +118,6 @@ rules:
 - apiGroups: ['']
   resources: [serviceaccounts, persistentvolumeclaims]
   verbs: [get]
-{{- end }}
-{{- if and (has "source" .Values.agent.roles) (or (.Values.relay).enabled .Values.agent.shareNamespace) }}
-- apiGroups: ['']
-  resources: [serviceaccounts]
-  verbs: [get, list, watch]
-{{- end }}
-{{- if has "target" .Values.agent.roles }}
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [roles]
   verbs: [list, watch]
@@ -137,10 +130,10 @@ rules:
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
   verbs: [list, watch]
+{{- end }}
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list, watch]
-{{- end }}
 - apiGroups: [admissionregistration.k8s.io]
   resources: [mutatingwebhookconfigurations]
   verbs: [get]
@@ -168,11 +161,33 @@ rules:
   verbs: [get]
   resourceNames: [extension-apiserver-authentication]
 {{- end }}
+{{- if and (has "source" .Values.agent.roles) (or (.Values.relay).enabled .Values.agent.shareNamespace) }}
+- apiGroups: ['']
+  resources: [serviceaccounts]
+  verbs: [get, list, watch]
+{{- end }}
 {{- if has "target" .Values.agent.roles }}
+- apiGroups: ['']
+  resources: [namespaces]
+  verbs: [create, delete]
+- apiGroups: ['']
+  resources: [resourcequotas, limitranges]
+  verbs: [create]
+- apiGroups: [networking.k8s.io]
+  resources: [networkpolicies]
+  verbs: [create]
+- apiGroups: [rbac.authorization.k8s.io]
+  resources: [clusterroles]
+  verbs: [bind]
+  resourceNames: [mcs-agent-exec]
 - apiGroups:
   - {{ .Values.domain | quote }}
   resources: [delegatesets]
   verbs: [get, list, create, patch, delete]
+- apiGroups:
+  - {{ .Values.domain | quote }}
+  resources: [tenancypolicies]
+  verbs: [list, watch]
 {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -212,10 +227,10 @@ rules:
   resources: [services]
   verbs: [create, patch, delete]
 {{- end }}
-{{- if has "source" .Values.agent.roles }}
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [create, patch, delete]
+{{- if has "source" .Values.agent.roles }}
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices/restricted]
   verbs: [create]
@@ -224,6 +239,9 @@ rules:
   verbs: [get]
 {{- end }}
 {{- if has "target" .Values.agent.roles }}
+- apiGroups: ['']
+  resources: [pods/resize]
+  verbs: [patch]
 - apiGroups: ['']
   resources: [pods/log]
   verbs: [get]
@@ -239,6 +257,11 @@ rules:
   resources: [workflowtaskresults]
   verbs: [create, patch]
 {{- end }}
+{{- if and (has "source" .Values.agent.roles) (or (.Values.relay).enabled .Values.agent.shareNamespace) }}
+- apiGroups: ['']
+  resources: [serviceaccounts/token]
+  verbs: [create]
+{{- end }}
 {{- if has "target" .Values.agent.roles }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -249,6 +272,9 @@ rules:
 - apiGroups: ['']
   resources: [pods/exec, pods/attach, pods/portforward]
   verbs: [get, create]
+- apiGroups: ['']
+  resources: [pods/ephemeralcontainers]
+  verbs: [patch]
 {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -275,6 +301,11 @@ rules:
 - apiGroups: [multicluster.x-k8s.io]
   resources: [clusterprofiles/status]
   verbs: [patch]
+{{- end }}
+{{- if and (has "target" .Values.agent.roles) (or (.Values.relay).enabled .Values.agent.shareNamespace) }}
+- apiGroups: ['']
+  resources: [services]
+  verbs: [create, patch, delete]
 {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -307,6 +338,35 @@ kind: RoleBinding
 metadata:
   name: mcs-agent
   namespace: kube-node-lease
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: mcs-agent
+subjects:
+- kind: ServiceAccount
+  name: mcs-agent
+  namespace: {{ .Release.Namespace | quote }}
+{{- end }}
+{{- if and (has "source" .Values.agent.roles) (or (.Values.relay).enabled .Values.agent.shareNamespace) }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: mcs-agent
+  namespace: '{{ .Release.Namespace }}-stand-ins'
+rules:
+- apiGroups: ['']
+  resources: [pods]
+  verbs: [create, patch]
+- apiGroups: ['']
+  resources: [pods/log]
+  verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: mcs-agent
+  namespace: '{{ .Release.Namespace }}-stand-ins'
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role

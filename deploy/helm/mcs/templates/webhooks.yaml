@@ -149,6 +149,115 @@ webhooks:
       + e.key + ''='' + v + '','')))))) && !object.metadata.?annotations[?''{{ .Values.domain }}/group-size''].hasValue()'
 {{- end }}
 {{- if has "source" .Values.agent.roles }}
+- name: children.{{ .Values.domain }}
+  clientConfig:
+    service:
+      namespace: {{ .Release.Namespace | quote }}
+      name: mcs-agent
+      port: 443
+      {{- if .Values.agent.foreignCertificate }}
+      path: /children
+      {{- end }}
+  namespaceSelector:
+    matchLabels:
+      multicluster-scheduler: enabled
+  objectSelector:
+    matchExpressions:
+    - key: '{{ .Values.domain }}/proxy-uid'
+      operator: DoesNotExist
+  matchPolicy: Equivalent
+  timeoutSeconds: 3
+  failurePolicy: Ignore
+  reinvocationPolicy: IfNeeded
+  sideEffects: None
+  admissionReviewVersions: [v1]
+  rules:
+  - apiGroups: ['']
+    apiVersions: [v1]
+    operations: [CREATE]
+    resources: [pods]
+    scope: Namespaced
+  matchConditions:
+  - name: implied
+    expression: 'object.metadata.?annotations[?''{{ .Values.domain }}/elect''].hasValue() ? object.metadata.?annotations[?''{{ .Values.domain }}/elect''].orValue('''')
+      == ''by-owner'' : object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == ''Pod'' && o.apiVersion
+      == ''v1'') && !(has(object.spec.nodeName) || object.metadata.?ownerReferences.orValue([]).exists(o,
+      o.kind == ''DaemonSet'' && o.?controller.orValue(false)))'
+- name: elect-jobs.{{ .Values.domain }}
+  clientConfig:
+    service:
+      namespace: {{ .Release.Namespace | quote }}
+      name: mcs-agent
+      port: 443
+      {{- if .Values.agent.foreignCertificate }}
+      path: /elect-jobs
+      {{- end }}
+  namespaceSelector:
+    matchLabels:
+      multicluster-scheduler: enabled
+    matchExpressions:
+    - key: '{{ .Values.domain }}/elect'
+      operator: In
+      values: [jobs]
+  objectSelector:
+    matchExpressions:
+    - key: '{{ .Values.domain }}/proxy-uid'
+      operator: DoesNotExist
+  matchPolicy: Equivalent
+  timeoutSeconds: 3
+  failurePolicy: Ignore
+  reinvocationPolicy: IfNeeded
+  sideEffects: None
+  admissionReviewVersions: [v1]
+  rules:
+  - apiGroups: ['']
+    apiVersions: [v1]
+    operations: [CREATE]
+    resources: [pods]
+    scope: Namespaced
+  matchConditions:
+  - name: implied
+    expression: 'object.metadata.?annotations[?''{{ .Values.domain }}/elect''].hasValue() ? object.metadata.?annotations[?''{{ .Values.domain }}/elect''].orValue('''')
+      == ''by-namespace'' : object.spec.?restartPolicy.orValue('''') in [''Never'', ''OnFailure''] &&
+      !(has(object.spec.nodeName) || object.metadata.?ownerReferences.orValue([]).exists(o, o.kind ==
+      ''DaemonSet'' && o.?controller.orValue(false)))'
+- name: elect-all.{{ .Values.domain }}
+  clientConfig:
+    service:
+      namespace: {{ .Release.Namespace | quote }}
+      name: mcs-agent
+      port: 443
+      {{- if .Values.agent.foreignCertificate }}
+      path: /elect-all
+      {{- end }}
+  namespaceSelector:
+    matchLabels:
+      multicluster-scheduler: enabled
+    matchExpressions:
+    - key: '{{ .Values.domain }}/elect'
+      operator: In
+      values: [all]
+  objectSelector:
+    matchExpressions:
+    - key: '{{ .Values.domain }}/proxy-uid'
+      operator: DoesNotExist
+  matchPolicy: Equivalent
+  timeoutSeconds: 3
+  failurePolicy: Ignore
+  reinvocationPolicy: IfNeeded
+  sideEffects: None
+  admissionReviewVersions: [v1]
+  rules:
+  - apiGroups: ['']
+    apiVersions: [v1]
+    operations: [CREATE]
+    resources: [pods]
+    scope: Namespaced
+  matchConditions:
+  - name: implied
+    expression: 'object.metadata.?annotations[?''{{ .Values.domain }}/elect''].hasValue() ? object.metadata.?annotations[?''{{ .Values.domain }}/elect''].orValue('''')
+      == ''by-namespace'' : !(has(object.spec.nodeName) || object.metadata.?ownerReferences.orValue([]).exists(o,
+      o.kind == ''DaemonSet'' && o.?controller.orValue(false)))'
 - name: workloads.{{ .Values.domain }}
   clientConfig:
     service:

@@ -9,7 +9,12 @@ from typing import Any, Final
 
 import msgspec
 
-from mcs.deployment.manifests import RELAY_VARIABLE, build_agent_objects, parse_agent_roles
+from mcs.deployment.manifests import (
+    RELAY_VARIABLE,
+    STAND_IN_IMAGE_VARIABLE,
+    build_agent_objects,
+    parse_agent_roles,
+)
 from mcs.deployment.task_results import build_argo_task_result_objects
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.errors import ClusterError
@@ -57,7 +62,7 @@ async def collect_cluster_facts(
         fallback_cluster = find_fallback_cluster(registered or {})
         wanted = build_agent_objects(
             DeploymentSettings(
-                image="",
+                image=environment.get(STAND_IN_IMAGE_VARIABLE, ""),
                 namespace=base_facts.namespace,
                 nats="",
                 domain=base_facts.domain or DEFAULT_DOMAIN,

@@ -1,0 +1,105 @@
+"""The RBAC permissions of the relay, and those that the agent needs only beside a relay."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from mcs.deployment.permissions import (
+    Permission,
+    PermissionScope,
+)
+from mcs.kubernetes.kinds import SERVICE_ACCOUNTS
+from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES
+from mcs.settings import RELAY, SOURCE, TARGET
+
+_WATCH: Final = ("list", "watch")
+_READ: Final = ("get", "list", "watch")
+
+RELAY_PERMISSIONS: Final = (
+    Permission(
+        PermissionScope.CLUSTER,
+        ["namespaces", "pods", "services"],
+        _READ,
+        "identify the client and the server of each connection",
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["serviceaccounts"],
+        _READ,
+        "check which remote pods may connect to the API server",
+        roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        [ENDPOINT_SLICES.plural],
+        _READ,
+        "choose a backend of a Service",
+        group=ENDPOINT_SLICES.group,
+        roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["networkpolicies"],
+        _READ,
+        "apply NetworkPolicies to connections from and to remote pods",
+        group="networking.k8s.io",
+    ),
+)
+
+AGENT_RELAY_PERMISSIONS: Final = (
+    Permission(
+        PermissionScope.CLUSTER,
+        [SERVICE_ACCOUNTS.plural],
+        ["get", *_WATCH],
+        "find the ServiceAccounts that remote pods may use",
+        roles=[SOURCE, RELAY],
+    ),
+    Permission(
+        PermissionScope.OWN_NAMESPACE,
+        ["services"],
+        ["create", "patch", "delete"],
+        "maintain the alias Services through which delegates reach the Services of their source",
+        "mcs-agent-services",
+        roles=[TARGET, RELAY],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        [ENDPOINT_SLICES.plural],
+        _WATCH,
+        "check that an alias Service leads to the relay before a delegate starts",
+        group=ENDPOINT_SLICES.group,
+        roles=[TARGET, RELAY],
+    ),
+    Permission(
+        PermissionScope.OPTED_IN,
+        [ENDPOINT_SLICES.plural],
+        ["create", "patch", "delete"],
+        "let delegates resolve the headless Services of their source",
+        "mcs-agent-endpoints",
+        group=ENDPOINT_SLICES.group,
+        roles=[TARGET, RELAY],
+    ),
+    Permission(
+        PermissionScope.OPTED_IN,
+        [f"{SERVICE_ACCOUNTS.plural}/token"],
+        ["create"],
+        "issue the tokens of remote pods whose ServiceAccount is lent to their target",
+        "mcs-agent-tokens, mcs-agent-lent-accounts",
+        roles=[SOURCE, RELAY],
+    ),
+    Permission(
+        PermissionScope.STAND_INS,
+        ["pods"],
+        ["create", "patch"],
+        "create stand-in pods, and update the ports that they forward",
+        "mcs-agent-pods",
+        roles=[SOURCE, RELAY],
+    ),
+    Permission(
+        PermissionScope.STAND_INS,
+        ["pods/log"],
+        ["get"],
+        "find out why a stand-in pod is not ready",
+        roles=[SOURCE, RELAY],
+    ),
+)
