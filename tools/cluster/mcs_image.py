@@ -24,8 +24,10 @@ _UNUSED = {
 """Python's folders and files that mcs does not need. Names are compared up to the first dash."""
 _START_SCRIPT = f"""#!/bin/sh
 export LD_LIBRARY_PATH=/lib64 PYTHONDONTWRITEBYTECODE=1
-exec /{_PYTHON}/bin/{_VERSION} -m mcs "$@"
+exec /{_PYTHON}/bin/{_VERSION} {{arguments}} "$@"
 """
+_PROGRAMS = {"mcs": "-m mcs", "python": ""}
+"""The programs in /bin, each with the arguments that it passes to Python."""
 
 
 def write_layer(path: Path) -> Path:
@@ -34,10 +36,10 @@ def write_layer(path: Path) -> Path:
     libraries = [Path(sys.executable).resolve(), *(p for p in files.values() if ".so" in p.name)]
     for library in find_shared_libraries(libraries):
         files[f"lib64/{library.name}"] = library
-    start = path.with_suffix(".sh")
-    start.write_text(_START_SCRIPT)
-    start.chmod(0o755)
-    files["bin/mcs"] = start
+    for program, arguments in _PROGRAMS.items():
+        start = files[f"bin/{program}"] = path.with_suffix(f".{program}.sh")
+        start.write_text(_START_SCRIPT.format(arguments=arguments))
+        start.chmod(0o755)
     with tarfile.open(path, "w") as tar:
         for name, file in files.items():
             # Keep the modification time, or Python would treat the cached bytecode as stale.
