@@ -71,7 +71,8 @@ def build_namespace_policies(user: str, keys: Keys) -> list[Json]:
         "use only the PriorityClasses that the TenancyPolicy allows in this namespace": has_class,
     }
     # Kubernetes enforces a ResourceQuota only after its controller has written the status.
-    is_enforced = "!params.spec.?hard.hasValue() || params.status.?hard.hasValue()"
+    # Without `dyn`, the API server's type checker reports the field `hard` as undefined.
+    is_enforced = "!dyn(params).spec.?hard.hasValue() || dyn(params).status.?hard.hasValue()"
     quota_checks = {"create pods only after the ResourceQuota has taken effect": is_enforced}
     return [
         *_build_label_policy(user),
