@@ -29,6 +29,7 @@ from mcs.agent.gateway.slices import EndpointSliceWriter
 from mcs.agent.stand_ins.controller import StandInController
 from mcs.errors import BadSettings, McsError, Refused, Unavailable
 from mcs.events.observations import Phase
+from mcs.kubernetes.container_ports import get_named_ports, resolve_target_port
 from mcs.kubernetes.kinds import Condition, Pod, ServicePort
 from mcs.kubernetes.objects.gateway_slices import (
     build_endpoint_slice_spec,
@@ -36,7 +37,6 @@ from mcs.kubernetes.objects.gateway_slices import (
 )
 from mcs.kubernetes.ownership import PodRole
 from mcs.kubernetes.pod_phase import get_phase
-from mcs.kubernetes.pods.container_ports import get_named_ports, resolve_target_port
 from mcs.kubernetes.status.reachability import (
     build_connecting_condition,
     build_unreachable_condition,

@@ -18,10 +18,10 @@ from mcs.agent.context import AgentContext
 from mcs.agent.stand_ins.problems import diagnose_stand_in, format_describe_command
 from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.errors import AlreadyExists, ClusterError, Conflict, NotFound
+from mcs.kubernetes.container_ports import list_declared_tcp_ports, uses_host_network
 from mcs.kubernetes.kinds import PODS, Condition, Pod
 from mcs.kubernetes.ownership import PodRole
 from mcs.kubernetes.pod_phase import get_phase
-from mcs.kubernetes.pods.container_ports import list_declared_tcp_ports, uses_host_network
 from mcs.kubernetes.pods.stand_ins import (
     READINESS_PORT,
     StandIn,

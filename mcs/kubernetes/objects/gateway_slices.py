@@ -16,10 +16,10 @@ from typing import Final
 
 import msgspec
 
+from mcs.kubernetes.container_ports import list_tcp_service_ports
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import CamelCaseStruct, Kind, Object, ServicePort, ServiceSpec
 from mcs.kubernetes.objects.shared_services import HEADLESS
-from mcs.kubernetes.pods.container_ports import list_tcp_service_ports
 
 MANAGED_BY_LABEL: Final = "endpointslice.kubernetes.io/managed-by"
 GATEWAY_MANAGER: Final = "mcs-gateway"

@@ -13,15 +13,15 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from mcs.kubernetes.json_data import Json, get_dict
-from mcs.kubernetes.kinds import NOTHING, CamelCaseStruct, Pod, ServiceSpec
-from mcs.kubernetes.pod_phase import get_phase
-from mcs.kubernetes.pods.container_ports import (
+from mcs.kubernetes.container_ports import (
     get_named_ports,
     list_declared_tcp_ports,
     list_tcp_service_ports,
     resolve_target_port,
 )
+from mcs.kubernetes.json_data import Json, get_dict
+from mcs.kubernetes.kinds import NOTHING, CamelCaseStruct, Pod, ServiceSpec
+from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.pods.scale_down import SAFE_TO_EVICT
 from mcs.names import RELAY_APP, STAND_IN_PORT, Keys, format_stand_in_namespace
 

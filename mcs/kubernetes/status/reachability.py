@@ -15,10 +15,10 @@ from collections.abc import Mapping, Sequence
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
+from mcs.kubernetes.container_ports import list_tcp_service_ports
 from mcs.kubernetes.kinds import Condition, Pod, ServiceSpec
 from mcs.kubernetes.nodes.virtual_nodes import CLUSTER_LOST_REASON
 from mcs.kubernetes.objects.shared_services import HEADLESS
-from mcs.kubernetes.pods.container_ports import list_tcp_service_ports
 
 NOT_REACHABLE_REASON: Final = "NotReachable"
 CONNECTING_REASON: Final = "Connecting"
