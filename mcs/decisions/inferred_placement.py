@@ -42,13 +42,15 @@ from mcs.decisions.refusals import TOO_SMALL
 from mcs.decisions.scale_up import may_scale_up
 from mcs.events.constraints import Constraints, Toleration
 from mcs.events.decisions import Excluded, Exclusion, Insufficient
-from mcs.kubernetes.pods.pod_groups import MAX_GROUP_SIZE
 from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster
 from mcs.projections.groups import GroupMembers
 from mcs.projections.placement import WANTED, Placement
 from mcs.projections.prospective_nodes import build_prospective_node
 from mcs.projections.proxy import WAITING, Proxy
 from mcs.projections.state import State
+
+MAX_ABSENT_MEMBERS: Final = 256
+"""The most members that count before they exist, so that one pod cannot slow down a cycle."""
 
 _ANY_NODE: Final = Constraints(tolerations=(Toleration(operator="Exists"),))
 """The assumed constraints of an expected member, of which only the requests are known."""
@@ -179,7 +181,7 @@ def _list_expected_members(
     if requests := stated.expected_requests:
         shape = msgspec.json.encode((requests, _ANY_NODE), order="sorted")
         absent = EquivalenceClass(first.key._replace(shape=shape, conflict=""), requests, _ANY_NODE)
-    return gated + [absent] * (min(stated.expected, MAX_GROUP_SIZE) - len(proxies))
+    return gated + [absent] * min(stated.expected - len(proxies), MAX_ABSENT_MEMBERS)
 
 
 def _reserve_nodes(

@@ -12,9 +12,11 @@ from mcs.events.decisions import (
 )
 from mcs.events.groups import Group
 from mcs.events.observations import DelegateGone, DelegateRejected, End, OperatorAction, Phase
+from mcs.planning.engine import decide_until_stable
 from mcs.query.why.explanation import describe_pod_state
 from mcs.text.cluster_verdicts import explain_verdicts_in_queue_order
 from tests.decisions.gang_world import GangWorld, all_in
+from tests.decisions.test_namespace_rules import rule
 from tests.log_builder import node, proxy
 
 GPU = {"cpu": 200, "gpu": 1}
@@ -111,6 +113,25 @@ def test_a_driver_goes_to_a_cluster_that_has_nodes_for_its_executors(executors):
     world.add("driver", {"expected": 1 + executors, "expected_requests": GPU})
 
     assert world.place() == {"driver": "c2"}
+
+
+def test_expected_members_use_up_neither_capacity_nor_the_limit_of_their_source():
+    world = InferredWorld(0)
+    world.join("c2", node(cpu=600), rule(limits={"cpu": 600}))
+    world.add("driver", {"expected": 3, "expected_requests": {"cpu": 200}})
+    world.proxies("c1", proxy("other", cpu=400))
+
+    assert [(each.uid, each.target) for each in world.cycle()] == [
+        ("driver", "c2"),
+        ("other", "c2"),
+    ]
+
+
+def test_a_simulation_does_not_wait_for_further_members():
+    world = InferredWorld(5)
+    world.add("m0 m1")
+
+    assert [each.uid for each in decide_until_stable(world.state)] == ["m0", "m1"]
 
 
 def test_members_that_another_controller_still_gates_count_for_the_choice():
