@@ -22,12 +22,12 @@ from mcs.events.tenancy import ReportedSourceRule
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PODS, Container, Pod, PodSpec, ResourceRequirements
 from mcs.kubernetes.pod_phase import get_phase
-from mcs.kubernetes.pods.pool_affinity import (
+from mcs.kubernetes.pods.resource_requests import compute_bound_pod_requests, compute_pod_requests
+from mcs.kubernetes.pool_affinity import (
     add_node_requirements,
     build_closed_pools_requirements,
     build_existing_nodes_requirements,
 )
-from mcs.kubernetes.pods.resource_requests import compute_bound_pod_requests, compute_pod_requests
 from mcs.names import get_pool_of_prospective_node
 from mcs.ports import StoredMessage
 from mcs.projections.placement import Placement

@@ -7,7 +7,7 @@ from mcs.decisions.node_fit import find_node_exclusion
 from mcs.events.node_pools import NodePoolObserved
 from mcs.kubernetes.kinds import PodSpec
 from mcs.kubernetes.pods.constraints import extract_scheduling_constraints
-from mcs.kubernetes.pods.pool_affinity import (
+from mcs.kubernetes.pool_affinity import (
     MAX_HOSTS,
     add_node_requirements,
     build_closed_pools_requirements,
