@@ -139,7 +139,7 @@ async def test_the_api_server_proxies_to_a_remote_pod_and_to_its_service(federat
                 "get", f"--raw=/api/v1/namespaces/default/{path}/proxy/"
             ),
             accept=lambda text: text == "single\n",
-            ignoring=KubectlFailed,
+            ignoring=(KubectlFailed,),
         )
 
 
