@@ -76,6 +76,8 @@ nav:
       - workloads/priority-and-preemption.md
       - workloads/check-capacity.md
       - workloads/services.md
+      - workloads/reach-remote-pods.md
+      - workloads/identity.md
       - workloads/storage-and-secrets.md
       - workloads/kubectl.md
       - workloads/remote-pods.md
@@ -96,6 +98,8 @@ nav:
       - administration/README.md
       - administration/clusters.md
       - administration/multi-tenancy.md
+      - administration/tenancy-policy.md
+      - administration/traffic-limits.md
       - administration/quotas.md
       - administration/change-settings.md
       - administration/policies.md

@@ -2,6 +2,7 @@
 
 Each package imports only the packages in the rows above it:
 
+    stand_in                     the program of stand-in pods, which imports nothing of mcs
     names quantities errors      types that all layers share                            pure
     events                       events of the log, their encoding and subjects         pure
     kubernetes                   parsing and building of Kubernetes objects             pure
@@ -12,7 +13,9 @@ Each package imports only the packages in the rows above it:
     text                         formatting of amounts, tables and events
     adapters runtime             NATS, Kubernetes, files, HTTP | informers, work queues
     log                          ordered reading of the log, and snapshots
-    scheduler agent planning     the scheduler | the agent | forecasts and simulations
+    tunnel                       encrypted connections between clusters through NATS
+    scheduler agent relay        the scheduler | the agent | the relay
+    planning                     forecasts and simulations
     query                        answers from the log: status, why, usage, verify
     testing                      an in-memory API server, event log and kubelet
     demo                         `mcs demo`

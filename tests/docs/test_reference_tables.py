@@ -7,10 +7,11 @@ import pytest
 
 from mcs import settings
 from mcs.commands.agent import agent
+from mcs.commands.relay import relay
 from mcs.commands.scheduler import scheduler
 from mcs.events.decisions import Policy
 from mcs.install.checks.catalogue import ALL_CHECKS
-from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS, Keys
+from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS, TARGET_LABELS, Keys
 from tests.docs.pages import ROOT, code, read_page, sections, table
 
 SETTINGS = [
@@ -27,6 +28,7 @@ SECTIONS = {
     settings.SchedulerSettings: ("Scheduler process", scheduler),
     settings.AgentSettings: ("Agent process", agent),
     settings.LeaseSettings: ("Leader election of agents", agent),
+    settings.RelaySettings: ("Relay process", relay),
 }
 
 
@@ -82,6 +84,8 @@ def test_every_annotation_and_label_key_that_mcs_uses_is_documented():
     assert {code(row[0]) for row in table(text)} - {
         f"{NAMESPACE_LABEL}={NAMESPACE_ENABLED}",
         f"{SOURCE_LABELS}CLUSTER={NAMESPACE_ENABLED}",
+        f"{TARGET_LABELS}CLUSTER",
+        "multicluster-scheduler/created-for",
         keys.key("nodepool"),
     } == known
     assert f"`{NAMESPACE_LABEL}={NAMESPACE_ENABLED}`" in text

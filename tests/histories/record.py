@@ -38,6 +38,7 @@ from mcs.events.event import LogPosition
 from mcs.events.frames import SCHEMA, digest
 from mcs.events.groups import Group
 from mcs.events.node_pools import LabelChoices, NodePoolGone, NodePoolObserved
+from mcs.events.object_values import Consent
 from mcs.events.observations import (
     ClusterLeft,
     DelegateConnected,
@@ -56,6 +57,7 @@ from mcs.events.observations import (
     ProxyGone,
     VirtualNodeObserved,
 )
+from mcs.events.tenancy import ReportedSourceRule
 from mcs.log.snapshot_format import encode_snapshot
 from mcs.ports import StoredMessage, Stream
 from mcs.projections.state import RULES, State
@@ -121,6 +123,7 @@ def story():
     _make_room(world)
     _wait_in_source(world)
     _start_gang_and_replicas(world)
+    _share_and_limit(world)
     _compact(world)
     world.mark()
     return world
@@ -248,6 +251,41 @@ def _start_gang_and_replicas(world):
         for cluster in "c1", "c2":
             world.heartbeat(cluster, decision=world.read())
         world.cycle()
+
+
+def _share_and_limit(world):
+    """Place pods with their source's consent, in a new namespace, and as an inferred group."""
+
+    def describe(kind, name, value):
+        return ObjectObserved(kind=kind, name=name, value=msgspec.json.encode(value).decode())
+
+    world.heartbeat("c2", decision=world.read(), relay=True)
+    world.capacity("c2", node("s1", more={"asic": 8}))
+    world.capacity(
+        "c1", describe("Consent", "default", Consent(services=("c2",), identity=("ALL",)))
+    )
+    rule = ReportedSourceRule(
+        patterns=("ci-*",), max_namespaces=2, limits={"asic": 4}, node_pools=()
+    )
+    taken = ObjectObserved(kind="NamespaceName", name="ci-taken", namespace="*", value=";closed")
+    world.capacity("c2", describe("TenancyPolicy", "c1", rule), taken)
+    asked = {"requests": {"asic": 1}}
+    group = Group(name="JobSet/a", size=1, inferred=True, expected=2, expected_requests={"asic": 1})
+    world.proxies(
+        "c1",
+        proxy("s1", **asked),
+        proxy("s2", namespace="ci-new", **asked),
+        proxy("s3", namespace="ci-taken", **asked),
+        proxy("s4", group=group, **asked),
+        # This pod fits on the node, but exceeds the limit of its source.
+        proxy("s5", requests={"asic": 5}),
+    )
+    for _ in range(3):
+        world.cycle()
+        world.tick(2)
+        for cluster in "c1", "c2":
+            world.heartbeat(cluster, decision=world.read(), relay=cluster == "c2")
+    world.cycle()
 
 
 def _run_and_end(world):
