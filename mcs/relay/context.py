@@ -8,7 +8,6 @@ from typing import Any
 
 from mcs.names import Keys
 from mcs.ports import Clock, Cluster, EventLog, TcpNetwork
-from mcs.relay.delegates import DelegateAddresses
 from mcs.relay.pods import PodDirectory
 from mcs.runtime.informers.namespaces import NamespaceInformer
 from mcs.settings import RelaySettings
@@ -18,7 +17,7 @@ from mcs.tunnel.tunnels import Tunnels
 class RelayContext:
     """The objects that the controllers of a relay share.
 
-    The relay runs `tunnels`, `namespaces`, `pods` and `delegates`. Before its first `await`, a
+    The relay runs `tunnels`, `namespaces` and `pods`. Before its first `await`, a
     controller must add its tunnel handlers and its entries of `prerequisites`.
 
     Attributes:
@@ -27,7 +26,6 @@ class RelayContext:
         tunnels: The connections to and from the relays of other clusters.
         network: The TCP connections to and from the pods of this cluster.
         pods: All pods in this cluster that have not ended.
-        delegates: The delegates in this cluster. The cache stays empty unless it is a target.
         prerequisites: The relay becomes ready when all of these events are set.
     """
 
@@ -51,11 +49,9 @@ class RelayContext:
         self.clock = clock
         self.namespaces = NamespaceInformer(cluster, clock)
         self.pods = PodDirectory(cluster, self.keys, clock)
-        self.delegates = DelegateAddresses(cluster, self.keys, clock)
         self.prerequisites: list[asyncio.Event] = [
             self.namespaces.synced,
             self.pods.synced,
-            self.delegates.synced,
         ]
 
 

@@ -11,15 +11,12 @@ changed or a client's connection has timed out, so applications see few test con
 from __future__ import annotations
 
 import asyncio
-import contextlib
 from typing import Annotated, Any, Final, NamedTuple, TypeVar
 
 import msgspec
 
 from mcs.deployment.workloads import build_app_labels
-from mcs.errors import NotFound, Refused, Unavailable
-from mcs.kubernetes.json_data import get_dict, get_list
-from mcs.kubernetes.kinds import PODS
+from mcs.errors import Refused, Unavailable
 from mcs.kubernetes.objects.network_policies import (
     IngressClient,
     is_ingress_allowed,
@@ -29,7 +26,7 @@ from mcs.kubernetes.pods.stand_ins import MAX_PORT
 from mcs.names import RELAY_APP
 from mcs.ports import DuplexConnection
 from mcs.relay.context import RelayContext
-from mcs.relay.delegates import AddressedDelegate
+from mcs.relay.pods import PodIdentity
 from mcs.runtime.endless_tasks import EndlessTaskGroup
 from mcs.runtime.network_policies import NetworkPolicyAuthorizer
 from mcs.runtime.workqueue import WorkQueue
@@ -113,11 +110,11 @@ class DelegatePortServer:
     def __init__(self, context: RelayContext) -> None:
         self._context = context
         self._policies = NetworkPolicyAuthorizer(context.cluster, context.clock, context.namespaces)
-        # The last test of each port of a delegate, or None while the first test is running.
-        self._tests: dict[AddressedDelegate, dict[int, _PortTest | None]] = {}
+        # The last test of each port by the delegate's uid, or None while the first test runs.
+        self._tests: dict[str, dict[int, _PortTest | None]] = {}
         self._queue = WorkQueue(self._test_port, context.clock, name="port tests", workers=WORKERS)
         context.prerequisites.append(self._policies.synced)
-        context.delegates.subscribe(self._on_delegate)
+        context.pods.subscribe(self._on_pod)
         context.tunnels.add_handler(CONNECT_TOPIC, self._connect)
         context.tunnels.add_handler(CHECK_TOPIC, self._check)
 
@@ -127,25 +124,27 @@ class DelegatePortServer:
             tasks.create_task(self._policies.run())
             tasks.create_task(self._queue.run())
 
-    def _on_delegate(self, before: AddressedDelegate | None, _: AddressedDelegate | None) -> None:
-        if before is not None:
-            self._tests.pop(before, None)
+    def _on_pod(self, before: PodIdentity | None, after: PodIdentity | None) -> None:
+        if before is None:
+            return
+        if after is None or (after.uid, after.addresses) != (before.uid, before.addresses):
+            self._tests.pop(before.uid, None)
 
     async def _connect(self, source: str, payload: bytes) -> DuplexConnection:
         request = _decode(payload, PodPortRequest)
-        delegate = self._context.delegates.get_by_proxy(source, request.proxy)
+        delegate = self._context.pods.get_delegate(source, request.proxy)
         if delegate is None:
             raise Refused(f"cluster {source} has no such running pod in this cluster")
         try:
             return await self._dial(delegate, request.port)
         except TimeoutError:
-            if request.port in self._tests.get(delegate, ()):
-                self._queue.add_after((delegate, request.port), RETEST_DELAY_S)
+            if request.port in self._tests.get(delegate.uid, ()):
+                self._queue.add_after((delegate.uid, request.port), RETEST_DELAY_S)
             raise Refused(f"port {request.port} of pod {delegate.name} does not respond") from None
         except Unavailable:
             raise Refused(f"port {request.port} of pod {delegate.name} is closed") from None
 
-    async def _dial(self, delegate: AddressedDelegate, port: int) -> DuplexConnection:
+    async def _dial(self, delegate: PodIdentity, port: int) -> DuplexConnection:
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
             return await self._context.network.connect(delegate.addresses[0], port)
 
@@ -156,24 +155,25 @@ class DelegatePortServer:
 
     def _check_pod(self, source: str, pod: PodCheck) -> int:
         """Return the known reachability of a pod, and schedule the tests that are due."""
-        delegate = self._context.delegates.get_by_proxy(source, pod.proxy)
+        delegate = self._context.pods.get_delegate(source, pod.proxy)
         if delegate is None:
             return NO_DELEGATE
-        tests = self._tests.setdefault(delegate, {})
+        tests = self._tests.setdefault(delegate.uid, {})
         policies = [*self._policies.get_policies(delegate.namespace)]
         for port in pod.ports:
             if port not in tests and len(tests) < MAX_TESTED_PORTS:
                 tests[port] = None
-                self._queue.add((delegate, port))
+                self._queue.add((delegate.uid, port))
             elif (test := tests.get(port)) and (test.is_blocked or test.policies != policies):
-                self._queue.add_after((delegate, port), RETEST_DELAY_S)
+                self._queue.add_after((delegate.uid, port), RETEST_DELAY_S)
         requested = {port: tests[port] for port in pod.ports if port in tests}
         blocked = (port for port, test in requested.items() if test and test.is_blocked)
         return next(blocked, UNTESTED if None in requested.values() else REACHABLE)
 
-    async def _test_port(self, key: tuple[AddressedDelegate, int]) -> None:
-        delegate, port = key
-        if (tests := self._tests.get(delegate)) is None:
+    async def _test_port(self, key: tuple[str, int]) -> None:
+        uid, port = key
+        delegate, tests = self._context.pods.get(uid), self._tests.get(uid)
+        if delegate is None or tests is None:
             return
         policies = [*self._policies.get_policies(delegate.namespace)]
         try:
@@ -184,24 +184,15 @@ class DelegatePortServer:
         except Unavailable:
             # A closed port does not make a local pod unready either. However, some network plugins
             # reject forbidden connections instead of dropping them, which looks the same.
-            is_blocked = bool(policies) and await self._is_forbidden(delegate, port, policies)
+            is_blocked = bool(policies) and self._is_forbidden(delegate, port, policies)
         tests[port] = _PortTest(is_blocked, policies)
 
-    async def _is_forbidden(
-        self, delegate: AddressedDelegate, port: int, policies: list[dict[str, Any]]
+    def _is_forbidden(
+        self, delegate: PodIdentity, port: int, policies: list[dict[str, Any]]
     ) -> bool:
         """Return whether NetworkPolicies forbid connections from the relay to a delegate's port."""
-        context, pod = self._context, {}
-        with contextlib.suppress(NotFound):
-            pod = await context.cluster.read(PODS, delegate.name, namespace=delegate.namespace)
-        labels: Any = get_dict(get_dict(pod, "metadata"), "labels")
-        names = [
-            str(declared.get("name", ""))
-            for field in ("initContainers", "containers")
-            for container in get_list(get_dict(pod, "spec"), field)
-            for declared in get_list(container, "ports")
-            if declared.get("containerPort") == port
-        ]
+        context = self._context
+        names = [name for name, number in delegate.named_ports.items() if number == port]
         own = context.namespaces.get(context.settings.namespace)
         relay = IngressClient(
             _UNKNOWN_ADDRESS,
@@ -209,7 +200,7 @@ class DelegatePortServer:
             (own.metadata.labels if own else None) or {},
             build_app_labels(RELAY_APP),
         )
-        isolating = select_isolating_policies(policies, labels)
+        isolating = select_isolating_policies(policies, delegate.labels)
         return not is_ingress_allowed(isolating, delegate.namespace, relay, port, names)
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from datetime import datetime
 from typing import NamedTuple
 
@@ -43,13 +43,19 @@ class PodIdentity(NamedTuple):
         return f"{self.namespace}/{self.name}"
 
 
+PodListener = Callable[[PodIdentity | None, PodIdentity | None], None]
+"""A callback that receives a pod before and after a change. It must not block."""
+
+
 class PodDirectory:
-    """A cache of the pods that have not ended, by uid and by address."""
+    """A cache of the pods that have not ended, by uid, by address and by proxy."""
 
     def __init__(self, cluster: Cluster, keys: Keys, clock: Clock) -> None:
         self._keys = keys
         self._by_uid: dict[str, PodIdentity] = {}
         self._by_address: dict[str, dict[str, PodIdentity]] = {}
+        self._delegates: dict[tuple[str, str], PodIdentity] = {}
+        self._listeners: list[PodListener] = []
         self._changed = asyncio.Event()
         self._informer = Informer(
             cluster, NETWORK_PODS, clock, keep=self._convert, on_change=self._on_change
@@ -71,6 +77,20 @@ class PodDirectory:
         lost the address and its status does not show that yet, or for a proxy and its stand-in.
         """
         return self._by_address.get(address, {}).values()
+
+    def get_delegate(self, source: str, proxy: str) -> PodIdentity | None:
+        """Return the delegate of a source's proxy, if it has an address that no other pod reports.
+
+        A delegate with the host's network has no address of its own.
+        """
+        delegate = self._delegates.get((source, proxy))
+        if delegate is None or not delegate.addresses:
+            return None
+        return delegate if [*self.list_at(delegate.addresses[0])] == [delegate] else None
+
+    def subscribe(self, listener: PodListener) -> None:
+        """Call `listener` whenever a pod appears, changes or ends."""
+        self._listeners.append(listener)
 
     async def wait_for_change(self) -> None:
         """Wait until any pod has changed."""
@@ -101,12 +121,19 @@ class PodDirectory:
     def _on_change(self, before: PodIdentity | None, after: PodIdentity | None) -> None:
         if before is not None:
             del self._by_uid[before.uid]
+            # A newer delegate of the same proxy may already have replaced this entry.
+            if self._delegates.get((before.source, before.proxy)) == before:
+                del self._delegates[before.source, before.proxy]
             for address in () if before.has_host_network else before.addresses:
                 del self._by_address[address][before.uid]
                 if not self._by_address[address]:
                     del self._by_address[address]
         if after is not None:
             self._by_uid[after.uid] = after
+            if after.source:
+                self._delegates[after.source, after.proxy] = after
             for address in () if after.has_host_network else after.addresses:
                 self._by_address.setdefault(address, {})[after.uid] = after
         self._changed.set()
+        for listener in self._listeners:
+            listener(before, after)

@@ -55,7 +55,6 @@ class Relay:
                 tasks.create_task(controller(context))
             tasks.create_task(context.namespaces.run())
             tasks.create_task(context.pods.run())
-            tasks.create_task(context.delegates.run())
             await context.namespaces.synced.wait()
             # A relay with incomplete caches would refuse valid connections, which another replica
             # could have served.
