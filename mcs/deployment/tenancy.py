@@ -1,17 +1,15 @@
-"""The TenancyPolicy CRD, and the policy that an installation creates for shared namespaces.
+"""The TenancyPolicy CRD.
 
 The schema is strict, so that the API server reports mistakes when the policy is applied.
 """
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import Final
 
 from mcs.deployment.delegate_sets import build_crd
-from mcs.errors import BadSettings
-from mcs.events.tenancy import MAX_PATTERNS, PATTERN_SYNTAX, RESERVED_NAMES, is_reserved_name
+from mcs.events.tenancy import MAX_PATTERNS, PATTERN_SYNTAX, RESERVED_NAMES
 from mcs.kubernetes.admission.policies import quote_cel
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.objects.referenced_objects import POD_SECURITY_LABEL
@@ -40,52 +38,6 @@ _QUOTA_RESOURCES: Final = (
     f"{_CONTAINER_RESOURCES}|pods|services|secrets|configmaps|persistentvolumeclaims|"
     "replicationcontrollers|resourcequotas|(requests|limits|services)[.].+|.+/.+"
 )
-
-
-def build_tenancy_policy(
-    patterns: Iterable[str], keys: Keys, sources: Iterable[str] = (ALL_SOURCES,)
-) -> Json:
-    """Build the TenancyPolicy that lets sources create namespaces and use `kubectl exec` in them.
-
-    The other fields keep their defaults. A server-side apply therefore preserves the fields, the
-    patterns and the sources that an administrator has added. The CRD must be established first.
-
-    Raises:
-        BadSettings: A pattern is invalid or reserved, or there are too many patterns.
-    """
-    checked = sorted({parse_namespace_pattern(pattern) for pattern in patterns})
-    if len(checked) > MAX_PATTERNS:
-        raise BadSettings(
-            f"a source can have at most {MAX_PATTERNS} namespace patterns, but {len(checked)} were "
-            "given: combine them with '*'"
-        )
-    kind = get_tenancy_policy_kind(keys)
-    entries = {name: {"namespaces": {"patterns": checked, "allowExec": True}} for name in sources}
-    return {
-        "apiVersion": kind.api,
-        "kind": kind.name,
-        "metadata": {"name": POLICY_NAME},
-        "spec": {"sources": entries},
-    }
-
-
-def parse_namespace_pattern(text: str) -> str:
-    """Validate a namespace pattern such as `ci-*`, and return it.
-
-    Raises:
-        BadSettings: The pattern is invalid, or matches only reserved names.
-    """
-    if not re.fullmatch(PATTERN_SYNTAX, text):
-        raise BadSettings(
-            f"{text!r} is not a valid namespace pattern: use lower-case letters, digits, '-' and "
-            "'*', as in 'ci-*'"
-        )
-    if is_reserved_name(text):
-        raise BadSettings(
-            f"the namespace pattern {text!r} matches only reserved names, which mcs never creates: "
-            "choose another pattern"
-        )
-    return text
 
 
 def build_tenancy_policy_crd(keys: Keys) -> Json:

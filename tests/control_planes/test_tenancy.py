@@ -5,13 +5,11 @@ All tests share one federation and one policy. c1 is the source, and c2 is the t
 
 import asyncio
 import copy
-import json
 import re
 
 import msgspec
 import pytest
 
-from mcs.deployment.tenancy import build_tenancy_policy
 from mcs.kubernetes.admission.namespace_policies import NAMESPACE_POLICY_NAMES
 from mcs.kubernetes.objects.tenancy import (
     CREATED_FOR_LABEL,
@@ -19,7 +17,6 @@ from mcs.kubernetes.objects.tenancy import (
     build_namespace_manifest,
     build_template_objects,
 )
-from mcs.names import Keys
 from tests.attacks.conftest import refused
 from tests.control_planes.pods import DOMAIN, condition, path, plain, pod, template
 from tests.docs.pages import read_page
@@ -295,12 +292,12 @@ async def test_the_api_server_refuses_an_invalid_policy(federation, policy, mess
         await federation.planes["c2"].api.create(f"{POLICIES}?dryRun=All", policy)
 
 
-async def test_the_api_server_accepts_the_policies_of_the_manual_and_of_an_installation(federation):
+async def test_the_api_server_accepts_the_policies_of_the_manual(federation):
     page = read_page("administration/tenancy-policy.md")
     policies = re.findall(r"```yaml\n(.*?)```", page, re.DOTALL)
     assert policies
 
-    for text in *policies, json.dumps(build_tenancy_policy(["ci-*"], Keys())):
+    for text in policies:
         await federation.planes["c2"].kubectl("apply", "--dry-run=server", "-f", "-", stdin=text)
 
 

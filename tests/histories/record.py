@@ -274,8 +274,8 @@ def _share_and_limit(world):
     world.proxies(
         "c1",
         proxy("s1", **asked),
-        proxy("s2", namespace="ci-new", **asked),
-        proxy("s3", namespace="ci-taken", **asked),
+        msgspec.structs.replace(proxy("s2", **asked), namespace="ci-new"),
+        msgspec.structs.replace(proxy("s3", **asked), namespace="ci-taken"),
         proxy("s4", group=group, **asked),
         # This pod fits on the node, but exceeds the limit of its source.
         proxy("s5", requests={"asic": 5}),
