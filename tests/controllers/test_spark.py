@@ -31,16 +31,11 @@ SMALL = {
 }
 
 
-@pytest.fixture(scope="module", autouse=True)
-def service_accounts(relayed):
-    """Run the recipe's commands that create the driver's ServiceAccount in the source."""
-
-    async def create():
-        for program, *arguments in COMMANDS:
-            if program == "kubectl" and "create" in arguments:
-                await relayed.planes["source"].kubectl(*arguments)
-
-    asyncio.run(create())
+async def create_service_account(source):
+    """Run the recipe's commands that create the driver's ServiceAccount."""
+    for program, *arguments in COMMANDS:
+        if program == "kubectl":
+            await source.kubectl(*arguments)
 
 
 def installed():
@@ -55,12 +50,13 @@ def installed():
     return variables, [str(spark.parents[3]), "/usr", *settings]
 
 
-async def submit(relayed, mode, folder, **settings):
+async def submit(federation, mode, folder, **settings):
     """Run the recipe's command for this deploy mode, and return its output."""
     variables, folders = await asyncio.to_thread(installed)
-    home, source = Path(variables["SPARK_HOME"]), relayed.planes["source"]
+    home, source = Path(variables["SPARK_HOME"]), federation.planes["source"]
     main = {"name": "main", "command": ["python3", "-c", ENTRYPOINT]}
     main["env"] = [{"name": name, "value": value} for name, value in variables.items()]
+    await create_service_account(source)
     # Java cannot read the administrator's private key.
     user = await source.kubeconfig_for("default/spark")
     template = folder / "template.yaml"
@@ -92,7 +88,7 @@ async def submit(relayed, mode, folder, **settings):
         async with asyncio.timeout(2 * LIMIT_S):
             output, _ = await child.communicate()
     except TimeoutError as error:
-        raise AssertionError(await describe_pods(relayed)) from error
+        raise AssertionError(await describe_pods(federation)) from error
     finally:
         if child.returncode is None:
             child.kill()
@@ -119,9 +115,10 @@ async def test_the_driver_and_the_executors_run_in_another_cluster(relayed, tmp_
     ]
 
 
-async def test_spark_executors_run_in_another_cluster_in_client_mode(relayed, tmp_path):
-    host = relayed.planes["source"].machine.host
+async def test_spark_executors_run_in_another_cluster_in_client_mode(containers, tmp_path):
+    """The executors connect to the driver's address, so these clusters have a route."""
+    host = containers.planes["source"].machine.host
 
-    printed = await submit(relayed, "client", tmp_path, spark_driver_host=host)
+    printed = await submit(containers, "client", tmp_path, spark_driver_host=host)
 
     assert "Pi is roughly 3.1" in printed
