@@ -2,8 +2,8 @@
 
 Each package imports only the packages in the rows above it:
 
-    stand_in                     the program of stand-in pods, which imports nothing of mcs
     names quantities errors      types that all layers share                            pure
+    stand_in                     the program of stand-in pods, which imports nothing of mcs
     events                       events of the log, their encoding and subjects         pure
     kubernetes                   parsing and building of Kubernetes objects             pure
     projections                  the state, folded from events                          pure

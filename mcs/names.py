@@ -262,6 +262,11 @@ class Keys(msgspec.Struct, frozen=True):
         return self.key("copies")
 
     @property
+    def service_aliases_annotation(self) -> str:
+        """The annotation that lists the alias Services to which a delegate's host aliases point."""
+        return self.key("service-aliases")
+
+    @property
     def copy_of_annotation(self) -> str:
         """The annotation on a copied ConfigMap or Secret that names the original."""
         return self.key("copy-of")

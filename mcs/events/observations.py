@@ -260,8 +260,8 @@ class ProxyObserved(Event, tag="proxy.observed", frozen=True, kw_only=True):
     problem: str = ""
     ungated: SinceSchema7[bool] = False
     local_node: SinceSchema7[str] = ""
-    uses_target_identity: SinceSchema8[bool] = False
     awaits_node: SinceSchema7[bool] = False
+    uses_target_identity: SinceSchema8[bool] = False
 
 
 class ProxyDeleting(Event, tag="proxy.deleting", frozen=True, kw_only=True):

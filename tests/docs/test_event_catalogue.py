@@ -127,7 +127,7 @@ def test_the_documentation_names_only_event_types_that_exist():
         f"{page.name}: {word}"
         for page in PAGES
         for word in re.findall(r"`([a-z]+\.[a-z]+)`", page.read_text())
-        if word.split(".")[0] in families and word not in tags | helm_values
+        if word.split(".")[0] in families and word not in tags | helm_values | {"cluster.local"}
     ]
 
     assert wrong == []

@@ -66,8 +66,6 @@ IDLE_POLL_S: Final = 20.0
 LINGER_S: Final = 60.0
 # The delay between a change of an alias Service and the sync that updates its name Service.
 DEBOUNCE_S: Final = 0.1
-ALIASES_ANNOTATION: Final = "service-aliases"
-"""The name of the annotation that lists the alias Services in a delegate's host aliases."""
 NOT_REACHABLE: Final = "ServiceNotReachable"
 _MAX_LISTED_NAMES: Final = 4
 
@@ -129,7 +127,7 @@ class SourceServiceController:
     def __init__(self, context: AgentContext) -> None:
         self._context = context
         self._clock = clock = context.clock
-        self._annotation = context.keys.key(ALIASES_ANNOTATION)
+        self._annotation = context.keys.service_aliases_annotation
         self._notify: Callable[[str], None] = lambda _: None
         self._sources: defaultdict[str, _SourceState] = defaultdict(_SourceState)
         self._aliases = AliasWriter(context)

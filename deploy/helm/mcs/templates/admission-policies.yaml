@@ -1452,7 +1452,7 @@ spec:
     expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
   variables: []
   validations:
-  - expression: '!params.spec.?hard.hasValue() || params.status.?hard.hasValue()'
+  - expression: '!dyn(params).spec.?hard.hasValue() || dyn(params).status.?hard.hasValue()'
     message: the agent of mcs may create pods only after the ResourceQuota has taken effect
     reason: Forbidden
   paramKind:
