@@ -259,7 +259,7 @@ def _share_and_limit(world):
     def describe(kind, name, value):
         return ObjectObserved(kind=kind, name=name, value=msgspec.json.encode(value).decode())
 
-    world.heartbeat("c2", decision=world.read(), relay=True)
+    world.heartbeat("c2", decision=world.read(), relay=True, largest_node={"cpu": 4000})
     world.capacity("c2", node("s1", more={"asic": 8}))
     world.capacity(
         "c1", describe("Consent", "default", Consent(services=("c2",), identity=("ALL",)))

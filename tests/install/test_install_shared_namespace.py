@@ -45,7 +45,7 @@ async def fetch(clusters, pod, url):
     outputs = []
 
     async def try_fetch():
-        code, output = await clusters.run(f"{KUBECTL} exec {pod} -- wget -q -T 5 -O - {url}")
+        code, output = await clusters.run(f"{KUBECTL} exec {pod} -- timeout 5 wget -q -O - {url}")
         outputs.append(output)
         return output if code == 0 else ""
 

@@ -3,11 +3,11 @@
 import msgspec
 import pytest
 
+from mcs.kubernetes.container_ports import get_named_ports
 from mcs.kubernetes.kinds import ServicePort, ServiceSpec
 from mcs.kubernetes.objects.gateway_slices import (
     build_endpoint_slice_manifest,
     build_endpoint_slice_spec,
-    get_named_ports,
     list_forwardable_ports,
 )
 from mcs.kubernetes.pods.pod_decoding import decode_pod
