@@ -114,7 +114,7 @@ class _Worker:
             # The shell moves the socket from the standard input to file descriptor 3.
             process = await asyncio.create_subprocess_exec(
                 *("sh", "-c", 'exec "$@" 3<&0 </dev/null', "worker", *self._suite.command),
-                stdin=theirs,
+                stdin=theirs.fileno(),
                 stdout=log,
                 stderr=log,
                 cwd=self._suite.folder,
