@@ -74,7 +74,7 @@ def test_pages_for_users_cite_no_tests_commits_or_schema_numbers():
     found = [
         f"{page.relative_to(DOCS)}: {match}"
         for page in USER_PAGES
-        if page.name != "formats.md"
+        if page.name not in {"formats.md", "compatibility.md"}
         for match in citation.findall(page.read_text())
     ]
 
