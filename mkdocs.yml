@@ -81,6 +81,7 @@ nav:
       - workloads/storage-and-secrets.md
       - workloads/kubectl.md
       - workloads/remote-pods.md
+      - workloads/compatibility.md
       - Recipes:
           - workloads/recipes/README.md
           - workloads/recipes/airflow.md
@@ -144,6 +145,7 @@ nav:
       - reference/formats.md
       - reference/python-api.md
       - reference/performance.md
+      - reference/conformance.md
       - reference/release-notes.md
   - Contributing:
       - contributing/README.md

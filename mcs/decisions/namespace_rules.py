@@ -1,14 +1,18 @@
 """Decides whether a target creates a namespace for a source, according to its TenancyPolicy.
 
-The scheduler and the target's executor use the same texts. The texts are stored in decisions, so
-they must not be reworded.
+The texts are stored in decisions, so they must not be reworded.
 """
 
 from __future__ import annotations
 
+from mcs.decisions.namespace_refusals import (
+    check_created_namespace,
+    check_new_namespace,
+    check_template_class,
+)
 from mcs.events.decisions import Excluded, Exclusion
 from mcs.events.object_values import find_default_class_name
-from mcs.events.tenancy import NamespaceState, ReportedSourceRule, is_reserved_name
+from mcs.events.tenancy import NamespaceState
 from mcs.kubernetes.objects.dependencies import PRIORITY_CLASS
 from mcs.projections.equivalence import EquivalenceKey
 from mcs.projections.objects import NAMESPACE, ReferencedObjects
@@ -43,34 +47,6 @@ def check_namespace_on_demand(state: State, pods: EquivalenceKey, target: str) -
         refusal = _describe_taken_name(name, taken.created_for if taken else "")
     refusal = refusal or check_template_class(rule, name, _find_class_name(objects, pods, target))
     return Excluded(reason=Exclusion.SOURCE_NOT_ACCEPTED, detail=refusal) if refusal else True
-
-
-def check_new_namespace(rule: ReportedSourceRule, name: str, source: str, count: int) -> str:
-    """Return why a matching namespace is not created for a source that has `count`, or else ""."""
-    if is_reserved_name(name):
-        return f"the name {name} is reserved, so mcs does not create this namespace"
-    if count >= rule.max_namespaces:
-        return (
-            f"{source} has reached its limit of {rule.max_namespaces} namespaces: delete one in "
-            "the target, or raise maxCount in its TenancyPolicy"
-        )
-    return ""
-
-
-def check_created_namespace(rule: ReportedSourceRule, name: str, *, is_terminating: bool) -> str:
-    """Return why a namespace that mcs created accepts no new pods, or else ""."""
-    if not rule.matches(name):
-        return f"namespace {name} no longer matches a pattern of the TenancyPolicy"
-    if is_terminating:
-        return f"namespace {name} is being deleted, and can be created again afterwards"
-    return ""
-
-
-def check_template_class(rule: ReportedSourceRule, name: str, class_name: str) -> str:
-    """Return why pods in a created namespace may not use a PriorityClass, or else ""."""
-    if rule.allows_priority_class(class_name):
-        return ""
-    return f"the TenancyPolicy does not allow the PriorityClass {class_name} in namespace {name}"
 
 
 def _describe_taken_name(name: str, created_for: str) -> str:

@@ -43,9 +43,8 @@ OF_CLUSTERS = (
         (
             Edit(
                 proxy_status.build_proxy_status_patch,
-                "build_status_patch(proxy, annotations=annotations, changes=changes)",
-                "build_status_patch(\n        proxy, annotations=annotations, changes=changes, "
-                "let_go=keys.proxy_finalizer\n    )",
+                "labels=labels, changes=changes)",
+                "labels=labels, changes=changes, let_go=keys.proxy_finalizer)",
             ),
         ),
     ),

@@ -93,8 +93,8 @@ OF_THE_CORE = (
         (
             Edit(
                 gang_scheduling.place_group,
-                "capacity, members.may_span_clusters)",
-                "capacity, True)",
+                "spread=spread)",
+                "spread=True)",
             ),
         ),
     ),

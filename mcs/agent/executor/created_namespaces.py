@@ -19,7 +19,7 @@ import msgspec
 from mcs.agent.context import AgentContext
 from mcs.agent.webhook.identity import fetch_own_username
 from mcs.decisions import rejections
-from mcs.decisions.namespace_rules import (
+from mcs.decisions.namespace_refusals import (
     check_created_namespace,
     check_new_namespace,
     check_template_class,

@@ -124,11 +124,12 @@ def test_every_controller_counter_is_exported():
         "mcs_frames_missing_total": 4,
         "mcs_kubernetes_events_dropped_total": 5,
         "mcs_gateway_bytes_total": 7,
-        "mcs_tunnel_sent_bytes_total": 8,
-        "mcs_tunnel_received_bytes_total": 9,
-        "mcs_tunnel_connections": 10,
-        "mcs_tunnel_resets_total": 11,
-        "mcs_tunnel_refusals_total": 12,
+        "mcs_service_connections_refused_total": 8,
+        "mcs_tunnel_sent_bytes_total": 9,
+        "mcs_tunnel_received_bytes_total": 10,
+        "mcs_tunnel_connections": 11,
+        "mcs_tunnel_resets_total": 12,
+        "mcs_tunnel_refusals_total": 13,
     }
 
 
