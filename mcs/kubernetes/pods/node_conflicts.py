@@ -40,10 +40,14 @@ def _find_conflict(spec: Json, namespace: str, labels: Mapping[str, str]) -> str
             keys = cast(list[str], term.get("matchLabelKeys") or [])
             selector = (term["labelSelector"], [labels.get(key) for key in keys])
             return hashlib.blake2b(_encoder.encode(selector), digest_size=8).hexdigest()
+    # An ordinary init container frees its ports when it exits, so kube-scheduler ignores them.
+    sidecars = (
+        each for each in get_list(spec, "initContainers") if each.get("restartPolicy") == "Always"
+    )
     # With `hostNetwork`, the API server sets the `hostPort` of every declared port.
     ports = (
         f"{port.get('hostIP', '')}:{port['hostPort']}/{port.get('protocol', 'TCP')}"
-        for container in get_list(spec, "containers")
+        for container in (*sidecars, *get_list(spec, "containers"))
         for port in get_list(container, "ports")
         if port.get("hostPort")
     )

@@ -73,3 +73,12 @@ def test_mcs_ask_sees_the_conflict_in_a_pod_template():
     proxy = template.observe_proxy(KEYS, number=0, source="c1", created="")
 
     assert proxy.group.conflict == listen(hostPort=80)
+
+
+@pytest.mark.parametrize(
+    ("fields", "expected"), [({"restartPolicy": "Always"}, ":80/TCP"), ({}, "")]
+)
+def test_the_host_port_of_an_init_container_counts_only_for_a_sidecar(fields, expected):
+    spec = {"initContainers": [{"ports": [{"hostPort": 80}], **fields}], "containers": [{}]}
+
+    assert find_node_conflict(spec, "team", LABELS) == expected
