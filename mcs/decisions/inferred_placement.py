@@ -48,6 +48,7 @@ from mcs.projections.placement import WANTED, Placement
 from mcs.projections.prospective_nodes import build_prospective_node
 from mcs.projections.proxy import WAITING, Proxy
 from mcs.projections.state import State
+from mcs.projections.tenancy import get_source_rule
 
 MAX_ABSENT_MEMBERS: Final = 256
 """The most members that count before they exist, so that one pod cannot slow down a cycle."""
@@ -222,10 +223,17 @@ def _list_large_clusters(
 ) -> list[str]:
     """Return the allowed clusters that would fit this many pods of each class if they were empty.
 
-    Each class is counted on its own, so the result can include a cluster that is too small for all
-    classes together.
+    The nodes are counted for each class on its own, so the result can include a cluster that is too
+    small for all classes together.
     """
-    names = list(selection.filter.clusters)
+    source, resolve = next(iter(counts)).key.source, selection.runtime_classes.resolve
+    names = [
+        name
+        for name in selection.filter.clusters
+        if selection.limits.could_fit(
+            source, name, [(resolve(pods, name).requests, count) for pods, count in counts.items()]
+        )
+    ]
     for pods, count in counts.items():
         allowed = selection.list_allowed_clusters(pods)
         names = [
@@ -242,9 +250,12 @@ def _count_when_empty(
     """Return how many pods of a class would fit in a cluster that is empty and fully scaled up."""
     pods = selection.runtime_classes.resolve(pods, cluster)
     count = selection.scores.count_replicas_on_empty_nodes(pods.requests, pods.constraints, cluster)
+    rule = get_source_rule(state, cluster, pods.key.source)
     for pool in state.inventory.prospects.pools.values():
-        node = build_prospective_node(cluster, pool.seen, "") if pool.cluster == cluster else None
-        if node is not None and fits_empty_node(pods.requests, pods.constraints, node):
+        if pool.cluster != cluster or not rule.allows_scale_up(pool.seen.name):
+            continue
+        node = build_prospective_node(cluster, pool.seen, "")
+        if fits_empty_node(pods.requests, pods.constraints, node):
             # A pool without a limit reports the total that it can add as a single node.
             new_nodes = max(pool.seen.limit - pool.seen.nodes, 0) if pool.seen.limit else 1
             count += new_nodes * count_replicas(pods.requests, node, {})[0]
@@ -258,5 +269,7 @@ def _choose_cluster_for_most_members(
     fitting: Counter[str] = Counter()
     for pods, count in counts.items():
         for name in selection.list_allowed_clusters(pods):
-            fitting[name] += min(count, selection.count_replicas(pods, name))
+            requests = selection.runtime_classes.resolve(pods, name).requests
+            allowed, _ = selection.limits.count_replicas(pods.key.source, name, requests)
+            fitting[name] += min(count, allowed, selection.count_replicas(pods, name))
     return min(+fitting, key=lambda name: (-fitting[name], name), default="")

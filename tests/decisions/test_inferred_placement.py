@@ -12,6 +12,7 @@ from mcs.events.decisions import (
 )
 from mcs.events.groups import Group
 from mcs.events.observations import DelegateGone, DelegateRejected, End, OperatorAction, Phase
+from mcs.kubernetes.nodes.node_pools import parse_node_pool_option
 from mcs.planning.engine import decide_until_stable
 from mcs.query.why.explanation import describe_pod_state
 from mcs.text.cluster_verdicts import explain_verdicts_in_queue_order
@@ -174,6 +175,41 @@ def test_a_group_that_can_never_fit_and_cannot_wait_in_its_source_starts_in_one_
     world.add("m0 m1 m2 m3", may_stay=False)
 
     assert world.place_soon() == all_in("c2", "m0 m1 m2")
+
+
+@pytest.mark.parametrize("limits", [{"pods": 3}, {"cpu": 600}])
+def test_a_group_that_exceeds_the_limit_of_its_source_starts_up_to_that_limit(limits):
+    world = InferredWorld(0)
+    world.join("c2", node(cpu=8000), rule(limits=limits))
+    world.add("m0 m1 m2", may_stay=False)
+    world.add("m3", may_stay=False, cpu=100)
+
+    assert world.place_soon() == all_in("c2", "m0 m1 m2")
+
+
+def test_a_group_that_exceeds_its_limit_goes_where_the_most_members_are_allowed():
+    world = InferredWorld(0, 2)
+    world.join("c3", node(cpu=8000), rule(limits={"pods": 1}))
+    world.add("m0 m1 m2 m3", may_stay=False)
+
+    assert world.place_soon() == all_in("c2", "m0 m1")
+
+
+@pytest.mark.parametrize(
+    "objects",
+    [
+        [node(cpu=8000), rule(limits={"pods": 2})],
+        [parse_node_pool_option("dear=8cpu,16Gi,max=1"), rule(node_pools=())],
+    ],
+    ids=["limit", "closed pool"],
+)
+def test_a_group_does_not_wait_for_capacity_that_a_target_denies_to_its_source(objects):
+    world = InferredWorld(2)
+    world.join("c2", *objects)
+    world.add("m0 m1 m2")
+
+    assert world.place_soon() == {}
+    assert world.reasons["m0"]["c1"] == GroupTooLarge()
 
 
 def test_a_group_that_is_too_large_for_one_cycle_is_placed_in_several():

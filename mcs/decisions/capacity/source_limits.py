@@ -84,6 +84,19 @@ class SourceLimits:
         """Return whether the limits allow one more such pod."""
         return not self.is_active or self.count_replicas(source, target, requests)[0] > 0
 
+    def could_fit(self, source: str, target: str, pods: Iterable[tuple[Resources, int]]) -> bool:
+        """Return whether pods would be within the limits together if nothing else ran.
+
+        `pods` has the requests and the number of each kind of pod.
+        """
+        limits = self.get_limits(source).get(target)
+        if not limits:
+            return True
+        total: Counter[str] = Counter()
+        for requests, count in pods:
+            _add_pod(total, requests, count)
+        return not _find_exceeded(limits, total, Counter())
+
     def reserve(self, source: str, target: str, requests: Resources, sign: int = 1) -> None:
         """Count a pod against the limits of its source, or stop counting it if `sign` is -1."""
         if self.is_active and target in self.get_limits(source):
@@ -230,8 +243,8 @@ def _find_exceeded(limits: Resources, requests: Counter[str], used: Counter[str]
     return min(exceeded, default="")
 
 
-def _add_pod(total: Counter[str], requests: Resources, sign: int = 1) -> None:
+def _add_pod(total: Counter[str], requests: Resources, count: int = 1) -> None:
     for name, amount in requests.items():
         if name != PODS:
-            total[name] += sign * amount
-    total[PODS] += sign
+            total[name] += count * amount
+    total[PODS] += count
