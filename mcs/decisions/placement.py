@@ -37,7 +37,7 @@ from mcs.decisions.inferred_placement import (
     place_inferred_group,
     refine_member_verdicts,
 )
-from mcs.decisions.pod_decisions import build_pod_deferred, build_pod_placed
+from mcs.decisions.pod_decisions import build_pod_deferred, build_pod_placed, shorten_details
 from mcs.decisions.preemption import PreemptionPlanner
 from mcs.decisions.refusals import exclude_too_small_clusters
 from mcs.decisions.relocation import relocate_stuck_pods
@@ -46,6 +46,7 @@ from mcs.decisions.runtime_classes import resolve_runtime_class
 from mcs.decisions.scale_up import may_scale_up
 from mcs.decisions.topology import TopologyPlanner
 from mcs.events.decisions import GroupExceedsCycleBudget, PodPlaced
+from mcs.events.frames import SCHEMA_WITH_RELAYS
 from mcs.names import PodKey, format_delegate_name
 from mcs.projections.equivalence import EquivalenceClass, QueueOrder, WaitingReasons
 from mcs.projections.groups import GroupKey
@@ -311,6 +312,8 @@ class PlacementCycle:
             if unplaced.pods.key.group:
                 verdicts = self.selection.limits.add_group_verdicts(first, verdicts)
                 verdicts = mark_group_too_large(verdicts)
+            if self._state.schema >= SCHEMA_WITH_RELAYS:
+                verdicts = shorten_details(verdicts)
             reasons = WaitingReasons(verdicts)
         changed = (
             proxies[uid]

@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
+from typing import Final
+
+import msgspec
+
 from mcs.decisions.capacity.selection import NodeChoice
 from mcs.decisions.consent_filter import NO_ACCESS, SourceAccess
-from mcs.events.decisions import PodDeferred, PodPlaced
+from mcs.events.decisions import Excluded, PodDeferred, PodPlaced
 from mcs.names import format_placement_id
-from mcs.projections.equivalence import WaitingReasons
+from mcs.projections.equivalence import VerdictsByCluster, WaitingReasons
 from mcs.projections.proxy import Proxy
+
+MAX_DETAIL_LENGTH: Final = 2048
+"""The most characters of an exclusion's detail that a deferral records."""
 
 
 def build_pod_placed(
@@ -45,3 +52,17 @@ def build_pod_deferred(proxy: Proxy, waiting: WaitingReasons) -> PodDeferred:
         reasons=waiting.reasons,
         group=waiting.group,
     )
+
+
+def shorten_details(verdicts: VerdictsByCluster) -> VerdictsByCluster:
+    """Return the verdicts with each detail cut to `MAX_DETAIL_LENGTH`.
+
+    A detail can quote a name that a cluster has reported, such as the key of a taint. A faulty
+    cluster could otherwise make the deferral of another cluster's pod too large for the log.
+    """
+    shortened: VerdictsByCluster = {
+        cluster: msgspec.structs.replace(verdict, detail=verdict.detail[:MAX_DETAIL_LENGTH])
+        for cluster, verdict in verdicts.items()
+        if isinstance(verdict, Excluded) and len(verdict.detail) > MAX_DETAIL_LENGTH
+    }
+    return verdicts | shortened if shortened else verdicts

@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from mcs.events.constraints import Dependency
+from mcs.events.constraints import Dependency, Taint
 from mcs.events.decisions import PodPlaced, Policy, PolicyActivated
 from mcs.events.observations import ObjectGone, ObjectObserved
 from mcs.events.tenancy import ReportedSourceRule
@@ -69,6 +69,25 @@ def test_a_pod_may_use_only_the_priority_classes_of_the_template(name, expected)
     needs = (Dependency(kind="PriorityClass", name=name),)
 
     assert expected in decide(create_world(CI, priority_class(name)), "ci-1", dependencies=needs)
+
+
+HUGE = "x" * 1_000_000
+
+
+@pytest.mark.parametrize(
+    "objects",
+    [
+        [taken("ci-1", f"{HUGE};open")],
+        [priority_class(HUGE, "10;default")],
+        [msgspec.structs.replace(node(), taints=(Taint(key=HUGE, effect="NoSchedule"),))],
+    ],
+    ids=["creator", "class", "taint"],
+)
+def test_a_target_cannot_inflate_the_deferrals_of_other_clusters_pods(objects):
+    world = create_world(CI, *objects)
+
+    assert 100 < len(decide(world, "ci-1")) < 3000
+    assert world.cycle() == ()
 
 
 def test_the_entry_of_a_source_takes_precedence_over_all():
