@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Final
 
 from mcs.agent.observer.capacity import CapacityReporter
@@ -62,6 +62,7 @@ class ClusterObserver:
     Attributes:
         resyncs: For each channel, the sequence at which its last completed resync started.
         complete: Set once the first resync of the epoch has finished.
+        before_complete: Awaited after the cluster is listed, and before that resync finishes.
     """
 
     def __init__(
@@ -85,6 +86,7 @@ class ClusterObserver:
     ) -> None:
         self.resyncs: dict[str, int] = {}
         self.complete = asyncio.Event()
+        self.before_complete: Callable[[], Awaitable[object]] | None = None
         self.usage = NodeRequestTotals()
         self.capacity = CapacityReporter(publisher, self.usage, clock, pools, labels or {})
         self.objects = ReferencedObjectReporter(publisher, objects) if objects is not None else None
@@ -207,6 +209,8 @@ class ClusterObserver:
             if self._objects is not None:
                 tasks.create_task(self._objects.run())
                 await self._objects.wait_until_synced()
+            if self.before_complete is not None:
+                await self.before_complete()
             await self._finish_resyncs(started)
             self.complete.set()
             if self._quotas is not None:

@@ -25,6 +25,14 @@ async def publish_heartbeats(context: AgentContext, *, kubernetes: str) -> None:
         kubernetes: The version of the API server.
     """
     clock, every_s = context.clock, context.settings.heartbeat_s
+
+    async def publish() -> None:
+        await context.publisher.publish(subjects.CLUSTER, _build_heartbeat(context, kubernetes))
+
+    if context.settings.relay:
+        # The scheduler places waiting pods here as soon as the resync is complete. Unless it knows
+        # about the relay by then, those pods lose the single Services that their source has opened.
+        context.observer.before_complete = publish
     waits = [
         asyncio.create_task(context.observer.complete.wait()),
         asyncio.create_task(clock.sleep(MAX_INITIAL_WAIT_HEARTBEATS * every_s)),
@@ -35,7 +43,7 @@ async def publish_heartbeats(context: AgentContext, *, kubernetes: str) -> None:
         for wait in waits:
             wait.cancel()
     while True:
-        await context.publisher.publish(subjects.CLUSTER, _build_heartbeat(context, kubernetes))
+        await publish()
         await clock.sleep(every_s)
 
 
