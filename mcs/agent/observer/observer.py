@@ -65,6 +65,8 @@ class ClusterObserver:
         before_complete: Awaited after the cluster is listed, and before that resync finishes.
     """
 
+    before_complete: Callable[[], Awaitable[object]] | None = None
+
     def __init__(
         self,
         publisher: ObservationPublisher,
@@ -86,7 +88,6 @@ class ClusterObserver:
     ) -> None:
         self.resyncs: dict[str, int] = {}
         self.complete = asyncio.Event()
-        self.before_complete: Callable[[], Awaitable[object]] | None = None
         self.usage = NodeRequestTotals()
         self.capacity = CapacityReporter(publisher, self.usage, clock, pools, labels or {})
         self.objects = ReferencedObjectReporter(publisher, objects) if objects is not None else None
