@@ -72,7 +72,7 @@ class Handshaker:
             peer = msgspec.msgpack.decode(response, type=Greeting)
             context = _build_context(subject, request, peer.address, peer.session)
             secrets = own_secret + self._sealing.open(peer.secret, context)
-        except (Unavailable, BadSeal, msgspec.DecodeError) as error:
+        except (Unavailable, BadSeal, msgspec.DecodeError, RecursionError) as error:
             raise NoAnswer(f"cluster {cluster} does not respond: {error}") from error
         return AgreedSession(peer, key, self._create_ciphers(secrets, context))
 

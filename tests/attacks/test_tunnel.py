@@ -292,3 +292,15 @@ async def test_a_third_cluster_can_neither_receive_frames_nor_connect_under_anot
             with pytest.raises(NoAnswer):
                 await impostor.open(b, "test", b"", retry=False)
             assert callers == [a]
+
+
+async def test_a_deeply_nested_response_to_a_handshake_counts_as_no_answer():
+    async def respond(*_):
+        fields = msgspec.msgpack.encode(Greeting("0" * 16, 1, b""))[1:]
+        return b"\x95" + fields + b"\x91" * 100_000
+
+    async with Peers() as peers:
+        await peers.broker.connect().answer("mcs.ctl.evil.*.tunnel-relay", respond)
+
+        with pytest.raises(NoAnswer):
+            await peers.start("a").open("evil", "test", b"")
