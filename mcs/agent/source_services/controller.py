@@ -10,6 +10,7 @@ Each source has its own worker, so an unresponsive source does not delay others 
 from __future__ import annotations
 
 import logging
+import math
 from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping
 from typing import Final, NamedTuple, cast
@@ -66,6 +67,9 @@ IDLE_POLL_S: Final = 20.0
 LINGER_S: Final = 60.0
 # The delay between a change of an alias Service and the sync that updates its name Service.
 DEBOUNCE_S: Final = 0.1
+# A delegate waits for the aliases of Services that appear up to this long after its first aliases
+# were written. Without a limit, a steady stream of new Services would keep it from starting.
+NEW_SERVICES_WINDOW_S: Final = 3.0
 NOT_REACHABLE: Final = "ServiceNotReachable"
 _MAX_LISTED_NAMES: Final = 4
 
@@ -85,12 +89,29 @@ class ServiceDelay(NamedTuple):
 
 
 class _WaitingDelegate(msgspec.Struct):
-    """A delegate that is about to be created. `selection` is set once its aliases are written."""
+    """A delegate that is about to be created.
+
+    Attributes:
+        selection: The delegate's Services, once their aliases are written.
+        awaited: The Services whose aliases must work before the delegate is created.
+        window_end_s: The monotonic time after which `awaited` stops growing.
+    """
 
     placement: Placement
     client: ServiceClient
     has_peers: bool = False
     selection: ServiceSelection | None = None
+    awaited: set[ServiceName] = set()
+    window_end_s: float = math.inf
+
+    def update_awaited(self, services: Collection[OpenService], now_s: float) -> None:
+        """Await the Services that have appeared in time, and those that the pod names."""
+        self.window_end_s = min(self.window_end_s, now_s + NEW_SERVICES_WINDOW_S)
+        self.awaited.update(
+            item.key
+            for item in services
+            if now_s <= self.window_end_s or self.client.depends_on(item.key)
+        )
 
 
 class _SourceState(msgspec.Struct):
@@ -191,6 +212,7 @@ class SourceServiceController:
             if problem not in (NO_TCP_PORT, POD_LIMIT) and waiting.client.depends_on(key):
                 return ServiceDelay(f"cannot make Service {key} reachable: {problem}")
         addresses = {item.key: self._aliases.get_routed_address(source, item) for item in services}
+        addresses = {key: ip for key, ip in addresses.items() if ip or key in waiting.awaited}
         if not all(addresses.values()):
             problem = f"no relay is ready in cluster {placement.target}. Run `mcs check` there"
             return ServiceDelay(problem, is_notified=False)
@@ -210,7 +232,7 @@ class SourceServiceController:
     ) -> None:
         variables: dict[str, str] = {}
         for service in services if spec.get("enableServiceLinks") is not False else ():
-            if service.key.namespace == namespace:
+            if service.key.namespace == namespace and service.key in addresses:
                 variables |= build_service_variables(service, addresses[service.key])
         if not variables:
             return
@@ -271,8 +293,7 @@ class SourceServiceController:
         plan = AliasPlan(source, state.catalog or ())
         existing = dict(self._aliases.aliases[source])
         pinned = {name for pod in state.running.values() for name in self._list_aliases(pod)}
-        for name in sorted(pinned & existing.keys()):
-            plan.keep(existing[name])
+        plan.keep([existing[name] for name in sorted(pinned & existing.keys())])
         ready = [waiting for waiting in state.waiting.values() if waiting.has_peers]
         selections = [plan.add_client(waiting.client) for waiting in ready]
         namespaces = self._update_used_namespaces(state)
@@ -282,9 +303,8 @@ class SourceServiceController:
             name: now_s if name in plan.kept else state.alias_used_s.get(name, now_s)
             for name in existing
         }
-        for name, used_s in state.alias_used_s.items():
-            if now_s < used_s + LINGER_S:
-                plan.keep(existing[name])
+        recent = [name for name, used_s in state.alias_used_s.items() if now_s < used_s + LINGER_S]
+        plan.keep([existing[name] for name in recent])
         unused = [alias for name, alias in existing.items() if name not in plan.kept]
         await map_concurrently(self._aliases.delete, unused)
         services = list(plan.wanted.values())
@@ -295,6 +315,7 @@ class SourceServiceController:
         for waiting, (selected, left_out) in zip(ready, selections, strict=True):
             left_out |= {item.key: refused[item.key] for item in selected if item.key in refused}
             usable = [item for item in selected if item.key not in refused]
+            waiting.update_awaited(usable, self._clock.monotonic())
             if waiting.selection != (usable, left_out):
                 waiting.selection = ServiceSelection(usable, left_out)
                 self._notify(waiting.placement.id)

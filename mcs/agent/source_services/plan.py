@@ -41,32 +41,36 @@ class AliasPlan:
 
     Attributes:
         wanted: The Service of each alias that must exist, by the name of the alias.
-        kept: The names of all aliases within the limits, including those of closed Services.
+        kept: The number of ports of each alias within the limits, even if its Service is closed.
     """
 
     def __init__(self, source: str, catalog: Iterable[OpenService]) -> None:
         self.wanted: dict[str, OpenService] = {}
-        self.kept: set[str] = set()
+        self.kept: dict[str, int] = {}
         self._source = source
         self._catalog = {service.key: service for service in catalog}
         self._port_count = 0
 
-    def keep(self, alias: AliasService) -> None:
-        """Keep an existing alias if the limits allow it, even if its Service is closed by now.
+    def keep(self, aliases: Collection[AliasService]) -> None:
+        """Keep existing aliases if the limits allow it, even if their Services are closed by now.
 
         A pod's host aliases cannot change. If the address of the alias were released, the pod could
         reach an unrelated Service that gets the address later.
         """
-        service = self._catalog.get(alias.original)
-        if service is None or self.add(service):
-            self._reserve(alias.name, len(alias.relay_ports))
+        # Reserve the existing ports first, so that the new ports of one Service displace no alias.
+        for alias in aliases:
+            if alias.name not in self.kept:
+                self._reserve(alias.name, len(alias.relay_ports))
+        for alias in aliases:
+            if (service := self._catalog.get(alias.original)) is not None:
+                self.add(service)
 
     def add(self, service: OpenService) -> str:
         """Add the alias of a Service, and return why that is impossible, or ""."""
         name, ports = make_alias_name(self._source, service.key), service.tcp_ports
         if not ports:
             return NO_TCP_PORT
-        if name not in self.wanted and (name in self.kept or not self._reserve(name, len(ports))):
+        if not self._reserve(name, len(ports)):
             return SOURCE_LIMIT
         self.wanted[name] = service
         return ""
@@ -94,15 +98,11 @@ class AliasPlan:
         return {key: problem for key, problem in problems.items() if problem == SOURCE_LIMIT}
 
     def _reserve(self, name: str, port_count: int) -> bool:
-        if name in self.kept:
-            return True
-        if (
-            len(self.kept) >= MAX_ALIASES_PER_SOURCE
-            or self._port_count + port_count > MAX_PORTS_PER_SOURCE
-        ):
+        total = self._port_count - self.kept.get(name, 0) + port_count
+        has_room = name in self.kept or len(self.kept) < MAX_ALIASES_PER_SOURCE
+        if not has_room or total > MAX_PORTS_PER_SOURCE:
             return False
-        self.kept.add(name)
-        self._port_count += port_count
+        self.kept[name], self._port_count = port_count, total
         return True
 
 

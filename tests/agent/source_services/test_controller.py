@@ -9,7 +9,7 @@ import pytest
 
 from mcs.agent.copies import shared_services
 from mcs.agent.executor.executor import PlacementExecutor
-from mcs.agent.source_services import plan
+from mcs.agent.source_services import alias_writer, plan
 from mcs.agent.source_services.alias_writer import SETTLE_S
 from mcs.agent.source_services.catalog import CATALOG_TOPIC, CatalogResponder, CatalogResponse
 from mcs.agent.source_services.controller import IDLE_POLL_S, LINGER_S, NOT_REACHABLE, POLL_S
@@ -442,3 +442,49 @@ async def test_a_hostile_source_gets_no_malformed_reserved_or_foreign_names():
 
         listed = (await pair.cluster.list(SERVICES)).items
         assert [item.metadata.name for item in listed] == ["kubernetes"]
+
+
+async def test_a_stream_of_new_services_does_not_delay_a_delegate_without_limit(monkeypatch):
+    # In a real cluster, the endpoints of an alias appear later than the alias itself.
+    monkeypatch.setattr(alias_writer, "SETTLE_S", SETTLE_S + 1)
+    async with Clusters().running() as pair:
+        await open_namespace(pair.source.cluster, "busy")
+        await pair.serve()
+        placed = await pair.place()
+
+        for number in range(15):
+            await pair.serve(f"job-{number}", namespace="busy")
+            await asyncio.sleep(1)
+
+        delegate = await pair.cluster.read(PODS, placed.delegate, namespace="default")
+        assert {"db", "job-1.busy"} <= get_hosts(delegate["spec"]).keys()
+
+
+async def test_a_service_that_is_created_again_keeps_the_alias_of_a_running_pod():
+    async with Clusters().running() as pair:
+        await pair.serve()
+        address = get_hosts(await pair.start_pod())["db"]
+        await pair.source.cluster.delete(SERVICES, "db", namespace="default")
+        await asyncio.sleep(2 * LINGER_S)
+        await pair.serve(ports=[{"port": 6432}])
+        await asyncio.sleep(POLL_S + 1)
+
+        spec = (await pair.list_aliases())["db.default"].spec
+        assert (spec.cluster_ip, [port.port for port in spec.ports]) == (address, [6432])
+        assert "db" in await pair.list_names()
+
+
+async def test_new_ports_of_one_service_do_not_displace_the_alias_of_a_running_pod(monkeypatch):
+    monkeypatch.setattr(plan, "MAX_PORTS_PER_SOURCE", 2)
+    async with Clusters().running() as pair:
+        await pair.serve("cache")
+        await pair.serve()
+        await pair.start_pod()
+        before = await pair.list_aliases()
+        ports = [{"name": "a", "port": 5432}, {"name": "b", "port": 9187}]
+        await pair.source.cluster.patch(
+            SERVICES, "cache", {"spec": {"ports": ports}}, namespace="default"
+        )
+        await asyncio.sleep(POLL_S + 1)
+
+        assert await pair.list_aliases() == before
