@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Collection, Mapping
-from datetime import datetime
 from typing import NamedTuple
 
 from mcs.kubernetes.kinds import Pod
@@ -13,6 +12,7 @@ from mcs.kubernetes.pods.network_view import NETWORK_PODS, NetworkPod
 from mcs.names import Keys, split_placement_id
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.informer import Informer
+from mcs.runtime.overdue_proxies import parse_deadline_s
 
 
 class PodIdentity(NamedTuple):
@@ -103,7 +103,6 @@ class PodDirectory:
             return None
         addresses = [status.pod_ip, *(item.ip for item in status.pod_ips or ())]
         owner = find_delegate_owner(Pod(metadata=metadata), self._keys)
-        deadline = metadata.deletion_timestamp
         return PodIdentity(
             namespace=metadata.namespace,
             name=metadata.name,
@@ -113,7 +112,7 @@ class PodDirectory:
             has_host_network=spec.host_network,
             named_ports=pod.get_named_ports(),
             account=spec.service_account_name,
-            deadline_s=datetime.fromisoformat(deadline).timestamp() if deadline else None,
+            deadline_s=parse_deadline_s(metadata),
             source=owner.source if owner else "",
             proxy=split_placement_id(owner.placement)[0] if owner else "",
         )

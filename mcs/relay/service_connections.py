@@ -9,18 +9,20 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 from collections.abc import Callable
 from typing import Final
 
 import msgspec
 
-from mcs.errors import Unavailable
+from mcs.errors import LogLost, Unavailable
 from mcs.kubernetes.consent import includes_target, list_targets_of_accounts, list_targets_of_object
 from mcs.kubernetes.kinds import SERVICE_ACCOUNTS
 from mcs.kubernetes.objects.open_services import API_SERVER, EXTERNAL_NAME
 from mcs.log.placement_ledger import PlacementLedger
 from mcs.names import TARGET_LABELS
 from mcs.ports import DuplexConnection
+from mcs.projections.ledger import Ledger
 from mcs.projections.placement import Placement
 from mcs.relay.context import RelayContext
 from mcs.relay.pods import PodIdentity
@@ -35,6 +37,7 @@ from mcs.runtime.endless_tasks import EndlessTaskGroup
 from mcs.runtime.informers.informer import Informer
 from mcs.runtime.informers.open_services import OpenServiceInformer, has_own_consent
 from mcs.runtime.network_policies import NetworkPolicyAuthorizer
+from mcs.runtime.overdue_proxies import is_overdue
 
 # The interval at which open connections are checked again.
 RECHECK_S: Final = 1.0
@@ -43,12 +46,13 @@ LEDGER_WAIT_S: Final = 5.0
 # The connections of an ended pod stay open for this long, because the last data that the pod has
 # sent may still be on its way.
 ENDED_LINGER_S: Final = 10.0
-# A deleted proxy stays until its target reports the end of the delegate. A target that withholds
-# this report keeps its access only for this long after the end of the grace period.
-OVERDUE_S: Final = 60.0
+# The delay before the log is read again, after reading it has failed.
+REREAD_DELAY_S: Final = 1.0
 CLEANUP_INTERVAL_S: Final = 60.0
 CONNECT_TIMEOUT_S: Final = 5.0
 _NOT_RUNNING: Final = "pod not running"
+
+_logger = logging.getLogger(__name__)
 
 
 class _TrackedConnection:
@@ -100,7 +104,7 @@ class ServiceConnector:
     def __init__(self, context: RelayContext) -> None:
         self._context = context
         cluster, clock = context.cluster, context.clock
-        self._placements = PlacementLedger.for_source(context.log, context.name)
+        self._ledger = Ledger()
         self._services = OpenServiceInformer(cluster, clock, context.namespaces)
         self._policies = NetworkPolicyAuthorizer(cluster, clock, context.namespaces)
         self._accounts = Informer(
@@ -112,7 +116,6 @@ class ServiceConnector:
         self._backends = BackendChooser(context, self._services, self._policies)
         self._sessions: dict[tuple[str, ServiceConnectRequest], _Session] = {}
         self._ledger_changed = asyncio.Event()
-        self._placements.subscribe(lambda *_: self._ledger_changed.set())
         self._has_read_log = asyncio.Event()
         context.prerequisites += [
             *self._services.synced,
@@ -125,20 +128,47 @@ class ServiceConnector:
     async def run(self) -> None:
         """Keep the caches current, and end connections that lose their permission."""
         async with EndlessTaskGroup() as tasks:
-            for part in (self._placements, self._services, self._policies, self._accounts):
+            for part in (self._services, self._policies, self._accounts):
                 tasks.create_task(part.run())
-            await self._placements.wait_until_caught_up()
-            self._has_read_log.set()
+            tasks.create_task(self._follow_log())
             tasks.create_task(self._forget_ended_placements())
             while True:
                 await self._context.clock.sleep(RECHECK_S)
                 self._recheck_sessions()
 
+    async def _follow_log(self) -> None:
+        """Keep the ledger current, and read the log again if it was trimmed past the reader.
+
+        The previous ledger stays in use until the new one is complete, so connections stay open.
+
+        Raises:
+            LogLost: The log cannot be read from its start. This is raised in an exception group.
+        """
+        context = self._context
+        while True:
+            placements = PlacementLedger.for_source(context.log, context.name)
+            placements.subscribe(lambda *_: self._ledger_changed.set())
+            try:
+                async with EndlessTaskGroup() as tasks:
+                    tasks.create_task(placements.run())
+                    await placements.wait_until_caught_up()
+                    self._ledger = placements.ledger
+                    self._ledger_changed.set()
+                    self._has_read_log.set()
+            except* (LogLost, Unavailable) as errors:
+                if errors.subgroup(LogLost) and self._ledger is not placements.ledger:
+                    raise
+                cause: BaseException = errors
+                while isinstance(cause, BaseExceptionGroup):
+                    cause = cause.exceptions[0]
+                _logger.warning("reading the log again from its start: %s", cause)
+            await context.clock.sleep(REREAD_DELAY_S)
+
     async def _forget_ended_placements(self) -> None:
         """Keep the ledger from growing with every pod that this source has ever had."""
-        ledger = self._placements.ledger
         while True:
             await self._context.clock.sleep(CLEANUP_INTERVAL_S)
+            ledger = self._ledger
             for uid in list(ledger.by_proxy):
                 live = ledger.get_live_placement(uid)
                 # A record without a decision comes from a late event about a forgotten placement.
@@ -172,11 +202,10 @@ class ServiceConnector:
 
     async def _wait_for_placement(self, target: str, uid: str) -> None:
         """Wait briefly if the target may have read the placement of a proxy before this relay."""
-        ledger = self._placements.ledger
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(LEDGER_WAIT_S):
                 while self._context.pods.get(uid) is not None and not any(
-                    item.target == target for item in ledger.by_proxy.get(uid, {}).values()
+                    item.target == target for item in self._ledger.by_proxy.get(uid, {}).values()
                 ):
                     self._ledger_changed.clear()
                     await self._ledger_changed.wait()
@@ -187,14 +216,14 @@ class ServiceConnector:
         Raises:
             ServiceRefused: A check has failed.
         """
-        placement = self._placements.ledger.get_live_placement(request.proxy)
+        placement = self._ledger.get_live_placement(request.proxy)
         proxy = self._context.pods.get(request.proxy)
         if (
             placement is None
             or proxy is None
             or placement.target != target
             or not placement.holds_capacity
-            or (proxy.deadline_s and self._context.clock.now() > proxy.deadline_s + OVERDUE_S)
+            or is_overdue(proxy.deadline_s, self._context.clock.now())
         ):
             raise ServiceRefused(_NOT_RUNNING, f"the pod does not run in cluster {target}")
         if request.service == API_SERVER and self._keeps_identity(proxy, placement):

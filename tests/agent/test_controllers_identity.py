@@ -9,10 +9,12 @@ import contextlib
 import copy
 import json
 
+import msgspec
 import pytest
 
 from mcs.agent.agent import Agent
 from mcs.agent.controllers import CONTROLLERS
+from mcs.agent.identity.messages import TOKENS_TOPIC, response_decoder
 from mcs.errors import Forbidden
 from mcs.kubernetes.kinds import (
     CONFIG_MAPS,
@@ -191,6 +193,26 @@ async def test_withdrawn_consent_stops_renewals_until_it_is_given_again():
         assert await world.wait_for_token() == last
         await world.lend()
         await world.wait_for_token(other_than=last)
+
+
+async def test_a_target_that_never_ends_a_deleted_pod_stops_getting_its_tokens(monkeypatch):
+    async with running() as world:
+        uid = (await world.create_pod()).metadata.uid
+        await world.shows("Running")
+        await world.kill("c2")
+        await world.source.delete(PODS, "a", namespace="default", grace_s=30)
+        context, deleted_s = world.contexts["c1"], world.clock.now()
+        await eventually(lambda: context.pods.proxies[uid].metadata.deletion_timestamp)
+
+        async def request_files(after_s):
+            with monkeypatch.context() as patch:
+                patch.setattr(type(world.clock), "now", lambda _: deleted_s + after_s)
+                handle = context.sealed._handlers[TOKENS_TOPIC]
+                response = await handle("c2", msgspec.msgpack.encode([uid]))
+            return response_decoder.decode(response)[0].files
+
+        assert await request_files(80)
+        assert not await request_files(100)
 
 
 async def test_no_delegate_is_created_while_the_source_cannot_issue_its_token():

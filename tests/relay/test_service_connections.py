@@ -13,18 +13,19 @@ from mcs.events.subjects import delegate_channel
 from mcs.kubernetes.kinds import NAMESPACES, NETWORK_POLICIES, PODS, SERVICES
 from mcs.kubernetes.objects.alias_services import build_alias_manifest
 from mcs.kubernetes.objects.open_services import API_SERVER, ServiceName
+from mcs.ports import Stream
 from mcs.relay.alias_listeners import AliasListeners
 from mcs.relay.context import RelayContext
 from mcs.relay.relay import Relay
 from mcs.relay.service_connections import (
     CLEANUP_INTERVAL_S,
     ENDED_LINGER_S,
-    OVERDUE_S,
     RECHECK_S,
     ServiceConnector,
 )
 from mcs.relay.service_requests import SERVICE_TOPIC, ServiceConnectRequest
 from mcs.runtime.counters import COUNTERS
+from mcs.runtime.overdue_proxies import OVERDUE_S
 from mcs.settings import SOURCE, TARGET, RelaySettings
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.sealing import PlainSealing
@@ -107,6 +108,11 @@ class Relays:
 
     async def place(self, name, **fields):
         uid = await create_pod(self.source, name, labels={"app": "client"}, nodeName="mcs-c2")
+        self.decide(uid, name, **fields)
+        return uid
+
+    def decide(self, uid, name, **fields):
+        """Write the decision that places a proxy in `c2`, and return its sequence."""
         placed = PodPlaced(
             placement=f"{uid}.1",
             uid=uid,
@@ -119,8 +125,7 @@ class Relays:
             node="n",
             **fields,
         )
-        self.log.decide(placed, target="c2", source="c1")
-        return uid
+        return self.log.decide(placed, target="c2", source="c1")
 
     async def add_delegate(self, name, address, source="c1", **spec):
         labels = {
@@ -412,5 +417,22 @@ async def test_the_relay_forgets_a_placement_only_after_both_its_delegate_and_it
         await relays.source.delete(PODS, "ended", namespace="default", grace_s=0)
         await asyncio.sleep(CLEANUP_INTERVAL_S + 1)
 
-        assert list(connector._placements.ledger.by_proxy) == [relays.proxy]
+        assert list(connector._ledger.by_proxy) == [relays.proxy]
         assert await relays.greet() == "db-0"
+
+
+async def test_a_relay_that_falls_behind_a_trimmed_log_reads_it_again_and_keeps_its_connections():
+    async with Relays() as relays:
+        connection = await relays.connect()
+        await connection.read()
+        relays.contexts["c1"].log.cut()
+        missed = await relays.place("missed")
+        # A compaction restates the live placements before the log is trimmed.
+        first = relays.decide(relays.proxy, "client")
+        relays.decide(missed, "missed")
+        relays.log.broker.trim(Stream.DECISIONS, first)
+        relays.contexts["c1"].log.mend()
+
+        assert await relays.request(proxy=missed) == "db-0"
+        await asyncio.sleep(2 * ENDED_LINGER_S)
+        assert await echoes(connection)

@@ -32,6 +32,7 @@ from mcs.kubernetes.pods.tokens import (
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.names import NAMESPACE_ENABLED, TARGET_LABELS
 from mcs.projections.ledger import Ledger
+from mcs.runtime.overdue_proxies import is_overdue, parse_deadline_s
 
 # The most audiences of one pod. Each costs a request to the API server at every renewal.
 MAX_AUDIENCES: Final = 16
@@ -51,6 +52,7 @@ class TokenIssuer:
     def __init__(self, context: AgentContext, ledger: Ledger, ready: asyncio.Event) -> None:
         self._has_relay = context.settings.relay
         self._cluster = context.cluster
+        self._clock = context.clock
         self._keys = context.keys
         self._pods = context.pods
         self._ledger = ledger
@@ -79,6 +81,9 @@ class TokenIssuer:
             return None
         proxy, live = self._pods.proxies.get(uid), self._ledger.get_live_placement(uid)
         if proxy is None or live is None or get_phase(proxy).ended:
+            return None
+        # The API server still issues tokens for such a pod, and a cloud provider would accept them.
+        if is_overdue(parse_deadline_s(proxy.metadata), self._clock.now()):
             return None
         return proxy if live.target == requester and live.uses_source_identity else None
 
