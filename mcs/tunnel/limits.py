@@ -12,6 +12,8 @@ from mcs.ports import Clock
 MIB: Final = 1024 * 1024
 # The burst size of a bandwidth limit, in seconds of traffic. It lets a web page load at full speed.
 BURST_S: Final = 2.0
+# The burst size for a peer cluster. A longer burst at this high rate would delay scheduling.
+PEER_BURST_S: Final = 0.1
 
 
 class TunnelLimits(msgspec.Struct, frozen=True, kw_only=True):
@@ -20,7 +22,8 @@ class TunnelLimits(msgspec.Struct, frozen=True, kw_only=True):
     Attributes:
         max_connections: The number of connections that a peer may open. The same limit applies
             separately to the connections that this process opens to the peer.
-        bytes_per_second: The bandwidth of all connections with a peer, in each direction.
+        bytes_per_second: The bandwidth of all connections with a peer, in each direction. The
+            default keeps a small NATS server responsive for the event log.
         buffer_bytes: The memory from which the fast connections with a peer get larger windows. It
             also limits the sent data that the peer has not acknowledged.
         max_connections_by_cluster: Pairs of a cluster and its own `max_connections`.
@@ -28,21 +31,22 @@ class TunnelLimits(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     max_connections: int = 2048
-    bytes_per_second: int = 256 * MIB
+    bytes_per_second: int = 64 * MIB
     buffer_bytes: int = 24 * MIB
     max_connections_by_cluster: tuple[tuple[str, int], ...] = ()
     bytes_per_second_by_cluster: tuple[tuple[str, int], ...] = ()
 
 
 class BandwidthLimiter:
-    """A bandwidth limit of `rate` bytes per second that allows a burst of `BURST_S` seconds."""
+    """A bandwidth limit of `rate` bytes per second that allows a burst of `burst_s` seconds."""
 
-    def __init__(self, clock: Clock, rate: float) -> None:
+    def __init__(self, clock: Clock, rate: float, burst_s: float = BURST_S) -> None:
         self._clock = clock
         self._rate = rate
+        self._burst_s = burst_s
         # A deadline on the monotonic clock that tracks the bandwidth used. Each transfer moves it
         # forward by `size_bytes / rate` seconds. Callers have to wait while it is more than
-        # `BURST_S` seconds in the future.
+        # `burst_s` seconds in the future.
         self._until_s = 0.0
 
     def count(self, size_bytes: int) -> None:
@@ -51,7 +55,7 @@ class BandwidthLimiter:
 
     async def wait(self) -> None:
         """Wait until the bytes that were counted so far are within the rate."""
-        if (wait_s := self._until_s - self._clock.monotonic() - BURST_S) > 0:
+        if (wait_s := self._until_s - self._clock.monotonic() - self._burst_s) > 0:
             await self._clock.sleep(wait_s)
 
 
@@ -91,8 +95,8 @@ class PeerBudget:
         )
         self.buffer_bytes = limits.buffer_bytes
         rate = dict(limits.bytes_per_second_by_cluster).get(cluster, limits.bytes_per_second)
-        self.sending = BandwidthLimiter(clock, rate)
-        self.receiving = BandwidthLimiter(clock, rate)
+        self.sending = BandwidthLimiter(clock, rate, PEER_BURST_S)
+        self.receiving = BandwidthLimiter(clock, rate, PEER_BURST_S)
         self.accepted = 0
         self.opened = 0
         self.borrowed_bytes = 0

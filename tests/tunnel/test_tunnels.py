@@ -7,7 +7,7 @@ import pytest
 
 from mcs.errors import NoAnswer, Refused, Unavailable
 from mcs.runtime.counters import COUNTERS
-from mcs.tunnel.limits import BURST_S, MIB, TunnelLimits
+from mcs.tunnel.limits import MIB, PEER_BURST_S, TunnelLimits
 from mcs.tunnel.messages import MAX_REQUEST_BYTES
 from mcs.tunnel.session import ABANDON_AFTER_S, IDLE_AFTER_S
 from tests.tunnel.peers import Peers, accept_connections, read_all, transfer
@@ -262,7 +262,7 @@ async def test_the_sender_and_the_receiver_each_limit_the_bandwidth(limited):
             *(transfer(*ends, 5 * MIB) for ends in zip(clients, servers, strict=True))
         )
 
-        assert max(durations_s) == pytest.approx(10 - BURST_S, abs=0.5)
+        assert max(durations_s) == pytest.approx(10 - PEER_BURST_S, abs=0.5)
 
 
 async def test_a_closed_connection_is_reset_if_the_peer_never_takes_its_last_data():

@@ -150,6 +150,8 @@ def _build_process_values(name: str, own: list[HelmValue]) -> HelmValue:
         default=get_default_secret_name(name),
         help="Secret with the NATS credentials that `mcs nats` created, or '' for none.",
     )
+    if name == "relay":
+        replicas = replicas._replace(help="Number of replicas. All replicas carry connections.")
     parts = (
         _build_flag("enabled", "")._replace(default=name == "agent"),
         *own,
