@@ -91,7 +91,11 @@ TABLES: Final = {
             "memory, 1,000 stalled connections",
         ),
         PageRow("Decision latency during 50 MiB/s, p99", "tunnel", "scheduling, 50 MiB/s: p99"),
-        PageRow("Decision latency at the default bandwidth limit, p99", "tunnel", "scheduling, full speed: p99"),
+        PageRow(
+            "Decision latency at the default bandwidth limit, p99",
+            "tunnel",
+            "scheduling, full speed: p99",
+        ),
     ),
     "queries": (
         PageRow("Replaying the event log", "replay", "fold 1,000,271 events"),

@@ -84,7 +84,7 @@ agent:
 # The relay, which connects pods to Services in other clusters. Enable it with the agent.
 relay:
   enabled: false
-  # Number of replicas. One replica is active, and the others are on standby.
+  # Number of replicas. All replicas carry connections.
   replicas: 2
   resources:
     requests: {cpu: 100m, memory: 128Mi}
@@ -96,7 +96,7 @@ relay:
     # 2048.
     # peerConnections: []
     # Maximum bandwidth between each relay replica and another cluster, in MiB per second for each
-    # direction. Repeat the option to set limits for single clusters. Default: 256.
+    # direction. Repeat the option to set limits for single clusters. Default: 64.
     # peerBandwidth: []
     # Minimum level of log lines.
     # logLevel: info
