@@ -91,10 +91,13 @@ class _Session(msgspec.Struct):
 
     Attributes:
         allowed_s: When the last check has succeeded, by the monotonic clock.
+        needs_own_label: Whether a connection may lead to an endpoint that only the label of the
+            Service itself opens.
     """
 
     client: str
     allowed_s: float
+    needs_own_label: bool = False
     connections: set[_TrackedConnection] = set()
 
 
@@ -196,6 +199,7 @@ class ServiceConnector:
             raise
         new = _Session(client, self._context.clock.monotonic())
         session = self._sessions.setdefault((target, request), new)
+        session.needs_own_label |= route.allows_any_address
         connection = _TrackedConnection(backend, session.connections.discard)
         session.connections.add(connection)
         return connection
@@ -271,7 +275,9 @@ class ServiceConnector:
                 del self._sessions[target, request]
                 continue
             try:
-                self._authorize(target, request)
+                route = self._authorize(target, request)
+                if session.needs_own_label and not route.allows_any_address:
+                    raise ServiceRefused("Service not open", "the Service has lost its label")
                 session.allowed_s = now_s
             except ServiceRefused as refusal:
                 if refusal.reason != _NOT_RUNNING:

@@ -382,6 +382,25 @@ async def test_removing_the_label_resets_open_connections():
             await connection.read()
 
 
+async def test_removing_the_label_of_a_service_resets_connections_that_needed_that_label():
+    async def set_labels(labels):
+        patch = {"metadata": {"labels": labels}}
+        await relays.source.patch(SERVICES, "db", patch, namespace="default")
+
+    async with Relays() as relays:
+        await relays.listen("outside", "10.9.0.1", 5432)
+        await set_endpoints(relays.source, "db", [build_endpoint("10.9.0.1")])
+        await set_labels(OPEN_TO_C2)
+        connection = await relays.connect()
+        assert b"outside" in await connection.read()
+
+        # The label of the namespace stays, but does not cover this endpoint.
+        await set_labels(None)
+        await asyncio.sleep(2 * RECHECK_S)
+
+        assert not await echoes(connection)
+
+
 async def test_the_connections_of_an_ended_pod_deliver_their_last_data_and_are_then_reset():
     async with Relays() as relays:
         connection = await relays.connect()
