@@ -313,16 +313,20 @@ def list_pod_addresses(pod: Pod) -> tuple[str, ...]:
     return (*dict.fromkeys([pod.status.pod_ip, *(address.ip for address in listed)]),)
 
 
+def build_pod_ip_changes(addresses: Sequence[str]) -> Json:
+    """Build the fields of a `pods/status` patch that replace all IP addresses of a pod."""
+    return {
+        "podIP": addresses[0] if addresses else None,
+        "podIPs": [{"$patch": "replace"}, *({"ip": address} for address in addresses)],
+    }
+
+
 def add_addresses_to_patch(patch: Json | None, proxy: Pod, addresses: Sequence[str]) -> Json | None:
     """Extend a `pods/status` patch, so that the proxy shows exactly these IP addresses."""
     if list_pod_addresses(proxy) == tuple(addresses):
         return patch
     patch = patch or {"metadata": {"uid": proxy.metadata.uid}}
-    changes = {
-        "podIP": addresses[0] if addresses else None,
-        "podIPs": [{"$patch": "replace"}, *({"ip": address} for address in addresses)],
-    }
-    return {**patch, "status": {**get_dict(patch, "status"), **changes}}
+    return {**patch, "status": {**get_dict(patch, "status"), **build_pod_ip_changes(addresses)}}
 
 
 def _encode(route: StandInRoute) -> str:

@@ -23,6 +23,7 @@ from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Condition, Pod
 from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.pods.mirror_record import CopiedValueDigests
+from mcs.kubernetes.pods.stand_ins import build_pod_ip_changes
 from mcs.kubernetes.status import delegate_status, scheduled_condition
 from mcs.kubernetes.status.container_statuses import diff_container_statuses
 from mcs.kubernetes.status.delegate_start import POD_SCHEDULED
@@ -225,9 +226,7 @@ def _diff_status(
     changes |= diff_pod_resources(current, observed, proxy.spec.resources)
     changes |= diff_container_statuses(proxy, current, observed)
     if reachable and current.pod_ips != observed.pod_ips:
-        addresses = [item.ip for item in observed.pod_ips]
-        changes["podIP"] = addresses[0] if addresses else None
-        changes["podIPs"] = [{"$patch": "replace"}, *({"ip": address} for address in addresses)]
+        changes |= build_pod_ip_changes([item.ip for item in observed.pod_ips])
     return changes
 
 
