@@ -62,10 +62,12 @@ AGENT_RELAY_PERMISSIONS: Final = (
         "mcs-agent-services",
         roles=[TARGET, RELAY],
     ),
+    # A source has the next two permissions too. The order of the verbs differs here, because the
+    # generator of the Helm chart cannot give two identical rules different conditions.
     Permission(
         PermissionScope.CLUSTER,
         [ENDPOINT_SLICES.plural],
-        _WATCH,
+        ["watch", "list"],
         "check that an alias Service leads to the relay before a delegate starts",
         group=ENDPOINT_SLICES.group,
         roles=[TARGET, RELAY],
@@ -73,7 +75,7 @@ AGENT_RELAY_PERMISSIONS: Final = (
     Permission(
         PermissionScope.OPTED_IN,
         [ENDPOINT_SLICES.plural],
-        ["create", "patch", "delete"],
+        ["create", "delete", "patch"],
         "let delegates resolve the headless Services of their source",
         "mcs-agent-endpoints",
         group=ENDPOINT_SLICES.group,

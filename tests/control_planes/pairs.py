@@ -87,3 +87,9 @@ async def find(plane, place):
 
 def deleting(item):
     return "deletionTimestamp" in item["metadata"]
+
+
+def list_container_statuses(item, key="containerStatuses"):
+    """Return a pod's container statuses without the volume mounts, which KWOK does not report."""
+    statuses = item["status"].get(key, ())
+    return [{name: each[name] for name in each if name != "volumeMounts"} for each in statuses]

@@ -4,6 +4,7 @@ import base64
 
 import pytest
 
+from tests.control_planes.pairs import list_container_statuses
 from tests.control_planes.pods import path, pod
 
 pytestmark = pytest.mark.kubernetes
@@ -18,8 +19,7 @@ async def test_an_elected_pod_runs_in_another_cluster_and_succeeds(federation, n
 
     assert proxy["spec"]["nodeName"] == "mcs-c2"
     assert delegate["spec"]["nodeName"].startswith("node-")
-    statuses = [one["status"]["containerStatuses"] for one in (proxy, delegate)]
-    assert statuses[0] == statuses[1]
+    assert list_container_statuses(proxy) == list_container_statuses(delegate) != []
     kinds = [e["event"]["type"] for e in await federation.events("--pod", f"{namespace}/p")]
     assert kinds[:2] == ["proxy.observed", "pod.placed"]
     assert "delegate.observed" in kinds

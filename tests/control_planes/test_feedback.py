@@ -2,20 +2,13 @@
 
 import pytest
 
-from tests.control_planes.pairs import find
+from tests.control_planes.pairs import find, list_container_statuses
 from tests.control_planes.pods import path, pod
 
 pytestmark = pytest.mark.kubernetes
 
 RANK = {"Pending": 0, "Running": 1, "Succeeded": 2, "Failed": 2}
-SHOWN = (
-    "phase",
-    "reason",
-    "message",
-    "startTime",
-    "containerStatuses",
-    "initContainerStatuses",
-)
+SHOWN = ("phase", "reason", "message", "startTime")
 # KWOK ignores a pod with this annotation, so that the test can act as its kubelet.
 BY_HAND = {"kwok.mcs/start-after": "1h"}
 
@@ -33,7 +26,12 @@ def shown(item):
         for each in status.get("conditions", ())
         if each["type"] != "PodScheduled"
     }
-    return {"conditions": conditions, **{key: status.get(key) for key in SHOWN}}
+    return {
+        "conditions": conditions,
+        "containers": list_container_statuses(item),
+        "init containers": list_container_statuses(item, "initContainerStatuses"),
+        **{key: status.get(key) for key in SHOWN},
+    }
 
 
 async def same(federation, namespace, *, timeout_s=30.0, **wanted):

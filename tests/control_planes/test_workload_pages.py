@@ -87,6 +87,7 @@ async def test_the_example_job_and_deployment_run_in_both_clusters(federation, s
     await follow(shell, job)
     assert await wait_for_running_pods(source, "sample-job", 4) == {LOCAL_NODE: 2, VIRTUAL_NODE: 2}
 
+    await source.kubectl("create", "namespace", "snakemake")
     await follow(shell, deployment)
     assert await wait_for_running_pods(source, "worker", 2) == {LOCAL_NODE: 1, VIRTUAL_NODE: 1}
 

@@ -142,7 +142,11 @@ def _negate(condition: str) -> str:
 
 
 def _index_by_key(items: Any) -> dict[str, Any]:
-    return items if isinstance(items, dict) else {_identify(item): item for item in items}
+    if isinstance(items, dict):
+        return items
+    indexed = {_identify(item): item for item in items}
+    assert len(indexed) == len(items), f"the chart would merge two of these items: {items}"
+    return indexed
 
 
 def _identify(item: Any) -> str:

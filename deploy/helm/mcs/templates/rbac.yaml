@@ -130,10 +130,10 @@ rules:
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
   verbs: [list, watch]
-{{- end }}
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list, watch]
+{{- end }}
 - apiGroups: [admissionregistration.k8s.io]
   resources: [mutatingwebhookconfigurations]
   verbs: [get]
@@ -165,6 +165,11 @@ rules:
 - apiGroups: ['']
   resources: [serviceaccounts]
   verbs: [get, list, watch]
+{{- end }}
+{{- if and (has "target" .Values.agent.roles) (or (.Values.relay).enabled .Values.agent.shareNamespace) }}
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [watch, list]
 {{- end }}
 {{- if has "target" .Values.agent.roles }}
 - apiGroups: ['']
@@ -227,10 +232,10 @@ rules:
   resources: [services]
   verbs: [create, patch, delete]
 {{- end }}
+{{- if has "source" .Values.agent.roles }}
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [create, patch, delete]
-{{- if has "source" .Values.agent.roles }}
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices/restricted]
   verbs: [create]
@@ -256,6 +261,11 @@ rules:
 - apiGroups: [argoproj.io]
   resources: [workflowtaskresults]
   verbs: [create, patch]
+{{- end }}
+{{- if and (has "target" .Values.agent.roles) (or (.Values.relay).enabled .Values.agent.shareNamespace) }}
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [create, delete, patch]
 {{- end }}
 {{- if and (has "source" .Values.agent.roles) (or (.Values.relay).enabled .Values.agent.shareNamespace) }}
 - apiGroups: ['']
