@@ -281,6 +281,9 @@ class ReferenceState:
         self.placed[event.placement] = event
         self.live[event.uid] = event.placement
         place = (event.target, event.node)
+        if event.already_bound:
+            # The source has already reported this pod as an ordinary pod on its node.
+            self.charges.pop(f"{event.target}/{event.uid}", None)
         if event.node:
             self.charges[event.placement] = NodeCharge(place, event.requests, reserved=True)
 
