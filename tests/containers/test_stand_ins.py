@@ -302,7 +302,7 @@ async def test_the_agent_can_create_only_stand_ins_and_only_in_their_namespace(f
         attempts.append((STAND_INS, manifest))
 
     for path, manifest in attempts:
-        with pytest.raises(ApiError, match="mcs-agent-pods"):
+        with pytest.raises(ApiError, match=r"mcs-agent-(pods|stand-in-image)"):
             await agent.create(f"{path}?dryRun=All", manifest)
     [pod] = await wait_until_ready(federation, "single")
     [stand_in] = await list_stand_ins(federation, pod)

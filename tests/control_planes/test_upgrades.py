@@ -186,6 +186,7 @@ async def test_local_pods_keep_running_after_an_upgrade(schema_1):
 
         await change(federation.scheduler, THIS)
         await federation.apply_manifests("c1")
+        await await_refusal_of_network_policies(federation)
         # The old agent must not create companion NetworkPolicies for this one.
         await api.apply([policy("second")])
         await change_agent(federation, "c1", THIS)
@@ -206,6 +207,20 @@ async def test_local_pods_keep_running_after_an_upgrade(schema_1):
 
 
 POLICIES = f"/apis/networking.k8s.io/v1/namespaces/{NAMESPACE}/networkpolicies"
+
+
+async def await_refusal_of_network_policies(federation):
+    """Wait until the API server enforces the new admission policies for the agent."""
+    agent = await federation.planes["c1"].api_for("mcs-system/mcs-agent")
+
+    async def is_refused():
+        try:
+            await agent.create(f"{POLICIES}?dryRun=All", policy("probe"))
+        except ApiError as error:
+            return "mcs-agent-namespaces" in str(error) or "mcs-agent-templates" in str(error)
+        return False
+
+    await federation.wait("the refusal of the agent's NetworkPolicies", is_refused)
 
 
 def policy(name):
