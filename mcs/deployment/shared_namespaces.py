@@ -12,9 +12,17 @@ from typing import cast
 from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.rbac import build_account_subject, build_binding
 from mcs.deployment.workloads import build_app_labels
+from mcs.errors import BadSettings
 from mcs.kubernetes.consent import OPEN_ALL
 from mcs.kubernetes.json_data import Json
-from mcs.names import EXEC_ROLE, NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS, TARGET_LABELS
+from mcs.names import (
+    EXEC_ROLE,
+    NAMESPACE_ENABLED,
+    NAMESPACE_LABEL,
+    SOURCE_LABELS,
+    TARGET_LABELS,
+    format_stand_in_namespace,
+)
 from mcs.settings import SOURCE, TARGET
 
 
@@ -33,7 +41,15 @@ def build_shared_namespace_objects(
         peers: The names of the other clusters, or only `ALL`.
         roles: The roles of this cluster: source, target or both.
         agent_namespace: The namespace in which the agent runs.
+
+    Raises:
+        BadSettings: The namespace belongs to mcs.
     """
+    if name in (agent_namespace, format_stand_in_namespace(agent_namespace)):
+        raise BadSettings(
+            f"cannot share the namespace {name}, because mcs runs in it: choose the namespace of "
+            "your workloads"
+        )
     labels = _build_open_labels(peers)
     if SOURCE in roles:
         labels |= {f"{TARGET_LABELS}{peer}": OPEN_ALL for peer in peers}
