@@ -39,9 +39,14 @@ def list_declared_tcp_ports(proxy: Pod) -> set[int]:
     return {port.container_port for port in _iterate_ports(proxy) if port.protocol == "TCP"}
 
 
+def is_tcp(port: ServicePort) -> bool:
+    """Return whether a port of a Service or of an EndpointSlice uses TCP."""
+    return port.protocol in (None, "TCP")
+
+
 def list_tcp_service_ports(service: ServiceSpec) -> tuple[ServicePort, ...]:
     """Return the TCP ports of a Service."""
-    return tuple(port for port in service.ports or () if port.protocol in (None, "TCP"))
+    return tuple(port for port in service.ports or () if is_tcp(port))
 
 
 def resolve_target_port(port: ServicePort, proxy: Pod) -> int | None:

@@ -50,10 +50,10 @@ class Federation:
         self.source.mutators = [_webhook]
         self.tasks = {}
 
-    def agent(self, cluster, *roles):
+    def agent(self, cluster, *roles, controllers=CONTROLLERS, **options):
         connection = self.broker.connect()
         settings = AgentSettings(
-            cluster=cluster.name, roles=roles, lease=LEASE, heartbeat_s=0.1, retry_s=0.05
+            cluster=cluster.name, roles=roles, lease=LEASE, heartbeat_s=0.1, retry_s=0.05, **options
         )
         return Agent(
             settings,
@@ -63,7 +63,7 @@ class Federation:
             sealing=PlainSealing(cluster.name),
             clock=self.clock,
             draw_id=lambda: next(self.ids),
-            controllers=CONTROLLERS,
+            controllers=controllers,
         )
 
     def start(self, name):

@@ -12,7 +12,6 @@ import json
 import msgspec
 import pytest
 
-from mcs.agent.agent import Agent
 from mcs.agent.controllers import CONTROLLERS
 from mcs.agent.identity.messages import TOKENS_TOPIC, response_decoder
 from mcs.errors import Forbidden
@@ -27,9 +26,7 @@ from mcs.kubernetes.pods.identity import TOKEN_PATH
 from mcs.names import OPEN_NAMESPACE
 from mcs.ports import Stream
 from mcs.runtime.informers.informer import Informer
-from mcs.settings import AgentSettings
-from mcs.testing.sealing import PlainSealing
-from tests.agent.test_controllers import DELEGATE, LEASE, Federation
+from tests.agent.test_controllers import DELEGATE, Federation
 from tests.support.members import KEYS
 from tools.polling import eventually
 
@@ -71,25 +68,12 @@ class LendingFederation(Federation):
         await asyncio.Event().wait()
 
     def agent(self, cluster, *roles):
-        connection = self.broker.connect()
-        settings = AgentSettings(
-            cluster=cluster.name,
-            roles=roles,
-            lease=LEASE,
-            heartbeat_s=0.1,
-            retry_s=0.05,
+        return super().agent(
+            cluster,
+            *roles,
+            controllers=(*CONTROLLERS, (roles[0], self._keep_context)),
             relay=True,
             token_renewal_s=self.renewal_s,
-        )
-        return Agent(
-            settings,
-            cluster=cluster,
-            log=connection,
-            requests=connection,
-            sealing=PlainSealing(cluster.name),
-            clock=self.clock,
-            draw_id=lambda: next(self.ids),
-            controllers=(*CONTROLLERS, (roles[0], self._keep_context)),
         )
 
     async def lend(self, value="enabled"):

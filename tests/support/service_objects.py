@@ -4,7 +4,8 @@ import contextlib
 
 from mcs.errors import AlreadyExists
 from mcs.kubernetes.kinds import NAMESPACES, SERVICES
-from mcs.kubernetes.objects.open_services import BACKEND_SLICES, SLICE_SERVICE_LABEL
+from mcs.kubernetes.objects.gateway_slices import SERVICE_NAME_LABEL
+from mcs.kubernetes.objects.open_services import BACKEND_SLICES
 from mcs.names import TARGET_LABELS
 
 OPEN_TO_C2 = {f"{TARGET_LABELS}c2": "enabled"}
@@ -36,7 +37,7 @@ async def create_external_name(cluster, name, external_name):
 async def set_endpoints(cluster, service, endpoints, ports=(5432,), namespace="default", labels=()):
     """Create or replace the EndpointSlice of a Service. A port is a number or a dict."""
     manifest = {
-        "metadata": {"name": service, "labels": {SLICE_SERVICE_LABEL: service, **dict(labels)}},
+        "metadata": {"name": service, "labels": {SERVICE_NAME_LABEL: service, **dict(labels)}},
         "addressType": "IPv4",
         "endpoints": list(endpoints),
         "ports": [port if isinstance(port, dict) else {"port": port} for port in ports],

@@ -20,9 +20,9 @@ from mcs.kubernetes.objects.alias_services import (
     may_reuse_cluster_ip,
     parse_alias_service,
 )
+from mcs.kubernetes.objects.gateway_slices import SERVICE_NAME_LABEL
 from mcs.kubernetes.objects.open_services import (
     API_SERVER,
-    SLICE_SERVICE_LABEL,
     BackendSlice,
     OpenService,
 )
@@ -77,7 +77,7 @@ class AliasWriter:
         item = after or before
         if item is None or item.metadata.namespace != self._namespace:
             return
-        alias = (item.metadata.labels or {}).get(SLICE_SERVICE_LABEL, "")
+        alias = (item.metadata.labels or {}).get(SERVICE_NAME_LABEL, "")
         slices = self._routed_since_s.setdefault(alias, {})
         known, now_s = slices.pop(item.metadata.name, {}), self._clock.monotonic()
         if after is not None and any(endpoint.is_ready for endpoint in after.endpoints or ()):

@@ -20,11 +20,10 @@ from mcs.kubernetes.objects.alias_services import (
     find_source_of_name_service,
     make_name_slice_name,
 )
+from mcs.kubernetes.objects.gateway_slices import MANAGED_BY_LABEL, SERVICE_NAME_LABEL
 from mcs.kubernetes.objects.open_services import (
     BACKEND_SLICES,
     EXTERNAL_NAME,
-    SLICE_MANAGER_LABEL,
-    SLICE_SERVICE_LABEL,
     BackendEndpoint,
     BackendSlice,
     ServiceName,
@@ -150,8 +149,8 @@ class NameWriter:
         for namespace, slices in self._slices.items():
             for item in slices.values():
                 labels = item.metadata.labels or {}
-                name = labels.get(SLICE_SERVICE_LABEL, "")
-                is_ours = labels.get(SLICE_MANAGER_LABEL) == NAME_SLICE_MANAGER
+                name = labels.get(SERVICE_NAME_LABEL, "")
+                is_ours = labels.get(MANAGED_BY_LABEL) == NAME_SLICE_MANAGER
                 is_taken_over = (
                     name in self._services.get(namespace, {})
                     and ServiceName(namespace, name) not in names

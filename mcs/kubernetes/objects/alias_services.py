@@ -19,9 +19,8 @@ import msgspec
 
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Service
+from mcs.kubernetes.objects.gateway_slices import MANAGED_BY_LABEL, SERVICE_NAME_LABEL
 from mcs.kubernetes.objects.open_services import (
-    SLICE_MANAGER_LABEL,
-    SLICE_SERVICE_LABEL,
     BackendEndpoint,
     ServiceName,
 )
@@ -169,8 +168,8 @@ def build_name_slice_manifest(
         "metadata": {
             "name": make_name_slice_name(service),
             "labels": {
-                SLICE_MANAGER_LABEL: NAME_SLICE_MANAGER,
-                SLICE_SERVICE_LABEL: service,
+                MANAGED_BY_LABEL: NAME_SLICE_MANAGER,
+                SERVICE_NAME_LABEL: service,
                 keys.source_label: source,
             },
             "ownerReferences": [

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from mcs.kubernetes.container_ports import is_tcp
 from mcs.kubernetes.kinds import (
     CamelCaseStruct,
     Kind,
@@ -137,13 +138,6 @@ ROUTING_SERVICES: Final = Kind(RoutingService, "Service", "services")
 BACKEND_SLICES: Final = Kind(
     BackendSlice, "EndpointSlice", "endpointslices", api="discovery.k8s.io/v1"
 )
-SLICE_SERVICE_LABEL: Final = "kubernetes.io/service-name"
-SLICE_MANAGER_LABEL: Final = "endpointslice.kubernetes.io/managed-by"
-
-
-def is_tcp(port: ServicePort) -> bool:
-    """Return whether a port of a Service or of an EndpointSlice uses TCP."""
-    return port.protocol in (None, "TCP")
 
 
 def is_covered_by_namespace_label(spec: ServiceSpec) -> bool:

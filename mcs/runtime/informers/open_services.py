@@ -12,11 +12,11 @@ from typing import Final
 import msgspec
 
 from mcs.kubernetes.consent import includes_target, list_targets_of_object, list_targets_of_services
+from mcs.kubernetes.objects.gateway_slices import SERVICE_NAME_LABEL
 from mcs.kubernetes.objects.open_services import (
     BACKEND_SLICES,
     EXTERNAL_NAME,
     ROUTING_SERVICES,
-    SLICE_SERVICE_LABEL,
     BackendSlice,
     RoutingService,
     ServiceName,
@@ -118,7 +118,7 @@ def has_own_consent(service: RoutingService, target: str) -> bool:
 
 
 def _get_service_key(item: BackendSlice) -> tuple[str, str]:
-    return item.metadata.namespace, (item.metadata.labels or {}).get(SLICE_SERVICE_LABEL, "")
+    return item.metadata.namespace, (item.metadata.labels or {}).get(SERVICE_NAME_LABEL, "")
 
 
 def _drop_annotations(service: RoutingService) -> RoutingService:
