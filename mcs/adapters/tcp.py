@@ -54,7 +54,7 @@ class SocketConnection:
         connected.setblocking(False)
         with contextlib.suppress(OSError):
             # If this process is killed, the kernel must reset the connection. By default it would
-            # end the connection cleanly, and the peer would take truncated data for complete.
+            # end the connection cleanly, and the peer could not tell that the data was truncated.
             connected.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_ON_CLOSE)
             connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
             for name, value in _TCP_OPTIONS.items():

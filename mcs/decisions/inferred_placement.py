@@ -247,7 +247,7 @@ def _list_large_clusters(
 def _count_when_empty(
     state: State, selection: ClusterSelector, pods: EquivalenceClass, cluster: str
 ) -> int:
-    """Return how many pods of a class would fit in a cluster that is empty and fully scaled up."""
+    """Return how many identical pods would fit in a cluster if it were empty and scaled up."""
     pods = selection.runtime_classes.resolve(pods, cluster)
     count = selection.scores.count_replicas_on_empty_nodes(pods.requests, pods.constraints, cluster)
     rule = get_source_rule(state, cluster, pods.key.source)

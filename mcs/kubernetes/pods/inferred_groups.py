@@ -44,7 +44,7 @@ _MAX_REFERENCE_LENGTH: Final = 253
 
 
 def infer_pod_group(metadata: Metadata, spec: Json, keys: Keys) -> Group | None:
-    """Return the group that a pod belongs to without any group annotation, or None.
+    """Infer a pod's group from the labels that its controller has set, or return None.
 
     Args:
         metadata: The metadata of the pod.

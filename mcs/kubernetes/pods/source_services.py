@@ -95,7 +95,8 @@ def add_host_aliases(
         domain: The cluster domain of the source.
     """
     declared = get_list(spec, "hostAliases")
-    # In the source, the entries of the hosts file take precedence over the names of Services.
+    # A local pod resolves its own host name and its declared aliases before any Service name. The
+    # delegate therefore gets no Service alias for those names.
     taken = {"localhost", spec.get("hostname"), spec.get("hostnameOverride")}
     taken.update(name for item in declared for name in cast(list[str], item.get("hostnames") or []))
     added: list[Json] = []
