@@ -31,6 +31,7 @@ from mcs.errors import (
     NoSuchMoment,
     Unavailable,
     Uncertain,
+    flatten_errors,
 )
 from mcs.query.errors import NotInLog
 from mcs.text.styled_text import replace_control_characters
@@ -241,8 +242,6 @@ def _exit_with(error: McsError) -> None:
 
 
 def _find_first_error(group: ExceptionGroup[McsError]) -> McsError:
-    first: BaseException = group
-    while isinstance(first, BaseExceptionGroup):
-        first = first.exceptions[0]
+    first = flatten_errors(group)[0]
     assert isinstance(first, McsError)
     return first

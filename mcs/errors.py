@@ -234,3 +234,10 @@ class Unreachable(ClusterError):
 
 class LeadershipLost(McsError):
     """Another agent is the leader of this cluster, so this agent must stop."""
+
+
+def flatten_errors(error: BaseException) -> list[BaseException]:
+    """Return the individual exceptions of a possibly nested group, or else the error itself."""
+    if isinstance(error, BaseExceptionGroup):
+        return [leaf for nested in error.exceptions for leaf in flatten_errors(nested)]
+    return [error]

@@ -8,7 +8,7 @@ from contextvars import Context
 from random import Random
 from typing import Any, Final
 
-from mcs.errors import McsError
+from mcs.errors import McsError, flatten_errors
 from simulator.process_instance import Network, ProcessInstance
 
 RESTART_DELAY_S: Final = 3.0
@@ -166,17 +166,11 @@ class Process:
         if error is None:
             self._note(self.name, "stopped")
             return
-        for leaf in _flatten_errors(error):
+        for leaf in flatten_errors(error):
             if not isinstance(leaf, McsError):
                 raise Crash(f"{self.name} crashed with {type(leaf).__name__}: {leaf}") from leaf
             self.errors.append(leaf)
             self._note(self.name, f"exits with an error: {leaf}")
-
-
-def _flatten_errors(error: BaseException) -> list[BaseException]:
-    if isinstance(error, BaseExceptionGroup):
-        return [leaf for nested in error.exceptions for leaf in _flatten_errors(nested)]
-    return [error]
 
 
 def _retrieve_error(task: asyncio.Task[None]) -> None:

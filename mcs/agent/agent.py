@@ -37,7 +37,7 @@ from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.agent.reporters.heartbeat import publish_heartbeats
 from mcs.agent.sealed.exchanges import AgentExchanges
 from mcs.agent.sealed.requests import SealedRequests
-from mcs.errors import ClusterError, LeadershipLost, LogLost, McsError, Unavailable
+from mcs.errors import ClusterError, LeadershipLost, LogLost, McsError, Unavailable, flatten_errors
 from mcs.events.observations import ClusterJoined
 from mcs.log.checked_log import IntegrityCheckedLog
 from mcs.names import Keys
@@ -51,14 +51,6 @@ T = TypeVar("T")
 # The longest back-off before an agent tries to lead again, in heartbeat intervals.
 _MAX_BACKOFF_HEARTBEATS: Final = 2
 _logger = logging.getLogger(__name__)
-
-
-def _flatten_errors(group: BaseExceptionGroup[BaseException]) -> list[BaseException]:
-    """Return the individual exceptions of a possibly nested exception group."""
-    errors: list[BaseException] = []
-    for error in group.exceptions:
-        errors += _flatten_errors(error) if isinstance(error, BaseExceptionGroup) else [error]
-    return errors
 
 
 class _StoppedError(McsError):
@@ -169,7 +161,7 @@ class Agent:
         except* _StoppedError:
             pass
         except* (LeadershipLost, Unavailable, ClusterError) as group:
-            for error in dict.fromkeys(map(str, _flatten_errors(group))):
+            for error in dict.fromkeys(map(str, flatten_errors(group))):
                 _logger.warning("%s is no longer the leader: %s", self._lease.identity, error)
         except* LogLost:
             # The event log has lost messages. Save the log positions that this agent has seen in

@@ -15,7 +15,7 @@ from typing import Final
 
 import msgspec
 
-from mcs.errors import LogLost, Unavailable
+from mcs.errors import LogLost, Unavailable, flatten_errors
 from mcs.kubernetes.consent import includes_target, list_targets_of_accounts, list_targets_of_object
 from mcs.kubernetes.kinds import SERVICE_ACCOUNTS
 from mcs.kubernetes.objects.open_services import API_SERVER, EXTERNAL_NAME
@@ -161,9 +161,7 @@ class ServiceConnector:
             except* (LogLost, Unavailable) as errors:
                 if errors.subgroup(LogLost) and self._ledger is not placements.ledger:
                     raise
-                cause: BaseException = errors
-                while isinstance(cause, BaseExceptionGroup):
-                    cause = cause.exceptions[0]
+                cause = flatten_errors(errors)[0]
                 _logger.warning("reading the log again from its start: %s", cause)
             await context.clock.sleep(REREAD_DELAY_S)
 
