@@ -11,6 +11,7 @@ from typing import Any
 
 from mcs.deployment.workloads import build_app_labels
 from mcs.kubernetes.consent import list_targets_of_object, list_targets_of_services
+from mcs.kubernetes.container_ports import is_tcp
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import NETWORK_POLICIES, SERVICES, Service
 from mcs.kubernetes.objects.network_policies import (
@@ -18,7 +19,6 @@ from mcs.kubernetes.objects.network_policies import (
     is_ingress_allowed,
     select_isolating_policies,
 )
-from mcs.kubernetes.objects.open_services import is_tcp
 from mcs.kubernetes.pods.network_view import NETWORK_PODS, NetworkPod
 from mcs.names import RELAY_APP
 from mcs.ports import Cluster
