@@ -1,1 +1,1 @@
-"""Requests that the scheduler sends to agents outside the log, with senders and handlers."""
+"""Requests between agents and central processes that bypass the log, with senders and handlers."""
