@@ -3,40 +3,55 @@
 from __future__ import annotations
 
 import difflib
+from collections.abc import Collection
 from typing import Final
 
 from mcs.names import PodKey
 from mcs.query.errors import NotInLog
-from mcs.text.pod_names import PodNameIndex
+from mcs.query.pods.references import NameArgument
+from mcs.text.pod_names import PodNameIndex, ProxyName
 
 _MAX_SUGGESTIONS: Final = 10
 
 
-def find_pod_uids_by_name(names: PodNameIndex, key: PodKey, cluster: str, at: str) -> list[str]:
-    """Return the uids of all elected pods that have had the name `key`, oldest first.
+def find_pod_uids_by_name(
+    names: PodNameIndex, pod: PodKey | NameArgument, cluster: str, at: str
+) -> list[str]:
+    """Return the uids of all elected pods that have had a name, oldest first.
 
     Args:
         names: The names that were collected from the log.
-        key: The namespace and the name of the pod.
+        pod: The name. If it has several meanings, the first pod that exists is used.
         cluster: The source cluster, or an empty string for any.
         at: The point in time as the user wrote it, for the error message.
 
     Raises:
         NotInLog: There is no such pod. The message suggests similar names.
     """
-    uids = [
-        uid
-        for uid, proxy in names.proxies.items()
-        if (proxy.namespace, proxy.name) == (key.namespace, key.name)
-        and cluster in {"", proxy.cluster}
-    ]
-    if uids:
-        return uids
-    known = sorted({f"{proxy.namespace}/{proxy.name}" for proxy in names.proxies.values()})
+    for key in (pod,) if isinstance(pod, PodKey) else pod.pods:
+        uids = [
+            uid
+            for uid, proxy in names.proxies.items()
+            if (proxy.namespace, proxy.name) == (key.namespace, key.name)
+            and cluster in {"", proxy.cluster}
+        ]
+        if uids:
+            return uids
+    key = pod if isinstance(pod, PodKey) else pod.likeliest.key
+    raise NotInLog(describe_missing_pod(names.proxies.values(), key, cluster, at))
+
+
+def describe_missing_pod(known: Collection[ProxyName], key: PodKey, cluster: str, at: str) -> str:
+    """Say that there is no pod named `key`, and suggest the `known` pods that the user may mean."""
     where = f" from cluster {cluster}" if cluster else ""
     where += f" up to {at}" if at else ""
-    similar = difflib.get_close_matches(str(key), known, n=_MAX_SUGGESTIONS)
+    problem = f"there is no elected pod {key}{where}"
     if not known:
-        raise NotInLog(f"there is no elected pod {key}{where}; the log has no elected pods")
-    suggestions = ", ".join(similar or known[:_MAX_SUGGESTIONS])
-    raise NotInLog(f"there is no elected pod {key}{where}; similar pod names: {suggestions}")
+        return f"{problem}; the log has no elected pods"
+    same_name = [each for each in known if each.name == key.name]
+    if namespaces := sorted({each.namespace for each in same_name} - {key.namespace}):
+        options = " or ".join(f"-n {each}" for each in namespaces[:_MAX_SUGGESTIONS])
+        return f"{problem}, but another namespace has a pod of that name: use {options}"
+    pods = sorted({f"{each.namespace}/{each.name}" for each in known})
+    similar = difflib.get_close_matches(str(key), pods, n=_MAX_SUGGESTIONS)
+    return f"{problem}; similar pod names: {', '.join(similar or pods[:_MAX_SUGGESTIONS])}"

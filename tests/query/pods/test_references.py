@@ -1,0 +1,53 @@
+"""Tests for the forms in which users name a pod or a workload."""
+
+import pytest
+
+from mcs.errors import BadName
+from mcs.names import PodKey
+from mcs.query.pods.references import parse_name_argument, parse_pod_argument
+
+
+def list_meanings(text, namespace=""):
+    argument = parse_name_argument(text.split(), namespace, default_namespace="mine")
+    return [(each.namespace, each.kind, each.name) for each in argument.meanings]
+
+
+@pytest.mark.parametrize(
+    ("text", "namespace", "meanings"),
+    [
+        ("a", "", [("mine", "", "a")]),
+        ("a", "ml", [("ml", "", "a")]),
+        ("pod a", "", [("mine", "", "a")]),
+        ("Pods/a", "ml", [("ml", "", "a")]),
+        ("po/a.b", "ml", [("ml", "", "a.b")]),
+        ("job a", "", [("mine", "job", "a")]),
+        ("jobs.batch/a", "ml", [("ml", "jobs.batch", "a")]),
+        ("ml/a", "", [("ml", "", "a"), ("mine", "ml", "a")]),
+        ("ml/a", "ml", [("ml", "", "a"), ("ml", "ml", "a")]),
+        ("pod/a", "", [("pod", "", "a"), ("mine", "", "a")]),
+        ("pod/a", "pod", [("pod", "", "a")]),
+        ("job/a", "", [("job", "", "a"), ("mine", "job", "a")]),
+    ],
+)
+def test_a_namespace_is_tried_before_a_kind_of_the_same_name(text, namespace, meanings):
+    assert list_meanings(text, namespace) == meanings
+
+
+@pytest.mark.parametrize("word", ["pod", "job", "jobs", "sts", "RayJob", "rayjobs.ray.io"])
+def test_errors_treat_a_well_known_kind_as_a_kind(word):
+    assert parse_name_argument([f"{word}/a"]).likeliest.namespace == "default"
+    assert parse_name_argument(["ml/a"]).likeliest.namespace == "ml"
+
+
+@pytest.mark.parametrize(
+    "words", [[], [""], ["/a"], ["a/"], ["a/b/c"], ["pod", "a/b"], ["pod", "a", "b"], ["pod", ""]]
+)
+def test_other_forms_are_rejected(words):
+    with pytest.raises(BadName, match="use NAME -n NAMESPACE"):
+        parse_name_argument(words)
+
+
+def test_a_command_for_pods_rejects_a_workload_but_accepts_a_namespace_called_job():
+    assert parse_pod_argument(["job/a"]).pods == (PodKey("job", "a"),)
+    with pytest.raises(BadName, match="is not a pod in namespace ml"):
+        parse_pod_argument(["job/a"], "ml")
