@@ -17,14 +17,14 @@ from typing import Final
 
 import msgspec
 
-from mcs.errors import NoResponders, Refused, TooLarge, Unavailable
+from mcs.errors import BadSettings, NoResponders, Refused, TooLarge, Unavailable
 from mcs.events import subjects
 from mcs.ports import RequestReplyClient
 
 QUERIES: Final = "queries"
 """The topic in the NATS subject of a query."""
 MAX_BODY_BYTES: Final = 1000 * 1024
-"""The size limit of a compressed body. It leaves room for the other fields in a 1 MiB message."""
+"""The size limit of a body. It leaves room for the other fields in a 1 MiB message."""
 QUERY_TIME_LIMIT_S: Final = 20
 """The time after which the query server abandons a query, including the time in its queue."""
 FORWARD_TIMEOUT_S: Final = QUERY_TIME_LIMIT_S + 4
@@ -50,12 +50,15 @@ class QueryRequest(msgspec.Struct, frozen=True, kw_only=True):
         namespace: The only namespace that the answer may describe.
         all_namespaces: Whether the answer may describe every namespace of the cluster. If so,
             `namespace` is ignored. An empty `namespace` never means all namespaces.
-        body: The compressed arguments of the query.
+        namespace_created_ns: The Unix time at which the namespace was created, or 0. An earlier
+            namespace with the same name may have belonged to another tenant.
+        body: The encoded arguments of the query.
     """
 
     kind: QueryKind
     namespace: str = ""
     all_namespaces: bool = False
+    namespace_created_ns: int = 0
     body: bytes = b""
 
 
@@ -98,7 +101,7 @@ async def forward_query(
         return msgspec.msgpack.decode(data, type=QueryResponse)
     except TooLarge:
         return build_error_response(
-            TooLarge, "the query is too large for a NATS message: send fewer objects at once"
+            BadSettings, "the query is too large for a NATS message: send fewer objects at once"
         )
     except NoResponders:
         return build_error_response(
