@@ -128,11 +128,9 @@ def render_step_chart(result: ScenarioResult) -> RenderableType:
     return Group(table, Text("  · Pending  ━ Running", "bright_black"))
 
 
-def _render_durations(played: Sequence[ScenarioResult], speed: float) -> Table:
+def _render_durations(played: Sequence[ScenarioResult], speed: float) -> RenderableType:
     right = ("pods", "at once", "took", "best")
     table = create_table("scenario", *right, right=right)
-    # On a narrow terminal, wrap the titles so that the numbers are not cut off.
-    table.columns[0].no_wrap = False
     for result in played:
         took = Text(f"{result.duration_s:.1f} s", "bold green" if result.succeeded else "bold red")
         table.add_row(
@@ -142,9 +140,10 @@ def _render_durations(played: Sequence[ScenarioResult], speed: float) -> Table:
             took,
             f"{result.fastest_s:.0f} s",
         )
-    if speed != 1:
-        table.caption = f"seconds of a clock that ran {speed:g} times as fast"
-    return table
+    if speed == 1:
+        return table
+    note = f"The times are from a clock that ran {speed:g} times as fast.\n"
+    return Group(table, Text(note, "bright_black"))
 
 
 def render_suggested_commands(

@@ -3,6 +3,7 @@
 import csv
 import json
 
+import click
 import pytest
 
 from mcs import cli
@@ -128,8 +129,13 @@ def test_csv_has_a_column_for_each_accelerator_and_warnings_go_to_stderr(usage, 
 @pytest.mark.parametrize("columns", [40, 75, 76, 77, 78, 79, 80, 81, 160])
 @pytest.mark.parametrize("by", ["source,target", "source,namespace,user,target"])
 def test_names_are_never_cut_in_a_narrow_terminal(usage, shares, monkeypatch, by, columns):
-    monkeypatch.setenv("COLUMNS", str(columns))
-    text = usage("--by", by, log=shares)[1]
+    for variable, value in {
+        "TTY_COMPATIBLE": "1",
+        "COLUMNS": str(columns),
+        "NO_COLOR": "1",
+    }.items():
+        monkeypatch.setenv(variable, value)
+    text = click.unstyle(usage("--by", by, log=shares)[1])
 
     names = {name for each in REQUESTS.values() for name in each}
     assert names | (REQUESTS.keys() if "user" in by else set()) <= set(text.split())

@@ -5,7 +5,7 @@ Modules:
     transport: HTTP requests, with timeouts and recovery from rejected credentials and dead
         connections.
     configuration: The kubernetes_asyncio client, set up from a kubeconfig or a service account.
-    kubeconfig: Parsing and merging of kubeconfig files.
+    kubeconfig, kubeconfig_files: Parsing and merging of kubeconfig files.
     login: Authentication and token renewal, using `exec_plugin` and `oidc`.
     proxies: Support for `proxy-url` and `HTTPS_PROXY`.
     tcp_keepalive: Socket options that detect dead connections.

@@ -11,7 +11,6 @@ described at https://kubernetes.io/docs/reference/config-api/kubeconfig.v1/
 
 from __future__ import annotations
 
-import functools
 import os
 from collections.abc import Mapping
 from pathlib import Path
@@ -22,16 +21,12 @@ import yaml
 from kubernetes_asyncio.config import kube_config
 from kubernetes_asyncio.config.kube_config import ConfigNode, KubeConfigMerger
 
-from mcs.errors import BadManifest, BadSettings
-from mcs.kubernetes.yaml_loading import ManifestYamlLoader, load_yaml_documents
+from mcs.adapters.kubernetes.kubeconfig_files import read_kubeconfig_file
+from mcs.errors import BadSettings
+from mcs.kubernetes.yaml_loading import load_yaml_documents
 
 _SECTIONS: Final = {"contexts": "context", "clusters": "cluster", "users": "user"}
 _PATH_FIELDS: Final = {"certificate-authority", "client-certificate", "client-key", "tokenFile"}
-_RESOLVED_TAGS: Final = {
-    "tag:yaml.org,2002:null",
-    "tag:yaml.org,2002:bool",
-    "tag:yaml.org,2002:merge",
-}
 # Suppress the warning of kubernetes_asyncio about a missing kubeconfig, because
 # `open_api_server_client` raises a more helpful error.
 kube_config.logger.addFilter(lambda record: "Config not found" not in record.msg)
@@ -109,7 +104,7 @@ class Kubeconfig(KubeConfigMerger):
         The library calls this method once per file.
         """
         try:
-            config = msgspec.convert(_read_yaml(Path(path)), _Config)
+            config = msgspec.convert(read_kubeconfig_file(Path(path)), _Config)
         except msgspec.ValidationError as error:
             # The error is safe to quote, because it names only types and fields, and no values.
             raise BadSettings(f"kubeconfig {path}: {error}") from error
@@ -178,42 +173,6 @@ def save_tokens(path: str, user: str, tokens: Mapping[str, str]) -> None:
         temporary.replace(file)
     finally:
         temporary.unlink(missing_ok=True)
-
-
-class _Loader(ManifestYamlLoader):
-    """A YAML loader that keeps numbers and dates as strings, for names and passwords."""
-
-    yaml_implicit_resolvers = {
-        first: [resolver for resolver in resolvers if resolver[0] in _RESOLVED_TAGS]
-        for first, resolvers in yaml.SafeLoader.yaml_implicit_resolvers.items()
-    }
-
-
-def _read_yaml(file: Path) -> dict[str, Any]:
-    try:
-        data = _read_pipe(file, file.stat().st_ino) if file.is_fifo() else file.read_bytes()
-        content = next(iter(load_yaml_documents(data, loader=_Loader, first_only=True)), None)
-    except BadManifest as error:
-        raise BadSettings(f"kubeconfig {file}: {error}") from None
-    except OSError as error:
-        raise BadSettings(f"kubeconfig {file} cannot be read: {error.strerror}") from error
-    except yaml.MarkedYAMLError as error:
-        line = error.problem_mark.line + 1 if error.problem_mark else 1
-        raise BadSettings(f"kubeconfig {file} is not valid YAML: check line {line}") from None
-    except (yaml.YAMLError, ValueError):
-        raise BadSettings(f"kubeconfig {file} is not a valid text file: save it as UTF-8") from None
-    if not isinstance(content, dict | None):
-        raise BadSettings(f"kubeconfig {file} has the wrong format: expected a YAML mapping")
-    return content or {}
-
-
-@functools.cache
-def _read_pipe(file: Path, _inode: int) -> bytes:
-    """Read a pipe, such as `<(kind get kubeconfig)`, and cache the content.
-
-    A pipe can be read only once, but mcs may load its kubeconfig several times.
-    """
-    return file.read_bytes()
 
 
 def _to_library_dict(value: msgspec.Struct | None, path: str) -> dict[str, Any]:

@@ -1,0 +1,110 @@
+"""Reading of kubeconfig files without kubernetes_asyncio, which is slow to import."""
+
+from __future__ import annotations
+
+import functools
+import os
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+import yaml
+
+from mcs.errors import BadManifest, BadSettings
+from mcs.kubernetes.yaml_loading import ManifestYamlLoader, load_yaml_documents
+
+_RESOLVED_TAGS: Final = {
+    "tag:yaml.org,2002:null",
+    "tag:yaml.org,2002:bool",
+    "tag:yaml.org,2002:merge",
+}
+
+
+class _Context(msgspec.Struct):
+    namespace: str | None = None
+
+
+class _NamedContext(msgspec.Struct):
+    name: str
+    context: _Context | None = None
+
+
+class _Contexts(msgspec.Struct, rename="kebab"):
+    current_context: str | None = None
+    contexts: list[_NamedContext] | None = None
+
+
+def find_context_namespace(kubeconfig: str = "", context: str = "") -> str:
+    """Return the namespace of a kubeconfig context, or "" if the context does not set one.
+
+    Files that are missing or invalid are skipped, because many commands work without a kubeconfig.
+
+    Args:
+        kubeconfig: The files to read. The default is `KUBECONFIG`, or else `~/.kube/config`.
+        context: The name of the context. The default is the current context.
+    """
+    namespaces: dict[str, str | None] = {}
+    for file in list_kubeconfig_files(kubeconfig):
+        try:
+            config = msgspec.convert(read_kubeconfig_file(file), _Contexts)
+        except (BadSettings, msgspec.ValidationError):
+            continue
+        # As in kubectl, the first file that sets a value wins.
+        context = context or config.current_context or ""
+        for entry in config.contexts or ():
+            namespaces.setdefault(entry.name, entry.context.namespace if entry.context else None)
+    return namespaces.get(context) or ""
+
+
+def list_kubeconfig_files(kubeconfig: str = "") -> list[Path]:
+    """Return the existing files among `kubeconfig`, or else `KUBECONFIG` or `~/.kube/config`."""
+    paths = kubeconfig or os.environ.get("KUBECONFIG") or "~/.kube/config"
+    # The name of a single file may contain the character that separates the files of a list. The
+    # functions of `os.path` are used because those of `Path` fail without a home folder or without
+    # the permission to list a folder.
+    for names in ([paths], paths.split(os.pathsep)):
+        expanded = (os.path.expanduser(name) for name in names)  # noqa: PTH111
+        if files := [Path(name) for name in expanded if os.path.exists(name)]:  # noqa: PTH110
+            return files
+    return []
+
+
+class _Loader(ManifestYamlLoader):
+    """A YAML loader that keeps numbers and dates as strings, for names and passwords."""
+
+    yaml_implicit_resolvers = {
+        first: [resolver for resolver in resolvers if resolver[0] in _RESOLVED_TAGS]
+        for first, resolvers in yaml.SafeLoader.yaml_implicit_resolvers.items()
+    }
+
+
+def read_kubeconfig_file(file: Path) -> dict[str, Any]:
+    """Return the content of one kubeconfig file.
+
+    Raises:
+        BadSettings: The file cannot be read or is not a YAML mapping.
+    """
+    try:
+        data = _read_pipe(file, file.stat().st_ino) if file.is_fifo() else file.read_bytes()
+        content = next(iter(load_yaml_documents(data, loader=_Loader, first_only=True)), None)
+    except BadManifest as error:
+        raise BadSettings(f"kubeconfig {file}: {error}") from None
+    except OSError as error:
+        raise BadSettings(f"kubeconfig {file} cannot be read: {error.strerror}") from error
+    except yaml.MarkedYAMLError as error:
+        line = error.problem_mark.line + 1 if error.problem_mark else 1
+        raise BadSettings(f"kubeconfig {file} is not valid YAML: check line {line}") from None
+    except (yaml.YAMLError, ValueError):
+        raise BadSettings(f"kubeconfig {file} is not a valid text file: save it as UTF-8") from None
+    if not isinstance(content, dict | None):
+        raise BadSettings(f"kubeconfig {file} has the wrong format: expected a YAML mapping")
+    return content or {}
+
+
+@functools.cache
+def _read_pipe(file: Path, _inode: int) -> bytes:
+    """Read a pipe, such as `<(kind get kubeconfig)`, and cache the content.
+
+    A pipe can be read only once, but mcs may load its kubeconfig several times.
+    """
+    return file.read_bytes()
