@@ -156,6 +156,9 @@ class LogSegmentIndexer(Listener):
         # For each cluster, the condition that the timeline showed last, such as "is lost".
         self._conditions: dict[str, str] = {}
         self._packed_position = self._digested_position = 0
+        # The time of the last message that may have changed the pod counts since the last timeline
+        # sample, or 0 if there is no such message.
+        self._unsampled_ms = 0
         self.state.add_listener(self)
 
     def record_segment_start(self) -> None:
@@ -177,12 +180,18 @@ class LogSegmentIndexer(Listener):
         self.segment.used = self._metered.usage.get_totals(self.state.now_ns // 1_000_000)
 
     def after_observation(
-        self, _state: State, message: DecodedObservation, _admission: FrameAdmission | None
+        self, state: State, message: DecodedObservation, _admission: FrameAdmission | None
     ) -> None:
         """Index an observation, and note cluster changes, such as a join, on the timeline."""
-        frame = message.frame
+        frame, now_ms = message.frame, state.now_ns // 1_000_000
+        # A sample applies until the next sample. When a burst of changes has ended, record its
+        # result, because the next cycle may be hours away.
+        if self._unsampled_ms and now_ms - self._unsampled_ms >= self.segment.spacing.gap_ms:
+            self._add_sample(self._unsampled_ms)
         if frame.cluster != CLOCK:
             self.segment.index.add(message.sequence, message.subject, frame)
+            if frame.channel not in {subjects.CLUSTER, subjects.CAPACITY}:
+                self._unsampled_ms = now_ms
         if frame.channel == subjects.CLUSTER:
             self._mark(frame.cluster)
 
@@ -194,6 +203,7 @@ class LogSegmentIndexer(Listener):
     def after_decision(self, state: State, message: DecodedDecision) -> None:
         """Index a decision, and note cluster changes, such as a loss, on the timeline."""
         self.segment.index.add(message.sequence, message.subject, message.frame)
+        self._unsampled_ms = state.now_ns // 1_000_000
         if message.subject == subjects.GLOBAL_DECISIONS:
             for name in state.membership.members:
                 self._mark(name)
@@ -208,9 +218,7 @@ class LogSegmentIndexer(Listener):
         now_ms, times = state.now_ns // 1_000_000, segment.samples.times
         segment.reached = state.position
         if now_ms and (not times or now_ms - times[-1] >= segment.spacing.gap_ms):
-            segment.samples.add(
-                TimelineSample(now_ms, count_deferred_pods(state), self._metered.usage.running)
-            )
+            self._add_sample(now_ms)
         is_due = state.position - self._packed_position >= segment.spacing.messages
         if exact and is_due and segment.packing is None:
             self._keep_state()
@@ -220,6 +228,11 @@ class LogSegmentIndexer(Listener):
         if state.position - self._digested_position >= _MESSAGES_PER_DIGEST:
             self._digested_position = state.position
             state.digest()
+
+    def _add_sample(self, time_ms: int) -> None:
+        pending, running = count_deferred_pods(self.state), self._metered.usage.running
+        self.segment.samples.add(TimelineSample(time_ms, pending, running))
+        self._unsampled_ms = 0
 
     def _keep_state(self) -> None:
         self._packed_position = self.state.position

@@ -128,6 +128,20 @@ async def test_the_timeline_shows_counts_of_running_and_waiting_pods_and_marks_c
     assert part == samples[4:10]
 
 
+async def test_the_timeline_shows_the_result_of_a_cycle_during_the_quiet_period_after_it():
+    world = World()
+    world.join("c1", node("n1"))
+    world.proxies("c1", proxy("u1", cpu=700), proxy("u2", cpu=700))
+    world.cycle()
+    quiet_ms = world.now_ns // 1_000_000 + 1_800_000
+    world.tick(3600)
+    world.mark()
+    past = LogCache(WorldLog(world).connection, None, InlineFork())
+    await past.follow(live=False)
+
+    assert [each[1:] for each in decoded(past, quiet_ms, quiet_ms)] == [[1, {"c1": 1}]]
+
+
 async def test_the_cache_stays_within_its_memory_limits(monkeypatch):
     monkeypatch.setattr(module, "MAX_PACKED_STATE_BYTES", 10_000)
     monkeypatch.setattr(module, "MAX_TIMELINE_BYTES", 300)
