@@ -12,6 +12,7 @@ That takes about forty reads in a log of a million messages.
 from __future__ import annotations
 
 import re
+from datetime import UTC, tzinfo
 from enum import StrEnum
 from typing import Final
 
@@ -70,8 +71,10 @@ class ResolvedPointInTime(msgspec.Struct, frozen=True, kw_only=True):
     decided_ns: int
 
 
-def parse_point_in_time(text: str, now_s: float) -> PointInTimeQuery | None:
+def parse_point_in_time(text: str, now_s: float, zone: tzinfo = UTC) -> PointInTimeQuery | None:
     """Parse the value of `--at`. Return None for the present, which is `now` or an empty string.
+
+    A time without a time zone is in `zone`.
 
     Raises:
         BadSettings: The value is not a duration, a timestamp or a log position.
@@ -82,7 +85,7 @@ def parse_point_in_time(text: str, now_s: float) -> PointInTimeQuery | None:
         kind = next(each for each in PointInTimeKind if match[1].startswith(each))
         return PointInTimeQuery(kind, int(match[2].replace(",", "")))
     try:
-        return PointInTimeQuery(PointInTimeKind.TIME, parse_time_to_ns(text, now_s))
+        return PointInTimeQuery(PointInTimeKind.TIME, parse_time_to_ns(text, now_s, zone))
     except BadSettings as error:
         raise BadSettings(f"{error}, or a position: dec:45, cycle:45 or obs:678") from None
 

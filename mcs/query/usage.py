@@ -37,6 +37,13 @@ class UsageReport(msgspec.Struct, frozen=True, kw_only=True):
     rows: list[UsageHours]
 
 
+def check_grouping(by: Sequence[str]) -> None:
+    """Raise `BadSettings` unless each name in `by` is a field of `UsageKey`."""
+    fields = UsageKey.__struct_fields__
+    if unknown := [name for name in by if name not in fields]:
+        raise BadSettings(f"cannot group usage by {unknown[0]!r}: choose from {', '.join(fields)}")
+
+
 async def read_usage(
     reader: StateReader, begin: ResolvedPointInTime, end: ResolvedPointInTime, by: Sequence[str]
 ) -> UsageReport:
@@ -45,9 +52,7 @@ async def read_usage(
     Raises:
         BadSettings: `by` contains another name.
     """
-    fields = UsageKey.__struct_fields__
-    if unknown := [name for name in by if name not in fields]:
-        raise BadSettings(f"cannot group usage by {unknown[0]!r}: choose from {', '.join(fields)}")
+    check_grouping(by)
     begin = await include_resulting_decisions(reader.log, begin)
     end = await include_resulting_decisions(reader.log, end)
     state, meter = await reader.state_at(begin.ends), UsageMeter()

@@ -6,11 +6,10 @@ docs/reference/times.md lists the accepted formats.
 from __future__ import annotations
 
 import re
-from datetime import UTC, date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 from typing import Final
 
 from mcs.durations import (
-    DAY_NS,
     DURATION_EXAMPLES,
     SECOND_NS,
     normalize_typed_text,
@@ -62,17 +61,17 @@ _RARE_ISO_8601: Final = re.compile(
 )
 
 
-def parse_time_to_ns(text: str, now_s: float) -> int:
+def parse_time_to_ns(text: str, now_s: float, zone: tzinfo = UTC) -> int:
     """Parse a time, or a duration before the Unix time `now_s`, into Unix nanoseconds.
 
-    A time without a time zone is in UTC. A date without a time of day means the start of that day.
-    A time of day without a date means its latest occurrence that is not after `now_s`.
+    A time without a time zone is in `zone`. A date without a time of day means the start of that
+    day. A time of day without a date means its latest occurrence that is not after `now_s`.
 
     Raises:
         BadSettings: The text is not a time, or is ambiguous.
     """
     try:
-        time_ns = _parse_normalized_time(normalize_typed_text(text), int(now_s * 1e9))
+        time_ns = _parse_normalized_time(normalize_typed_text(text), int(now_s * 1e9), zone)
     except ValueError as cause:
         raise BadSettings(
             f"{quote_typed_text(text)} is not a valid time: {cause}. Use {DURATION_EXAMPLES}, "
@@ -82,18 +81,18 @@ def parse_time_to_ns(text: str, now_s: float) -> int:
     return min(max(0, time_ns), LATEST_NS)
 
 
-def _parse_normalized_time(text: str, now_ns: int) -> int:
+def _parse_normalized_time(text: str, now_ns: int, zone: tzinfo) -> int:
     lower = text.lower()
     if lower == "now":
         return now_ns
     if match := _DATE_COMMAND.fullmatch(text):
-        return _parse_normalized_time(match.expand(r"\1 \3 \2"), now_ns)
+        return _parse_normalized_time(match.expand(r"\1 \3 \2"), now_ns, zone)
     if match := _UNIX_TIME.fullmatch(text):
         return int(match[1] + (match[2] or "").ljust(9, "0"))
     if match := re.match(r"now ?- ?", lower):
         return now_ns - sum_duration_terms_ns(text[match.end() :] or text)
     if _RARE_ISO_8601.match(lower):
-        return _parse_iso_8601(text)
+        return _parse_iso_8601(text, zone)
     if lower.isdecimal():
         raise ValueError("a number without a unit is ambiguous")
     if _YEAR_LAST.match(lower):
@@ -102,28 +101,32 @@ def _parse_normalized_time(text: str, now_ns: int) -> int:
     clock = _CLOCK.match(lower, day.end() if day else 0)
     if last := clock or day:
         try:
-            return _combine_date_and_clock(day, clock, _parse_zone(text[last.end() :]), now_ns)
+            return _combine_date_and_clock(
+                day, clock, _parse_zone(text[last.end() :], zone), now_ns
+            )
         except ValueError as cause:
             try:
-                return _parse_iso_8601(text)
+                return _parse_iso_8601(text, zone)
             except ValueError:
                 raise cause from None
     return now_ns - sum_duration_terms_ns(text[:-4] if lower.endswith(" ago") else text)
 
 
-def _parse_iso_8601(text: str) -> int:
+def _parse_iso_8601(text: str, zone: tzinfo) -> int:
     """Parse the rarer forms of ISO 8601, such as `20261225T1841Z` and `2026-W52-5`."""
     try:
         moment = datetime.fromisoformat(text.upper())
     except ValueError:
         raise ValueError("it is not a valid ISO 8601 time") from None
-    return _to_unix_ns(moment if moment.tzinfo else moment.replace(tzinfo=UTC))
+    return _to_unix_ns(moment if moment.tzinfo else moment.replace(tzinfo=zone))
 
 
-def _parse_zone(text: str) -> timezone:
+def _parse_zone(text: str, default: tzinfo) -> tzinfo:
     """Parse the text that follows a date or a time of day."""
     name = text.strip()
-    if name.lower() in {"", "z", "utc", "gmt"}:
+    if not name:
+        return default
+    if name.lower() in {"z", "utc", "gmt"}:
         return UTC
     if offset := _OFFSET.fullmatch(name.lower()):
         if int(offset["hours"]) > 23:
@@ -139,20 +142,20 @@ def _parse_zone(text: str) -> timezone:
 
 
 def _combine_date_and_clock(
-    day: re.Match[str] | None, clock: re.Match[str] | None, zone: timezone, now_ns: int
+    day: re.Match[str] | None, clock: re.Match[str] | None, zone: tzinfo, now_ns: int
 ) -> int:
     today = datetime.fromtimestamp(now_ns // SECOND_NS, zone).date()
-    time_ns = _to_unix_ns(
-        datetime.combine(
-            _build_date(day.groupdict(), today) if day else today,
-            _build_time_of_day(clock) if clock else time(),
-            zone,
-        )
-    )
+    time_of_day = _build_time_of_day(clock) if clock else time()
     # `datetime` has only microseconds, but mcs prints nanoseconds.
-    if clock and clock["fraction"]:
-        time_ns += int(clock["fraction"][:9].ljust(9, "0"))
-    return time_ns - DAY_NS if day is None and time_ns > now_ns else time_ns
+    fraction_ns = int(clock["fraction"][:9].ljust(9, "0")) if clock and clock["fraction"] else 0
+
+    def combine(on: date) -> int:
+        return _to_unix_ns(datetime.combine(on, time_of_day, zone)) + fraction_ns
+
+    if day:
+        return combine(_build_date(day.groupdict(), today))
+    # Go back by a calendar day, which has 23 or 25 hours when daylight saving time changes.
+    return combine(today) if combine(today) <= now_ns else combine(today - timedelta(days=1))
 
 
 def _build_date(parts: dict[str, str], today: date) -> date:

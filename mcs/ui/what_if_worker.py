@@ -24,7 +24,7 @@ from mcs.planning.limits import MAX_LOAD, MIN_LOAD
 from mcs.query.progress import ProgressCallback, QueryProgress
 from mcs.query.what_if import RecordedLogPeriod, WhatIfScenarios
 
-_PROGRESS_S: Final = 5.0
+_PROGRESS_S: Final = 1.0
 
 
 class WhatIfRequest(msgspec.Struct, frozen=True):
