@@ -51,6 +51,7 @@ from mcs.projections.state import State
 from mcs.quantities import CPU, MEMORY, PODS
 from mcs.text.amounts import format_amount, format_duration
 from mcs.text.decision_text import describe_verdict
+from mcs.text.namespace_verdicts import restrict_verdict_to_namespace
 from mcs.text.oversized_requests import correct_older_verdicts, describe_oversized_request
 from mcs.text.reservations import describe_holder, get_holder_group, join_first
 from mcs.text.styled_text import StyledText, build_text, good, node, wait
@@ -120,6 +121,8 @@ def explain_verdicts(
     proxy: Proxy,
     gang: GangOutcome | None = None,
     placed_uids: Container[str] = (),
+    *,
+    own_namespace_only: bool = False,
 ) -> tuple[ClusterVerdict, ...]:
     """Return each cluster's verdict on a waiting proxy, sorted by cluster name.
 
@@ -129,6 +132,7 @@ def explain_verdicts(
         proxy: The waiting pod.
         gang: The result of evaluating the pod's gang. Without it, only the pod itself is judged.
         placed_uids: The waiting pods for which the selector has booked nodes.
+        own_namespace_only: Whether `verdict` and `words` must not describe other namespaces.
     """
     line = state.backlog.queue.get_equivalence_class(proxy.uid)
     if line is None or proxy.source not in state.membership.members:
@@ -136,11 +140,7 @@ def explain_verdicts(
     first_uid = next((uid for *_, uid in line.orders if uid not in placed_uids), proxy.uid)
     selector.reserved.honor_reservations_ahead_of(proxy)
     line, verdicts = _compute_verdicts(state, selector, proxy, line, gang)
-    blocking = {
-        name: tuple(selector.reserved.list_blocking(line, name))
-        for name, verdict in verdicts.items()
-        if isinstance(verdict, Insufficient | GroupTooLarge)
-    }
+    blocking = _find_blocking_reservations(selector, line, verdicts)
     # The scheduler sets the flag `reserved` once for all identical pods, based on the first one
     # that it cannot place. That pod can be ahead of a reservation that blocks this pod, so compute
     # the flag for that pod, as the scheduler does.
@@ -159,11 +159,14 @@ def explain_verdicts(
     because = _explain_packing(state, selector, proxy, ranking) if ranking else ""
     if gang is not None and proxy.uid in gang.places:
         best, tied, because = gang.places[proxy.uid].target, [], "for its whole gang"
+    if own_namespace_only:
+        verdicts = {name: restrict_verdict_to_namespace(each) for name, each in verdicts.items()}
+    reader = proxy if own_namespace_only else None
     rows, described = [], correct_older_verdicts(state, proxy, verdicts)
     for name, verdict in sorted(verdicts.items()):
         words = build_text(
             *_describe_verdict(state, selector, proxy, name, described[name]),
-            _describe_blocking(state, blocking.get(name, ()), name),
+            _describe_blocking(state, blocking.get(name, ()), name, reader),
             describe_closed_pools(state, proxy, name, verdict),
             f", preferred with weight {weight}" if (weight := weights.get_weight(name)) else "",
         )
@@ -179,6 +182,17 @@ def explain_verdicts(
         )
         rows.append(row)
     return tuple(rows)
+
+
+def _find_blocking_reservations(
+    selector: ClusterSelector, pods: EquivalenceClass, verdicts: VerdictsByCluster
+) -> dict[str, tuple[NodesReserved, ...]]:
+    """Return the reservations that block the pods, for each cluster that lacks capacity."""
+    return {
+        name: tuple(selector.reserved.list_blocking(pods, name))
+        for name, verdict in verdicts.items()
+        if isinstance(verdict, Insufficient | GroupTooLarge)
+    }
 
 
 def _compute_verdicts(
@@ -287,14 +301,22 @@ def _describe_fit(state: State, selector: ClusterSelector, proxy: Proxy, name: s
     return build_text(words, f", and leaves {left} {resource} free on ", node(fit.node))
 
 
-def _describe_blocking(state: State, blocking: Sequence[NodesReserved], name: str) -> StyledText:
-    """Return a clause that names the holders of the reserved nodes in a cluster, if any."""
+def _describe_blocking(
+    state: State, blocking: Sequence[NodesReserved], name: str, reader: Proxy | None
+) -> StyledText:
+    """Return a clause that names the holders of the reserved nodes in a cluster, if any.
+
+    If `reader` is given, only the holders with the same source and namespace are named.
+    """
     if not blocking:
         return ()
     holders = [
         describe_holder(each.namespace, each.name, get_holder_group(state, each))
         for each in blocking
+        if reader is None or (each.source, each.namespace) == (reader.source, reader.namespace)
     ]
+    if len(holders) < len(blocking):
+        holders.insert(0, build_text("pods that are ahead in the queue"))
     nodes = [each.name for event in blocking for each in event.nodes if each.cluster == name]
     names = join_first([build_text(node(each)) for each in nodes])
     return build_text(
