@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Collection
 from typing import Final
 
 import msgspec
@@ -11,7 +12,13 @@ from mcs.log.points_in_time import ResolvedPointInTime, include_resulting_decisi
 from mcs.ports import Stream
 from mcs.projections.state import State
 from mcs.projections.timeline import Timeline
-from mcs.projections.usage import UsageHours, add_usage_totals, to_usage_hours
+from mcs.projections.usage import (
+    UsageHours,
+    UsageKey,
+    add_usage_totals,
+    group_usage,
+    to_usage_hours,
+)
 from mcs.query.cache.log_cache import LogCache
 from mcs.query.cache.message_index import build_cluster_or_namespace_key, get_clusters_and_namespace
 from mcs.query.errors import NotInLog
@@ -78,6 +85,16 @@ class CachedHistory:
             await self.cache.changed.wait()
         return self.cache.state
 
+    async def locate(self, at: str) -> ResolvedPointInTime:
+        """Resolve a point in time to a position in the log."""
+        return await self._reader.locate_point_in_time(at)
+
+    async def state_at(self, at: str) -> State:
+        """Return the state at a point in time, which the caller must neither change nor keep."""
+        if not at:
+            return await self.current_state()
+        return await self.cache.at((await self.locate(at)).ends)
+
     async def web_view(self, at: str) -> WebUiFederationView:
         """Return the status at a point in time, in the form that the web UI draws."""
         moment = await self._reader.locate_point_in_time(at)
@@ -89,17 +106,20 @@ class CachedHistory:
             return self.cache.get_timeline()
         return await self.cache.read_detailed_timeline(*await self._reader.locate_period(*period))
 
-    async def usage(self, since: str, until: str) -> PeriodUsage:
-        """Return the resources that pods held between two points in time."""
+    async def usage(
+        self, since: str, until: str, by: Collection[str] = UsageKey.__struct_fields__
+    ) -> PeriodUsage:
+        """Return the resources that pods held in a period, grouped by fields of `UsageKey`."""
         begin, end = [
             await include_resulting_decisions(self._reader.log, moment)
             for moment in await self._reader.locate_period(since, until)
         ]
         before = await self.cache.read_usage(begin)
+        held = add_usage_totals(await self.cache.read_usage(end), before, -1)
         return PeriodUsage(
             from_ms=begin.time_ns // _NS_PER_MS,
             to_ms=end.time_ns // _NS_PER_MS,
-            rows=to_usage_hours(add_usage_totals(await self.cache.read_usage(end), before, -1)),
+            rows=to_usage_hours(group_usage(held, by)),
         )
 
     async def next_decision(self, scope: str, at: str, *, backward: bool) -> DecisionSummary | None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import time
 from collections.abc import Callable, Mapping
 
@@ -20,7 +21,9 @@ from mcs.query.cached_history import CachedHistory
 from mcs.query.status.web_view import WebUiFederationView, build_web_view
 from mcs.ui.server import serve_web_ui
 from mcs.ui.simulations import SimulationHandlers
+from mcs.ui.typed_times import resolve_typed_time
 from mcs.ui.updates import LogReadStatus, WebUiUpdateBroadcaster
+from mcs.ui.usage import UsageHandlers
 
 # While a browser is connected, the backend repeatedly rebuilds the web UI's view of the current
 # state. That work uses at most this fraction of one CPU core.
@@ -51,12 +54,16 @@ async def run_web_ui(
     if not colon or not port.isdecimal() or int(port) > 65535:
         raise BadSettings(f"--listen {listen!r} is invalid: use HOST:PORT, such as 127.0.0.1:8440")
     backend = _Backend(source)
-    simulations = SimulationHandlers(source, backend.get_current_state, ProcessFork())
+    simulations = SimulationHandlers(source, backend.get_state, ProcessFork())
+    usage = UsageHandlers(backend.wait_for_history)
     lookups = {
         "moment": backend.status_at,
         "line": backend.timeline,
         "pod": backend.explain_pod,
-        "usage": backend.usage,
+        "time": functools.partial(resolve_typed_time, backend.wait_for_history),
+        "usage": usage.report_hours,
+        "usage-csv": usage.export_hours,
+        "requests": usage.report_requests,
         "next": backend.next_decision,
         "forecast": simulations.forecast_start_times,
         "policies": simulations.list_policies,
@@ -180,25 +187,20 @@ class _Backend:
 
     async def status_at(self, query: Mapping[str, str]) -> bytes:
         """Return the status at the point in time `at`."""
-        history = await self._wait_for_history()
+        history = await self.wait_for_history()
         return msgspec.json.encode(await history.web_view(query.get("at", "")))
 
     async def timeline(self, query: Mapping[str, str]) -> bytes:
         """Return the whole timeline, or the period between `from` and `to` in more detail."""
-        history = await self._wait_for_history()
+        history = await self.wait_for_history()
         return msgspec.json.encode(await history.timeline(_get_period(query) if query else None))
-
-    async def usage(self, query: Mapping[str, str]) -> bytes:
-        """Return the resources that pods used between `from` and `to`."""
-        history = await self._wait_for_history()
-        return msgspec.json.encode(await history.usage(*_get_period(query)))
 
     async def next_decision(self, query: Mapping[str, str]) -> bytes:
         """Return the first decision after the time `at`, or the last before it if `back` is set.
 
         The decision concerns a `cluster`, or a `namespace` in the form `SOURCE/NAMESPACE`.
         """
-        history = await self._wait_for_history()
+        history = await self.wait_for_history()
         scope = query.get("cluster") or query.get("namespace", "")
         at, backward = query.get("at", ""), bool(query.get("back"))
         return msgspec.json.encode(await history.next_decision(scope, at, backward=backward))
@@ -208,7 +210,7 @@ class _Backend:
 
         The events behind the verdicts can be many, so they are only included with `behind`.
         """
-        history = await self._wait_for_history()
+        history = await self.wait_for_history()
         pods = await history.explain(
             query.get("pod", ""),
             cluster=query.get("cluster", ""),
@@ -217,11 +219,12 @@ class _Backend:
         )
         return msgspec.json.encode([each.to_json() for each in pods])
 
-    async def get_current_state(self) -> State:
-        """Return the current state, which the caller must not change."""
-        return await (await self._wait_for_history()).current_state()
+    async def get_state(self, at: str) -> State:
+        """Return the state at the time `at`, which the caller must neither change nor keep."""
+        return await (await self.wait_for_history()).state_at(at)
 
-    async def _wait_for_history(self) -> CachedHistory:
+    async def wait_for_history(self) -> CachedHistory:
+        """Return the history of the log, after waiting until the log has been opened."""
         await self._opened.wait()
         assert self._history is not None
         return self._history

@@ -60,12 +60,16 @@ class SimulationHandlers:
 
     Args:
         source: The log, which the what-if process opens by itself.
-        get_state: A function that returns the current state. The handlers do not modify the state.
+        get_state: A function that returns the state at a point in time, or the current state for
+            an empty string. The handlers do not modify the state.
         fork: The port that runs dry runs and forecasts in a child process.
     """
 
     def __init__(
-        self, source: LogSource, get_state: Callable[[], Awaitable[State]], fork: ChildProcessRunner
+        self,
+        source: LogSource,
+        get_state: Callable[[str], Awaitable[State]],
+        fork: ChildProcessRunner,
     ) -> None:
         self._source = source
         self._get_state = get_state
@@ -84,7 +88,7 @@ class SimulationHandlers:
         In the JSON response, `pods` maps each UID to a sentence. The sentence is empty if there is
         no forecast, and `unknown` then gives the reason.
         """
-        uid, state = query.get("uid", ""), await self._get_state()
+        uid, state = query.get("uid", ""), await self._get_state("")
         queue, computed_ms = state.backlog.queue, state.now_ns // _NS_PER_MS
         uids = [each for _, _, each in queue.waiting[:MAX_FORECAST_PODS]]
         if queue.get_equivalence_class(uid) is not None and uid not in uids:
@@ -107,8 +111,9 @@ class SimulationHandlers:
         """Yield progress reports, and then the output of `mcs ask --json` for a manifest.
 
         Args:
-            query: The source `cluster`, the `namespace` for objects that do not specify one, and
-                `assume_elected` if pods without the annotation count as elected.
+            query: The source `cluster`, the `namespace` for objects that do not specify one,
+                `assume_elected` if pods without the annotation count as elected, and the time `at`
+                at which the pods would be created.
             body: The manifest.
 
         Raises:
@@ -118,7 +123,8 @@ class SimulationHandlers:
         async def answer() -> bytes:
             try:
                 async with self._dry_run_lock, asyncio.timeout(DRY_RUN_TIMEOUT_S):
-                    state = await self._get_state()
+                    # Fork without another await, because the next query can reuse a past state.
+                    state = await self._get_state(query.get("at", ""))
                     return await self._fork.start(lambda: _dry_run(state, query, body))
             except TimeoutError:
                 raise Unavailable(

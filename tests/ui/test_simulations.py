@@ -43,7 +43,7 @@ def waiting():
 
 
 def create_simulations(state, source=None, fork=None):
-    async def present():
+    async def present(_at):
         return state
 
     return SimulationHandlers(source or LogSource(), present, fork or ProcessFork())

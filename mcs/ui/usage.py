@@ -1,0 +1,74 @@
+"""The handlers for the web UI's Usage view: resource hours in a period, and current requests."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+
+import msgspec
+
+from mcs.projections.state import State
+from mcs.projections.usage import UsageKey, UsageTotals, group_usage
+from mcs.quantities import PODS, add
+from mcs.query.cached_history import CachedHistory, PeriodUsage
+from mcs.query.usage import UsageReport, check_grouping
+from mcs.query.usage_output import encode_usage_csv
+
+
+class UsageHandlers:
+    """The handlers for the web UI's usage requests.
+
+    In every request, `by` lists the fields of `UsageKey` to group by, separated by commas. The
+    default is all fields. Every handler raises `BadSettings` if `by` has another name.
+
+    Args:
+        get_history: A function that returns the history of the log.
+    """
+
+    def __init__(self, get_history: Callable[[], Awaitable[CachedHistory]]) -> None:
+        self._get_history = get_history
+
+    async def report_hours(self, query: Mapping[str, str]) -> bytes:
+        """Return the resource hours that pods used between `from` and `to`."""
+        return msgspec.json.encode(await self._read_hours(query))
+
+    async def export_hours(self, query: Mapping[str, str]) -> bytes:
+        """Return the same report as `mcs usage --output csv` prints it, under the key `csv`."""
+        usage = await self._read_hours(query)
+        report = UsageReport(
+            begin_ns=usage.from_ms * 1_000_000,
+            end_ns=usage.to_ms * 1_000_000,
+            checkpoint="",
+            rows=usage.rows,
+        )
+        text = encode_usage_csv(report, _parse_grouping(query)).decode()
+        return msgspec.json.encode({"csv": text})
+
+    async def report_requests(self, query: Mapping[str, str]) -> bytes:
+        """Return the summed requests of the pods that hold resources at the time `at`."""
+        history, by = await self._get_history(), _parse_grouping(query)
+        totals = group_usage(_sum_requests(await history.state_at(query.get("at", ""))), by)
+        rows = [
+            {**msgspec.structs.asdict(key), "requests": requests}
+            for key, requests in totals.items()
+        ]
+        return msgspec.json.encode({"rows": rows})
+
+    async def _read_hours(self, query: Mapping[str, str]) -> PeriodUsage:
+        history, by = await self._get_history(), _parse_grouping(query)
+        return await history.usage(query.get("from", ""), query.get("to", ""), by)
+
+
+def _parse_grouping(query: Mapping[str, str]) -> Sequence[str]:
+    by = query["by"].split(",") if query.get("by") else UsageKey.__struct_fields__
+    check_grouping(by)
+    return tuple(dict.fromkeys(by))
+
+
+def _sum_requests(state: State) -> UsageTotals:
+    totals: UsageTotals = {}
+    for placement in state.ledger.placements.values():
+        if placement.holds_capacity:
+            user = state.backlog.users.get(placement.uid, "")
+            key = UsageKey(placement.source, placement.namespace, user, placement.target)
+            totals[key] = add(totals.get(key, {}), {**placement.requests, PODS: 1})
+    return totals
