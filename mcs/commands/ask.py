@@ -7,17 +7,19 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 
 from mcs.commands.cli_support.name_completion import source_option
+from mcs.commands.cli_support.namespaces import resolve_namespace
 from mcs.commands.cli_support.options import (
+    at_option,
     format_help_epilog,
-    json_option,
     option_with_env_var,
     pop_log_source,
     reading_options,
 )
+from mcs.commands.cli_support.output_formats import DATA_FORMATS, output_option
 from mcs.errors import BadSettings
 
 if TYPE_CHECKING:
-    from mcs.planning.ask.results import AskResult
+    from mcs.planning.ask.report import AskReport
     from mcs.query.history import History
 
 EXIT_WOULD_WAIT: Final = 10
@@ -43,7 +45,8 @@ def _refuse_kustomization(
 @click.command(
     epilog=format_help_epilog(
         ("mcs ask -f job.yaml", ""),
-        ("mcs ask -R -f manifests/", ""),
+        ("mcs ask -R -f manifests/ -n ml", ""),
+        ("mcs ask -f job.yaml --at 2h", "would it have started two hours ago?"),
         ("helm template ./chart | mcs ask -f -", ""),
         ("kubectl create job … --dry-run=client -o yaml | mcs ask -f -", ""),
         (
@@ -81,8 +84,8 @@ def _refuse_kustomization(
     "--namespace",
     "-n",
     metavar="NAME",
-    default="default",
-    help="Namespace for objects that do not specify one.",
+    help="Namespace for objects that do not specify one. Default: that of your kubeconfig context, "
+    "or else `default`.",
 )
 @option_with_env_var(
     "--assume-elected",
@@ -97,7 +100,8 @@ def _refuse_kustomization(
     help="Assume that a kind that mcs does not know creates no pods. May be repeated.",
 )
 @source_option
-@json_option
+@at_option
+@output_option()
 @reading_options
 def ask(
     *,
@@ -107,7 +111,8 @@ def ask(
     assume_elected: bool,
     podless_kinds: tuple[str, ...],
     cluster: str,
-    as_json: bool,
+    at: str,
+    output: str,
     **options: Any,
 ) -> None:
     """Check whether and where pods would start now.
@@ -117,31 +122,34 @@ def ask(
     nor any cluster.
     """
     from mcs.commands.cli_support.manifest_files import read_manifest_files
-    from mcs.commands.cli_support.output import SanitizingConsole, echo_json
+    from mcs.commands.cli_support.output import create_console, echo_data
     from mcs.commands.cli_support.progress import QueryProgressDisplay
-    from mcs.commands.cli_support.queries import run_query
-    from mcs.planning.ask.report import convert_dry_run_to_json, render_dry_run
+    from mcs.commands.cli_support.queries import run_query, validate_point_in_time_options
+    from mcs.planning.ask.report import build_ask_report, render_ask_report
     from mcs.query.ask import discover_pods, simulate_pods
 
     source = pop_log_source(options)
+    validate_point_in_time_options(at)
+    namespace = resolve_namespace(namespace)
     documents = read_manifest_files(files, recursive=recursive)
     with QueryProgressDisplay() as progress:
         # An invalid manifest is rejected before the command connects to the log.
         contents = discover_pods(documents, namespace, podless_kinds, progress)
 
-        async def simulate(history: History) -> AskResult:
-            return simulate_pods(
-                await history.at(),
+        async def simulate(history: History) -> AskReport:
+            result = simulate_pods(
+                await history.at(at),
                 contents,
                 cluster=cluster,
                 assume_elected=assume_elected,
                 on_progress=progress,
             )
+            return build_ask_report(result)
 
-        result = run_query(source, simulate, progress=progress)
-    if as_json:
-        echo_json(convert_dry_run_to_json(result))
+        report = run_query(source, simulate, progress=progress)
+    if output in DATA_FORMATS:
+        echo_data(report.data, output)
     else:
-        SanitizingConsole().print(render_dry_run(result))
-    if code := _EXIT_CODES.get(result.answer):
+        create_console().print(render_ask_report(report))
+    if code := _EXIT_CODES.get(report.answer):
         raise click.exceptions.Exit(code)

@@ -67,12 +67,21 @@ def simulate_pods(
     *,
     cluster: str,
     assume_elected: bool,
-    on_progress: ProgressCallback,
+    on_progress: ProgressCallback = ignore_progress_or_notice,
+    own_namespace_only: bool = False,
 ) -> AskResult:
-    """Run the second step of `simulate_submission`. This function modifies `state`."""
+    """Run the second step of `simulate_submission`. This function modifies `state`.
+
+    With `own_namespace_only`, the result reveals nothing about the namespaces in which the manifest
+    creates no pods.
+    """
     source, templates = resolve_source_cluster(state, cluster), contents.templates
     create_source = partial(
-        SourceCluster, name=source, objects=contents.objects, assume_elected=assume_elected
+        SourceCluster,
+        name=source,
+        objects=contents.objects,
+        assume_elected=assume_elected,
+        visible_namespaces={each.namespace for each in templates} if own_namespace_only else None,
     )
 
     def report(done: int) -> None:

@@ -7,6 +7,7 @@ import sys
 
 import msgspec
 import pytest
+import yaml
 
 from mcs import cli
 from mcs.adapters.archive.writer import open_archive
@@ -153,6 +154,32 @@ def test_ask_prints_its_result_as_json(ask):
     )
     assert answer["smaller"] == {"cpu": "1600m"}
     assert answer["text"].startswith("would start now: 1 in c1, 2 in c2; 1 would wait\n")
+
+
+def test_yaml_output_has_the_same_data_as_json_output(ask):
+    manifest = JOB.format(pods=4, cpu=2)
+    code, text, _ = ask(manifest, "-o", "yaml")
+    assert text.startswith("- name: ")
+    assert (code, yaml.safe_load(text)) == (10, json.loads(ask(manifest, "-o", "json")[1]))
+
+
+def test_ask_can_use_the_free_capacity_of_a_past_time(ask, busy):
+    manifest = JOB.format(pods=1, cpu=4)
+    assert ask(manifest, "--log", busy)[0] == 10
+    assert ask(manifest, "--log", busy, "--at", "obs:10")[0] == 0
+
+
+def test_the_default_namespace_is_that_of_the_kubeconfig_context(ask, monkeypatch, tmp_path):
+    contexts = [{"name": "dev", "context": {"cluster": "c1", "namespace": "ml"}}]
+    kubeconfig = tmp_path / "kubeconfig"
+    kubeconfig.write_text(json.dumps({"current-context": "dev", "contexts": contexts}))
+    monkeypatch.setenv("KUBECONFIG", str(kubeconfig))
+
+    def find_namespace(*arguments):
+        _, text, _ = ask(JOB.format(pods=1, cpu=1), "-o", "json", *arguments)
+        return json.loads(text)[0]["namespace"]
+
+    assert (find_namespace(), find_namespace("-n", "web")) == ("ml", "web")
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-8"])

@@ -103,6 +103,7 @@ class _DryRun:
         self, state: State, templates: Sequence[PodTemplate], source: SourceCluster
     ) -> None:
         self._state, self._source, self._objects = state, source.name, source.objects
+        self._own_namespace_only = source.visible_namespaces is not None
         # The queue sorts pods of the same age by UID. These UIDs sort after all real UIDs, and in
         # the order of the input.
         uids = (f"~{state.cycle}-{number:07}" for number in count())
@@ -119,7 +120,9 @@ class _DryRun:
 
     @cached_property
     def _empty(self) -> EmptyFederation:
-        return EmptyFederation(self._state, self._source, self._pod_count)
+        return EmptyFederation(
+            self._state, self._source, self._pod_count, own_namespace_only=self._own_namespace_only
+        )
 
     @cached_property
     def _selector(self) -> ClusterSelector:
@@ -166,7 +169,11 @@ class _DryRun:
         verdicts = tuple(
             obstacles.verdicts.get(row.cluster) or self._name_conflict(row)
             for row in explain_verdicts(
-                self._state, self._selector, proxy, self._evaluate_group(proxy)
+                self._state,
+                self._selector,
+                proxy,
+                self._evaluate_group(proxy),
+                own_namespace_only=self._own_namespace_only,
             )
             if new.is_elected or row.cluster == self._source
         )

@@ -28,6 +28,7 @@ from mcs.projections.state import State
 from mcs.projections.tenancy import get_source_rule
 from mcs.quantities import Resources
 from mcs.text.cluster_verdicts import ClusterVerdict
+from mcs.text.namespace_verdicts import restrict_verdict_to_namespace
 from mcs.text.oversized_requests import describe_oversized_request
 from mcs.text.styled_text import bad, build_text
 from mcs.text.tenancy import describe_closed_pools
@@ -65,8 +66,14 @@ def set_node(state: State, node: NodeState) -> None:
 class EmptyFederation:
     """A copy of the federation without pods, in which every node and cluster is healthy."""
 
-    def __init__(self, state: State, source: str, largest_group: int) -> None:
-        """Copy the nodes and node pools, for groups of up to `largest_group` pods from `source`."""
+    def __init__(
+        self, state: State, source: str, largest_group: int, *, own_namespace_only: bool = False
+    ) -> None:
+        """Copy the nodes and node pools, for groups of up to `largest_group` pods from `source`.
+
+        With `own_namespace_only`, the verdicts on a pod reveal nothing about other namespaces.
+        """
+        self._own_namespace_only = own_namespace_only
         self._state, self._empty = state, State()
         self._obstacles: dict[object, PermanentObstacles] = {}
         empty = self._empty
@@ -129,6 +136,10 @@ class EmptyFederation:
     ) -> PermanentObstacles:
         selector = ClusterSelector(self._empty)
         verdicts, targets = selector.get_verdicts(own), set(selector.filter.clusters)
+        if self._own_namespace_only:
+            verdicts = {
+                name: restrict_verdict_to_namespace(each) for name, each in verdicts.items()
+            }
         unknown = {
             name
             for name, verdict in verdicts.items()

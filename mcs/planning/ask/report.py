@@ -65,36 +65,73 @@ class _Entry(NamedTuple):
         return find_worst_answer(answers) if answers else _NO_PODS
 
 
-def render_dry_run(report: AskResult) -> RenderableType:
-    """Render the result of `mcs ask` for a terminal."""
-    parts: list[RenderableType] = []
+class AskReportSection(msgspec.Struct, frozen=True, kw_only=True):
+    """The printed text about one pod template or object.
+
+    Attributes:
+        heading: The name, the number of pods and their requests.
+        outcome: The caveats and the predicted outcome.
+        verdicts: Pairs of a cluster and its verdict, which explain the outcome.
+        remarks: The forecast, the suggested requests and the notes.
+    """
+
+    heading: StyledText
+    outcome: list[StyledText]
+    verdicts: list[tuple[str, StyledText]]
+    remarks: list[StyledText]
+
+
+class AskReport(msgspec.Struct, frozen=True, kw_only=True):
+    """Everything that `mcs ask` prints. The query server sends this struct to the command.
+
+    Attributes:
+        answer: The short answer for the whole input, which determines the exit code.
+        sections: The sections of the text output.
+        footnotes: The last lines of the text output, about the objects that have no section.
+        data: The JSON output.
+    """
+
+    answer: DryRunAnswer
+    sections: list[AskReportSection]
+    footnotes: list[StyledText]
+    data: list[dict[str, object]]
+
+
+def build_ask_report(result: AskResult) -> AskReport:
+    """Describe the result of `mcs ask` in sentences and as JSON data."""
+    sections, footnotes = [], []
     shown = set[tuple[str, str, str]]()
-    printed, omitted = _select_printed_entries(_list_entries(report))
+    printed, omitted = _select_printed_entries(_list_entries(result))
     for full_entry in printed:
         # The templates of one object often have the same notes, which are printed only once.
         owner = (full_entry.name.partition(" ")[0], full_entry.namespace)
         entry = full_entry._replace(notes=[n for n in full_entry.notes if (*owner, n) not in shown])
         shown.update((*owner, note) for note in entry.notes)
-        parts += [Text(), to_rich_text(_build_heading(entry))]
-        sentences = [Padding.indent(to_rich_text(each), 2) for each in _build_sentences(entry)]
-        # The sentences begin with the caveats and then the outcome. The table explains the outcome,
-        # so it goes directly after that sentence.
-        before_table = len(entry.caveats) + 1
-        parts += sentences[:before_table]
-        if entry.result and entry.result.verdicts:
-            table = create_table("cluster", "verdict")
-            for row in entry.result.verdicts:
-                table.add_row(
-                    to_rich_text(build_text(cluster(row.cluster))), to_rich_text(row.words)
-                )
-            parts.append(table)
-        parts += sentences[before_table:]
+        sections.append(_build_section(entry))
     if omitted:
         counts = ", ".join(f"{answer} ({n:,})" for answer, n in omitted.items())
-        parts += [Text(), Text(f"further answers: {counts}. To see them, use --json")]
-    if report.other_kinds:
-        kinds = ", ".join(f"{kind} ({n})" for kind, n in sorted(report.other_kinds.items()))
-        parts += [Text(), to_rich_text(build_text(quiet(f"objects that create no pods: {kinds}")))]
+        footnotes.append(build_text(f"further answers: {counts}. To see them, use -o json"))
+    if result.other_kinds:
+        kinds = ", ".join(f"{kind} ({n})" for kind, n in sorted(result.other_kinds.items()))
+        footnotes.append(build_text(quiet(f"objects that create no pods: {kinds}")))
+    data = convert_dry_run_to_json(result)
+    return AskReport(answer=result.answer, sections=sections, footnotes=footnotes, data=data)
+
+
+def render_ask_report(report: AskReport) -> RenderableType:
+    """Render the report of `mcs ask` for a terminal."""
+    parts: list[RenderableType] = []
+    for section in report.sections:
+        parts += [Text(), to_rich_text(section.heading)]
+        parts += [Padding.indent(to_rich_text(each), 2) for each in section.outcome]
+        if section.verdicts:
+            table = create_table("CLUSTER", "VERDICT")
+            for name, words in section.verdicts:
+                table.add_row(to_rich_text(build_text(cluster(name))), to_rich_text(words))
+            parts.append(Padding.indent(table, 2))
+        parts += [Padding.indent(to_rich_text(each), 2) for each in section.remarks]
+    for footnote in report.footnotes:
+        parts += [Text(), to_rich_text(footnote)]
     return Group(*parts, Text())
 
 
@@ -104,6 +141,18 @@ def convert_dry_run_to_json(report: AskResult) -> list[dict[str, object]]:
     All entries have the same keys, including the entries for objects without pods.
     """
     return [_convert_entry(entry) for entry in _list_entries(report)]
+
+
+def _build_section(entry: _Entry) -> AskReportSection:
+    # The sentences begin with the caveats and then the outcome.
+    sentences, outcome_length = list(_build_sentences(entry)), len(entry.caveats) + 1
+    verdicts = entry.result.verdicts if entry.result else ()
+    return AskReportSection(
+        heading=_build_heading(entry),
+        outcome=sentences[:outcome_length],
+        verdicts=[(row.cluster, row.words) for row in verdicts],
+        remarks=sentences[outcome_length:],
+    )
 
 
 def _select_printed_entries(entries: Sequence[_Entry]) -> tuple[list[_Entry], Counter[str]]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from difflib import get_close_matches
 from typing import Any, Final
 
@@ -71,6 +71,7 @@ class SourceCluster:
         name: The name of the cluster.
         objects: The objects of the input.
         is_known: Whether the state has the cluster's nodes and objects. Only targets report them.
+        visible_namespaces: The only namespaces that the user may learn about, or None for all.
     """
 
     def __init__(
@@ -80,8 +81,10 @@ class SourceCluster:
         objects: ManifestIndex | None = None,
         *,
         assume_elected: bool = False,
+        visible_namespaces: Collection[str] | None = None,
     ) -> None:
         self.name = name
+        self.visible_namespaces = visible_namespaces
         member = state.membership.members[name]
         self.is_known = "target" in member.roles and member.is_capacity_known
         self._reported = state.objects
@@ -202,6 +205,11 @@ class SourceCluster:
         except msgspec.DecodeError as error:
             raise BadManifest(f"{item.title} is invalid: {error}") from error
         if event is None:
+            return
+        # A simulated ServiceAccount in another namespace could let the waiting pods of that
+        # namespace start. The change in free capacity would reveal which account those pods use.
+        visible = self.visible_namespaces
+        if visible is not None and event.namespace and event.namespace not in visible:
             return
         # Keep the reported version of an existing object, because `kubectl apply` would keep the
         # labels that an administrator has added to it.

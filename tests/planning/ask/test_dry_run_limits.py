@@ -90,7 +90,7 @@ def test_a_long_report_keeps_the_worst_answers(monkeypatch, capsys):
     monkeypatch.setattr(report, "MAX_PRINTED_SECTIONS", 2)
     result = submit(one_node(), job(1, "a"), job(1, "b"), job(1, "c"), job(1, "large", cpu=9))
 
-    Console().print(report.render_dry_run(result))
+    Console().print(report.render_ask_report(report.build_ask_report(result)))
 
     output = capsys.readouterr().out
     assert [word for word in output.split() if "Job/" in word] == ["Job/a", "Job/large"]
