@@ -19,13 +19,16 @@ Number = Annotated[int, msgspec.Meta(ge=-MAX_AMOUNT, le=MAX_AMOUNT)]
 """An integer that may be negative, such as a priority."""
 
 _T = TypeVar("_T")
-ADDED_IN_SCHEMA: Final = {schema: msgspec.Meta(extra={"since": schema}) for schema in (7, 8, 9)}
+ADDED_IN_SCHEMA: Final = {schema: msgspec.Meta(extra={"since": schema}) for schema in (7, 8, 9, 10)}
 SinceSchema7 = Annotated[_T, ADDED_IN_SCHEMA[7]]
 """A field that schema 7 added. Agents leave the field out while an older scheduler is active."""
 SinceSchema8 = Annotated[_T, ADDED_IN_SCHEMA[8]]
 """A field that schema 8 added. Agents leave the field out while an older scheduler is active."""
 SinceSchema9 = Annotated[_T, ADDED_IN_SCHEMA[9]]
 """A field that schema 9 added. Agents leave the field out while an older scheduler is active."""
+
+SinceSchema10 = Annotated[_T, ADDED_IN_SCHEMA[10]]
+"""A field that schema 10 added. Agents leave the field out while an older scheduler is active."""
 
 
 class Event(

@@ -15,7 +15,7 @@ from mcs.events.decisions import Decision
 from mcs.events.event import Count, LogPosition
 from mcs.events.observations import Observation
 
-SCHEMA: Final = 9
+SCHEMA: Final = 10
 """The version of the event schema that this version of mcs writes."""
 
 SCHEMA_WITH_RESERVATIONS: Final = 9

@@ -23,6 +23,7 @@ from mcs.events.event import (
     SinceSchema7,
     SinceSchema8,
     SinceSchema9,
+    SinceSchema10,
 )
 from mcs.events.groups import Group
 from mcs.events.node_pools import NodePoolGone, NodePoolObserved
@@ -244,6 +245,7 @@ class ProxyObserved(Event, tag="proxy.observed", frozen=True, kw_only=True):
             lends its own.
         deadline_s: The longest time for which the pod can occupy a node, or 0 if there is no limit.
             It is the sum of `activeDeadlineSeconds` and the termination grace period.
+        workload: The pod's controller as `KIND/NAME`, or the Deployment of its ReplicaSet.
     """
 
     uid: str
@@ -268,6 +270,7 @@ class ProxyObserved(Event, tag="proxy.observed", frozen=True, kw_only=True):
     awaits_node: SinceSchema7[bool] = False
     uses_target_identity: SinceSchema8[bool] = False
     deadline_s: SinceSchema9[Count] = 0
+    workload: SinceSchema10[str] = ""
 
 
 class ProxyDeleting(Event, tag="proxy.deleting", frozen=True, kw_only=True):

@@ -37,6 +37,7 @@ from mcs.kubernetes.pods.constraints import (
     list_non_mcs_scheduling_gates,
 )
 from mcs.kubernetes.pods.deadline import compute_deadline_s
+from mcs.kubernetes.pods.delegate_sets import find_workload
 from mcs.kubernetes.pods.inferred_groups import infer_pod_group, spreads_across_clusters
 from mcs.kubernetes.pods.mirror_record import get_unmirrored_annotations
 from mcs.kubernetes.pods.pod_groups import add_node_conflict, parse_pod_group_leniently
@@ -67,6 +68,9 @@ The limit keeps a single tenant from filling the disk.
 """
 MAX_PROBLEM_LENGTH: Final = 200
 """The maximum length of a proxy's problem text, which the log repeats for each cluster."""
+# A kind has at most 63 characters and a name 253, but the API server does not check this in an
+# owner reference.
+_MAX_WORKLOAD_LENGTH: Final = 63 + 1 + 253
 MAX_USER_LENGTH: Final = 256
 """The maximum length of a user name, which comes from a certificate or an identity provider."""
 
@@ -166,6 +170,7 @@ def observe_proxy(pod: Pod, keys: Keys, labels: Mapping[str, str] = {}) -> Proxy
         ungated=ungated,
         local_node=(pod.spec.node_name or "") if ungated else "",
         deadline_s=compute_deadline_s(pod.spec),
+        workload=find_workload(pod.metadata).reference[:_MAX_WORKLOAD_LENGTH],
     )
     try:
         is_local = find_local_placement(pod, keys) is not None

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+
 import msgspec
 
 from mcs.events.decisions import GroupVerdict, NodesReleased
@@ -34,6 +36,7 @@ class ProxyTableDump(msgspec.Struct):
 
     proxies: list[Proxy] = []
     users: dict[str, str] = {}
+    workloads: dict[str, str] = {}
 
 
 class ProxyTable:
@@ -45,6 +48,7 @@ class ProxyTable:
     Attributes:
         proxies: The proxies by UID.
         users: The user who created each proxy. No decision depends on it, so it is not hashed.
+        workloads: The workload of each proxy that has one. It is not hashed either.
         queue: The proxies that wait for a placement.
         replicas: The proxies that topology rules relate to each other.
         leaving: The UIDs of proxies for which a withdrawal or a release may be due.
@@ -56,6 +60,7 @@ class ProxyTable:
     def __init__(self, ledger: Ledger) -> None:
         self.proxies: dict[str, Proxy] = {}
         self.users: dict[str, str] = {}
+        self.workloads: dict[str, str] = {}
         self.queue = SchedulingQueue(self.proxies)
         self.replicas = ReplicaIndex()
         self.leaving: dict[str, None] = {}
@@ -109,6 +114,9 @@ class ProxyTable:
         self.proxies[event.uid] = proxy
         if event.user:
             self.users[event.uid] = event.user
+        if event.workload:
+            # Many pods have the same workload, so they share one string.
+            self.workloads[event.uid] = sys.intern(event.workload)
         self.refresh_phase_and_indexes(event.uid)
 
     def mark_deleting(self, uid: str, grace_s: int | None) -> None:
@@ -268,6 +276,8 @@ class ProxyTable:
                 proxy = None
                 if uid in self.users:
                     del self.users[uid]
+                if uid in self.workloads:
+                    del self.workloads[uid]
             self._digest.mark_changed(uid)
             self.queue.update(uid)
             if is_replica or uid in self.replicas.keys:
@@ -289,12 +299,15 @@ class ProxyTable:
 
     def dump(self) -> ProxyTableDump:
         """Return the backlog's content for a snapshot, without copying the content."""
-        return ProxyTableDump(proxies=list(self.proxies.values()), users=self.users)
+        return ProxyTableDump(
+            proxies=list(self.proxies.values()), users=self.users, workloads=self.workloads
+        )
 
     def restore(self, dump: ProxyTableDump, elapsed_ms: int) -> None:
         """Load a snapshot into an empty backlog. The ledger must be restored first."""
         self.queue.now_ms = elapsed_ms
         self.users = dump.users
+        self.workloads = dump.workloads
         for proxy in dump.proxies:
             self.proxies[proxy.uid] = proxy
             self.refresh_phase_and_indexes(proxy.uid)

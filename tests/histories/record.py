@@ -156,7 +156,7 @@ def _join_and_place(world):
     )
     world.proxies(
         "c1",
-        proxy("u1"),
+        proxy("u1", workload="Job/train"),
         proxy("u2", constraints=wanted, dependencies=(Dependency(kind="Secret", name="s"),)),
         proxy("u3", cpu=9000, priority=7),
         proxy("u4", gates=("example.com/wait",)),

@@ -358,3 +358,16 @@ def test_the_observation_of_a_completed_delegate_has_no_resource_requests():
 def test_an_unrecognized_pod_phase_is_observed_as_unknown():
     seen = pod(labels=DELEGATE, status={"phase": "New"})
     assert observe_delegate(seen, "u-0.1", KEYS).phase is Phase.UNKNOWN
+
+
+@pytest.mark.parametrize(
+    ("kind", "name", "workload"),
+    [("Job", "train", "Job/train"), ("ReplicaSet", "web-7d9f8b6c5d", "Deployment/web")],
+)
+def test_the_observation_of_a_proxy_names_its_workload(kind, name, workload):
+    owner = {"apiVersion": "apps/v1", "kind": kind, "name": name, "uid": "o1", "controller": True}
+    metadata = {"ownerReferences": [owner], "labels": {"pod-template-hash": "7d9f8b6c5d"}}
+
+    observed = observe_proxy(msgspec.convert({"metadata": metadata}, Pod), KEYS)
+
+    assert observed.workload == workload

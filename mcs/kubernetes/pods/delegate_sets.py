@@ -57,6 +57,11 @@ class SourceWorkload(NamedTuple):
     name: str = ""
 
     @property
+    def reference(self) -> str:
+        """The workload as `KIND/NAME`, or an empty string for a bare pod."""
+        return f"{self.kind}/{self.name}" if self.kind else ""
+
+    @property
     def may_have_scale_subresource(self) -> bool:
         """Whether the kind of the workload may have a scale subresource."""
         return self.kind not in KINDS_WITHOUT_SCALE
@@ -120,12 +125,11 @@ def build_delegate_set(
     kind: Kind[DelegateSet], name: str, source: str, source_workload: SourceWorkload, replicas: int
 ) -> Json:
     """Build the manifest of a new DelegateSet."""
-    description = f"{source_workload.kind}/{source_workload.name}" if source_workload.kind else ""
     return {
         "apiVersion": kind.api,
         "kind": kind.name,
         "metadata": {"name": name},
-        "spec": {"cluster": source, "workload": description, "replicas": replicas},
+        "spec": {"cluster": source, "workload": source_workload.reference, "replicas": replicas},
     }
 
 
