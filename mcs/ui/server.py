@@ -15,8 +15,9 @@ import asyncio
 import contextlib
 import functools
 import ipaddress
-from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Mapping
 from importlib import resources
+from importlib.resources.abc import Traversable
 from typing import Final
 
 import msgspec
@@ -48,7 +49,12 @@ MAX_LIVE_CONNECTIONS: Final = 256
 # a minute per million events.
 LOOKUP_TIMEOUT_S: Final = 300.0
 
-_CONTENT_TYPES: Final = {"html": "text/html", "js": "text/javascript", "css": "text/css"}
+_CONTENT_TYPES: Final = {
+    "html": "text/html",
+    "js": "text/javascript",
+    "css": "text/css",
+    "svg": "image/svg+xml",
+}
 _HEADERS: Final = {
     "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; "
     "connect-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'none'; "
@@ -86,11 +92,10 @@ async def serve_web_ui(
         BadSettings: The server cannot listen on the address.
     """
     app = web.Application(middlewares=[_create_origin_guard(is_loopback=_is_loopback(host))])
-    folder = resources.files("mcs.ui") / "static"
-    for file in folder.iterdir():
-        path = "/" if file.name == "index.html" else f"/{file.name}"
+    for path, file in _list_files(resources.files("mcs.ui") / "static"):
         kind = _CONTENT_TYPES[file.name.rpartition(".")[2]]
-        app.router.add_get(path, _create_file_handler(file.read_bytes(), kind))
+        route = "/" if path == "/index.html" else path
+        app.router.add_get(route, _create_file_handler(file.read_bytes(), kind))
     limit = functools.partial(limit_concurrency, headers=_HEADERS)
     for name, lookup in lookups.items():
         handler = limit(_create_json_handler(lookup), MAX_LOOKUPS, what=f"`{name}` requests")
@@ -112,6 +117,15 @@ async def serve_web_ui(
         app, host, port, what=where, remedy=remedy, ending_s=0.1, cancel_on_disconnect=True
     ) as bound:
         yield bound
+
+
+def _list_files(folder: Traversable, prefix: str = "") -> Iterator[tuple[str, Traversable]]:
+    """Yield the URL path and the file for each file in a folder and its subfolders."""
+    for entry in folder.iterdir():
+        if entry.is_dir():
+            yield from _list_files(entry, f"{prefix}/{entry.name}")
+        else:
+            yield f"{prefix}/{entry.name}", entry
 
 
 def _create_origin_guard(*, is_loopback: bool) -> Middleware:
