@@ -16,9 +16,9 @@ from mcs.demo.scenarios import DemoClusterCapacity, DemoScenario
 from mcs.demo.summary import ScenarioResult, render_step_chart
 from mcs.kubernetes.pods.resource_requests import compute_pod_requests
 from mcs.quantities import CPU, parse
+from mcs.query.listings.node_capacity import ClusterNodes, ElectedPodUsage
 from mcs.query.status.live_scene import ClusterPanel, LiveViewContent, PodRow
 from mcs.query.status.live_view import LiveView
-from mcs.query.status.nodes import ClusterNodes, ElectedPodUsage
 from mcs.text.log_lines import LogLine, format_log_line
 from mcs.text.rich_text import to_rich_text
 from mcs.text.styled_text import build_text, good, verb

@@ -14,7 +14,7 @@ from mcs.install.sites import NAMESPACE, InstallationSite
 from mcs.install.waiting import InstallProgress, poll_until_ready
 from mcs.kubernetes.kinds import PODS
 from mcs.projections.state import State
-from mcs.query.status.model import describe_cluster_states
+from mcs.query.listings.clusters import describe_cluster_states
 
 _TIMEOUT_S = 120.0
 

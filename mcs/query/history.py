@@ -25,6 +25,9 @@ from mcs.query.cache.log_cache import LogCache
 from mcs.query.cached_history import CachedHistory
 from mcs.query.events import LogEntry, parse_namespaced_pod_name, read_events
 from mcs.query.forecasts import ForecastAccuracy, review_forecasts
+from mcs.query.listings.clusters import ClusterRow, list_clusters
+from mcs.query.listings.nodes import NodeFilter, NodeRow, list_nodes
+from mcs.query.listings.pods import PodFilter, PodRow, list_pods
 from mcs.query.playback import LogPlayer, prepare_log_player
 from mcs.query.pods.pod_history import PodHistory, read_pod_histories
 from mcs.query.pods.pod_trace import read_pod_trace_spans
@@ -102,6 +105,18 @@ class History:
             decided_ns=moment.decided_ns,
             forecasts=forecast_if_federation_is_small(state, first),
         )
+
+    async def pods(self, wanted: PodFilter | None = None, at: PointInTime = "") -> list[PodRow]:
+        """Return the elected pods that match a filter, or all of them (`mcs get pods`)."""
+        return list_pods(await self.at(at), wanted or PodFilter())
+
+    async def nodes(self, wanted: NodeFilter | None = None, at: PointInTime = "") -> list[NodeRow]:
+        """Return the nodes that match a filter, or all of them (`mcs get nodes`)."""
+        return list_nodes(await self.at(at), wanted or NodeFilter())
+
+    async def clusters(self, at: PointInTime = "") -> list[ClusterRow]:
+        """Return the clusters with their capacity (`mcs get clusters`)."""
+        return list_clusters(await self.at(at))
 
     async def changes(self, since: PointInTime = "", until: PointInTime = "") -> FederationChanges:
         """Return what has changed in a period (`mcs status --since`)."""

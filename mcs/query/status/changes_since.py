@@ -18,8 +18,9 @@ from mcs.projections.run_history import parse_timestamp
 from mcs.projections.runs import RunTracker
 from mcs.projections.state import State
 from mcs.quantities import CPU, Resources, add, gpus, render
+from mcs.query.listings.clusters import describe_cluster_states
+from mcs.query.listings.pending import list_waiting_proxies
 from mcs.query.reader import StateReader
-from mcs.query.status.model import describe_cluster_states, list_waiting_proxies
 from mcs.text.amounts import format_duration, format_iso_time
 from mcs.text.rich_text import to_rich_text
 from mcs.text.styled_text import build_text, cluster, quiet

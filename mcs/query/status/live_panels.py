@@ -12,8 +12,8 @@ from rich.panel import Panel
 from rich.table import Table
 from rich.text import Text
 
+from mcs.query.listings.node_capacity import NodeGroupCpuUsage
 from mcs.query.status.live_scene import ClusterPanel, LiveViewContent, PodRow
-from mcs.query.status.nodes import NodeGroupCpuUsage
 from mcs.text.rich_text import to_rich_text
 
 _MIN_BAR_WIDTH: Final = 6

@@ -12,8 +12,12 @@ from mcs.events.observations import Phase
 from mcs.projections.placement import Placement, PlacementStage
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
+from mcs.query.listings.node_capacity import (
+    NodeGroupCpuUsage,
+    find_elected_pod_cpu_usage,
+    read_cluster_nodes,
+)
 from mcs.query.status.model import summarize_clusters
-from mcs.query.status.nodes import NodeGroupCpuUsage, find_elected_pod_cpu_usage, read_cluster_nodes
 from mcs.text.styled_text import StyledText
 
 

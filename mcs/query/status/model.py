@@ -25,7 +25,9 @@ from mcs.projections.membership import ClusterMember
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import SkippedEventStatistics, State
 from mcs.quantities import Resources, add
-from mcs.query.status.nodes import read_cluster_nodes
+from mcs.query.listings.clusters import REMOVED_STATES, describe_cluster_states
+from mcs.query.listings.node_capacity import read_cluster_nodes
+from mcs.query.listings.pending import list_waiting_proxies
 from mcs.query.status.reservations import ReservationStatus, summarize_reservations
 from mcs.query.status.stuck_pods import StuckPodOrAgent, find_stuck_pods_and_agents
 from mcs.settings import TARGET
@@ -41,7 +43,6 @@ MAX_WAITING: Final = 20
 """The number of waiting pods that get a forecast and a row in the table."""
 MAX_EXPLAINED: Final = 1000
 """The number of waiting pods that get current verdicts. The rest show their last deferral."""
-_REMOVED: Final = ("removed",)
 
 
 class MemberClusterStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -71,7 +72,7 @@ class MemberClusterStatus(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def is_removed(self) -> bool:
         """Whether an operator has removed the cluster from the federation."""
-        return self.states == _REMOVED
+        return self.states == REMOVED_STATES
 
 
 class WaitingPod(msgspec.Struct, frozen=True, kw_only=True):
@@ -218,40 +219,6 @@ def _summarize_cluster(state: State, member: ClusterMember, behind_s: float) -> 
         kubernetes=member.version,
         epoch=member.epoch,
     )
-
-
-def describe_cluster_states(state: State, member: ClusterMember) -> tuple[str, ...]:
-    """Return a short text for each problem of a cluster, or only `ok` if it has none."""
-    if member.removed:
-        return _REMOVED
-    words = []
-    if member.conflicting_uid:
-        words.append("name conflict: another cluster uses this name")
-    if member.removing:
-        words.append("being removed")
-    if member.lost:
-        words.append("lost")
-    if member.left:
-        words.append("left")
-    if member.cordoned:
-        words.append("cordoned")
-    cordons = sorted(name for name, cordoned in member.cordons.items() if cordoned)
-    words += [f"virtual node for {name} cordoned" for name in cordons]
-    broken = [
-        channel for name, channel in state.membership.list_broken_channels() if name == member.name
-    ]
-    if broken:
-        words.append(f"waiting for a resync ({', '.join(broken)})")
-    elif not member.is_capacity_known:
-        words.append("capacity unknown")
-    return tuple(words) or ("ok",)
-
-
-def list_waiting_proxies(state: State) -> list[Proxy]:
-    """Return the waiting proxies in queue order, then the proxies with scheduling gates."""
-    queue = [state.backlog.proxies[uid] for _, _, uid in state.backlog.queue.waiting]
-    gated = [proxy for proxy in state.backlog.proxies.values() if proxy.gated]
-    return [*queue, *sorted(gated, key=lambda proxy: proxy.queue_sort_key)]
 
 
 def count_deferred_pods(state: State) -> int:

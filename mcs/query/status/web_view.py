@@ -20,8 +20,13 @@ from mcs.projections.placement import Placement, PlacementStage
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import CPU, MEMORY
-from mcs.query.status.model import count_running_pods, list_waiting_proxies, summarize_clusters
-from mcs.query.status.nodes import NodeGroupCpuUsage, find_elected_pod_cpu_usage, read_cluster_nodes
+from mcs.query.listings.node_capacity import (
+    NodeGroupCpuUsage,
+    find_elected_pod_cpu_usage,
+    read_cluster_nodes,
+)
+from mcs.query.listings.pending import list_waiting_proxies
+from mcs.query.status.model import count_running_pods, summarize_clusters
 from mcs.text.decision_text import describe_deferral_reasons
 from mcs.text.oversized_requests import correct_older_verdicts
 from mcs.text.styled_text import to_plain_text

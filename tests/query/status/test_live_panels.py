@@ -5,9 +5,9 @@ import io
 import pytest
 from rich.console import Console
 
+from mcs.query.listings.node_capacity import NodeGroupCpuUsage
 from mcs.query.status.live_panels import draw_live_view
 from mcs.query.status.live_scene import ClusterPanel, LiveViewContent, PodRow
-from mcs.query.status.nodes import NodeGroupCpuUsage
 from mcs.text.styled_text import build_text
 
 

@@ -3,8 +3,8 @@
 import pytest
 
 from mcs.quantities import CPU, MAX_AMOUNT, MEMORY
+from mcs.query.listings.node_capacity import read_cluster_nodes
 from mcs.query.status import web_view as module
-from mcs.query.status.nodes import read_cluster_nodes
 from mcs.query.status.web_view import build_web_view
 from tests.log_builder import World, node
 from tests.random_histories import RandomWorld

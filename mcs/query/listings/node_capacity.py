@@ -14,12 +14,16 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
-from mcs.projections.node_usage import Column, NodeNumberRegistry, NodeUsageTable
+from mcs.accelerators import list_accelerators
+from mcs.projections.node_usage import Column, NodeNumberRegistry, NodeUsageTable, Rows
 from mcs.projections.nodes import NodeState
 from mcs.projections.state import State
 from mcs.quantities import CPU, MAX_AMOUNT, MEMORY, Resources
 
-SHOWN_RESOURCES: Final = (CPU, MEMORY)
+
+def list_shown_resources(amounts: Mapping[str, int]) -> list[str]:
+    """Return the resources that lists show for a node or a cluster with these amounts."""
+    return [CPU, MEMORY, *list_accelerators(amounts)]
 
 
 class NodeGroupCpuUsage(msgspec.Struct, kw_only=True):
@@ -37,6 +41,7 @@ class NodeGroupCpuUsage(msgspec.Struct, kw_only=True):
         used: The requests of elected pods, including bookings, by source cluster.
         reserved: The part of `used` that is booked for delegates which are not bound yet.
         pods: The number of elected pods, including bookings.
+        resources: The allocatable, used and free amount of CPU, memory and each accelerator.
     """
 
     node: str
@@ -47,6 +52,7 @@ class NodeGroupCpuUsage(msgspec.Struct, kw_only=True):
     used: dict[str, int] = {}
     reserved: int = 0
     pods: int = 0
+    resources: dict[str, tuple[int, int, int]] = {}
 
 
 class ElectedPodUsage(NamedTuple):
@@ -103,25 +109,53 @@ class ClusterNodes:
         return {resource: _sum(column) for resource, column in self._allocatable.items()}
 
     @cached_property
+    def used(self) -> Resources:
+        """The requests of all pods and bookings on the nodes."""
+        return {resource: _sum(column) for resource, column in self._used.items()}
+
+    @cached_property
     def free(self) -> Resources:
         """The resources that are available to new pods."""
         return {resource: _sum(column) for resource, column in self._free.items()}
 
+    def without_free_capacity(self) -> ClusterNodes:
+        """Return a copy in which no node accepts pods, as in a cluster that is lost or cordoned."""
+        return ClusterNodes(
+            self.names,
+            allocatable=self._allocatable,
+            used=self._used,
+            ready=self._ready,
+            cordoned=np.ones(len(self.names), np.bool_),
+            index=self._index,
+        )
+
+    def get_free_amount(self, node: str, resource: str) -> int:
+        """Return the amount of a resource that is available to new pods on a node."""
+        column = self._free.get(resource)
+        return 0 if column is None else int(column[self._index[node]])
+
     def sum_cpu_by_node_group(
         self, elected_pods: Iterable[ElectedPodUsage], size: int = 1
     ) -> tuple[NodeGroupCpuUsage, ...]:
-        """Return the CPU capacity and usage, summed over each `size` consecutive nodes."""
+        """Return the capacity and usage, summed over each `size` consecutive nodes.
+
+        Only the CPU usage is divided by source cluster.
+        """
         starts = np.arange(0, len(self.names), size)
-        sums = (
-            np.add.reduceat(columns[CPU], starts).tolist()
-            for columns in (self._allocatable, self._free, self._used)
-        )
         counts = np.diff(starts, append=len(self.names)).tolist()
+        sums = {resource: self._sum_by_group(resource, starts) for resource in self._allocatable}
         groups = [
             NodeGroupCpuUsage(
-                node=self.names[start], nodes=count, whole=whole, free=free, others=used
+                node=self.names[start],
+                nodes=counts[number],
+                whole=whole,
+                free=free,
+                others=used,
+                resources={resource: amounts[number] for resource, amounts in sums.items()},
             )
-            for start, count, whole, free, used in zip(starts.tolist(), counts, *sums, strict=True)
+            for number, (start, (whole, used, free)) in enumerate(
+                zip(starts.tolist(), sums[CPU], strict=True)
+            )
         ]
         for pod in elected_pods:
             if pod.node in self._index:
@@ -135,9 +169,32 @@ class ClusterNodes:
                     group.used[pod.source] = group.used.get(pod.source, 0) + pod.millicores
         return tuple(groups)
 
+    def _sum_by_group(self, resource: str, starts: Rows) -> list[tuple[int, int, int]]:
+        allocatable, used, free = (
+            np.add.reduceat(columns[resource], starts).tolist()
+            for columns in (self._allocatable, self._used, self._free)
+        )
+        return list(zip(allocatable, used, free, strict=True))
+
 
 def read_cluster_nodes(state: State, cluster: str) -> ClusterNodes:
     """Return the nodes of a cluster. The result is valid until the state changes."""
+    return _get_reader(state, cluster).result
+
+
+def read_available_nodes(state: State, cluster: str) -> ClusterNodes:
+    """Return the nodes of a cluster, without free capacity if mcs places no pods in the cluster."""
+    nodes, member = read_cluster_nodes(state, cluster), state.membership.members[cluster]
+    is_closed = member.lost or member.left or member.cordoned or member.removing
+    return nodes.without_free_capacity() if is_closed else nodes
+
+
+def read_common_labels(state: State, cluster: str) -> dict[str, str]:
+    """Return the labels that all nodes of a cluster have, which include the cluster labels."""
+    return _get_reader(state, cluster).common_labels
+
+
+def _get_reader(state: State, cluster: str) -> _NodeReader:
     nodes = state.inventory.nodes.get(cluster)
     if not nodes:
         return _NO_NODES
@@ -145,7 +202,7 @@ def read_cluster_nodes(state: State, cluster: str) -> ClusterNodes:
     reader = _readers.get(usage)
     if reader is None or not reader.update(usage, nodes):
         reader = _readers[usage] = _NodeReader(usage, nodes)
-    return reader.result
+    return reader
 
 
 def find_elected_pod_cpu_usage(state: State) -> dict[str, list[ElectedPodUsage]]:
@@ -167,10 +224,11 @@ class _NodeReader:
 
     def __init__(self, usage: NodeUsageTable, nodes: Mapping[str, NodeState]) -> None:
         self._names = sorted(nodes)
-        ordered = [nodes[name] for name in self._names]
+        ordered = self._nodes = [nodes[name] for name in self._names]
+        offered = {name: 1 for node in ordered for name, size in node.allocatable.items() if size}
         self._allocatable = {
             resource: np.array([node.allocatable.get(resource, 0) for node in ordered], np.int64)
-            for resource in SHOWN_RESOURCES
+            for resource in list_shown_resources(offered)
         }
         self._ready = np.array([node.ready for node in ordered], np.bool_)
         self._cordoned = np.array([node.cordoned for node in ordered], np.bool_)
@@ -179,12 +237,21 @@ class _NodeReader:
         self._position = usage.change_count
         self.result = self._build(usage)
 
+    @cached_property
+    def common_labels(self) -> dict[str, str]:
+        """The labels that all nodes have with the same value."""
+        common = dict(self._nodes[0].labels) if self._nodes else {}
+        for node in self._nodes:
+            if not common.items() <= node.labels.items():
+                common = dict(common.items() & node.labels.items())
+        return dict(sorted(common.items()))
+
     def update(self, usage: NodeUsageTable, nodes: Mapping[str, NodeState]) -> bool:
         """Apply the changes of nodes since the last call.
 
         Returns:
-            False if a new reader is needed, because nodes were added or removed, or because the
-            usage table has dropped some of the changes.
+            False if a new reader is needed, because nodes were added or removed, because a node's
+            labels or resources changed, or because the usage table has dropped some of the changes.
         """
         if self._position < usage.since or len(nodes) != len(self._names):
             return False
@@ -197,9 +264,12 @@ class _NodeReader:
             index = self._index.get(node.name)
             if index is None or self._rows[index] != row:
                 return False
-            self._ready[index], self._cordoned[index] = node.ready, node.cordoned
-            for resource, column in self._allocatable.items():
-                column[index] = node.allocatable.get(resource, 0)
+            known = self._nodes[index]
+            if node is not known:
+                if (node.labels, node.allocatable) != (known.labels, known.allocatable):
+                    return False
+                self._nodes[index] = node
+                self._ready[index], self._cordoned[index] = node.ready, node.cordoned
         self._position = usage.change_count
         self.result = self._build(usage)
         return True
@@ -209,7 +279,7 @@ class _NodeReader:
             resource: usage.used[resource][self._rows]
             if resource in usage.used
             else np.zeros(len(self._rows), np.int64)
-            for resource in SHOWN_RESOURCES
+            for resource in self._allocatable
         }
         return ClusterNodes(
             self._names,
@@ -229,4 +299,4 @@ def _sum(column: Column) -> int:
 
 
 _readers: Final[WeakKeyDictionary[NodeUsageTable, _NodeReader]] = WeakKeyDictionary()
-_NO_NODES: Final = _NodeReader(NodeUsageTable("", NodeNumberRegistry()), {}).result
+_NO_NODES: Final = _NodeReader(NodeUsageTable("", NodeNumberRegistry()), {})

@@ -1,0 +1,243 @@
+"""The list of elected pods, with the status of each pod and the node on which it runs."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable
+from enum import StrEnum
+from operator import attrgetter
+from typing import Final
+
+import msgspec
+
+from mcs.events.observations import End, Phase
+from mcs.projections.placement import ENDED, Placement
+from mcs.projections.proxy import Proxy
+from mcs.projections.state import State
+from mcs.quantities import Resources
+from mcs.query.listings.pending import create_pending_summarizer
+from mcs.query.listings.workloads import belongs_to_workload, get_workload
+
+
+class PodStatus(StrEnum):
+    """The status of an elected pod. The statuses that need attention come first.
+
+    Attributes:
+        PENDING: No cluster has been chosen for the pod yet.
+        SCHEDULING_GATED: A scheduling gate keeps mcs from choosing a cluster.
+        UNKNOWN: The pod's cluster is lost, or the log does not show how the pod ended.
+        STARTING: mcs has chosen a cluster, but the pod is not running there yet.
+    """
+
+    PENDING = "Pending"
+    SCHEDULING_GATED = "SchedulingGated"
+    UNKNOWN = "Unknown"
+    STARTING = "Starting"
+    RUNNING = "Running"
+    TERMINATING = "Terminating"
+    FAILED = "Failed"
+    SUCCEEDED = "Succeeded"
+
+
+_STATUS_BY_PHASE: Final = {
+    Phase.PENDING: PodStatus.STARTING,
+    Phase.RUNNING: PodStatus.RUNNING,
+    Phase.SUCCEEDED: PodStatus.SUCCEEDED,
+    Phase.FAILED: PodStatus.FAILED,
+    Phase.UNKNOWN: PodStatus.UNKNOWN,
+}
+_NOT_PLACED: Final = {PodStatus.PENDING, PodStatus.SCHEDULING_GATED}
+
+
+class PodRow(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """An elected pod.
+
+    Attributes:
+        source: The cluster in which the pod was created.
+        workload: The pod's workload, such as `Job/train` (see `get_workload`).
+        user: The user who created the pod, if that is known.
+        cluster: The cluster in which the pod runs or ran. It is empty until the pod is placed.
+        node: The node on which the pod runs or ran. It is empty until the pod is bound.
+        created: The pod's creationTimestamp.
+        reason: The reason why the pod is not running, if there is one.
+    """
+
+    source: str
+    namespace: str
+    name: str
+    uid: str
+    workload: str
+    user: str
+    status: PodStatus
+    cluster: str
+    node: str
+    requests: Resources
+    priority: int
+    created: str
+    reason: str
+
+
+class PodFilter(msgspec.Struct, frozen=True, kw_only=True):
+    """The conditions that a listed pod must meet. An empty field matches every pod.
+
+    Attributes:
+        search: Words that must each occur in the pod's name, namespace, workload, user, cluster or
+            node. Case is ignored.
+        source: The cluster in which the pod was created.
+        workload: A workload such as `job/train` (see `belongs_to_workload`).
+        cluster: The cluster in which the pod runs.
+        resource: A resource that the pod requests, such as `nvidia.com/gpu`.
+    """
+
+    search: str = ""
+    source: str = ""
+    namespace: str = ""
+    names: tuple[str, ...] = ()
+    workload: str = ""
+    cluster: str = ""
+    node: str = ""
+    statuses: tuple[PodStatus, ...] = ()
+    resource: str = ""
+
+
+BY_NAME: Final = attrgetter("namespace", "name", "source", "created")
+"""The sort key for the default order of pods."""
+
+
+def list_pods(state: State, wanted: PodFilter = PodFilter()) -> list[PodRow]:  # noqa: B008 (frozen)
+    """Return the elected pods that match a filter, sorted by namespace and name.
+
+    A pod that has ended is listed until it is deleted.
+    """
+    names = frozenset(wanted.names)
+    proxies = [
+        proxy
+        for proxy in state.backlog.proxies.values()
+        if wanted.namespace in {"", proxy.namespace}
+        and (not names or proxy.name in names)
+        and (not wanted.workload or belongs_to_workload(state, proxy, wanted.workload))
+    ]
+    rows = select_pods(build_pod_rows(state, proxies), msgspec.structs.replace(wanted, workload=""))
+    return sorted(rows, key=BY_NAME)
+
+
+def select_pods(rows: list[PodRow], wanted: PodFilter) -> list[PodRow]:
+    """Return the rows that match a filter, in the same order.
+
+    Unlike in `list_pods`, the filter's `workload` must equal the `workload` of a row.
+    """
+    for field in ("source", "namespace", "workload", "cluster", "node"):
+        if value := getattr(wanted, field):
+            get_value = attrgetter(field)
+            rows = [row for row in rows if get_value(row) == value]
+    if names := frozenset(wanted.names):
+        rows = [row for row in rows if row.name in names]
+    if wanted.statuses:
+        rows = [row for row in rows if row.status in wanted.statuses]
+    if wanted.resource:
+        rows = [row for row in rows if row.requests.get(wanted.resource)]
+    for word in dict.fromkeys(wanted.search.lower().split()):
+        rows = [
+            row
+            for row in rows
+            if word in row.name
+            or word in f"{row.namespace}/{row.name} {row.cluster}/{row.node}"
+            or word in f"{row.workload} {row.user}".lower()
+        ]
+    return rows
+
+
+def build_pod_rows(state: State, proxies: Iterable[Proxy]) -> list[PodRow]:
+    """Return the rows of some pods of the state, except for pods that no longer exist anywhere."""
+    summarize = create_pending_summarizer(state)
+    rows = []
+    for proxy in proxies:
+        placement = _find_last_placement(state, proxy)
+        if status := _find_status(state, proxy, placement):
+            rows.append(_build_row(state, proxy, placement, status, summarize))
+    return rows
+
+
+def count_pods_by_status(state: State) -> dict[PodStatus, int]:
+    """Count the elected pods by status, without the cost of building their rows."""
+    counts = Counter(
+        _find_status(state, proxy, _find_last_placement(state, proxy))
+        for proxy in state.backlog.proxies.values()
+    )
+    return {status: counts[status] for status in PodStatus if status in counts}
+
+
+def _find_last_placement(state: State, proxy: Proxy) -> Placement | None:
+    """Return the placement that tells where the pod runs or ran, or None if the pod never ran."""
+    attempts = state.ledger.by_proxy.get(proxy.uid)
+    if not attempts:
+        return None
+    last = attempts[max(attempts)]
+    if last.live and not last.is_rejected_by_kubelet:
+        return last
+    return last if last.started or proxy.ended else None
+
+
+def _find_status(state: State, proxy: Proxy, placement: Placement | None) -> PodStatus | None:
+    """Return a pod's status, or None if the pod is gone and only the scheduler remembers it."""
+    if proxy.gone and (placement is None or not placement.live):
+        return None
+    if proxy.deleting or (proxy.gone and not proxy.orphaned):
+        return PodStatus.TERMINATING
+    if placement is None:
+        if proxy.ended:
+            return PodStatus.UNKNOWN
+        if proxy.local_node:
+            return PodStatus.STARTING
+        return PodStatus.SCHEDULING_GATED if proxy.gated else PodStatus.PENDING
+    if placement.live and placement.stage < ENDED:
+        target = state.membership.members.get(placement.target)
+        is_lost = target is None or target.lost or target.removed
+        return PodStatus.UNKNOWN if is_lost else _STATUS_BY_PHASE[placement.phase]
+    has_succeeded = placement.phase is Phase.SUCCEEDED or placement.end is End.SUCCEEDED
+    return PodStatus.SUCCEEDED if has_succeeded else PodStatus.FAILED
+
+
+def _build_row(
+    state: State,
+    proxy: Proxy,
+    placement: Placement | None,
+    status: PodStatus,
+    summarize: Callable[[Proxy], str],
+) -> PodRow:
+    if placement is None:
+        cluster, node = proxy.source if proxy.local_node else "", proxy.local_node
+    else:
+        # `placement.node` is only the booking. The target's kube-scheduler can choose another node.
+        cluster, node = placement.target, placement.seen.node if placement.seen else ""
+    if status in _NOT_PLACED:
+        reason = summarize(proxy)
+    elif status is PodStatus.UNKNOWN:
+        reason = _explain_unknown_status(placement)
+    elif placement is not None and status is not PodStatus.RUNNING:
+        reason = placement.blocker or placement.problem
+    else:
+        reason = ""
+    return PodRow(
+        source=proxy.source,
+        namespace=proxy.namespace,
+        name=proxy.name,
+        uid=proxy.uid,
+        workload=get_workload(state, proxy),
+        user=state.backlog.users.get(proxy.uid, ""),
+        status=status,
+        cluster=cluster,
+        node=node,
+        requests=proxy.requests or (placement.requests if placement is not None else {}),
+        priority=proxy.priority,
+        created=proxy.created,
+        reason=reason,
+    )
+
+
+def _explain_unknown_status(placement: Placement | None) -> str:
+    if placement is None:
+        return "the pod has ended, but the event log does not show its result"
+    if placement.phase is Phase.UNKNOWN:
+        return "its node does not report its status"
+    return f"cluster {placement.target} is lost"
