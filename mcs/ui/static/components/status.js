@@ -1,0 +1,24 @@
+// Status badges. A color always stands for a status, and this module decides which.
+import { html } from "../lit-html.js";
+
+const TONES = new Map([
+  ["Running", "good"],
+  ["Ready", "good"],
+  ["Starting", "starting"],
+  ["Pending", "pending"],
+  ["SchedulingGated", "pending"],
+  ["SchedulingDisabled", "pending"],
+  ["Cordoned", "pending"],
+  ["Draining", "pending"],
+  ["Failed", "bad"],
+  ["Lost", "bad"],
+  ["NotReady", "bad"],
+  ["Unknown", "bad"],
+]);
+
+// Return the tone of the status of a pod, node or cluster. The class `tone-NAME` applies it.
+export const getTone = (status) => TONES.get(status) ?? "neutral";
+
+export function renderStatus(status, text = status) {
+  return html`<span class="badge tone-${getTone(status)}">${text}</span>`;
+}

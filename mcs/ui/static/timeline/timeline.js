@@ -1,0 +1,4 @@
+// The timeline at the bottom of every view.
+import { nothing } from "../lit-html.js";
+
+export const renderTimeline = () => nothing;
