@@ -16,6 +16,30 @@ from tools.polling import eventually
 
 NETWORK_CHANGED = "net::ERR_NETWORK_CHANGED"
 MCS = [sys.executable, "-m", "mcs"]
+SCREEN_SIZES = [
+    {"width": 1440, "height": 900},
+    {"width": 1024, "height": 768},
+    {"width": 390, "height": 844},
+]
+_FIND_CUT_OFF_CONTENT = """async () => {
+  // The page chooses the layout of its tables in the frame after a change of size.
+  await new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve)));
+  const problems = [];
+  const width = document.documentElement.clientWidth;
+  if (document.documentElement.scrollWidth > width) problems.push("The page scrolls sideways");
+  for (const cell of document.querySelectorAll("th, td")) {
+    if (!cell.checkVisibility()) continue;
+    const box = cell.getBoundingClientRect();
+    const container = cell.closest(".card, aside, main").getBoundingClientRect();
+    const isOutside = box.left < container.left - 1 || box.right > container.right + 1;
+    const isClipped = [cell, ...cell.querySelectorAll(":not(.visually-hidden, .meter)")]
+      .some((part) => part.clientWidth && part.scrollWidth > part.clientWidth + 1);
+    if (isOutside || isClipped) {
+      problems.push(`${cell.closest("table").ariaLabel}: ${cell.innerText}`);
+    }
+  }
+  return problems;
+}"""
 
 
 @contextlib.contextmanager
@@ -70,7 +94,7 @@ async def _load(page, address, errors):
     page.on("requestfailed", lambda request: aborted.append(request.failure))
 
     async def is_loaded_or_aborted():
-        return NETWORK_CHANGED in aborted or await page.get_by_role("slider").is_visible()
+        return NETWORK_CHANGED in aborted or await page.locator("main h1").is_visible()
 
     async def attempt():
         aborted.clear()
@@ -82,10 +106,15 @@ async def _load(page, address, errors):
             if NETWORK_CHANGED not in str(error):
                 raise
             return False
-        await eventually(is_loaded_or_aborted, what="the timeline of the web UI", timeout_s=30)
+        await eventually(is_loaded_or_aborted, what="a view of the web UI", timeout_s=30)
         return NETWORK_CHANGED not in aborted
 
     await eventually(attempt, what="a page load without a network change", timeout_s=120)
+
+
+async def find_cut_off_content(page):
+    """Describe each table cell that is clipped, or that needs sideways scrolling."""
+    return await page.evaluate(_FIND_CUT_OFF_CONTENT)
 
 
 async def exported(world, folder):
