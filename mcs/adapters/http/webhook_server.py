@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import ssl
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from typing import Final, Self
 
 from aiohttp import web
@@ -53,6 +53,8 @@ class WebhookServer:
         body_max: The maximum size of one request body, in bytes.
         bodies_max: The maximum total size of all bodies that are being read, in bytes.
         connections_max: The maximum number of open connections.
+        isolated: The paths that each have their own `bodies_max`, so that their requests cannot
+            displace the requests for other paths.
 
     Attributes:
         url_port: The port that the server listens on.
@@ -68,6 +70,7 @@ class WebhookServer:
         body_max: int = MAX_BODY_BYTES,
         bodies_max: int = MAX_TOTAL_BODY_BYTES,
         connections_max: int = MAX_CONNECTIONS,
+        isolated: Collection[str] = (),
     ) -> None:
         self._handlers = handlers
         self._is_registered = is_registered
@@ -77,6 +80,7 @@ class WebhookServer:
         self._listener: asyncio.Server | None = None
         self._connections_max = connections_max
         self._bodies = RequestBodyReader(body_max, bodies_max)
+        self._isolated_bodies = {path: RequestBodyReader(body_max, bodies_max) for path in isolated}
         self._app = web.Application()
         for path in handlers:
             for route in (path, path + "/{word}"):
@@ -108,8 +112,8 @@ class WebhookServer:
         ]
         await self._runner.cleanup()
         # aiohttp returns before the TLS shutdown of its connections has finished, so poll until
-        # their sockets are closed.
-        while any(sock.fileno() >= 0 for sock in sockets):  # noqa: ASYNC110 (no event exists)
+        # their sockets are closed. A connection that has just closed has no socket.
+        while any(sock and sock.fileno() >= 0 for sock in sockets):  # noqa: ASYNC110 (no event exists)
             await asyncio.sleep(0.01)
 
     async def serve_with_certificate(self, certificate: bytes, key: bytes) -> None:
@@ -149,8 +153,9 @@ class WebhookServer:
     async def _handle_review(self, request: web.Request) -> web.Response:
         if not await self._is_registered(request.path):
             raise web.HTTPNotFound
-        handler = self._handlers["/" + request.path.split("/")[1]]
-        status, body = await handler(await self._bodies.read(request))
+        path = "/" + request.path.split("/")[1]
+        bodies = self._isolated_bodies.get(path, self._bodies)
+        status, body = await self._handlers[path](await bodies.read(request))
         return web.Response(status=status, body=body, content_type="application/json")
 
     async def _handle_health(self, _request: web.Request) -> web.Response:

@@ -35,7 +35,9 @@ async def serving(data, answer=lambda body: (200, body), paths=("/mutate",), **o
         return path in paths
 
     options = {"host": "127.0.0.1", "port": 0, **options}
-    async with WebhookServer({"/mutate": answered}, is_registered, **options) as server:
+    async with WebhookServer(
+        dict.fromkeys(["/mutate", "/queries"], answered), is_registered, **options
+    ) as server:
         await server.serve_with_certificate(data[CERTIFICATE], data[KEY])
         yield server, f"https://127.0.0.1:{server.url_port}"
 
@@ -116,6 +118,20 @@ async def test_the_webhook_server_refuses_a_request_body_above_the_size_limit():
     async with serving(data, body_max=1000) as (_, url):
         assert (await post(f"{url}/mutate", b"x" * 1000, trusting(data)))[0] == 200
         assert (await post(f"{url}/mutate", b"x" * 1001, trusting(data)))[0] == 413
+
+
+@pytest.mark.parametrize(("isolated", "status"), [(["/queries"], b"200"), ([], b"408")])
+async def test_large_requests_for_an_isolated_path_do_not_displace_other_requests(isolated, status):
+    data = material()
+    tls, limits = trusting(data), {"body_max": 1000, "bodies_max": 1000, "isolated": isolated}
+
+    async with serving(data, paths=["/mutate", "/queries"], **limits) as (server, url):
+        reader, writer = await asyncio.open_connection("127.0.0.1", server.url_port, ssl=tls)
+        writer.write(b"POST /mutate HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\nx")
+        assert (await post(f"{url}/queries", b"x" * 1000, tls))[0] == 200
+        writer.write(b"x")
+        assert (await reader.readline()).split()[1] == status
+        writer.close()
 
 
 async def test_the_webhook_server_closes_its_oldest_connections_at_the_connection_limit():
