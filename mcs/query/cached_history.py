@@ -23,6 +23,7 @@ from mcs.query.cache.log_cache import LogCache
 from mcs.query.cache.message_index import build_cluster_or_namespace_key, get_clusters_and_namespace
 from mcs.query.errors import NotInLog
 from mcs.query.events import parse_namespaced_pod_name
+from mcs.query.pods.references import NameArgument
 from mcs.query.progress import QueryProgress
 from mcs.query.reader import StateReader
 from mcs.query.status.web_view import WebUiFederationView, build_web_view
@@ -154,7 +155,7 @@ class CachedHistory:
 
     async def explain(
         self,
-        pod: str,
+        pod: str | NameArgument,
         *,
         cluster: str = "",
         at: str = "",
@@ -169,7 +170,8 @@ class CachedHistory:
         Raises:
             NotInLog: There is no such pod.
         """
-        key, moment = parse_namespaced_pod_name(pod), await self._reader.locate_point_in_time(at)
+        key = parse_namespaced_pod_name(pod) if isinstance(pod, str) else pod
+        moment = await self._reader.locate_point_in_time(at)
         while True:
             try:
                 return await PodExplainer(self._reader.log, self.cache, moment, at).explain(

@@ -31,6 +31,7 @@ from mcs.query.listings.pods import PodFilter, PodRow, list_pods
 from mcs.query.playback import LogPlayer, prepare_log_player
 from mcs.query.pods.pod_history import PodHistory, read_pod_histories
 from mcs.query.pods.pod_trace import read_pod_trace_spans
+from mcs.query.pods.references import NameArgument
 from mcs.query.progress import QueryProgress
 from mcs.query.reader import PointInTime, StateReader
 from mcs.query.status.changes_since import FederationChanges, read_federation_changes
@@ -159,7 +160,7 @@ class History:
     # The following methods report on individual pods.
 
     async def explain(
-        self, pod: str, *, cluster: str = "", at: str = "", compare: PointInTime = ""
+        self, pod: str | NameArgument, *, cluster: str = "", at: str = "", compare: PointInTime = ""
     ) -> list[PodExplanation]:
         """Explain why a pod waits, or why it runs where it runs (`mcs why`).
 
