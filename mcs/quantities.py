@@ -117,6 +117,15 @@ def gpus(amounts: Mapping[str, int]) -> int:
     return sum(amount for name, amount in amounts.items() if is_whole_gpu(name))
 
 
+def sum_amounts(parts: Iterable[Mapping[str, int]]) -> Resources:
+    """Return the sum of each resource across all `parts`."""
+    total: Resources = {}
+    for part in parts:
+        for name, amount in part.items():
+            total[name] = total.get(name, 0) + amount
+    return total
+
+
 def maximum(parts: Iterable[Mapping[str, int]]) -> Resources:
     """Return the largest amount of each resource across all `parts`."""
     total: Resources = {}

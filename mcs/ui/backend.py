@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
+import mcs
 from mcs.adapters.nats.event_log import JetStream
 from mcs.adapters.process.fork import ProcessFork
 from mcs.app.history import create_history
@@ -18,9 +19,11 @@ from mcs.errors import BadSettings, LogLost, McsError, Unavailable
 from mcs.projections.state import State
 from mcs.query.cache.log_cache import LogCache
 from mcs.query.cached_history import CachedHistory
-from mcs.query.status.web_view import WebUiFederationView, build_web_view
+from mcs.query.status.web_view import WebUiFederationView, build_web_view_in_steps
+from mcs.runtime.pauses import Pacer
 from mcs.ui.server import serve_web_ui
 from mcs.ui.simulations import SimulationHandlers
+from mcs.ui.tables import TableHandlers
 from mcs.ui.typed_times import resolve_typed_time
 from mcs.ui.updates import LogReadStatus, WebUiUpdateBroadcaster
 from mcs.ui.usage import UsageHandlers
@@ -60,6 +63,9 @@ async def run_web_ui(
         "moment": backend.status_at,
         "line": backend.timeline,
         "pod": backend.explain_pod,
+        "pods": backend.tables.list_pods,
+        "nodes": backend.tables.list_nodes,
+        "version": _get_version,
         "time": functools.partial(resolve_typed_time, backend.wait_for_history),
         "usage": usage.report_hours,
         "usage-csv": usage.export_hours,
@@ -97,6 +103,7 @@ class _Backend:
 
     def __init__(self, source: LogSource) -> None:
         self.updates = WebUiUpdateBroadcaster()
+        self.tables = TableHandlers(self.wait_for_history, self.updates.watched.is_set)
         self._source = source
         self._reader = describe_nats_user(source)
         self._log: Log | None = None
@@ -157,7 +164,7 @@ class _Backend:
         while True:
             changed, began_s = cache.changed, time.process_time()
             status = self._get_log_status(cache)
-            self._view = build_web_view(cache.state, cache.state.now_ns)
+            self._view = await self._build_current_view(cache)
             self.updates.publish(status, self._view)
             # Building the view of a large federation takes a lot of CPU time. To limit the CPU
             # usage, sleep in proportion to the CPU time that this update took.
@@ -166,6 +173,16 @@ class _Backend:
             while not changed.is_set() and self._get_log_status(cache) == status:
                 with contextlib.suppress(TimeoutError):
                     await asyncio.wait_for(changed.wait(), _POLL_S)
+
+    async def _build_current_view(self, cache: LogCache) -> WebUiFederationView:
+        """Build the view and the table of pods, with pauses in which requests are answered."""
+        pacer, views = Pacer(), []
+        for view in build_web_view_in_steps(cache.state, cache.state.now_ns):
+            views.append(view)
+            await pacer.pause_if_due()
+        if cache.is_current:
+            await self.tables.prepare_current_table(cache.state)
+        return views[-1]
 
     def _get_log_status(self, cache: LogCache) -> LogReadStatus:
         missing = self._problem or (
@@ -228,6 +245,10 @@ class _Backend:
         await self._opened.wait()
         assert self._history is not None
         return self._history
+
+
+async def _get_version(_query: Mapping[str, str]) -> bytes:
+    return msgspec.json.encode({"version": mcs.__version__})
 
 
 def _get_period(query: Mapping[str, str]) -> tuple[str, str]:

@@ -181,3 +181,19 @@ async def test_the_web_ui_shows_the_new_log_after_the_log_is_replaced(tmp_path):
             assert (await ask(client, "moment", at="obs:2"))[0] == 200
     finally:
         await server.stop()
+
+
+async def test_the_tables_follow_the_selected_time_and_refuse_invalid_parameters(tmp_path):
+    with open_archive(tmp_path / "log", SystemClock()) as archive:
+        await copy_log_to_archive(WorldLog(history()).connection, archive)
+    async with served("--log", str(tmp_path / "log")) as client:
+        _, pending = await ask(client, "pods", status="pending", search="POD")
+        _, earlier = await ask(client, "pods", at="obs:1")
+        _, nodes = await ask(client, "nodes", cluster="c1", sort="-cpu")
+
+        assert [pod["name"] for pod in pending["pods"]] == ["pod-u2"]
+        assert earlier["total"] == 0
+        assert [(each["name"], each["free"]["cpu"]) for each in nodes["nodes"]] == [("n1", 500)]
+        for wrong in ({"limit": "1001"}, {"offset": "-1"}, {"status": "x"}, {"search": "a " * 9}):
+            status, answer = await ask(client, "pods", **wrong)
+            assert (status, next(iter(wrong)) in answer["error"]) == (400, True)

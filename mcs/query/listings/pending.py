@@ -14,7 +14,7 @@ from mcs.decisions.reason_text import NO_CLUSTER, format_group_verdict, format_r
 from mcs.events.decisions import Excluded, Exclusion, Fits, GroupTooLarge, Insufficient, Verdict
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
-from mcs.quantities import Resources, add
+from mcs.quantities import Resources, sum_amounts
 from mcs.text.oversized_requests import correct_older_verdicts
 
 NOT_CONSIDERED: Final = "not considered yet"
@@ -65,40 +65,11 @@ class PendingGroup(NamedTuple):
     @property
     def requests(self) -> Resources:
         """The total requests of the pods."""
-        total: Resources = {}
-        for pod in self.pods:
-            total = add(total, pod.requests)
-        return total
+        return sum_amounts(pod.requests for pod in self.pods)
 
 
-class PendingReasons:
-    """A cache of the text for each pod's verdicts, which is slow to build for many clusters."""
-
-    def __init__(self, describe: Callable[[Mapping[str, Verdict]], str]) -> None:
-        self._describe = describe
-        self._by_pod: WeakKeyDictionary[State, dict[str, tuple[object, str]]] = WeakKeyDictionary()
-
-    def for_state(self, state: State) -> Callable[[Proxy], str]:
-        """Return a function that describes the verdicts of a deferred pod in this state."""
-        known = self._by_pod.setdefault(state, {})
-        if len(known) > 2 * len(state.backlog.proxies):
-            known.clear()
-        # Correcting the verdicts of an older log reads every node, so pods with the same requests
-        # and verdicts share one text.
-        by_class: dict[object, str] = {}
-
-        def describe(proxy: Proxy) -> str:
-            verdicts = proxy.deferred or {}
-            last = known.get(proxy.uid)
-            if last is None or last[0] is not verdicts:
-                pods = state.backlog.queue.get_equivalence_class(proxy.uid)
-                key = (pods or proxy.uid, *verdicts.items())
-                if key not in by_class:
-                    by_class[key] = self._describe(correct_older_verdicts(state, proxy, verdicts))
-                last = known[proxy.uid] = verdicts, by_class[key]
-            return last[1]
-
-        return describe
+_summaries: Final[WeakKeyDictionary[State, dict[str, tuple[object, str]]]] = WeakKeyDictionary()
+"""The last verdicts of each pod and their summary, which is slow to build for many clusters."""
 
 
 def list_waiting_proxies(state: State) -> list[Proxy]:
@@ -120,14 +91,28 @@ def group_pending_pods(state: State) -> list[PendingGroup]:
 
 def create_pending_summarizer(state: State) -> Callable[[Proxy], str]:
     """Return a function that says in one line why a pod of this state is not placed yet."""
-    describe_verdicts = _summaries.for_state(state)
+    by_pod = _summaries.setdefault(state, {})
+    if len(by_pod) > 2 * len(state.backlog.proxies):
+        by_pod.clear()
+    # Correcting the verdicts of an older log reads every node, so pods with the same requests and
+    # verdicts share one summary.
+    by_class: dict[object, str] = {}
 
     def summarize(proxy: Proxy) -> str:
         if proxy.gated:
             return f"blocked by scheduling gate {', '.join(proxy.blocking_scheduling_gates)}"
         if proxy.deferred_group is not None:
             return format_group_verdict(proxy.deferred_group)
-        return NOT_CONSIDERED if proxy.deferred is None else describe_verdicts(proxy)
+        if (verdicts := proxy.deferred) is None:
+            return NOT_CONSIDERED
+        known = by_pod.get(proxy.uid)
+        if known is None or known[0] is not verdicts:
+            pods = state.backlog.queue.get_equivalence_class(proxy.uid)
+            key = (pods or proxy.uid, *verdicts.items())
+            if key not in by_class:
+                by_class[key] = summarize_verdicts(correct_older_verdicts(state, proxy, verdicts))
+            known = by_pod[proxy.uid] = verdicts, by_class[key]
+        return known[1]
 
     return summarize
 
@@ -189,6 +174,3 @@ def _format_obstacle(obstacle: _Obstacle, clusters: list[str], cluster_count: in
     if obstacle.relevance is _Relevance.UNAVAILABLE:
         return obstacle.text.format(clusters=names, verb="is" if len(clusters) == 1 else "are")
     return obstacle.text if len(clusters) == cluster_count else f"{obstacle.text} in {names}"
-
-
-_summaries: Final = PendingReasons(summarize_verdicts)

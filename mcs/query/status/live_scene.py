@@ -15,7 +15,7 @@ from mcs.projections.state import State
 from mcs.query.listings.node_capacity import (
     NodeGroupCpuUsage,
     find_elected_pod_cpu_usage,
-    read_cluster_nodes,
+    read_available_nodes,
 )
 from mcs.query.status.model import summarize_clusters
 from mcs.text.styled_text import StyledText
@@ -82,7 +82,7 @@ def build_cluster_panels(state: State) -> tuple[ClusterPanel, ...]:
     return tuple(
         ClusterPanel(
             cluster=cluster.name,
-            gauges=read_cluster_nodes(state, cluster.name).sum_cpu_by_node_group(
+            gauges=read_available_nodes(state, cluster.name).sum_cpu_by_node_group(
                 elected.get(cluster.name, ())
             ),
             note="" if cluster.states == ("ok",) else ", ".join(cluster.states),

@@ -6,27 +6,34 @@ The field names of the structs are JSON keys. Amounts are millicores and bytes.
 from __future__ import annotations
 
 import math
-from collections import Counter
-from collections.abc import Mapping
-from itertools import groupby
-from typing import Final, NamedTuple
-from weakref import WeakKeyDictionary
+from collections import Counter, deque
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from mcs.decisions.reason_text import format_verdict
-from mcs.events.decisions import Verdict
 from mcs.projections.placement import Placement, PlacementStage
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
-from mcs.quantities import CPU, MEMORY
+from mcs.quantities import CPU, MEMORY, Resources, sum_amounts
+from mcs.query.listings.clusters import (
+    ClusterRow,
+    ResourceSummary,
+    describe_cluster_states,
+    list_clusters,
+    sum_resources,
+)
 from mcs.query.listings.node_capacity import (
+    ElectedPodUsage,
     NodeGroupCpuUsage,
     find_elected_pod_cpu_usage,
-    read_cluster_nodes,
+    read_available_nodes,
 )
-from mcs.query.listings.pending import list_waiting_proxies
-from mcs.query.status.model import count_running_pods, summarize_clusters
+from mcs.query.listings.pending import PendingGroup, group_pending_pods
+from mcs.query.listings.pods import PodStatus, count_pods_by_status
+from mcs.query.status.model import count_running_pods
 from mcs.text.decision_text import describe_deferral_reasons
 from mcs.text.oversized_requests import correct_older_verdicts
 from mcs.text.styled_text import to_plain_text
@@ -38,8 +45,6 @@ _MAX_ALLOCATIONS: Final = 100
 # When the web UI shows why a pod is waiting, it lists the clusters by name. If there are more
 # clusters than this limit, the names are left out.
 _MAX_NAMED_CLUSTERS: Final = 4
-_GATED_REASON: Final = "blocked by a scheduling gate"
-_NEW_REASON: Final = "not considered yet"
 
 
 class PodIdentity(msgspec.Struct, frozen=True, order=True):
@@ -53,7 +58,7 @@ class PodIdentity(msgspec.Struct, frozen=True, order=True):
 
 
 class WebUiClusterView(msgspec.Struct, frozen=True, kw_only=True):
-    """The parts of a `MemberClusterStatus` that the web UI shows, and the cluster's nodes.
+    """The status and the nodes of a cluster.
 
     It has no ages, because browsers receive a cluster again whenever one of its fields changes.
 
@@ -62,6 +67,7 @@ class WebUiClusterView(msgspec.Struct, frozen=True, kw_only=True):
         free: The CPU that is available to new pods.
         pods: The number of elected pods, by source cluster.
         cells: The nodes, in groups if the federation has more than `MAX_NODE_CELLS` of them.
+        row: The cluster as `mcs get clusters` lists it, with the amounts of all resources.
     """
 
     name: str
@@ -72,16 +78,24 @@ class WebUiClusterView(msgspec.Struct, frozen=True, kw_only=True):
     free: int
     pods: dict[str, int]
     cells: tuple[NodeGroupCpuUsage, ...]
+    row: ClusterRow
 
 
 class PodsWaitingForSameReason(msgspec.Struct, frozen=True, kw_only=True):
     """The pods that wait for the same reason.
 
-    `count` counts all of these pods, but `pods` lists at most `_MAX_LISTED_PODS`.
+    Attributes:
+        reason: The verdicts of all clusters on the first pod.
+        summary: The reason in one line.
+        count: The number of pods, including those that are not listed.
+        requests: The total requests of the pods.
+        pods: The first pods in the queue.
     """
 
     reason: str
+    summary: str
     count: int
+    requests: Resources
     pods: tuple[PodIdentity, ...]
 
 
@@ -109,12 +123,15 @@ class UserAllocationRow(msgspec.Struct, frozen=True, kw_only=True):
     pods: int
     cpu: int
     memory: int
+    requests: Resources
 
 
 class WebUiFederationView(msgspec.Struct, frozen=True, kw_only=True):
     """The status of the federation at the Unix time `time_ms`, as the web UI draws it.
 
     Attributes:
+        resources: The totals of CPU, memory and each accelerator, with the scarcest first.
+        statuses: The number of elected pods with each status.
         waiting: The waiting pods, grouped by reason, largest group first.
         moving: The first pods that are placed but have not started.
         moving_count: The number of such pods, including those that are not listed.
@@ -125,100 +142,103 @@ class WebUiFederationView(msgspec.Struct, frozen=True, kw_only=True):
     time_ms: int
     decision: int
     observation: int
-    clusters: tuple[WebUiClusterView, ...]
-    waiting: tuple[PodsWaitingForSameReason, ...]
-    moving: tuple[StartingPod, ...]
-    moving_count: int
-    held: tuple[UserAllocationRow, ...]
-    held_count: int
-
-
-class _CachedReason(NamedTuple):
-    """The cached text of a pod's verdicts, which is slow to format for many clusters."""
-
-    verdicts: Mapping[str, Verdict]
-    reason: str
-
-
-_reason_cache: WeakKeyDictionary[State, dict[str, _CachedReason]] = WeakKeyDictionary()
+    clusters: tuple[WebUiClusterView, ...] = ()
+    resources: tuple[ResourceSummary, ...] = ()
+    statuses: dict[PodStatus, int] = {}
+    waiting: tuple[PodsWaitingForSameReason, ...] = ()
+    moving: tuple[StartingPod, ...] = ()
+    moving_count: int = 0
+    held: tuple[UserAllocationRow, ...] = ()
+    held_count: int = 0
 
 
 def build_web_view(state: State, time_ns: int) -> WebUiFederationView:
     """Build the data that the web UI displays for a state at the Unix time `time_ns`."""
-    live = [each for each in state.ledger.placements.values() if each.holds_capacity]
-    moving = [each for each in live if each.stage < PlacementStage.STARTED]
-    held = _sum_allocations(live, state.backlog.users)
-    return WebUiFederationView(
+    return deque(build_web_view_in_steps(state, time_ns), maxlen=1)[0]
+
+
+def build_web_view_in_steps(state: State, time_ns: int) -> Iterator[WebUiFederationView]:
+    """Build the view one part at a time, and yield the view so far after each step.
+
+    With 100,000 pods, the whole view takes too long for a server that also answers requests. The
+    state may change between two steps, so a part can be newer than the position in the view.
+    """
+    view = WebUiFederationView(
         time_ms=time_ns // 1_000_000,
         decision=state.decided.sequence,
         observation=state.observed.sequence,
-        clusters=_build_clusters(state),
-        waiting=_group_waiting(state),
-        moving=tuple(_build_starting_pod(state, each) for each in moving[:_MAX_LISTED_PODS]),
-        moving_count=len(moving),
-        held=held[:_MAX_ALLOCATIONS],
-        held_count=len(held),
     )
+    pods = _count_pods_by_target(state)
+    yield view
+    elected = find_elected_pod_cpu_usage(state)
+    yield view
+    rows = list_clusters(state)
+    yield (view := replace(view, clusters=_build_clusters(state, rows, pods, elected)))
+    yield (view := replace(view, resources=tuple(sum_resources(state, rows))))
+    yield (view := replace(view, statuses=count_pods_by_status(state)))
+    yield (view := replace(view, waiting=_group_waiting(state)))
+    live = [each for each in state.ledger.placements.values() if each.holds_capacity]
+    moving = [each for each in live if each.stage < PlacementStage.STARTED]
+    starting = tuple(_build_starting_pod(state, each) for each in moving[:_MAX_LISTED_PODS])
+    yield (view := replace(view, moving=starting, moving_count=len(moving)))
+    held = _sum_allocations(live, state.backlog.users)
+    yield replace(view, held=held[:_MAX_ALLOCATIONS], held_count=len(held))
 
 
-def _build_clusters(state: State) -> tuple[WebUiClusterView, ...]:
-    clusters = [cluster for cluster in summarize_clusters(state) if not cluster.is_removed]
+def _count_pods_by_target(state: State) -> dict[str, dict[str, int]]:
     pods: dict[str, dict[str, int]] = {}
     for running in count_running_pods(state):
         pods.setdefault(running.target, {})[running.source] = running.count
-    group_size = math.ceil(sum(cluster.nodes for cluster in clusters) / MAX_NODE_CELLS) or 1
-    elected = find_elected_pod_cpu_usage(state)
+    return pods
+
+
+def _build_clusters(
+    state: State,
+    rows: Sequence[ClusterRow],
+    pods: Mapping[str, dict[str, int]],
+    elected: Mapping[str, Sequence[ElectedPodUsage]],
+) -> tuple[WebUiClusterView, ...]:
+    group_size = math.ceil(sum(row.nodes for row in rows) / MAX_NODE_CELLS) or 1
     return tuple(
         WebUiClusterView(
-            name=cluster.name,
-            states=cluster.states,
-            nodes=cluster.nodes,
-            ready=cluster.ready,
-            whole=cluster.total[CPU],
-            free=cluster.free[CPU],
-            pods=pods.get(cluster.name, {}),
-            cells=read_cluster_nodes(state, cluster.name).sum_cpu_by_node_group(
-                elected.get(cluster.name, ()), group_size
+            name=row.name,
+            states=describe_cluster_states(state, state.membership.members[row.name]),
+            nodes=row.nodes,
+            ready=row.ready_nodes,
+            whole=row.allocatable[CPU],
+            free=row.free[CPU],
+            pods=pods.get(row.name, {}),
+            cells=read_available_nodes(state, row.name).sum_cpu_by_node_group(
+                elected.get(row.name, ()), group_size
             ),
+            row=row,
         )
-        for cluster in clusters
+        for row in rows
     )
 
 
 def _group_waiting(state: State) -> tuple[PodsWaitingForSameReason, ...]:
-    reasons: dict[str, list[Proxy]] = {}
-    cached, words = _reason_cache.get(state, {}), dict[str, _CachedReason]()
-    # Building a summary can read every node, so pods with the same requests and verdicts share one
-    # summary.
-    summaries: dict[object, str] = {}
-    for proxy in list_waiting_proxies(state):
-        reason = _GATED_REASON if proxy.blocking_scheduling_gates else _NEW_REASON
-        if proxy.deferred is not None and not proxy.blocking_scheduling_gates:
-            last = cached.get(proxy.uid)
-            if last is None or last.verdicts is not proxy.deferred:
-                pods = state.backlog.queue.get_equivalence_class(proxy.uid)
-                key = (pods, *proxy.deferred.items())
-                if key not in summaries:
-                    verdicts = correct_older_verdicts(state, proxy, proxy.deferred)
-                    summaries[key] = _summarize_verdicts(verdicts)
-                last = _CachedReason(proxy.deferred, summaries[key])
-            words[proxy.uid], reason = last, last.reason
-        reasons.setdefault(reason, []).append(proxy)
-    _reason_cache[state] = words
-    rows = [
+    return tuple(
         PodsWaitingForSameReason(
-            reason=reason, count=len(pods), pods=tuple(map(_identify, pods[:_MAX_LISTED_PODS]))
+            reason=_describe_verdicts(state, group),
+            summary=group.summary,
+            count=len(group.pods),
+            requests=group.requests,
+            pods=tuple(map(_identify, group.pods[:_MAX_LISTED_PODS])),
         )
-        for reason, pods in reasons.items()
-    ]
-    return tuple(sorted(rows, key=lambda row: (-row.count, row.reason)))
+        for group in group_pending_pods(state)
+    )
 
 
-def _summarize_verdicts(verdicts: Mapping[str, Verdict]) -> str:
-    """Summarize why a pod waits.
+def _describe_verdicts(state: State, group: PendingGroup) -> str:
+    """Describe the verdicts of all clusters on the first pod of a group.
 
-    The summary names the clusters only if there are few clusters and their verdicts differ.
+    The text names the clusters only if there are few clusters and their verdicts differ.
     """
+    pod = group.pods[0]
+    if pod.gated or not pod.deferred:
+        return group.summary
+    verdicts = correct_older_verdicts(state, pod, pod.deferred)
     words = Counter(format_verdict(verdict) for verdict in verdicts.values())
     if len(words) == 1:
         return next(iter(words))
@@ -244,15 +264,13 @@ def _identify(proxy: Proxy) -> PodIdentity:
 def _sum_allocations(
     live: list[Placement], users: Mapping[str, str]
 ) -> tuple[UserAllocationRow, ...]:
-    def group_key(each: Placement) -> tuple[str, str, str, str]:
-        return each.source, each.namespace, users.get(each.uid, ""), each.target
-
+    groups: dict[tuple[str, str, str, str], list[Resources]] = {}
+    for each in live:
+        key = each.source, each.namespace, users.get(each.uid, ""), each.target
+        groups.setdefault(key, []).append(each.requests)
     rows = []
-    for (source, namespace, user, target), group in groupby(
-        sorted(live, key=group_key), key=group_key
-    ):
-        held = list(group)
-        requests = [each.requests for each in held]
+    for (source, namespace, user, target), held in sorted(groups.items()):
+        requests = sum_amounts(held)
         rows.append(
             UserAllocationRow(
                 source=source,
@@ -260,8 +278,9 @@ def _sum_allocations(
                 user=user,
                 target=target,
                 pods=len(held),
-                cpu=sum(each.get(CPU, 0) for each in requests),
-                memory=sum(each.get(MEMORY, 0) for each in requests),
+                cpu=requests.get(CPU, 0),
+                memory=requests.get(MEMORY, 0),
+                requests=requests,
             )
         )
     return tuple(sorted(rows, key=lambda row: -row.cpu))

@@ -37,9 +37,11 @@ def test_the_web_ui_shows_the_correct_node_usage_after_every_change(seed):
             assert cells == summed(state, cluster.name)
             assert list(cells) == sorted(cells)
             nodes = state.inventory.nodes.get(cluster.name, {})
+            member = state.membership.members[cluster.name]
+            is_open = not (member.lost or member.left or member.cordoned or member.removing)
             free = [
                 max(0, whole - others - sum(used.values()))
-                if nodes[name].ready and not nodes[name].cordoned
+                if is_open and nodes[name].ready and not nodes[name].cordoned
                 else 0
                 for name, (whole, others, used) in cells.items()
             ]

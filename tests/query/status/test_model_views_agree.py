@@ -47,10 +47,13 @@ def test_status_web_ui_and_live_view_show_the_same_numbers_for_random_logs(seed)
         rows = [row for row in status.clusters if not row.is_removed]
         for row, view, panel in zip(rows, web.clusters, build_cluster_panels(state), strict=True):
             assert row.name == view.name == panel.cluster
-            assert (row.states, row.ready) == (view.states, view.ready)
+            member = state.membership.members[row.name]
+            assert (row.states, 0 if member.lost else row.ready) == (view.states, view.ready)
             assert row.nodes == view.nodes == len(panel.gauges)
             assert row.total[CPU] == view.whole == sum(gauge.whole for gauge in panel.gauges)
-            assert row.free[CPU] == view.free == sum(gauge.free for gauge in panel.gauges)
+            is_closed = member.lost or member.left or member.cordoned or member.removing
+            free = 0 if is_closed else row.free[CPU]
+            assert free == view.free == sum(gauge.free for gauge in panel.gauges)
             running = {
                 each.source: each.count for each in status.running if each.target == row.name
             }

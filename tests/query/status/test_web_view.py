@@ -46,7 +46,7 @@ def test_waiting_pods_are_grouped_by_reason_largest_group_first():
     seen = build_web_view(world.state, world.state.now_ns)
     assert [(each.reason, each.count) for each in seen.waiting] == [
         ("not enough cpu on any one node, even if the node were empty", 3),
-        ("blocked by a scheduling gate", 1),
+        ("blocked by scheduling gate g", 1),
     ]
     assert seen.waiting[1].pods[0].name == "pod-gated"
     assert count_deferred_pods(world.state) == 3

@@ -1,0 +1,89 @@
+"""Sorting, grouping and paging in the tables of pods and nodes."""
+
+import pytest
+
+from mcs.errors import BadSettings
+from mcs.query.listings.node_table import read_node_page
+from mcs.query.listings.nodes import NodeFilter
+from mcs.query.listings.pod_table import PageRequest, PodTable
+from mcs.query.listings.pods import PodFilter, PodStatus, list_pods
+from tests.log_builder import World, node, proxy
+
+GPU = "nvidia.com/gpu"
+
+
+@pytest.fixture(scope="module")
+def state():
+    world = World()
+    world.join("c1", node("a"), node("b", more={GPU: 3}), node("c", more={GPU: 1}, ready=False))
+    train = {"workload": "Job/train", "requests": {GPU: 2}}
+    world.proxies(
+        "c1",
+        proxy("u1", name="train-1", **train),
+        proxy("u2", name="train-2", **train),
+        proxy("u3", name="alone", requests={GPU: 3}, created="2026-01-02T00:00:00Z"),
+        proxy("u4", name="web"),
+    )
+    world.cycle()
+    return world.state
+
+
+def read(state, *, by_workload=False, statuses=(), **page):
+    table = PodTable(list_pods(state), 0)
+    wanted = PodFilter(statuses=statuses)
+    return table.read_page(wanted, PageRequest(**page), by_workload=by_workload)
+
+
+@pytest.mark.parametrize(
+    ("page", "names"),
+    [
+        ({}, ["alone", "train-1", "train-2", "web"]),
+        ({"offset": 1, "limit": 2}, ["train-1", "train-2"]),
+        ({"offset": 9}, []),
+        ({"sort": "status"}, ["alone", "train-2", "train-1", "web"]),
+        ({"sort": GPU}, ["web", "train-1", "train-2", "alone"]),
+        ({"sort": "name", "is_descending": True, "limit": 1}, ["web"]),
+    ],
+)
+def test_pods_are_sorted_before_a_page_is_selected(state, page, names):
+    result = read(state, **page)
+
+    assert ([pod.name for pod in result.pods], result.count) == (names, 4)
+
+
+def test_a_workload_adds_up_its_pods_and_shows_the_pod_that_needs_attention(state):
+    result = read(state, by_workload=True, sort=GPU, is_descending=True)
+
+    train, alone, web = result.workloads
+    assert (result.total, result.count) == (4, 3)
+    assert (train.workload, train.requests, train.clusters) == ("Job/train", {GPU: 4}, ["c1"])
+    assert train.statuses == {"Pending": 1, "Starting": 1}
+    assert (train.pod.name, train.pod.reason) == ("train-2", f"no node has enough free {GPU}")
+    assert (alone.pod.name, web.pod.name) == ("alone", "web")
+
+
+def test_the_counts_of_the_statuses_ignore_the_selected_status(state):
+    result = read(state, statuses=(PodStatus.PENDING,))
+
+    assert (result.total, result.statuses) == (2, {"Pending": 2, "Starting": 2})
+
+
+@pytest.mark.parametrize(
+    ("page", "names"),
+    [
+        (PageRequest(sort=GPU, is_descending=True, limit=1), ["b"]),
+        (PageRequest(sort="status"), ["c", "a", "b"]),
+        (PageRequest(sort="pods", limit=1), ["c"]),
+    ],
+)
+def test_nodes_are_sorted_before_a_page_is_selected(state, page, names):
+    result = read_node_page(state, 0, NodeFilter(), page)
+
+    assert ([each.name for each in result.nodes], result.total) == (names, 3)
+
+
+def test_an_unknown_sort_field_is_refused_with_the_valid_fields(state):
+    with pytest.raises(BadSettings, match=r"cannot sort pods by '__class__'.*status"):
+        read(state, sort="__class__")
+    with pytest.raises(BadSettings, match=r"cannot sort nodes by 'age'.*status"):
+        read_node_page(state, 0, NodeFilter(), PageRequest(sort="age"))
