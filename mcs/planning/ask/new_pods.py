@@ -87,7 +87,9 @@ def admit_pods(
         keys,
         numbers=range(template.pods),
         source=source.name,
-        created=format_iso_time(state.now_ns),
+        # The queue compares creation times as text. A fraction of a second would sort before the
+        # `Z` of a real pod that was created earlier in the same second.
+        created=format_iso_time(state.now_ns).partition(".")[0] + "Z",
         cluster_labels={CLUSTER_NAME_LABEL: source.name},
     )
     first, reason = pods[0], source.explain_not_elected(template)
