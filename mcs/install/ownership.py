@@ -12,6 +12,7 @@ from mcs.deployment.kinds import get_kind_of_manifest
 from mcs.deployment.manifests import SCHEDULER_APP, UI_APP
 from mcs.deployment.nats_objects import NATS_SERVICE, SERVER_POD
 from mcs.deployment.permissions import AGENT_APP
+from mcs.deployment.query_server import QUERY_SERVER_APP
 from mcs.deployment.rbac import CERT_CONTROLLER
 from mcs.errors import BadSettings, NotFound, NotReady
 from mcs.install.sites import InstallationSite, build_namespace
@@ -25,6 +26,7 @@ CREATED_BY_ANNOTATION: Final = "multicluster-scheduler/created-by"
 _MCS_OBJECT_NAMES: Final = {
     AGENT_APP,
     SCHEDULER_APP,
+    QUERY_SERVER_APP,
     UI_APP,
     CERT_CONTROLLER,
     RELAY_APP,

@@ -80,3 +80,17 @@ async def test_a_forked_process_holds_only_the_write_end_of_its_result_pipe():
     before = pipes()
 
     assert await ProcessFork().start(lambda: b"%d" % (pipes() - before).total()) == b"1"
+
+
+async def test_a_forked_process_cannot_allocate_more_than_its_limit():
+    def allocate(size):
+        try:
+            return b"%d" % len(bytearray(size))
+        except MemoryError:
+            return b"refused"
+
+    fork = ProcessFork(max_allocated_bytes=64 << 20)
+
+    assert await fork.start(lambda: allocate(1 << 20)) == b"1048576"
+    assert await fork.start(lambda: allocate(256 << 20)) == b"refused"
+    assert allocate(256 << 20) != b"refused"

@@ -12,8 +12,11 @@ from __future__ import annotations
 import asyncio
 import gc
 import os
+import resource
 import signal
+import sys
 from collections.abc import Awaitable, Callable
+from pathlib import Path
 from typing import Final
 
 from mcs.errors import Unavailable
@@ -23,7 +26,15 @@ _SIGNALS: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 
 
 class ProcessFork:
-    """An implementation of `mcs.ports.ChildProcessRunner` that uses `os.fork`."""
+    """An implementation of `mcs.ports.ChildProcessRunner` that uses `os.fork`.
+
+    Args:
+        max_allocated_bytes: How much memory a child may allocate before it gets a `MemoryError`, or
+            0 for no limit. The limit works only on Linux.
+    """
+
+    def __init__(self, max_allocated_bytes: int = 0) -> None:
+        self._max_allocated_bytes = max_allocated_bytes
 
     def start(self, work: Callable[[], bytes]) -> Awaitable[bytes]:
         """Run `work` in a forked child process, and return an awaitable for its result.
@@ -38,7 +49,7 @@ class ProcessFork:
             # then has no reader and the child's write fails. With the read end still open, the
             # child would block forever once the pipe is full.
             os.close(read_fd)
-            _run_in_child(work, write_fd)
+            _run_in_child(work, write_fd, self._max_allocated_bytes)
         os.close(write_fd)
         result = asyncio.ensure_future(_read_result(child_pid, read_fd))
         # Clean up in a callback, because the body of `_read_result` never runs if the task is
@@ -47,7 +58,7 @@ class ProcessFork:
         return result
 
 
-def _run_in_child(work: Callable[[], bytes], write_fd: int) -> None:
+def _run_in_child(work: Callable[[], bytes], write_fd: int, max_allocated_bytes: int) -> None:
     """Run `work` in the forked child, write its result to the pipe to the parent, and exit."""
     status = 1
     try:
@@ -59,12 +70,23 @@ def _run_in_child(work: Callable[[], bytes], write_fd: int) -> None:
         # The forked child shares its memory pages with the parent until it writes to them. Disable
         # garbage collection, which would write to every page and make the kernel copy them all.
         gc.disable()
+        if max_allocated_bytes and sys.platform == "linux":
+            _limit_allocations(max_allocated_bytes)
         data = memoryview(work())
         while data:
             data = data[os.write(write_fd, data) :]
         status = 0
     finally:
         os._exit(status)
+
+
+def _limit_allocations(max_bytes: int) -> None:
+    """Let the address space of this process grow by at most `max_bytes`."""
+    pages = int(Path("/proc/self/statm").read_text().split()[0])
+    limit = pages * resource.getpagesize() + max_bytes
+    current, hard = resource.getrlimit(resource.RLIMIT_AS)
+    if current == resource.RLIM_INFINITY or limit < current:
+        resource.setrlimit(resource.RLIMIT_AS, (limit, hard))
 
 
 async def _read_result(child_pid: int, read_fd: int) -> bytes:

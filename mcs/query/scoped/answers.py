@@ -1,0 +1,161 @@
+"""Computes answers that describe only the namespaces which a user may read.
+
+An answer may also describe what all tenants share: the clusters, their nodes and their total usage.
+"""
+
+from __future__ import annotations
+
+import logging
+import zlib
+from typing import Final, NamedTuple
+
+import msgspec
+
+from mcs.durations import SECOND_NS
+from mcs.errors import (
+    BadGroup,
+    BadManifest,
+    BadName,
+    BadQuantity,
+    BadSettings,
+    McsError,
+    NoSuchMoment,
+)
+from mcs.planning.ask.report import AskReport, build_ask_report
+from mcs.projections.state import State
+from mcs.query.ask import discover_pods, simulate_pods
+from mcs.query.errors import NotInLog
+from mcs.query.listings.pods import list_pods
+from mcs.query.progress import ignore_progress_or_notice
+from mcs.query.scoped.manifests import refuse_pods_in_other_namespaces, unpack_manifest
+from mcs.query.scoped.messages import (
+    MAX_ANSWER_BYTES,
+    AskQuery,
+    PodsQuery,
+    ScopedPodList,
+    ScopedQuery,
+    WhyQuery,
+)
+from mcs.runtime.control.queries import MAX_BODY_BYTES, QueryResponse, build_error_response
+from mcs.text.amounts import format_iso_time
+
+_USER_ERRORS: Final = (
+    *(BadGroup, BadManifest, BadName, BadQuantity, BadSettings),
+    *(NoSuchMoment, NotInLog),
+)
+"""The errors whose messages describe only the query itself, and what the user may see."""
+# Different API servers of one cluster can set the creation times of a namespace and of its pods.
+_API_SERVER_CLOCK_SKEW_NS: Final = 5 * SECOND_NS
+_MAX_ERROR_LENGTH: Final = 4000
+_SEE_SERVER_LOG: Final = "ask your administrator to read the log of the Deployment mcs-query-server"
+
+_logger = logging.getLogger(__name__)
+
+
+class QueryScope(NamedTuple):
+    """The pods that an answer may describe.
+
+    Attributes:
+        source: The cluster in which the pods were created.
+        namespace: The namespace of the pods, or None for all namespaces of that cluster.
+        created_ns: The Unix time at which the namespace was created, or 0 if it is not known.
+    """
+
+    source: str
+    namespace: str | None
+    created_ns: int = 0
+
+
+def compute_response(
+    state: State, time_ns: int, scope: QueryScope, query: ScopedQuery
+) -> QueryResponse:
+    """Answer a query, or describe why it failed. This function can modify `state`.
+
+    `time_ns` is the Unix time that the state belongs to.
+    """
+    try:
+        encoded = msgspec.json.encode(_compute_answer(state, time_ns, scope, query))
+        body = zlib.compress(encoded)
+    except MemoryError:
+        return build_error_response(
+            BadSettings, "the query needs more memory than the query server allows: ask for less"
+        )
+    except Exception as error:  # noqa: BLE001 (reported to the user and logged)
+        return describe_failure(error)
+    if len(body) > MAX_BODY_BYTES or len(encoded) > MAX_ANSWER_BYTES:
+        remedy = "pass fewer objects" if isinstance(query, AskQuery) else "select fewer pods"
+        return build_error_response(
+            BadSettings,
+            f"the compressed answer exceeds the limit of {MAX_BODY_BYTES >> 10} KiB: {remedy}",
+        )
+    return QueryResponse(body=body)
+
+
+def describe_failure(error: Exception) -> QueryResponse:
+    """Convert an exception to a response that reveals nothing about other namespaces."""
+    if isinstance(error, _USER_ERRORS):
+        return build_error_response(type(error), str(error)[:_MAX_ERROR_LENGTH])
+    # Any other message can name anything in the event log, so only administrators may read it.
+    _logger.error("cannot answer a query", exc_info=error)
+    kind = type(error) if isinstance(error, McsError) else McsError
+    return build_error_response(
+        kind, f"the query server failed with {type(error).__name__}: {_SEE_SERVER_LOG}"
+    )
+
+
+def _compute_answer(
+    state: State, time_ns: int, scope: QueryScope, query: ScopedQuery
+) -> ScopedPodList | AskReport:
+    # The listings treat an empty source or namespace as a wildcard.
+    assert scope.source
+    assert scope.namespace != ""
+    if scope.created_ns:
+        _hide_earlier_namespace(state, scope)
+    if isinstance(query, PodsQuery):
+        return _list_pods(state, time_ns, scope, query)
+    if isinstance(query, WhyQuery):
+        raise BadSettings("this query server cannot explain pods")
+    assert isinstance(query, AskQuery)
+    return _simulate(state, scope, query)
+
+
+def _hide_earlier_namespace(state: State, scope: QueryScope) -> None:
+    """Move the pods of a deleted namespace with the same name out of the scope.
+
+    The state keeps such a pod for as long as its target has not confirmed that the pod is gone.
+    """
+    oldest = format_iso_time(scope.created_ns - _API_SERVER_CLOCK_SKEW_NS)
+    for proxy in list(state.backlog.proxies.values()):
+        is_in_scope = (proxy.source, proxy.namespace) == (scope.source, scope.namespace)
+        if is_in_scope and proxy.created < oldest:
+            state.backlog.mark_gone(proxy.uid)
+            proxy.namespace = ""
+
+
+def _list_pods(state: State, time_ns: int, scope: QueryScope, query: PodsQuery) -> ScopedPodList:
+    if query.filter.source not in {"", scope.source}:
+        raise BadSettings(
+            f"this kubeconfig gives access only to the pods that were created in {scope.source}: "
+            "remove --source, or use the kubeconfig of the other cluster"
+        )
+    selected = msgspec.structs.replace(
+        query.filter, source=scope.source, namespace=scope.namespace or query.filter.namespace
+    )
+    return ScopedPodList(time_ns=time_ns, source=scope.source, pods=list_pods(state, selected))
+
+
+def _simulate(state: State, scope: QueryScope, query: AskQuery) -> AskReport:
+    documents = unpack_manifest(query.manifest)
+    contents = discover_pods(
+        documents, query.default_namespace, query.podless_kinds, ignore_progress_or_notice
+    )
+    if scope.namespace is not None:
+        refuse_pods_in_other_namespaces(contents, scope.namespace)
+    result = simulate_pods(
+        state,
+        contents,
+        cluster=scope.source,
+        assume_elected=query.assume_elected,
+        own_namespace_only=True,
+    )
+    return build_ask_report(result)

@@ -1,0 +1,168 @@
+"""The query server, which answers the scoped queries that agents forward through NATS.
+
+The server is a separate process from the scheduler, so a query can neither delay a scheduling cycle
+nor use the scheduler's memory. The server follows the log with the same cache as the web UI, and
+computes each answer in a child process that it can kill.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import Final
+
+import msgspec
+
+import mcs
+from mcs.errors import BadSettings, NoSuchMoment, Unavailable
+from mcs.events import subjects
+from mcs.names import parse_cluster_name
+from mcs.ports import ChildProcessRunner, RequestReplyClient
+from mcs.query.history import History
+from mcs.query.scoped.answers import QueryScope, compute_response, describe_failure
+from mcs.query.scoped.messages import QUERY_TYPES, AskQuery, ScopedQuery
+from mcs.query.scoped.slots import QuerySlots, TooManyQueries
+from mcs.runtime.control.queries import (
+    QUERIES,
+    QUERY_TIME_LIMIT_S,
+    QueryRequest,
+    QueryResponse,
+    build_error_response,
+)
+from mcs.runtime.control.responder import serve_requests
+from mcs.text.amounts import format_iso_time
+
+MAX_QUERY_MEMORY_BYTES: Final = 256 << 20
+"""The memory that the child process for one query may allocate."""
+MAX_RUNNING_TIME_S: Final = 10
+"""How long one query may hold a slot. The next query in the queue then still has time to run."""
+_MAX_TIME_LENGTH: Final = 100
+_RETRY_S: Final = 1.0
+
+_logger = logging.getLogger(__name__)
+
+
+class QueryServer:
+    """A responder for the scoped queries of all clusters.
+
+    Args:
+        history: The event log.
+        requests: The connection on which queries arrive.
+        fork: Runs each query on a private copy of the state.
+    """
+
+    def __init__(
+        self, history: History, requests: RequestReplyClient, fork: ChildProcessRunner
+    ) -> None:
+        self._history = history
+        self._cached = history.cached()
+        self._requests = requests
+        self._fork = fork
+        self._slots = QuerySlots()
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether the server has read the present state."""
+        return self._cached.cache.is_current
+
+    async def run(self) -> None:
+        """Follow the log and answer queries until cancelled.
+
+        Raises:
+            LogLost: The log was replaced, or has lost messages.
+        """
+        while True:
+            try:
+                async with asyncio.TaskGroup() as tasks:
+                    tasks.create_task(self._cached.follow())
+                    tasks.create_task(self._serve())
+            except* Unavailable as group:
+                _logger.warning("cannot read the log, retrying: %s", group.exceptions[0])
+            await asyncio.sleep(_RETRY_S)
+
+    async def _serve(self) -> None:
+        # Subscribe only when the state is current. In a rollout, the old pod answers until then.
+        await self._cached.current_state()
+        _logger.info("answering queries")
+        await serve_requests(self._requests, subjects.SCHEDULER, QUERIES, self.respond)
+
+    async def respond(self, sender: str, data: bytes) -> bytes:
+        """Return the encoded response to an encoded request.
+
+        Args:
+            sender: The cluster in the request's subject, which NATS has authenticated.
+            data: An encoded `QueryRequest`.
+        """
+        try:
+            scope, query = _decode_request(sender, data)
+            # The user's input determines the cost of a dry run, and a past state must be folded.
+            is_slow = isinstance(query, AskQuery) or bool(query.at)
+            async with (
+                asyncio.timeout(QUERY_TIME_LIMIT_S),
+                self._slots.acquire(scope, is_slow=is_slow),
+            ):
+                return await self._run_query(scope, query)
+        except TooManyQueries as error:
+            response = build_error_response(Unavailable, str(error))
+        except TimeoutError:
+            response = build_error_response(
+                Unavailable, "the query server is busy: try again in a few seconds"
+            )
+        except Exception as error:  # noqa: BLE001 (reported to the user and logged)
+            response = describe_failure(error)
+        return msgspec.msgpack.encode(response)
+
+    async def _run_query(self, scope: QueryScope, query: ScopedQuery) -> bytes:
+        try:
+            async with asyncio.timeout(MAX_RUNNING_TIME_S):
+                moment = await self._history.locate(query.at)
+                if query.at and moment.time_ns < scope.created_ns:
+                    raise NoSuchMoment(
+                        f"namespace {scope.namespace} was created only at "
+                        f"{format_iso_time(scope.created_ns)}: choose a later time for --at"
+                    )
+                cache = self._cached.cache
+                state = await cache.at(moment.ends) if query.at else cache.state
+                # The cache keeps changing both states, so nothing may be awaited before the fork.
+                return await self._fork.start(
+                    lambda: msgspec.msgpack.encode(
+                        compute_response(state, moment.time_ns, scope, query)
+                    )
+                )
+        except TimeoutError:
+            _logger.warning("stopped a query from %s at the time limit", scope)
+            return msgspec.msgpack.encode(self._describe_timeout(query))
+
+    def _describe_timeout(self, query: ScopedQuery) -> QueryResponse:
+        remedy = "try again, or ask about fewer pods"
+        if query.at and self._cached.cache.fraction_read < 1:
+            remedy = "the server is still reading the older part of the log, so try again later"
+        return build_error_response(
+            Unavailable,
+            f"the query exceeded the time limit of {MAX_RUNNING_TIME_S} seconds: {remedy}",
+        )
+
+
+def _decode_request(sender: str, data: bytes) -> tuple[QueryScope, ScopedQuery]:
+    """Return the scope and the arguments of a request.
+
+    Raises:
+        BadName: The sender is not a cluster.
+        BadSettings: The request is invalid.
+    """
+    source = parse_cluster_name(sender)
+    try:
+        request = msgspec.msgpack.decode(data, type=QueryRequest)
+        query = msgspec.msgpack.decode(request.body, type=QUERY_TYPES[request.kind])
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        raise BadSettings(
+            f"the query server cannot read the query ({error}): use the same version of mcs as the "
+            f"server, which is {mcs.__version__}"
+        ) from error
+    if not (request.namespace or request.all_namespaces):
+        raise BadSettings("the query names no namespace: use --namespace")
+    if len(query.at) > _MAX_TIME_LENGTH:
+        raise BadSettings(f"--at has more than {_MAX_TIME_LENGTH} characters: use a time like 10m")
+    if request.all_namespaces:
+        return QueryScope(source, None), query
+    return QueryScope(source, request.namespace, request.namespace_created_ns), query
