@@ -57,6 +57,7 @@ _GROUPS: Final = {
         "scheduler": "Run a scheduler, active or standby.",
         "agent": "Run the agent of one cluster.",
         "relay": "Carry connections between the pods of different clusters.",
+        "query-server": "Answer the queries of users who have only a kubeconfig.",
         "cert-controller": "Manage the webhook certificate on behalf of the agents.",
     },
     "Inspect": {

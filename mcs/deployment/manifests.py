@@ -11,6 +11,7 @@ import yaml
 from mcs.deployment.delegate_sets import build_delegate_set_crd
 from mcs.deployment.permissions import AGENT_APP, WEBHOOK_SECRET
 from mcs.deployment.protection import build_disruption_budget, build_network_policy
+from mcs.deployment.query_server import build_query_server_objects
 from mcs.deployment.rbac import (
     CERT_CONTROLLER,
     SOURCE_AND_TARGET,
@@ -181,13 +182,14 @@ def render_scheduler_manifests(settings: DeploymentSettings) -> str:
 
 
 def build_scheduler_objects(settings: DeploymentSettings) -> list[Json]:
-    """Build the objects that run the scheduler, which needs no RBAC permissions."""
+    """Build the objects that run the scheduler and the query server. Neither needs RBAC."""
     return [
         *build_namespace_and_account(settings.namespace, SCHEDULER_APP),
         build_deployment(SCHEDULER_APP, settings, "scheduler", {}, None),
         build_disruption_budget(SCHEDULER_APP, settings.namespace),
         build_network_policy(SCHEDULER_APP, settings.namespace),
         *build_service_monitor_objects(SCHEDULER_APP, settings),
+        *build_query_server_objects(settings),
     ]
 
 

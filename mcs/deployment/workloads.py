@@ -13,7 +13,7 @@ from mcs.names import DEFAULT_DOMAIN
 METRICS_PORT: Final = 9090
 _CREDENTIALS_DIR: Final = "/etc/mcs/nats"
 # These commands connect only to NATS, so their pods need no service account token.
-_NATS_ONLY_COMMANDS: Final = {"scheduler", "ui"}
+_NATS_ONLY_COMMANDS: Final = {"scheduler", "query-server", "ui"}
 RESTRICTED_POD_CONTEXT: Final[Json] = {
     "runAsNonRoot": True,
     "runAsUser": 65532,
@@ -146,8 +146,8 @@ def _build_container(
         # webhook would delay all pods.
         "resources": {
             "requests": {"cpu": "100m", "memory": "128Mi"},
-            # The web UI needs more memory, because it also keeps past states.
-            "limits": {"memory": "1Gi" if command == "ui" else "512Mi"},
+            # The web UI and the query server need more memory, because they keep past states.
+            "limits": {"memory": "1Gi" if command in {"query-server", "ui"} else "512Mi"},
         },
         "securityContext": RESTRICTED_CONTAINER_CONTEXT | {"readOnlyRootFilesystem": True},
     }

@@ -159,6 +159,15 @@ def test_chart_accepts_the_values_of_a_release_that_had_no_relay():
 
 
 @pytest.mark.needs("helm")
+def test_the_query_server_keeps_its_defaults_in_an_older_release_and_can_be_turned_off():
+    only = ("agent.enabled=false", "scheduler.enabled=true")
+    stopped = rendered(*only, "queryServer.replicas=0")
+
+    assert rendered(*only, "queryServer=null") == rendered(*only)
+    assert stopped["Deployment", "mcs-system", "mcs-query-server"]["spec"]["replicas"] == 0
+
+
+@pytest.mark.needs("helm")
 def test_chart_passes_options_as_environment_variables():
     found = rendered(
         *("agent.cluster=c1", "agent.options.joinedNetwork={c2,c3}", "agent.options.heartbeat=2.5"),

@@ -94,7 +94,7 @@ def test_a_target_only_cluster_has_webhooks_only_for_evictions_and_argo_task_res
         assert {"name": "MCS_TARGET", "value": "true"} in container(text, command)["env"]
 
 
-def test_the_scheduler_has_no_rbac_permissions_and_no_token():
+def test_the_scheduler_and_the_query_server_have_no_rbac_permissions_and_no_token():
     text = render_scheduler_manifests(SETTINGS)
 
     assert kinds(text) == [
@@ -103,9 +103,10 @@ def test_the_scheduler_has_no_rbac_permissions_and_no_token():
         "Deployment",
         "PodDisruptionBudget",
         "NetworkPolicy",
+        *("ServiceAccount", "Deployment", "NetworkPolicy"),
     ]
-    (found,) = of_kind(text, "Deployment")
-    assert found["spec"]["template"]["spec"]["automountServiceAccountToken"] is False
+    for found in of_kind(text, "Deployment"):
+        assert found["spec"]["template"]["spec"]["automountServiceAccountToken"] is False
 
 
 @pytest.mark.parametrize("clients", [[], ["10.0.0.0/28"]])
@@ -219,7 +220,7 @@ def test_a_service_monitor_selects_the_metrics_service_of_the_scheduler():
 
     (monitor,) = of_kind(text, "ServiceMonitor")
     (service,) = of_kind(text, "Service")
-    (found,) = of_kind(text, "Deployment")
+    found, _ = of_kind(text, "Deployment")
     wanted = monitor["spec"]["selector"]["matchLabels"].items()
     assert wanted <= service["metadata"]["labels"].items()
     labels = found["spec"]["template"]["metadata"]["labels"].items()
@@ -227,10 +228,11 @@ def test_a_service_monitor_selects_the_metrics_service_of_the_scheduler():
 
 
 def test_each_environment_variable_in_a_deployment_sets_an_option_of_its_mcs_command():
-    from mcs.commands import agent, cert_controller, scheduler, ui
+    from mcs.commands import agent, cert_controller, query_server, scheduler, ui
 
     commands = {"agent": agent.agent, "scheduler": scheduler.scheduler, "ui": ui.ui}
     commands["cert-controller"] = cert_controller.cert_controller
+    commands["query-server"] = query_server.query_server
     for text in (
         render_agent_manifests(SETTINGS, cluster="c1", own_certificate=False),
         render_agent_manifests(SETTINGS, cluster="c1", roles=("target",)),

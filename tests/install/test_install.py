@@ -61,7 +61,7 @@ async def test_a_dry_run_prints_each_clusters_manifests_and_changes_nothing(clus
 
     kinds = [each["kind"] for each in yaml.safe_load_all(text)]
     assert kinds.count("StatefulSet") == 1
-    assert kinds.count("Deployment") == 5  # Each cluster has two, plus one scheduler.
+    assert kinds.count("Deployment") == 6  # Two per cluster, the scheduler and the query server.
     assert "Secret" not in kinds
     assert await clusters.objects() == before
 

@@ -61,7 +61,7 @@ async def test_a_rebuilt_image_with_the_same_tag_causes_a_rollout(loaded, tmp_pa
             [each["spec"]["template"] for each in made if each["kind"] == "Deployment"]
         )
 
-    assert len(templates[0]) == 3
+    assert len(templates[0]) == 4
     assert templates[0] == templates[1]
     assert all(old != new for old, new in zip(templates[1], templates[2], strict=True))
 

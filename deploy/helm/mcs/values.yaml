@@ -156,6 +156,18 @@ scheduler:
     # disables the limit.
     # logLimit: 0
 
+# The query server, which answers `kubectl mcs`. It is installed with the scheduler.
+queryServer:
+  # Number of replicas. Each replica computes every answer. 0 turns the query server off.
+  replicas: 1
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+    limits: {memory: 1Gi}
+  # Other options of `mcs query-server`.
+  options: {}
+    # Minimum level of log lines.
+    # logLevel: info
+
 # The web UI. Enable it in one cluster that can reach NATS.
 ui:
   enabled: false

@@ -1,5 +1,6 @@
 """The Helm templates: the output of `mcs manifests`, with chart values in place of options."""
 
+import json
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 
@@ -13,6 +14,7 @@ from mcs.deployment.manifests import (
     to_yaml,
 )
 from mcs.deployment.permissions import AGENT_APP
+from mcs.deployment.query_server import QUERY_SERVER_APP
 from mcs.deployment.rbac import CERT_CONTROLLER, SOURCE_AND_TARGET
 from mcs.deployment.shared_namespaces import build_shared_namespace_objects
 from mcs.deployment.workloads import DeploymentSettings
@@ -20,6 +22,7 @@ from mcs.kubernetes.json_data import Json
 from mcs.names import ALL_SOURCES, RELAY_APP
 from mcs.settings import SOURCE, TARGET
 from tools.packaging.chart.conditional import TemplateBuilder, TemplateDocument, join_documents
+from tools.packaging.chart.values import build_values
 
 _RELEASE_NAMESPACE: Final = "{{.Release.Namespace}}"
 _HEADER: Final = "{{- /* `make chart` writes this file. */}}\n"
@@ -35,7 +38,11 @@ _HAS_RELAY: Final = f"or {_RELAY_VALUES}.enabled .Values.agent.shareNamespace"
 _LIMITS_RESERVATIONS: Final = (
     'and (hasKey .Values.agent "reservablePercent") (lt (int .Values.agent.reservablePercent) 100)'
 )
-_FILE_BY_NAME: Final = {CERT_CONTROLLER: "cert-controller", RELAY_APP: "relay"}
+_FILE_BY_NAME: Final = {
+    CERT_CONTROLLER: "cert-controller",
+    QUERY_SERVER_APP: "query-server",
+    RELAY_APP: "relay",
+}
 _FILE_BY_KIND: Final = {
     "ClusterRole": "rbac",
     "ClusterRoleBinding": "rbac",
@@ -166,6 +173,7 @@ def _render_nats_client(
     """Return the documents of a process that connects only to NATS and not to Kubernetes."""
     template = TemplateBuilder()
     placeholders = {f"mcs-{process}": _add_placeholders(template, f".Values.{process}")}
+    placeholders[QUERY_SERVER_APP] = _add_placeholders(template, _build_query_server_values())
 
     def objects(**settings: Any) -> list[Any]:
         return _load_objects(
@@ -179,6 +187,17 @@ def _render_nats_client(
             ".Values.serviceMonitor": objects(service_monitor=False),
         },
     )
+
+
+def _build_query_server_values() -> str:
+    """Return the expression for the values `queryServer`.
+
+    The expression repeats the defaults, because `helm upgrade --reuse-values` of an older release
+    leaves the group undefined.
+    """
+    (group,) = (each for each in build_values() if each.name == "queryServer")
+    defaults = json.dumps({each.name: each.default for each in group.parts})
+    return f"(mergeOverwrite (fromJson `{defaults}`) (.Values.queryServer | default dict))"
 
 
 def _build_settings(process: str, **changes: Any) -> DeploymentSettings:

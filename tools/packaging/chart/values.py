@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 import click
 import yaml
 
-from mcs.commands import agent, manifests, relay, scheduler, ui
+from mcs.commands import agent, manifests, query_server, relay, scheduler, ui
 from mcs.commands.cli_support.option_types import DurationOptionType, RegexOptionType
 from mcs.commands.cli_support.options import nats_options
 from mcs.deployment.manifests import build_agent_objects, build_scheduler_objects, build_ui_objects
@@ -52,6 +52,10 @@ _PROCESSES: Final = {
     "scheduler": (
         scheduler.scheduler,
         "The scheduler. Enable it in one cluster that can reach NATS.",
+    ),
+    "query-server": (
+        query_server.query_server,
+        "The query server, which answers `kubectl mcs`. It is installed with the scheduler.",
     ),
     "ui": (ui.ui, "The web UI. Enable it in one cluster that can reach NATS."),
 }
@@ -133,6 +137,7 @@ def build_values() -> list[HelmValue]:
         _build_process_values("agent", [*_convert_options(manifests.agent, own), roles]),
         _build_process_values("relay", []),
         _build_process_values("scheduler", []),
+        _build_query_server_values(),
         _build_process_values("ui", []),
     ]
 
@@ -170,6 +175,21 @@ def _build_process_values(name: str, own: list[HelmValue]) -> HelmValue:
         HelmValue("options", f"Other options of `mcs {name}`.", {}, parts=tuple(options)),
     )
     return HelmValue(name, description, {}, parts=parts)
+
+
+def _build_query_server_values() -> HelmValue:
+    """Return the values of the query server, which has no `enabled` and no `natsSecret`."""
+    group = _build_process_values("query-server", [])
+    parts = {each.name: each for each in group.parts}
+    replicas = HelmValue(
+        "replicas",
+        "Number of replicas. Each replica computes every answer. 0 turns the query server off.",
+        1,
+        {"type": "integer", "minimum": 0},
+    )
+    return group._replace(
+        name="queryServer", parts=(replicas, parts["resources"], parts["options"])
+    )
 
 
 def _find_container(process: str) -> Any:
