@@ -35,6 +35,10 @@ SECTIONS = {
         "## Scheduler\n\nEnable the mcs scheduler in one cluster that can reach NATS.\n"
         "Values that are marked *(policy)* apply to the whole federation."
     ),
+    "queryServer": (
+        "## Query server\n\nThe [query server](../administration/query-server.md) is installed "
+        "with the scheduler, and uses `scheduler.natsSecret`."
+    ),
     "ui": "## Web UI\n\nEnable the web UI in one cluster that can reach NATS.",
 }
 
@@ -84,8 +88,9 @@ def find_unit(name):
     component, _, key = name.partition(".options.")
     if not key:
         return None
-    flag = "--" + re.sub("[A-Z]", r"-\g<0>", key).lower()
-    command = mcs_group.get_command(click.Context(mcs_group), component)
+    command_name, option = (re.sub("[A-Z]", r"-\g<0>", each).lower() for each in (component, key))
+    flag = f"--{option}"
+    command = mcs_group.get_command(click.Context(mcs_group), command_name)
     return UNITS.get(next(each.metavar for each in command.params if flag in each.opts))
 
 
