@@ -117,10 +117,11 @@ async def run_agent(
         log = await _serve_while_connecting([admission.webhook.run, waiting], connecting)
         connections.append(log)
         admission.evictions.requests = log
-        # Bulk data such as `kubectl logs` output uses a second NATS connection, so that it cannot
-        # delay the event log.
+        # Bulk data, such as `kubectl logs` output and the answers to queries, uses a second NATS
+        # connection, so that it cannot delay the event log.
         name = f"mcs agent {settings.cluster} streams"
         connections.append(await wait_for_log(stack, source, name))
+        admission.queries.requests = connections[-1]
         settings = msgspec.structs.replace(
             settings, labels=await labels(), falls_back=not webhook.refuse_while_away
         )

@@ -17,6 +17,7 @@ from mcs.agent.peers.evictions import EvictionAdmissionHandler
 from mcs.agent.webhook.certificates import CertificateSecret
 from mcs.agent.webhook.implied_election import fetch_child_annotations, is_in_elected_namespace
 from mcs.agent.webhook.log_budget import EventLogRateLimiter
+from mcs.agent.webhook.queries import QueryAdmissionHandler
 from mcs.agent.webhook.registration import WebhookRegistration
 from mcs.agent.webhook.runtime_classes import fetch_class_labels
 from mcs.agent.webhook.webhook import WebhookController
@@ -31,6 +32,7 @@ from mcs.kubernetes.admission.registration import (
     HINTS_PATH,
     NAMESPACE_PATHS,
     PODS_PATH,
+    QUERIES_PATH,
     RESULTS_PATH,
     WORKLOADS_PATH,
     WebhookService,
@@ -72,6 +74,7 @@ class AdmissionWebhooks(NamedTuple):
     """The components of a cluster's admission webhooks that the agent needs after startup."""
 
     evictions: EvictionAdmissionHandler
+    queries: QueryAdmissionHandler
     webhook: WebhookController
     registration: WebhookRegistration
 
@@ -116,18 +119,22 @@ async def start_webhook(
     workloads = WorkloadAdmissionHandler(
         settings.cluster, cluster, settings.joined_networks, keys, has_relay=settings.relay
     )
+    queries = QueryAdmissionHandler(settings.cluster, cluster, SystemClock())
     handlers = {
         **_build_pod_handlers(cluster, settings, webhook, check_availability, labels),
         EVICTION_PATH: evictions.review,
         RESULTS_PATH: review_result,
         WORKLOADS_PATH: workloads.review,
         HINTS_PATH: serve_hints,
+        QUERIES_PATH: queries.review,
     }
     certificates, registration = build_webhook_registration(cluster, settings, webhook)
-    server = WebhookServer(handlers, registration.is_registered, port=webhook.port)
+    server = WebhookServer(
+        handlers, registration.is_registered, port=webhook.port, isolated=[QUERIES_PATH]
+    )
     await stack.enter_async_context(server)
     controller = WebhookController(server, certificates, registration, SystemClock())
-    return AdmissionWebhooks(evictions, controller, registration)
+    return AdmissionWebhooks(evictions, queries, controller, registration)
 
 
 def _build_pod_handlers(

@@ -10,6 +10,7 @@ import yaml
 
 from mcs.deployment.delegate_sets import build_delegate_set_crd
 from mcs.deployment.permissions import AGENT_APP, WEBHOOK_SECRET
+from mcs.deployment.placement_queries import build_placement_query_objects
 from mcs.deployment.protection import build_disruption_budget, build_network_policy
 from mcs.deployment.query_server import build_query_server_objects
 from mcs.deployment.rbac import (
@@ -155,6 +156,7 @@ def build_agent_objects(
         *_select_policies(
             _build_policies(namespace, keys, settings.image if has_stand_ins else None), roles
         ),
+        *(build_placement_query_objects(keys) if SOURCE in roles else []),
         _build_webhooks(
             *(namespace, keys, roles),
             "" if refuse_while_away else cluster,
@@ -269,7 +271,7 @@ def _build_webhooks(
         client = cast(Json, webhook["clientConfig"])
         client.pop("caBundle")
         if own_certificate:
-            cast(Json, client["service"]).pop("path")
+            cast(Json, client["service"]).pop("path", None)
     if not own_certificate:
         injected = {"cert-manager.io/inject-ca-from": f"{namespace}/{WEBHOOK_SECRET}"}
         cast(Json, configuration["metadata"])["annotations"] = injected

@@ -159,7 +159,23 @@ def test_each_process_has_its_own_service_account_and_roles():
     for binding in of_kind(text, "ClusterRoleBinding") + of_kind(text, "RoleBinding"):
         name = binding["roleRef"]["name"]
         account = {"kind": "ServiceAccount", "name": name, "namespace": "mcs-system"}
-        assert binding["subjects"] == [account]
+        assert binding["subjects"] == [account] or name == "mcs-queries"
+
+
+def test_users_get_only_the_permission_to_create_queries_and_only_in_a_source():
+    def list_rules_of_users(**options):
+        text = render_agent_manifests(SETTINGS, cluster="c1", **options)
+        roles = {each["metadata"]["name"]: each["rules"] for each in of_kind(text, "ClusterRole")}
+        return [
+            (subject["name"], rule["resources"], rule["verbs"])
+            for binding in of_kind(text, "ClusterRoleBinding")
+            for subject in binding["subjects"]
+            for rule in roles[binding["roleRef"]["name"]]
+            if subject["kind"] != "ServiceAccount"
+        ]
+
+    assert list_rules_of_users() == [("system:authenticated", ["placementqueries"], ["create"])]
+    assert list_rules_of_users(roles=["target"]) == []
 
 
 @pytest.mark.parametrize("make", [render_scheduler_manifests, None])
@@ -297,7 +313,10 @@ def test_the_manifests_omit_the_fields_that_the_cert_controller_sets():
         return [each["clientConfig"] for each in found["webhooks"]]
 
     assert all({*each["service"]} == {"name", "namespace", "port"} for each in clients())
-    assert all("path" in each["service"] for each in clients(own_certificate=False))
+    # With cert-manager, an administrator adds the secret path for queries.
+    *others, for_queries = clients(own_certificate=False)
+    assert all("path" in each["service"] for each in others)
+    assert "path" not in for_queries["service"]
     assert not any("caBundle" in each for each in clients() + clients(own_certificate=False))
 
 

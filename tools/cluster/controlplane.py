@@ -128,6 +128,16 @@ class ControlPlane(ManagedResource):
         """Return a client that authenticates as the existing ServiceAccount `namespace/name`."""
         return Api(self.url, self._authority, token=await self._create_token(service_account))
 
+    def kubeconfig_for_user(self, user: str) -> Path:
+        """Write a kubeconfig with a client certificate for a user who belongs to no group."""
+        client = self._issuer.client(f"user-{user}", user)
+        file = self.folder / f"user-{user}.kubeconfig"
+        return write_kubeconfig(file, url=self.url, authority=self._authority, client=client)
+
+    def api_for_user(self, user: str) -> Api:
+        """Return a client with a client certificate for a user who belongs to no group."""
+        return Api(self.url, self._authority, self._issuer.client(f"user-{user}", user))
+
     async def _create_token(self, service_account: str) -> str:
         namespace, _, account = service_account.partition("/")
         path = f"/api/v1/namespaces/{namespace}/serviceaccounts/{account}/token"
@@ -242,7 +252,7 @@ class ControlPlane(ManagedResource):
 
     def _write_credentials(self, ports: Mapping[str, int]) -> None:
         """Write the keys, certificates and kubeconfigs."""
-        authority = Authority(self.folder)
+        authority = self._issuer = Authority(self.folder)
         self._authority = authority.pair.certificate
         names = ["localhost", "kubernetes", "kubernetes.default.svc"]
         addresses = {"127.0.0.1", self.address, _get_service_ip(self.options)}

@@ -20,6 +20,7 @@ from mcs.kubernetes.admission.registration import (
     WebhookUrl,
     build_webhook_configuration,
     build_webhook_drift_patch,
+    find_query_path_secret,
     find_webhook_path_secret,
     list_registered_webhook_paths,
 )
@@ -133,13 +134,14 @@ class WebhookRegistration:
         """
         current = await self._read()
         suffix = find_webhook_path_secret(current) or await self._generate_suffix()
-        desired = self._build_desired(ca_bundle, suffix, self._home)
+        query_secret = find_query_path_secret(current) or (uuid.uuid4().hex if self._writes else "")
+        desired = self._build_desired(ca_bundle, suffix, query_secret, self._home)
         if not self._writes and build_webhook_drift_patch(desired, current):
             # The webhook configuration has two valid variants: while no agent responds, elected
             # pods are either admitted or denied. This process only verifies the configuration and
             # does not choose the variant. The first variant did not match, so compare with the
             # variant that denies elected pods.
-            desired = self._build_desired(ca_bundle, suffix, "")
+            desired = self._build_desired(ca_bundle, suffix, query_secret, "")
         if not current:
             await self._create(desired)
         elif patch := build_webhook_drift_patch(desired, current):
@@ -148,13 +150,14 @@ class WebhookRegistration:
             self._remember_paths(desired)
         self._registered = True
 
-    def _build_desired(self, ca_bundle: bytes, suffix: str, home: str) -> Json:
+    def _build_desired(self, ca_bundle: bytes, suffix: str, query_secret: str, home: str) -> Json:
         return build_webhook_configuration(
             *(self._at, ca_bundle, self._keys),
             source=SOURCE in self._roles,
             target=TARGET in self._roles,
             home=home,
             word=suffix,
+            query_secret=query_secret,
         )
 
     async def _generate_suffix(self) -> str:

@@ -239,7 +239,7 @@ AGENT_CHECKS: Final[tuple[HealthCheckDefinition[ClusterFacts], ...]] = (
     ),
     HealthCheckDefinition(
         "delegate-sets",
-        "DelegateSets are defined",
+        "the custom resources of mcs are defined",
         _make_object_check("Definition"),
         NEEDS_INSTALLATION,
     ),

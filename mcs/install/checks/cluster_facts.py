@@ -52,6 +52,7 @@ class WebhookFacts(msgspec.Struct, frozen=True, kw_only=True):
         days_until_expiry: The days until the serving certificate expires, or None if unknown.
         service: The Service through which the API server calls the webhooks, if any.
         endpoints: The number of ready endpoints of that Service.
+        lacks_query_secret: Whether the webhook for queries is registered without a valid secret.
     """
 
     differs: bool = False
@@ -59,6 +60,7 @@ class WebhookFacts(msgspec.Struct, frozen=True, kw_only=True):
     days_until_expiry: float | None = None
     service: str = ""
     endpoints: int = 0
+    lacks_query_secret: bool = False
 
 
 class PodRejection(msgspec.Struct, frozen=True):

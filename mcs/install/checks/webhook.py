@@ -74,6 +74,17 @@ def _check_election(facts: ClusterFacts) -> Iterator[HealthProblem]:
         )
 
 
+def _check_query_secret(facts: ClusterFacts) -> Iterator[HealthProblem]:
+    if facts.webhook is not None and facts.webhook.lacks_query_secret:
+        yield HealthProblem(
+            "the webhook for queries has no secret path of its own, so `kubectl mcs` does not work "
+            "for users without NATS credentials",
+            "with cert-manager, add the path (docs/administration/certificates.md has the "
+            "command). Otherwise, check the log of mcs-cert-controller",
+            warning=True,
+        )
+
+
 def _format_renew_command(facts: ClusterFacts) -> str:
     return format_kubectl_for_mcs_namespace(
         facts, "rollout", "restart", "deployment/mcs-cert-controller"
@@ -103,6 +114,12 @@ WEBHOOK_CHECKS: Final[tuple[HealthCheckDefinition[ClusterFacts], ...]] = (
         "the Service of the webhook has endpoints",
         _check_endpoints,
         _NEEDS_RUNNING_AGENT,
+    ),
+    HealthCheckDefinition(
+        "webhook-queries",
+        "the webhook for queries has a secret path",
+        _check_query_secret,
+        (*_NEEDS_REGISTRATION, "webhook-authority"),
     ),
     HealthCheckDefinition(
         "election",

@@ -9,11 +9,12 @@ Kubernetes calls the webhooks only in namespaces that opted in, and only for:
 - evictions, and Argo task results that delegates write
 
 Other pods therefore do not depend on mcs. Neither do status updates, or the removal of a finalizer
-from a deleted pod.
+from a deleted pod. One more webhook answers PlacementQueries, and matches no other resource.
 
 API servers send no credentials to webhooks. Each registered path therefore ends in a random secret
 (`/evict/3f9c…`) that only API servers and readers of the configuration know. Agents respond on no
-other path.
+other path. The webhook for queries has its own secret, because the API server shows the URL of a
+mandatory webhook to users when a call fails.
 
 The agent compares the stored configuration with the one that it builds, so the names and
 expressions of match conditions are data and must keep their spelling.
@@ -41,6 +42,7 @@ from mcs.kubernetes.admission.implied_election import (
     ELECTED_BY_NAMESPACE,
     build_elected_namespace_selector,
 )
+from mcs.kubernetes.admission.placement_queries import QUERY_CONDITIONS, build_query_rule
 from mcs.kubernetes.admission.policies import (
     ADMISSION_API,
     OPTED_IN_SELECTOR,
@@ -72,15 +74,21 @@ EVICTION_PATH: Final = "/evict"
 RESULTS_PATH: Final = "/results"
 WORKLOADS_PATH: Final = "/workloads"
 HINTS_PATH: Final = "/hints"
+QUERIES_PATH: Final = "/queries"
+QUERIES_WEBHOOK: Final = "queries"
+"""The name of the webhook for PlacementQueries, without the domain."""
 WORKLOAD_RESOURCES: Final = ("deployments", "replicasets", "statefulsets")
 WEBHOOK_TIMEOUT_S: Final = 10
 HINT_TIMEOUT_S: Final = 2
 """The timeout of the hints webhook, which is short because it only produces warnings."""
 FALLBACK_TIMEOUT_S: Final = 3
 """The timeout after which the API server admits a pod without mcs, if it may run locally."""
+QUERY_TIMEOUT_S: Final = 30
+"""The timeout of the webhook for queries, which is the maximum that Kubernetes allows."""
 SECRET_PATHS_ANNOTATION: Final = {"mcs/webhook-paths": "as-registered"}
 """The pod annotation of agents that serve secret paths. Older agents serve only plain paths."""
 
+_MIN_QUERY_SECRET_LENGTH: Final = 32
 _LOCAL_CLUSTER_PATTERN: Final = re.compile(r"\.trim\(\) in \['', '([^']+)'\]")
 _WRITTEN_BY_DELEGATE: Final = (
     f"object.metadata.?labels['{INSTANCE_LABEL}'].orValue('') == '{MCS_INSTANCE_ID}'"
@@ -116,6 +124,7 @@ def build_webhook_configuration(
     target: bool = True,
     home: str = "",
     word: str = "",
+    query_secret: str = "",
 ) -> Json:
     """Build the MutatingWebhookConfiguration of a cluster.
 
@@ -130,7 +139,8 @@ def build_webhook_configuration(
         target: Whether the cluster is a target.
         home: The name of the cluster, if elected pods may run locally while the agent is
             unavailable.
-        word: The secret that ends every path.
+        word: The secret that ends every path, except for the path for queries.
+        query_secret: The secret that ends the path for queries.
     """
     suffix = f"/{word}" if word else ""
     workloads: Json = {
@@ -153,20 +163,6 @@ def build_webhook_configuration(
         "objectSelector": build_non_delegate_selector(keys),
         "timeoutSeconds": HINT_TIMEOUT_S,
     }
-    evictions: Json = {
-        **_build_webhook("eviction", at, ca_bundle, keys, EVICTION_PATH + suffix),
-        "rules": [build_resource_rule(["CREATE"], ["pods/eviction"])],
-        "sideEffects": "NoneOnDryRun",
-    }
-    results: Json = {
-        **_build_webhook("results", at, ca_bundle, keys, RESULTS_PATH + suffix),
-        "rules": [
-            build_resource_rule(["CREATE"], [TASK_RESULTS.plural], group=TASK_RESULTS.group)
-            | {"apiVersions": ["*"]}
-        ],
-        "matchConditions": build_named_cel_expressions({"of-a-delegate": _WRITTEN_BY_DELEGATE}),
-        "failurePolicy": "Fail",
-    }
     webhooks: list[Json] = []
     if source:
         pods_path = PODS_PATH + suffix
@@ -174,7 +170,9 @@ def build_webhook_configuration(
         webhooks += _build_implied_election_webhooks(at, ca_bundle, keys, suffix)
         webhooks += [workloads, hints, _build_restore_webhook(at, ca_bundle, keys, pods_path)]
     if target:
-        webhooks += [evictions, results]
+        webhooks += _build_target_webhooks(at, ca_bundle, keys, suffix)
+    if source:
+        webhooks.append(_build_query_webhook(at, ca_bundle, keys, query_secret))
     return {
         "apiVersion": ADMISSION_API,
         "kind": "MutatingWebhookConfiguration",
@@ -273,6 +271,47 @@ def _build_restore_webhook(
     }
 
 
+def _build_target_webhooks(
+    at: WebhookUrl | WebhookService, ca_bundle: bytes, keys: Keys, suffix: str
+) -> list[Json]:
+    """Build the webhooks for evictions of delegates, and for their Argo task results."""
+    evictions: Json = {
+        **_build_webhook("eviction", at, ca_bundle, keys, EVICTION_PATH + suffix),
+        "rules": [build_resource_rule(["CREATE"], ["pods/eviction"])],
+        "sideEffects": "NoneOnDryRun",
+    }
+    results: Json = {
+        **_build_webhook("results", at, ca_bundle, keys, RESULTS_PATH + suffix),
+        "rules": [
+            build_resource_rule(["CREATE"], [TASK_RESULTS.plural], group=TASK_RESULTS.group)
+            | {"apiVersions": ["*"]}
+        ],
+        "matchConditions": build_named_cel_expressions({"of-a-delegate": _WRITTEN_BY_DELEGATE}),
+        "failurePolicy": "Fail",
+    }
+    return [evictions, results]
+
+
+def _build_query_webhook(
+    at: WebhookUrl | WebhookService, ca_bundle: bytes, keys: Keys, secret: str
+) -> Json:
+    """Build the webhook that answers PlacementQueries.
+
+    Its failure policy must be `Ignore`. With `Fail`, the API server's error message would show the
+    secret path to the user. Without a secret, a Service gets no path at all, so that applying the
+    manifests again keeps a path that was added later.
+    """
+    webhook = _build_webhook(QUERIES_WEBHOOK, at, ca_bundle, keys, f"{QUERIES_PATH}/{secret}")
+    if not secret:
+        cast(dict[str, Json], webhook["clientConfig"]).get("service", {}).pop("path", None)
+    return webhook | {
+        "rules": [build_query_rule(keys)],
+        "namespaceSelector": {},
+        "matchConditions": build_named_cel_expressions(QUERY_CONDITIONS),
+        "timeoutSeconds": QUERY_TIMEOUT_S,
+    }
+
+
 def _build_webhook(
     name: str, at: WebhookUrl | WebhookService, ca_bundle: bytes, keys: Keys, path: str
 ) -> Json:
@@ -303,21 +342,48 @@ def _build_webhook(
 
 
 def list_registered_webhook_paths(configuration: Mapping[str, object]) -> frozenset[str]:
-    """Return the URL paths of all webhooks in a MutatingWebhookConfiguration."""
-    hooks = cast(list[Json], configuration.get("webhooks") or [])
-    clients = [cast(Json, entry.get("clientConfig") or {}) for entry in hooks]
-    return frozenset(
+    """Return the URL paths in a MutatingWebhookConfiguration that agents may serve.
+
+    The path for queries is left out unless it has a valid secret. Without that secret, any client
+    could claim to be the API server and read about any namespace.
+    """
+    secret = find_query_path_secret(configuration)
+    query_paths = [f"{QUERIES_PATH}/{secret}"] if secret else []
+    return frozenset([*_list_paths(configuration, for_queries=False), *query_paths])
+
+
+def _list_paths(configuration: Mapping[str, object], *, for_queries: bool) -> list[str]:
+    """Return the URL path of the webhook for queries, or the paths of all other webhooks."""
+    clients = [
+        cast(Json, hook.get("clientConfig") or {})
+        for hook in cast(list[Json], configuration.get("webhooks") or [])
+        if str(hook.get("name")).startswith(f"{QUERIES_WEBHOOK}.") is for_queries
+    ]
+    return [
         str(cast(Json, entry["service"]).get("path", ""))
         if entry.get("service")
         else urlsplit(str(entry.get("url", ""))).path
         for entry in clients
-    )
+    ]
 
 
 def find_webhook_path_secret(configuration: Mapping[str, object]) -> str:
-    """Return the secret token that ends every webhook's URL path, or "" if the tokens differ."""
-    secrets = {path[1:].partition("/")[2] for path in list_registered_webhook_paths(configuration)}
+    """Return the secret that ends all paths except the path for queries, or "" if they differ."""
+    paths = _list_paths(configuration, for_queries=False)
+    secrets = {path[1:].partition("/")[2] for path in paths}
     return secrets.pop() if len(secrets) == 1 else ""
+
+
+def find_query_path_secret(configuration: Mapping[str, object]) -> str:
+    """Return the secret that ends the path for queries, or "" if that path has no valid secret.
+
+    A valid secret is long enough that it cannot be guessed, and no other webhook uses it.
+    """
+    path = next(iter(_list_paths(configuration, for_queries=True)), "")
+    prefix, _, secret = path.rpartition("/")
+    is_shared = any(secret in other for other in _list_paths(configuration, for_queries=False))
+    is_valid = prefix == QUERIES_PATH and len(secret) >= _MIN_QUERY_SECRET_LENGTH and not is_shared
+    return secret if is_valid else ""
 
 
 def find_fallback_cluster(configuration: Mapping[str, object]) -> str:

@@ -8,7 +8,10 @@ from mcs.errors import Forbidden
 from mcs.kubernetes.admission.registration import (
     SECRET_PATHS_ANNOTATION,
     WEBHOOK,
+    WebhookService,
     WebhookUrl,
+    build_webhook_configuration,
+    find_query_path_secret,
     find_webhook_path_secret,
     list_registered_webhook_paths,
 )
@@ -80,9 +83,12 @@ async def test_the_webhook_configuration_is_updated_after_drift_or_a_ca_change()
     await registration(at).ensure_webhook(b"PEM")
 
     after = await at.read(WEBHOOKS, WEBHOOK)
-    new, old = map(find_webhook_path_secret, (after, before))
-    assert new != old
-    assert json.loads(json.dumps(after["webhooks"]).replace(new, old)) == before["webhooks"]
+    text = json.dumps(after["webhooks"])
+    for find_secret in (find_webhook_path_secret, find_query_path_secret):
+        new, old = map(find_secret, (after, before))
+        assert new != old
+        text = text.replace(new, old)
+    assert json.loads(text) == before["webhooks"]
     assert after["metadata"]["labels"] == {"mine": "x"}
     await registration(at).ensure_webhook(b"NEW")
     hook, *_ = (await at.read(WEBHOOKS, WEBHOOK))["webhooks"]
@@ -138,9 +144,7 @@ async def reset(at):
     hooks = (await registered(at))["webhooks"]
     for hook in hooks:
         url = hook["clientConfig"]["url"]
-        hook["clientConfig"]["url"] = url.removesuffix(
-            "/" + find_webhook_path_secret(await registered(at))
-        )
+        hook["clientConfig"]["url"] = url.rpartition("/")[0]
     await at.patch(WEBHOOKS, WEBHOOK, {"webhooks": hooks})
 
 
@@ -153,7 +157,7 @@ async def test_webhooks_are_served_only_on_unguessable_paths():
 
     assert {path.rpartition("/")[0] for path in paths} == {
         *("/mutate", "/children", "/elect-jobs", "/elect-all"),
-        *("/workloads", "/hints", "/evict", "/results"),
+        *("/workloads", "/hints", "/evict", "/results", "/queries"),
     }
     assert len(find_webhook_path_secret(await registered(at))) == 32
     assert all([await served.is_registered(path) for path in paths])
@@ -188,6 +192,40 @@ async def test_a_reapplied_webhook_configuration_works_at_once_and_then_gets_a_n
     assert all([await agent.is_registered(path) for path in new])
     await agent.ensure_webhook(b"PEM")
     assert not await agent.is_registered("/evict")
+
+
+@pytest.mark.parametrize(
+    "path", ["", "/queries", "/queries/", "/queries/short", "/queries/{shared}"]
+)
+async def test_queries_are_served_only_on_a_path_with_a_long_secret_of_its_own(path):
+    at = cluster()
+    await registration(at).ensure_webhook(b"PEM")
+    configuration = await registered(at)
+    path = path.format(shared=find_webhook_path_secret(configuration))
+    configuration["webhooks"][-1]["clientConfig"]["url"] = f"https://a{path}"
+    await at.patch(WEBHOOKS, WEBHOOK, {"webhooks": configuration["webhooks"]})
+
+    assert not await registration(at, writes=False).is_registered(path)
+
+    await registration(at).ensure_webhook(b"PEM")
+    repaired = await registered(at)
+    secret = find_query_path_secret(repaired)
+    assert await registration(at, writes=False).is_registered(f"/queries/{secret}")
+    assert find_webhook_path_secret(repaired) == find_webhook_path_secret(configuration)
+
+
+@pytest.mark.parametrize("secret", ["", "5" * 32])
+async def test_with_cert_manager_an_agent_is_ready_with_or_without_a_path_for_queries(secret):
+    at, service = cluster(), WebhookService(namespace="mcs-system", name="mcs-agent")
+    manifest = build_webhook_configuration(service, b"PEM", Keys(), query_secret=secret)
+    await at.create(WEBHOOKS, manifest)
+    agent = WebhookRegistration(at, Keys(), StillClock(), at=service, writes=False)
+
+    await agent.ensure_webhook(b"PEM")
+
+    assert await agent.is_registered("/mutate")
+    assert not await agent.is_registered("/queries")
+    assert await agent.is_registered(f"/queries/{secret}") is bool(secret)
 
 
 async def test_concurrent_requests_for_unknown_paths_share_one_read_of_the_webhook_configuration():

@@ -22,6 +22,13 @@ def test_a_certificate_that_was_not_renewed_is_a_warning():
     )
 
 
+def test_a_webhook_for_queries_without_a_secret_path_is_reported():
+    found = problems(joined(), webhook=WebhookFacts(lacks_query_secret=True))
+
+    assert list(found) == ["webhook-queries"]
+    assert found["webhook-queries"].warning
+
+
 def test_a_webhook_timeout_suggests_opening_the_firewall():
     late = 'failed calling webhook "pods.x": Post "https://agent/mutate": context deadline exceeded'
     results = run_checks(CLUSTER_CHECKS, facts(joined(), election_problem=late), "c1")

@@ -1470,4 +1470,41 @@ spec:
     name: mcs
     parameterNotFoundAction: Deny
 {{- end }}
+{{- if has "source" .Values.agent.roles }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-queries
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups:
+      - {{ .Values.domain | quote }}
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [placementqueries]
+      scope: Cluster
+  matchConditions: []
+  variables: []
+  validations:
+  - expression: request.?dryRun.orValue(false)
+    message: a PlacementQuery cannot be stored. Use `kubectl mcs`, which sends it as a dry run
+    reason: Forbidden
+  - expression: authorizer.group('').resource('pods').namespace(object.spec.podNamespace).check('list').allowed()
+    message: a PlacementQuery needs permission to list the pods that it is about
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-queries
+spec:
+  policyName: mcs-queries
+  validationActions: [Deny]
+{{- end }}
 {{- end }}

@@ -441,4 +441,54 @@ spec:
         - rule: self.metadata.name == 'default'
           message: a cluster has one TenancyPolicy, which must be named default
 {{- end }}
+{{- if has "source" .Values.agent.roles }}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: placementqueries.{{ .Values.domain }}
+spec:
+  group: {{ .Values.domain | quote }}
+  scope: Cluster
+  names:
+    kind: PlacementQuery
+    plural: placementqueries
+    singular: placementquery
+  versions:
+  - name: v1
+    served: true
+    storage: true
+    schema:
+      openAPIV3Schema:
+        type: object
+        description: A question about pods, which `kubectl mcs` sends as a dry run. A PlacementQuery is
+          never stored.
+        required: [spec]
+        properties:
+          spec:
+            type: object
+            properties:
+              podNamespace:
+                type: string
+                description: The namespace that the query is about. Empty means all namespaces.
+              command:
+                type: string
+                description: The type of the query.
+              arguments:
+                type: string
+                description: The encoded arguments of the query.
+            required: [podNamespace, command]
+          status:
+            type: object
+            properties:
+              answer:
+                type: string
+                description: The encoded answer, if the query succeeded.
+              reason:
+                type: string
+                description: The type of the error, if the query failed.
+              message:
+                type: string
+                description: The error message, if the query failed.
+{{- end }}
 {{- end }}

@@ -386,6 +386,31 @@ subjects:
   name: mcs-agent
   namespace: {{ .Release.Namespace | quote }}
 {{- end }}
+{{- if has "source" .Values.agent.roles }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: mcs-queries
+rules:
+- apiGroups:
+  - {{ .Values.domain | quote }}
+  resources: [placementqueries]
+  verbs: [create]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: mcs-queries
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: mcs-queries
+subjects:
+- apiGroup: rbac.authorization.k8s.io
+  kind: Group
+  name: system:authenticated
+{{- end }}
 {{- if not .Values.agent.foreignCertificate }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -447,4 +447,32 @@ webhooks:
     expression: object.metadata.?labels['workflows.argoproj.io/controller-instanceid'].orValue('') ==
       'mcs'
 {{- end }}
+{{- if has "source" .Values.agent.roles }}
+- name: queries.{{ .Values.domain }}
+  clientConfig:
+    service:
+      namespace: {{ .Release.Namespace | quote }}
+      name: mcs-agent
+      port: 443
+  namespaceSelector: {}
+  objectSelector: {}
+  matchPolicy: Equivalent
+  timeoutSeconds: 30
+  failurePolicy: Ignore
+  reinvocationPolicy: Never
+  sideEffects: None
+  admissionReviewVersions: [v1]
+  rules:
+  - apiGroups:
+    - {{ .Values.domain | quote }}
+    apiVersions: [v1]
+    operations: [CREATE]
+    resources: [placementqueries]
+    scope: Cluster
+  matchConditions:
+  - name: dry-run
+    expression: request.?dryRun.orValue(false)
+  - name: may-list-pods
+    expression: authorizer.group('').resource('pods').namespace(object.spec.podNamespace).check('list').allowed()
+{{- end }}
 {{- end }}

@@ -12,7 +12,12 @@ from mcs.deployment.permissions import WEBHOOK_SECRET
 from mcs.deployment.workloads import RESTRICTED_CONTAINER_CONTEXT, RESTRICTED_POD_CONTEXT
 from mcs.errors import ClusterError, Forbidden, Invalid, NotFound
 from mcs.install.checks.cluster_facts import PodRejection, WebhookFacts
-from mcs.kubernetes.admission.registration import WEBHOOK, build_webhook_drift_patch
+from mcs.kubernetes.admission.registration import (
+    QUERIES_WEBHOOK,
+    WEBHOOK,
+    build_webhook_drift_patch,
+    find_query_path_secret,
+)
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import CA, CERTIFICATE, PODS, SECRETS, WEBHOOKS, Pod
 from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES, SERVICE_NAME_LABEL
@@ -71,6 +76,7 @@ async def read_webhook_facts(
     )
     bundles = [_decode_base64(each.get("caBundle")) for each in clients]
     ca = data.get(CA, b"")
+    has_queries = any(str(each.get("name")).startswith(f"{QUERIES_WEBHOOK}.") for each in hooks)
     return WebhookFacts(
         differs=build_webhook_drift_patch(_get_expected_rules(expected_objects), configuration)
         is not None,
@@ -78,6 +84,7 @@ async def read_webhook_facts(
         days_until_expiry=days_until_expiry(data[CERTIFICATE]) if data.get(CERTIFICATE) else None,
         service=service.get("name", ""),
         endpoints=endpoints,
+        lacks_query_secret=has_queries and not find_query_path_secret(configuration),
     )
 
 

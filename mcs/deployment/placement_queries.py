@@ -1,0 +1,61 @@
+"""The objects that let the users of a source cluster query mcs with only their kubeconfig."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from mcs.deployment.delegate_sets import build_crd
+from mcs.deployment.permissions import RBAC_GROUP
+from mcs.deployment.rbac import build_role_with_binding
+from mcs.kubernetes.admission.placement_queries import (
+    QUERY_PLURAL,
+    build_query_policy,
+    get_placement_query_kind,
+)
+from mcs.kubernetes.json_data import Json
+from mcs.names import Keys
+
+QUERIES_ROLE: Final = "mcs-queries"
+
+
+def build_placement_query_objects(keys: Keys) -> list[Json]:
+    """Build the PlacementQuery CRD, its admission policy, and the role that lets users query.
+
+    The role comes last, so that the policy exists before any user can create a PlacementQuery.
+    """
+    rule: Json = {"apiGroups": [keys.domain], "resources": [QUERY_PLURAL], "verbs": ["create"]}
+    everyone: Json = {"apiGroup": RBAC_GROUP, "kind": "Group", "name": "system:authenticated"}
+    return [
+        _build_placement_query_crd(keys),
+        *build_query_policy(keys),
+        *build_role_with_binding(QUERIES_ROLE, [rule], everyone),
+    ]
+
+
+def _build_placement_query_crd(keys: Keys) -> Json:
+    spec = {
+        "podNamespace": "The namespace that the query is about. Empty means all namespaces.",
+        "command": "The type of the query.",
+        "arguments": "The encoded arguments of the query.",
+    }
+    status = {
+        "answer": "The encoded answer, if the query succeeded.",
+        "reason": "The type of the error, if the query failed.",
+        "message": "The error message, if the query failed.",
+    }
+    schema: Json = {
+        "type": "object",
+        "description": "A question about pods, which `kubectl mcs` sends as a dry run. "
+        "A PlacementQuery is never stored.",
+        "required": ["spec"],
+        "properties": {
+            "spec": _build_object_of_strings(spec) | {"required": ["podNamespace", "command"]},
+            "status": _build_object_of_strings(status),
+        },
+    }
+    return build_crd(get_placement_query_kind(keys), schema)
+
+
+def _build_object_of_strings(descriptions: dict[str, str]) -> Json:
+    fields = {name: {"type": "string", "description": text} for name, text in descriptions.items()}
+    return {"type": "object", "properties": fields}
