@@ -25,6 +25,11 @@ settings.load_profile("mcs")
 for name in ("COLUMNS", "LINES"):
     os.environ.pop(name, None)
 
+# A command without NATS credentials sends its query to the current cluster, which must never be a
+# real cluster of the person who runs the tests.
+os.environ["KUBECONFIG"] = "/nonexistent/kubeconfig"
+os.environ.pop("KUBERNETES_SERVICE_HOST", None)
+
 # The tests start hundreds of mcs processes. Without a bytecode cache, each of them would compile
 # the whole package again, and each worker would compile all tests.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)

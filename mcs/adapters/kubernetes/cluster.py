@@ -17,6 +17,7 @@ import msgspec
 
 from mcs.adapters.kubernetes.configuration import JSON, open_api_server_client
 from mcs.adapters.kubernetes.decoding import get_decoder
+from mcs.adapters.kubernetes.login import Headers
 from mcs.adapters.kubernetes.transport import CONNECTIONS, ApiServerTransport
 from mcs.adapters.kubernetes.watch import WATCH_TIMEOUT_S, get_idle_timeout_s, read_watch_events
 from mcs.errors import Expired, Invalid
@@ -194,17 +195,22 @@ class KubernetesCluster(ApiServerTransport):
 
 
 async def connect(
-    kubeconfig: str | None = None, context: str | None = None, *, connections: int = CONNECTIONS
+    kubeconfig: str | None = None,
+    context: str | None = None,
+    *,
+    connections: int = CONNECTIONS,
+    impersonation: Headers = (),
 ) -> KubernetesCluster:
     """Create a client for the API server of a kubeconfig context.
 
     Omitted arguments default to the kubeconfig and the context that kubectl would use. No request
-    is sent yet. The caller must close the client.
+    is sent yet. The caller must close the client. `impersonation` is explained in
+    `open_api_server_client`.
 
     Raises:
         BadSettings: The kubeconfig or the context is missing or invalid.
     """
-    reopen_client = partial(open_api_server_client, kubeconfig, context)
+    reopen_client = partial(open_api_server_client, kubeconfig, context, impersonation)
     return KubernetesCluster(await reopen_client(), reopen_client, connections)
 
 

@@ -145,12 +145,15 @@ class ApiServerClient(ApiClient):
         return (("Authorization", token), *self._impersonation) if token else self._impersonation
 
 
-async def open_api_server_client(kubeconfig: str | None, context: str | None) -> ApiServerClient:
+async def open_api_server_client(
+    kubeconfig: str | None, context: str | None, impersonation: Headers = ()
+) -> ApiServerClient:
     """Create an API server client from a kubeconfig or from the pod's service account.
 
     Without an explicit kubeconfig, this uses `KUBECONFIG` or else `~/.kube/config`, like kubectl.
     In a pod that has neither, it uses the service account. No request is sent to the API server.
-    The caller must close the client.
+    The caller must close the client. The headers in `impersonation` replace any impersonation that
+    the kubeconfig specifies.
 
     Raises:
         BadSettings: The kubeconfig or the context does not exist, or the credentials are invalid.
@@ -162,7 +165,7 @@ async def open_api_server_client(kubeconfig: str | None, context: str | None) ->
     # as those of Amazon EKS. Turn it off to accept the same certificates as kubectl.
     configuration.disable_strict_ssl_verification = True
     if in_pod and not files.list_names("contexts"):
-        return _create_in_cluster_client(configuration)
+        return _create_in_cluster_client(configuration, impersonation)
     if not files.paths:
         raise BadSettings(
             f"no kubeconfig found at {_resolve_paths(kubeconfig)}; pass --kubeconfig FILE (and "
@@ -172,7 +175,7 @@ async def open_api_server_client(kubeconfig: str | None, context: str | None) ->
     try:
         await login.load_and_set(configuration)
         proxy = find_network_proxy(str(configuration.host), configuration.proxy)
-        return ApiServerClient(configuration, proxy, login.impersonation)
+        return ApiServerClient(configuration, proxy, impersonation or login.impersonation)
     except (OSError, ValueError) as error:
         source = f"kubeconfig {os.pathsep.join(files.paths)}"
         raise BadSettings(
@@ -215,13 +218,15 @@ def _resolve_paths(kubeconfig: str | None) -> str:
     return kubeconfig or os.environ.get("KUBECONFIG") or "~/.kube/config"
 
 
-def _create_in_cluster_client(configuration: Configuration) -> ApiServerClient:
+def _create_in_cluster_client(
+    configuration: Configuration, impersonation: Headers
+) -> ApiServerClient:
     try:
         incluster_config.load_incluster_config(configuration)
         # Create the client without a network proxy, even if HTTPS_PROXY or a similar variable is
         # set. Some platforms set these variables in every pod, although their network proxy cannot
         # reach the cluster's own API server.
-        return ApiServerClient(configuration)
+        return ApiServerClient(configuration, impersonation=impersonation)
     except (ConfigException, OSError) as error:
         raise BadSettings(
             f"mcs seems to run in a pod, but its service account cannot be used: {error} Set "

@@ -61,7 +61,7 @@ class KubeconfigAuthenticator(KubeConfigLoader):
         self._server: ConfigNode = self._cluster  # type: ignore[assignment] # the library declares None
         self._source = f"kubeconfig {(self._user or self._server).path}"
         self._server.value["server"] = _get_server_url(self._server, user)
-        self.impersonation = _build_impersonation_headers(user)
+        self.impersonation = build_impersonation_headers(user)
         # As in kubectl, static credentials take precedence over an auth provider or a plugin.
         if user.keys() & {"token", "tokenFile", "username", "password"}:
             self.provider = None
@@ -210,7 +210,7 @@ def _get_server_url(cluster: ConfigNode, user: Mapping[str, Any]) -> str:
     return url
 
 
-def _build_impersonation_headers(user: Mapping[str, Any]) -> Headers:
+def build_impersonation_headers(user: Mapping[str, Any]) -> Headers:
     """Return the impersonation headers for a kubeconfig user, with extra keys percent-encoded."""
     if "as" not in user:
         return ()
