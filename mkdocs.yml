@@ -70,6 +70,7 @@ nav:
   - Running workloads:
       - workloads/README.md
       - workloads/jobs-and-deployments.md
+      - workloads/kubectl-mcs.md
       - workloads/gpus.md
       - workloads/runtime-classes.md
       - workloads/choose-clusters.md

@@ -277,7 +277,9 @@ def test_the_gitops_ignore_rules_cover_every_webhook_path_that_the_chart_specifi
     configuration = found["MutatingWebhookConfiguration", None, "mcs-elected-pods"]
     clients = [each["clientConfig"] for each in configuration["webhooks"]]
 
-    assert all("path" in each["service"] and "caBundle" not in each for each in clients)
+    # The last webhook answers queries, and gets its path from an administrator.
+    assert all("path" in each["service"] for each in clients[:-1])
+    assert not any("caBundle" in each for each in clients)
     for target in (argo, flux["target"]):
         assert target["kind"] == "MutatingWebhookConfiguration"
         assert target["name"] == "mcs-elected-pods"
