@@ -6,6 +6,12 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from mcs.commands.cli_support.cluster_access import (
+    kubeconfig_options,
+    pop_cluster_access,
+    refuse_log_only_options,
+    run_cluster_query,
+)
 from mcs.commands.cli_support.name_completion import source_option
 from mcs.commands.cli_support.namespaces import resolve_namespace
 from mcs.commands.cli_support.options import (
@@ -19,6 +25,9 @@ from mcs.commands.cli_support.output_formats import DATA_FORMATS, output_option
 from mcs.errors import BadSettings
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mcs.app.log_source import LogSource
     from mcs.planning.ask.report import AskReport
     from mcs.query.history import History
 
@@ -102,6 +111,7 @@ def _refuse_kustomization(
 @source_option
 @at_option
 @output_option()
+@kubeconfig_options
 @reading_options
 def ask(
     *,
@@ -120,18 +130,58 @@ def ask(
     The input can be anything that `kubectl apply --filename` reads from files. If a pod would not
     start, the output gives the reason for each cluster. The command changes neither the event log
     nor any cluster.
+
+    Without NATS credentials, the command uses your kubeconfig. You then need permission to list the
+    pods in the namespace of the manifest.
     """
     from mcs.commands.cli_support.manifest_files import read_manifest_files
     from mcs.commands.cli_support.output import create_console, echo_data
+    from mcs.commands.cli_support.queries import validate_point_in_time_options
+    from mcs.planning.ask.report import render_ask_report
+
+    access = pop_cluster_access(options)
+    validate_point_in_time_options(at)
+    arguments: dict[str, Any] = {
+        "at": at,
+        "assume_elected": assume_elected,
+        "podless_kinds": podless_kinds,
+    }
+    if access is None:
+        source = pop_log_source(options)
+        documents = read_manifest_files(files, recursive=recursive)
+        namespace = resolve_namespace(namespace)
+        report = _simulate_on_log(source, documents, namespace, cluster, **arguments)
+    else:
+        refuse_log_only_options({"--cluster": cluster})
+        documents = read_manifest_files(files, recursive=recursive)
+        namespace = namespace or access.namespace
+        report = run_cluster_query(
+            access, lambda client: client.ask(documents, namespace=namespace, **arguments)
+        )
+    if output in DATA_FORMATS:
+        echo_data(report.data, output)
+    else:
+        create_console().print(render_ask_report(report))
+    if code := _EXIT_CODES.get(report.answer):
+        raise click.exceptions.Exit(code)
+
+
+def _simulate_on_log(
+    source: LogSource,
+    documents: Sequence[object],
+    namespace: str,
+    cluster: str,
+    *,
+    at: str,
+    assume_elected: bool,
+    podless_kinds: Sequence[str],
+) -> AskReport:
+    """Read the event log, and run the dry run in this process."""
     from mcs.commands.cli_support.progress import QueryProgressDisplay
-    from mcs.commands.cli_support.queries import run_query, validate_point_in_time_options
-    from mcs.planning.ask.report import build_ask_report, render_ask_report
+    from mcs.commands.cli_support.queries import run_query
+    from mcs.planning.ask.report import build_ask_report
     from mcs.query.ask import discover_pods, simulate_pods
 
-    source = pop_log_source(options)
-    validate_point_in_time_options(at)
-    namespace = resolve_namespace(namespace)
-    documents = read_manifest_files(files, recursive=recursive)
     with QueryProgressDisplay() as progress:
         # An invalid manifest is rejected before the command connects to the log.
         contents = discover_pods(documents, namespace, podless_kinds, progress)
@@ -146,10 +196,4 @@ def ask(
             )
             return build_ask_report(result)
 
-        report = run_query(source, simulate, progress=progress)
-    if output in DATA_FORMATS:
-        echo_data(report.data, output)
-    else:
-        create_console().print(render_ask_report(report))
-    if code := _EXIT_CODES.get(report.answer):
-        raise click.exceptions.Exit(code)
+        return run_query(source, simulate, progress=progress)

@@ -18,6 +18,7 @@ from mcs.query.audit.export import copy_log_to_archive
 from mcs.runtime.timestamps import format_metav1_time
 from tests.docs.pages import blocks
 from tests.log_builder import World, delegate, node, proxy
+from tests.query.scoped.tenants import RecordingClient
 from tests.stored_log import StoredLog
 
 PAGE = "workloads/check-capacity.md"
@@ -180,6 +181,23 @@ def test_the_default_namespace_is_that_of_the_kubeconfig_context(ask, monkeypatc
         return json.loads(text)[0]["namespace"]
 
     assert (find_namespace(), find_namespace("-n", "web")) == ("ml", "web")
+
+
+@pytest.mark.parametrize("output", ["table", "json"])
+def test_a_kubeconfig_gives_the_same_output_and_exit_code_as_the_log(
+    ask, capsys, monkeypatch, tmp_path, output
+):
+    expected = ask(JOB.format(pods=4, cpu=2), "-o", output)
+    client = RecordingClient(two_clusters())
+    monkeypatch.setattr(
+        "mcs.commands.ask.run_cluster_query", lambda _, query: asyncio.run(query(client))
+    )
+
+    with pytest.raises(SystemExit) as end:
+        cli.main(["ask", "-f", str(tmp_path / "job.yaml"), "--context", "dev", "-o", output])
+
+    assert (end.value.code, *capsys.readouterr()) == expected
+    assert [each.namespace for each in client.requests] == ["default"]
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-8"])
