@@ -2,11 +2,12 @@
 import { html } from "../lit-html.js";
 import { renderIcon } from "./icons.js";
 
-// Render a row of buttons, of which one is selected.
+// Render a row of buttons. `selected` is the value of the pressed button, or a list of values.
 export function renderSegments({ label, options, selected, onSelect }) {
   return html`<div class="segments" role="group" aria-label=${label}>
     ${options.map(([value, text]) => html`
-      <button type="button" data-key="${label} ${value}" aria-pressed=${value === selected}
+      <button type="button" data-key="${label} ${value}"
+        aria-pressed=${[selected].flat().includes(value)}
         @click=${() => onSelect(value)}>${text}</button>`)}
   </div>`;
 }

@@ -59,5 +59,8 @@ export const renderEmpty = (title, hint) => html`<div class="placeholder">
 export const renderLoading = (text = "Loading…") => html`
   <div class="placeholder loading"><span class="spinner"></span>${text}</div>`;
 
+export const renderNotice = (tone, text) => html`
+  <p class="notice tone-${tone}">${renderIcon("warning")}<span>${text}</span></p>`;
+
 export const renderError = (text) => html`
   <p class="notice tone-bad" role="alert">${renderIcon("warning")}<span>${text}</span></p>`;

@@ -9,7 +9,7 @@ const TONES = new Map([
   ["SchedulingGated", "pending"],
   ["SchedulingDisabled", "pending"],
   ["Cordoned", "pending"],
-  ["Draining", "pending"],
+  ["Removing", "pending"],
   ["Failed", "bad"],
   ["Lost", "bad"],
   ["NotReady", "bad"],

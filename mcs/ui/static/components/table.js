@@ -5,6 +5,7 @@
 //   render(row)      The content of a cell.
 //   sortKey          The name by which the column is sorted, if it is sortable.
 //   descendingFirst  Whether the first click sorts in descending order. Numeric columns do.
+//   isReversed       Whether the shown values grow as the sort key shrinks, as an age does.
 //   value(row)       The value to compare, for tables that `sortRows` sorts in the browser.
 //   numeric          Whether the cells are aligned to the right.
 //   prose            Whether the cells contain sentences, which may always wrap.
@@ -27,7 +28,8 @@ function renderHeading(column, sort, onSort) {
   if (!sortKey || !onSort) {
     return html`<th role="columnheader" scope="col" class=${getCellClass(column)}>${label}</th>`;
   }
-  const [ascending, descending] = [sortKey, `-${sortKey}`];
+  const orders = [sortKey, `-${sortKey}`];
+  const [ascending, descending] = column.isReversed ? orders.reverse() : orders;
   const direction = (sort === ascending && "ascending") || (sort === descending && "descending");
   const firstOrder = (column.descendingFirst ?? column.numeric) ? descending : ascending;
   const reversedOrder = sort === ascending ? descending : ascending;

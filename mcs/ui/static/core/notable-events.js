@@ -21,11 +21,12 @@ function listClusterEvents(marks, mergeMs) {
       last.ms = ms;
       if (!last.clusters.includes(cluster)) last.clusters.push(cluster);
     } else {
-      groups.push({ ms, change, clusters: [cluster] });
+      groups.push({ startMs: ms, ms, change, clusters: [cluster] });
     }
   }
   return groups.map((group) => ({
     ms: group.ms,
+    startMs: group.startMs,
     kind: "cluster",
     tone: /lost/.test(group.change) ? "bad" : "neutral",
     text: describeChange(group),

@@ -4,7 +4,7 @@ import { route } from "./router.js";
 
 // Return the names of the resources: CPU, memory, and then the accelerators.
 export function listResources(snapshot) {
-  return sortResources((snapshot.resources ?? []).map((summary) => summary.name));
+  return sortResources(snapshot.resources.map((summary) => summary.name));
 }
 
 // The scarcest resource when the user opened the page. It is remembered, because the meters would
@@ -13,11 +13,16 @@ let defaultResource = null;
 
 // Return the resource that the user has selected, or else the scarcest resource.
 export function getSelectedResource(snapshot) {
-  const summaries = snapshot.resources ?? [];
+  const summaries = snapshot.resources;
   const exists = (name) => summaries.some((summary) => summary.name === name);
   if (exists(route.resource)) return route.resource;
   if (!exists(defaultResource)) {
     defaultResource = summaries.find((summary) => summary.allocatable)?.name ?? null;
   }
   return defaultResource ?? "cpu";
+}
+
+// Return the names of the resources that a cluster or a node has.
+export function listOfferedResources({ allocatable }) {
+  return sortResources(Object.keys(allocatable).filter((name) => allocatable[name]));
 }

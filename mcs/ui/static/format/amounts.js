@@ -65,13 +65,16 @@ export function formatAmount(name, amount) {
   return formatNumber(amount / size) + suffix;
 }
 
-// Format a part of a total: "3 of 80", "12 of 60 GiB" or "512 GiB of 2 TiB".
-export function formatShare(name, part, whole) {
+// Format a part and its total. The part has a unit only if it differs from that of the total.
+export function formatShareParts(name, part, whole) {
   const unit = chooseUnit(name, whole);
   const hasSameUnit = chooseUnit(name, part).size === unit.size;
   const partText = hasSameUnit ? formatNumber(part / unit.size) : formatAmount(name, part);
-  return `${partText} of ${formatAmount(name, whole)}`;
+  return [partText, formatAmount(name, whole)];
 }
+
+// Format a part of a total: "3 of 80", "12 of 60 GiB" or "512 GiB of 2 TiB".
+export const formatShare = (name, part, whole) => formatShareParts(name, part, whole).join(" of ");
 
 // Format an amount so that it is clear without a label: "1.5 cores", "60 GiB" or "8 GPUs".
 export function formatQuantity(name, amount) {

@@ -9,9 +9,10 @@ import { getSnapshot, getTimeError } from "../core/selected-time.js";
 import { renderTimeline } from "../timeline/timeline.js";
 import { renderPodDetails } from "../views/pod-details.js";
 import { focusMainHeading, preserveFocus } from "./focus.js";
-import { renderHeader, renderNotice } from "./header.js";
+import { renderBanner, renderHeader } from "./header.js";
 import { renderHelp } from "./help.js";
 import { renderNavigation } from "./navigation.js";
+import { updateTooltip } from "./tooltip.js";
 import { VIEWS } from "./views.js";
 
 const closePodDetails = () => navigate({ pod: null });
@@ -63,7 +64,7 @@ export function drawApp() {
     </button>
     ${renderNavigation(snapshot)}
     <div class="workspace">
-      <header class="top-bar">${renderHeader(snapshot)}${renderNotice()}</header>
+      <header class="top-bar">${renderHeader(snapshot)}${renderBanner()}</header>
       <main class="stack">${renderView(view, snapshot)}</main>
       ${pod && live.snapshot ? renderDrawer(pod) : nothing}
       <footer class="timeline-bar">${live.snapshot ? renderTimeline() : nothing}</footer>
@@ -72,6 +73,7 @@ export function drawApp() {
   preserveFocus(() => render(page, document.body));
   updateTitle(view, pod);
   fitTables();
+  updateTooltip();
   // Observing the same element again has no effect.
   document.querySelectorAll(".top-bar, .timeline-bar").forEach((bar) => barObserver.observe(bar));
 }

@@ -60,7 +60,7 @@ function getNotice() {
 }
 
 // The element exists even without a notice, because screen readers announce only its changes.
-export function renderNotice() {
+export function renderBanner() {
   const { tone, text } = getNotice();
   return html`<p class="banner tone-${tone}" role="status">${text || nothing}</p>`;
 }

@@ -2,7 +2,7 @@
 import { html, nothing } from "../lit-html.js";
 import { renderIcon } from "../components/icons.js";
 import { linkToView, route } from "../core/router.js";
-import { formatNumber, sum } from "../format/amounts.js";
+import { formatNumber } from "../format/amounts.js";
 import { getVersion } from "./help.js";
 import { VIEWS } from "./views.js";
 
@@ -16,8 +16,8 @@ const LOGO = html`<svg class="logo" viewBox="0 0 24 24" aria-hidden="true">
 // screen readers skip them here.
 function renderAlertCount(view, snapshot) {
   const alerts = {
-    pods: ["pending", "pending", sum(snapshot.waiting.map((group) => group.count))],
-    clusters: ["bad", "lost", snapshot.clusters.filter(({ row }) => row?.status === "Lost").length],
+    pods: ["pending", "pending", snapshot.statuses.Pending],
+    clusters: ["bad", "lost", snapshot.clusters.filter(({ row }) => row.status === "Lost").length],
   };
   const [tone, status, count] = alerts[view.name] ?? [];
   if (!count) return nothing;

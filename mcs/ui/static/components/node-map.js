@@ -1,0 +1,91 @@
+// The nodes of a cluster as tiles of equal size. Each tile is filled with the used share of one
+// resource, and links to its node. The map is one stop for the Tab key, and the arrow keys move
+// between its tiles.
+import { html, nothing } from "../lit-html.js";
+import { linkToCluster, linkToNode } from "../core/router.js";
+import { formatAmount, formatCount, formatShare, getResourceLabel } from "../format/amounts.js";
+
+// The largest numbers of tiles that still fit in the large and in the medium size.
+const MAX_LARGE_TILES = 48;
+const MAX_MEDIUM_TILES = 300;
+
+// Return the cells of a cluster that have a resource. A cell is one node, or several nodes with
+// consecutive names if the federation has thousands of nodes.
+export function listCells(cluster, resource) {
+  return cluster.cells.filter((cell) => cell.resources[resource]?.[0]);
+}
+
+function describeCell(cell, resource) {
+  const [allocatable, , free] = cell.resources[resource];
+  const name = cell.nodes === 1 ? cell.node : `${cell.nodes} nodes, starting at ${cell.node}`;
+  const share = `${formatShare(resource, free, allocatable)} ${getResourceLabel(resource)} free`;
+  return `${name}: ${share}, ${formatCount(cell.pods, "pod")}`;
+}
+
+// Remove the common prefix of the names, up to its last "-" or ".".
+function shortenNames(names) {
+  let prefix = names[0];
+  for (const name of names) {
+    while (!name.startsWith(prefix)) prefix = prefix.slice(0, -1);
+  }
+  const start = names.length > 1 ? prefix.search(/[^-.]*$/) : 0;
+  return names.map((name) => name.slice(start));
+}
+
+function moveFocus(event) {
+  const tiles = [...event.currentTarget.children];
+  const index = tiles.indexOf(event.target);
+  const columns = tiles.filter((tile) => tile.offsetTop === tiles[0].offsetTop).length;
+  const target = {
+    ArrowLeft: index - 1,
+    ArrowRight: index + 1,
+    ArrowUp: index - columns,
+    ArrowDown: index + columns,
+    Home: 0,
+    End: tiles.length - 1,
+  }[event.key];
+  if (target === undefined || event.altKey || event.metaKey) return;
+  event.preventDefault();
+  tiles[target]?.focus();
+}
+
+// Make the focused tile the only stop for the Tab key, so that Shift+Tab leaves the map too.
+function moveTabStop({ currentTarget: map, target, relatedTarget, type }) {
+  if (type === "focusout" && map.contains(relatedTarget)) return;
+  map.firstElementChild.tabIndex = type === "focusin" && target !== map.firstElementChild ? -1 : 0;
+}
+
+function renderTile(cluster, cell, resource, index, caption) {
+  const [allocatable, used, free] = cell.resources[resource];
+  const toPercent = (amount) => Math.min(100, (amount / allocatable) * 100);
+  const style = `--used:${toPercent(used)}%;--taken:${toPercent(allocatable - free)}%`;
+  const href = cell.nodes === 1 ? linkToNode(cluster.name, cell.node) : linkToCluster(cluster.name);
+  const description = describeCell(cell, resource);
+  return html`<a class="node-tile" href=${href} tabindex=${index ? -1 : 0} .style=${style}
+    aria-label=${description} data-tooltip=${description}>${caption ? html`
+      <span class="node-tile-name">${caption}</span>
+      <span><strong>${formatAmount(resource, free)}</strong> free</span>` : nothing}</a>`;
+}
+
+function chooseSize(count) {
+  if (count <= MAX_LARGE_TILES) return "large";
+  return count <= MAX_MEDIUM_TILES ? "medium" : "small";
+}
+
+// Render the nodes of a cluster that have `resource`. With `compact`, the tiles have no captions.
+export function renderNodeMap(cluster, resource, { compact = false } = {}) {
+  const cells = listCells(cluster, resource);
+  if (!cells.length) return nothing;
+  const size = compact ? "compact" : chooseSize(cells.length);
+  const captions = size === "large" ? shortenNames(cells.map((cell) => cell.node)) : [];
+  return html`<div class="node-map ${size}" role="group" aria-label="Nodes of ${cluster.name}"
+    @keydown=${moveFocus} @focusin=${moveTabStop} @focusout=${moveTabStop}>
+    ${cells.map((cell, index) => renderTile(cluster, cell, resource, index, captions[index]))}
+  </div>`;
+}
+
+export const CAPACITY_LEGEND = html`<ul class="legend" aria-hidden="true">
+  <li><span class="swatch used"></span>Used</li>
+  <li><span class="swatch"></span>Free</li>
+  <li><span class="swatch unavailable"></span>Unavailable</li>
+</ul>`;

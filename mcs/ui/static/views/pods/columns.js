@@ -1,0 +1,84 @@
+// The columns of tables that list pods.
+import { html, nothing } from "../../lit-html.js";
+import { renderPodLink } from "../../components/pod-link.js";
+import { renderStatus } from "../../components/status.js";
+import { getSelectedResource, listResources } from "../../core/resources.js";
+import { getPodKey, linkToCluster, linkToNode, route } from "../../core/router.js";
+import { formatAmount, formatQuantity, getResourceLabel } from "../../format/amounts.js";
+import { capitalize } from "../../format/text.js";
+import { formatAge } from "../../format/times.js";
+
+export const NO_VALUE = html`<span class="muted no-value">–</span>`;
+
+export const renderDetail = (content) => (
+  content ? html`<span class="cell-detail">${content}</span>` : nothing
+);
+
+export const renderReason = (reason) => (
+  reason ? html`<span class="pod-reason">${capitalize(reason)}</span>` : nothing
+);
+
+export const renderClusterLink = (cluster) => html`<a href=${linkToCluster(cluster)}>${cluster}</a>`;
+
+// Render where a pod runs, and the reason if it does not run.
+function renderPlacement({ cluster, node, reason }) {
+  return html`${cluster ? renderClusterLink(cluster) : nothing}
+    ${renderDetail(node && html`<a href=${linkToNode(cluster, node)}>${node}</a>`)}
+    ${renderReason(reason)}`;
+}
+
+export function getPodRowClass(row) {
+  const isSelected = row.uid && getPodKey(row) === route.pod;
+  return [isSelected && "selected", row.isChild && "child"].filter(Boolean).join(" ");
+}
+
+// Return the columns that describe a pod at the time `nowMs`, by name.
+export const createPodColumns = (nowMs) => ({
+  name: {
+    label: "Name",
+    sortKey: "name",
+    render: (pod) => html`<span class="pod-name">${renderPodLink(pod)}</span>`,
+  },
+  namespace: {
+    label: "Namespace",
+    sortKey: "namespace",
+    render: ({ namespace, source }) => html`${namespace}${renderDetail(`from ${source}`)}`,
+  },
+  status: { label: "Status", sortKey: "status", render: (pod) => renderStatus(pod.status) },
+  placement: { label: "Placement", sortKey: "cluster", prose: true, render: renderPlacement },
+  age: {
+    label: "Age",
+    sortKey: "created",
+    numeric: true,
+    // The oldest pod has the earliest creation time.
+    isReversed: true,
+    render: ({ created }) => formatAge(created, nowMs) || NO_VALUE,
+  },
+});
+
+export const createRequestColumn = (name) => ({
+  label: getResourceLabel(name),
+  sortKey: name,
+  numeric: true,
+  render: ({ requests }) => (requests[name] ? formatAmount(name, requests[name]) : NO_VALUE),
+});
+
+// Return the columns for the requests of a pod. Several kinds of accelerators share one column,
+// because a pod rarely requests more than one kind.
+export function createRequestColumns(snapshot) {
+  const resources = listResources(snapshot);
+  const accelerators = resources.filter((name) => name !== "cpu" && name !== "memory");
+  if (accelerators.length <= 1) return resources.map(createRequestColumn);
+  const selected = getSelectedResource(snapshot);
+  const renderAccelerators = ({ requests }) => {
+    const names = accelerators.filter((name) => requests[name]);
+    if (!names.length) return NO_VALUE;
+    return names.map((name) => html`<div>${formatQuantity(name, requests[name])}</div>`);
+  };
+  return [createRequestColumn("cpu"), createRequestColumn("memory"), {
+    label: "Accelerators",
+    sortKey: accelerators.includes(selected) ? selected : accelerators[0],
+    numeric: true,
+    render: renderAccelerators,
+  }];
+}

@@ -1,0 +1,64 @@
+// The card that lists the latest notable events up to the selected time.
+import { html, nothing } from "../lit-html.js";
+import { renderCard, renderEmpty } from "../components/page.js";
+import { createLookup, toTimestamp } from "../core/api.js";
+import { getLogStart, getTimeline } from "../core/log-timeline.js";
+import { listNotableEvents } from "../core/notable-events.js";
+import { getSelectedResource } from "../core/resources.js";
+import { linkToTime } from "../core/selected-time.js";
+import { formatAmount, formatNumber, getResourceLabel, sum } from "../format/amounts.js";
+import { formatTime } from "../format/times.js";
+
+const MAX_EVENTS = 6;
+
+const lookUpSnapshot = createLookup("moment");
+
+// Return the figures that a change of a cluster can affect, as [label, text].
+function listFigures(snapshot, resource) {
+  const capacity = snapshot.resources.find(({ name }) => name === resource)?.allocatable ?? 0;
+  return [
+    [`${getResourceLabel(resource)} capacity`, formatAmount(resource, capacity)],
+    ["placed pods", formatNumber(sum(snapshot.clusters.map(({ row }) => row.pods)))],
+    ["pending pods", formatNumber(snapshot.statuses.Pending ?? 0)],
+  ];
+}
+
+// Render how the federation has changed between a cluster event and the selected time.
+function renderChangesSince(event, snapshot) {
+  const beforeMs = event.startMs - 1;
+  if (beforeMs < getLogStart()) return nothing;
+  const { data, isCurrent } = lookUpSnapshot({ at: toTimestamp(beforeMs) });
+  if (!isCurrent || !data) return nothing;
+  const resource = getSelectedResource(snapshot);
+  const before = new Map(listFigures(data, resource));
+  const changes = listFigures(snapshot, resource)
+    .filter(([label, text]) => text !== before.get(label))
+    .map(([label, text]) => `${label} ${before.get(label)} → ${text}`);
+  if (!changes.length) return nothing;
+  return html`<p class="muted small">Since then: ${changes.join(", ")}</p>`;
+}
+
+// Render the events of the federation, or only those of `cluster`.
+export function renderRecentEvents(snapshot, cluster = "") {
+  const timeline = getTimeline();
+  // The peak of a period must not come from samples after the selected time.
+  const isEarlier = ([ms]) => ms <= snapshot.time_ms;
+  const earlier = {
+    samples: timeline.samples.filter(isEarlier),
+    marks: timeline.marks.filter(isEarlier),
+  };
+  const events = listNotableEvents(earlier, { cluster }).slice(-MAX_EVENTS).reverse();
+  const latestChange = cluster ? null : events.find(({ kind }) => kind === "cluster");
+  const renderEvent = (event) => html`<li>
+    <a class="numeric" href=${linkToTime(event.ms)} title="Show this time">
+      ${formatTime(event.ms, snapshot.time_ms)}</a>
+    <span class="dot tone-${event.tone}"></span>
+    <div>${event.text}${event === latestChange ? renderChangesSince(event, snapshot) : nothing}</div>
+  </li>`;
+  return renderCard({
+    title: "Recent events",
+    body: events.length
+      ? html`<ol class="event-list">${events.map(renderEvent)}</ol>`
+      : renderEmpty("No events yet"),
+  });
+}
