@@ -1,0 +1,171 @@
+"""Prints the pods, nodes or clusters that `mcs get` has found, once or as they change."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, Final
+
+import click
+from msgspec.structs import replace
+
+from mcs.commands.cli_support.output import echo_data
+from mcs.commands.cli_support.output_formats import DATA_FORMATS
+from mcs.query.errors import NotInLog
+from mcs.query.get.columns import (
+    ListingColumn,
+    build_cluster_columns,
+    build_node_columns,
+    build_pod_columns,
+    describe_total,
+    find_accelerators,
+    format_cells,
+)
+from mcs.query.get.request import ListedRow, Listing, ListingRequest
+from mcs.query.listings.nodes import NodeRow
+from mcs.query.listings.pods import PodRow
+from mcs.text.amounts import format_iso_time
+from mcs.text.reservations import shorten_iso_time
+from mcs.text.styled_text import collapse_to_one_line, replace_control_characters
+from mcs.text.tables import align_columns
+
+_DELETED: Final[Any] = "Deleted"
+"""The status with which a watch prints a row that no longer exists."""
+
+
+class ListingPrinter:
+    """A printer for the listings of one command.
+
+    Standard output gets only the rows, so that other programs can read them. Totals and hints go to
+    standard error.
+
+    Args:
+        kind: `pod`, `node` or `cluster`.
+        request: The request that the listings answer.
+        output: The value of `--output`.
+        has_headers: Whether tables start with the headings of their columns.
+    """
+
+    def __init__(
+        self, kind: str, request: ListingRequest, output: str, *, has_headers: bool
+    ) -> None:
+        self._kind = kind
+        self._request = request
+        self._output = output
+        self._has_headers = has_headers
+        # A watch keeps the columns and their widths, so that later rows line up with earlier rows.
+        self._accelerators: set[str] = set()
+        self._with_namespace = not request.default_namespace
+        self._with_source = False
+        self._headings: list[str] = []
+        self._widest_cells: list[str] = []
+        self._printed: dict[tuple[str, ...], ListedRow] | None = None
+
+    def print_listing(self, listing: Listing) -> None:
+        """Print a complete listing.
+
+        Raises:
+            NotInLog: A requested name does not exist. The other rows are printed first.
+        """
+        if self._output not in DATA_FORMATS:
+            self._print_rows(listing.rows, listing.time_ns)
+            self._print_notes(listing, with_total=self._has_headers and self._output != "name")
+        elif len(self._request.names) == len(listing.rows) == 1:
+            # As in kubectl, one name selects the object itself instead of a list.
+            echo_data(listing.rows[0], self._output)
+        elif listing.rows or not listing.not_found:
+            total = {} if listing.total is None else {"total": listing.total}
+            time = format_iso_time(listing.time_ns)
+            echo_data({"time": time, "items": listing.rows, **total}, self._output)
+        if listing.not_found:
+            raise NotInLog(listing.not_found)
+
+    def print_changes(self, listing: Listing) -> None:
+        """Print all rows of the first listing, and then only the rows that have changed.
+
+        A row that no longer matches the filters is printed once more, with its new status.
+
+        Raises:
+            NotInLog: A requested name does not exist in the first listing.
+        """
+        current = {_get_key(row): row for row in listing.rows}
+        if self._printed is None:
+            if listing.not_found:
+                raise NotInLog(listing.not_found)
+            self._print_rows(listing.rows, listing.time_ns)
+            self._print_notes(listing, with_total=False)
+        else:
+            left = {key: row for key, row in self._printed.items() if key not in current}
+            existing = {_get_key(row): row for row in listing.candidates} if left else {}
+            changed = [
+                *(existing.get(key) or replace(row, status=_DELETED) for key, row in left.items()),
+                *(row for key, row in current.items() if self._printed.get(key) != row),
+            ]
+            self._print_rows(changed, listing.time_ns)
+        self._printed = current
+
+    def _print_rows(self, rows: Sequence[ListedRow], time_ns: int) -> None:
+        if not rows:
+            return
+        if self._output in DATA_FORMATS:
+            for row in rows:
+                echo_data(row, self._output, stream=True)
+        elif self._output == "name":
+            click.echo("\n".join(_sanitize(f"{self._kind}/{row.name}") for row in rows))
+        else:
+            self._print_table(self._choose_columns(rows, time_ns), rows)
+
+    def _choose_columns(self, rows: Sequence[ListedRow], time_ns: int) -> list[ListingColumn]:
+        self._accelerators |= find_accelerators(rows)
+        is_wide = self._output == "wide"
+        if self._kind != "pod":
+            build = build_node_columns if self._kind == "node" else build_cluster_columns
+            return build(self._accelerators, is_wide=is_wide)
+        pods = {(row.source, row.namespace, row.name) for row in rows if isinstance(row, PodRow)}
+        self._with_namespace |= any(pod[1] != self._request.default_namespace for pod in pods)
+        # Only the source tells apart pods that have the same namespace and name.
+        self._with_source |= len({pod[1:] for pod in pods}) < len(pods)
+        return build_pod_columns(
+            self._accelerators,
+            time_ns,
+            is_wide=is_wide,
+            with_namespace=self._with_namespace,
+            with_source=self._with_source,
+        )
+
+    def _print_table(self, columns: Sequence[ListingColumn], rows: Sequence[ListedRow]) -> None:
+        cells, headings = format_cells(columns, rows), [column.heading for column in columns]
+        if headings != self._headings:
+            self._headings, self._widest_cells = headings, [""] * len(headings)
+            if self._has_headers:
+                cells.insert(0, headings)
+        # The widest cells of earlier updates form an extra row, which only sets the column widths.
+        table = [self._widest_cells, *cells]
+        self._widest_cells = [max(column, key=len) for column in zip(*table, strict=True)]
+        _, *lines = align_columns(table)
+        click.echo("\n".join(lines))
+
+    def _print_notes(self, listing: Listing, *, with_total: bool) -> None:
+        notes = list(listing.notes)
+        if not listing.rows and not listing.not_found:
+            is_namespaced = self._kind == "pod" and not self._request.names
+            namespace = self._request.default_namespace if is_namespaced else ""
+            where = f" in {namespace} namespace" if namespace else ""
+            notes.insert(0, f"No resources found{where}.")
+        if with_total and listing.total and listing.total.allocatable and len(listing.rows) > 1:
+            notes.append(describe_total(listing.total))
+        if self._request.at and not listing.not_found:
+            time = shorten_iso_time(format_iso_time(listing.time_ns))
+            notes.append(f"This is the state at {time}.")
+        for note in notes:
+            click.secho(_sanitize(note), err=True, dim=True)
+
+
+def _get_key(row: ListedRow) -> tuple[str, ...]:
+    """Return the values that identify the same pod, node or cluster in successive listings."""
+    if isinstance(row, PodRow):
+        return (row.uid,)
+    return (row.cluster, row.name) if isinstance(row, NodeRow) else (row.name,)
+
+
+def _sanitize(text: str) -> str:
+    return replace_control_characters(collapse_to_one_line(text))

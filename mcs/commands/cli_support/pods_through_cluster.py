@@ -1,0 +1,80 @@
+"""Lists pods for a user of `mcs get pods` who has only a kubeconfig."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from msgspec.structs import replace
+
+from mcs.commands.cli_support.cluster_access import ClusterAccess, run_cluster_query
+from mcs.commands.cli_support.listing_output import ListingPrinter
+from mcs.commands.cli_support.watching import WatchSession
+from mcs.query.get.pods import (
+    build_candidate_filter,
+    build_pod_filter,
+    parse_pod_names,
+    select_requested_pods,
+)
+from mcs.query.get.request import Listing, ListingRequest
+from mcs.query.listings.pods import PodFilter, PodRow
+
+if TYPE_CHECKING:
+    from mcs.query.scoped.client import ScopedQueryClient
+
+# Each update is a request to the API server, so this interval is longer than that for the log.
+_WATCH_INTERVAL_S: Final = 2.0
+
+
+def print_pods_through_cluster(
+    access: ClusterAccess, request: ListingRequest, printer: ListingPrinter, *, watch: bool
+) -> None:
+    """Request pods through the API server of a cluster, and print them once or as they change."""
+    if not watch:
+        printer.print_listing(run_cluster_query(access, partial(_fetch_listing, request=request)))
+        return
+    session = WatchSession(_WATCH_INTERVAL_S)
+
+    async def follow(client: ScopedQueryClient) -> None:
+        while True:
+            listing = await _fetch_listing(client, request, is_watch=True)
+            await session.publish(partial(printer.print_changes, listing))
+
+    run_cluster_query(access, lambda client: session.run(partial(follow, client)))
+
+
+async def _fetch_listing(
+    client: ScopedQueryClient, request: ListingRequest, *, is_watch: bool = False
+) -> Listing:
+    references = [argument.likeliest for argument in parse_pod_names(request)]
+    if not references:
+        # The size of an answer is limited, so let the server apply as many filters as possible.
+        wanted = build_candidate_filter(request) if is_watch else build_pod_filter(request)
+        answer = await client.pods(wanted, request.at)
+        return _add_node_note(
+            select_requested_pods(answer.pods, answer.time_ns, request, list), request
+        )
+
+    # The cluster authorizes one namespace for each query.
+    namespaces = sorted({each.namespace for each in references})
+    names = tuple(each.name for each in references)
+    named: list[PodRow] = []
+    for namespace in namespaces:
+        answer = await client.pods(PodFilter(namespace=namespace, names=names), request.at)
+        named += answer.pods
+    listing = select_requested_pods(named, answer.time_ns, request, list)
+    if not listing.not_found or is_watch:
+        return listing
+    # Fetch the other pods too, so that the error message can suggest similar names.
+    known = (await client.pods(PodFilter(namespace=namespaces[0]), request.at)).pods
+    return select_requested_pods(named, answer.time_ns, request, lambda: known)
+
+
+def _add_node_note(listing: Listing, request: ListingRequest) -> Listing:
+    """Warn that a node can have more pods than the user is allowed to see."""
+    if not request.node:
+        return listing
+    note = (
+        "The node can also have pods of other namespaces and clusters, or that mcs did not place."
+    )
+    return replace(listing, notes=(note,))

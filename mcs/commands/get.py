@@ -1,0 +1,184 @@
+"""`mcs get`: lists pods, nodes or clusters, like `kubectl get`."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final
+
+import click
+
+from mcs.commands.cli_support import get_arguments, name_completion
+from mcs.commands.cli_support.cluster_access import (
+    kubeconfig_options,
+    pop_cluster_access,
+    refuse_log_only_options,
+)
+from mcs.commands.cli_support.namespaces import namespace_options, resolve_namespace
+from mcs.commands.cli_support.options import (
+    at_option,
+    format_help_epilog,
+    is_on_command_line,
+    option_with_env_var,
+    pop_log_source,
+    reading_options,
+)
+from mcs.commands.cli_support.output_formats import output_option
+
+if TYPE_CHECKING:
+    from mcs.app.log_source import LogSource
+    from mcs.commands.cli_support.cluster_access import ClusterAccess
+    from mcs.commands.cli_support.listing_output import ListingPrinter
+    from mcs.query.get.request import Listing, ListingRequest
+    from mcs.query.history import History
+
+_POD_OPTIONS: Final = {"source": "--source", "node": "--node", "workload": "--for"}
+
+
+@click.command(
+    epilog=format_help_epilog(
+        ("mcs get pods -n ml", "show where the pods of a namespace run"),
+        ("mcs get pods -A --state Pending -o wide", "show why pods are Pending"),
+        ("mcs get pods --for job/train --watch", "watch the pods of a Job"),
+        ("mcs get pods --node gpu-04 --at 10m", "what ran there ten minutes ago"),
+        ("mcs get clusters", "show the free capacity"),
+        ("mcs get nodes --resource gpu", "show which nodes have free GPUs"),
+        notes="With only a kubeconfig, you can list the pods of the namespaces in which you may "
+        "run `kubectl get pods`. Nodes and clusters need NATS credentials.",
+    )
+)
+@click.argument(
+    "words",
+    metavar="pods|nodes|clusters [NAME...]",
+    nargs=-1,
+    shell_complete=get_arguments.complete_argument,
+)
+@namespace_options
+@output_option("table", "wide", "json", "yaml", "name")
+@option_with_env_var("--watch", "-w", is_flag=True, help="Keep printing the rows that change.")
+@at_option
+@option_with_env_var(
+    "--cluster NAME",
+    # For other commands, MCS_CLUSTER names the cluster in which pods are created.
+    envvar=None,
+    help="List only the pods that run in this cluster, or the nodes of this cluster.",
+    shell_complete=name_completion.clusters,
+)
+@option_with_env_var(
+    "--source NAME",
+    help="List only the pods that were created in this cluster.",
+    shell_complete=name_completion.clusters,
+)
+@option_with_env_var(
+    "--node NAME",
+    help="List only the pods on this node. Without -n, the list covers all namespaces.",
+    shell_complete=get_arguments.complete_node,
+)
+@option_with_env_var(
+    "--for KIND/NAME",
+    "workload",
+    help="List only the pods of this workload, such as job/train or deploy/web.",
+    shell_complete=get_arguments.complete_workload,
+)
+@option_with_env_var(
+    "--state STATUS",
+    "--status",
+    "statuses",
+    multiple=True,
+    help="List only the rows with one of these statuses, such as Pending,Starting.",
+    shell_complete=get_arguments.complete_status,
+)
+@option_with_env_var(
+    "--resource NAME",
+    help="List only the pods that request this resource, or the nodes or clusters that have it. "
+    "`gpu` matches the GPUs of any vendor.",
+    shell_complete=get_arguments.complete_resource,
+)
+@option_with_env_var(
+    "--sort-by COLUMN",
+    help="Sort by a column such as age, or by a resource such as gpu. To reverse the order, put a "
+    "minus sign before the name.",
+    shell_complete=get_arguments.complete_sort_key,
+)
+@option_with_env_var("--no-headers", is_flag=True, help="Omit the headings and the total.")
+@kubeconfig_options
+@reading_options
+def get(
+    *, words: tuple[str, ...], output: str, watch: bool, no_headers: bool, **options: Any
+) -> None:
+    """List elected pods, nodes or clusters, now or at a past point in time.
+
+    A pod is shown with the cluster and the real node on which it runs. Nodes and clusters are shown
+    with their free and their total CPU, memory and accelerators.
+
+    As in kubectl, you can write `po` for pods, `no` for nodes, and `pod/NAME` for `pods NAME`. The
+    name of a pod can also be NAMESPACE/NAME, and the name of a node can be CLUSTER/NAME.
+    """
+    from mcs.commands.cli_support.listing_output import ListingPrinter
+    from mcs.commands.cli_support.pods_through_cluster import print_pods_through_cluster
+    from mcs.commands.cli_support.watching import refuse_watch_of_the_past
+
+    kind, names = get_arguments.parse_get_arguments(words)
+    access = pop_cluster_access(options)
+    source = pop_log_source(options)
+    request = _build_request(kind, names, access, options)
+    if watch:
+        refuse_watch_of_the_past(request.at)
+    printer = ListingPrinter(kind, request, output, has_headers=not no_headers)
+    if access is None:
+        _print_from_log(source, kind, request, printer, watch=watch)
+    else:
+        refuse_log_only_options({f"`mcs get {kind}s`": kind != "pod", "--source": request.source})
+        print_pods_through_cluster(access, request, printer, watch=watch)
+
+
+def _build_request(
+    kind: str, names: tuple[str, ...], access: ClusterAccess | None, options: dict[str, Any]
+) -> ListingRequest:
+    """Build the request from the remaining options, and reject invalid values before connecting."""
+    from mcs.commands.cli_support.queries import validate_point_in_time_options
+    from mcs.query.get.pods import parse_pod_names
+    from mcs.query.get.request import ListingRequest, parse_statuses
+
+    for name, flag in _POD_OPTIONS.items():
+        if kind != "pod" and is_on_command_line(name):
+            raise click.UsageError(f"{flag} applies only to pods: leave it out, or list pods")
+    if names and kind == "pod" and options["workload"]:
+        raise click.UsageError("--for cannot be combined with names: leave out one of them")
+    validate_point_in_time_options(options["at"])
+    parse_statuses(options["statuses"], get_arguments.get_status_type(kind))
+
+    namespace = options["namespace"]
+    is_whole_node = options["node"] and not namespace and access is None
+    if options.pop("all_namespaces") or is_whole_node or kind != "pod":
+        namespace = ""
+    elif not namespace:
+        namespace = resolve_namespace("") if access is None else access.namespace
+    request = ListingRequest(names=names, default_namespace=namespace, **options)
+    if kind == "pod":
+        parse_pod_names(request)
+    return request
+
+
+def _print_from_log(
+    source: LogSource, kind: str, request: ListingRequest, printer: ListingPrinter, *, watch: bool
+) -> None:
+    from mcs.commands.cli_support.queries import run_query
+    from mcs.commands.cli_support.watching import watch_log
+    from mcs.query.get.nodes_and_clusters import list_requested_clusters, list_requested_nodes
+    from mcs.query.get.pods import list_requested_pods
+
+    list_rows = {
+        "pod": list_requested_pods,
+        "node": list_requested_nodes,
+        "cluster": list_requested_clusters,
+    }[kind]
+
+    async def read(history: History) -> Listing:
+        moment = await history.locate(request.at)
+        return list_rows(await history.at(moment), moment.time_ns, request)
+
+    if watch:
+        watch_log(
+            source, lambda state, now: printer.print_changes(list_rows(state, now.time_ns, request))
+        )
+    else:
+        printer.print_listing(run_query(source, read))

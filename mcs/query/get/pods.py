@@ -1,0 +1,188 @@
+"""Selects the pods that `mcs get pods` lists, from the event log or from an agent's answer."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import cache
+
+from msgspec.structs import replace
+
+from mcs.projections.state import State
+from mcs.query.errors import NotInLog
+from mcs.query.get.not_found import (
+    describe_missing_node,
+    find_similar_names,
+    format_time_phrase,
+    join_first_names,
+    require_cluster,
+    suggest_names,
+)
+from mcs.query.get.request import Listing, ListingRequest, parse_statuses, split_node_name
+from mcs.query.get.sorting import sort_rows
+from mcs.query.listings.nodes import NodeFilter, NodeRow, list_nodes
+from mcs.query.listings.pods import PodFilter, PodRow, PodStatus, list_pods, select_pods
+from mcs.query.pods.references import NameArgument, parse_pod_argument
+from mcs.text.capacity import format_rounded_amount, names_resource
+
+
+def parse_pod_names(request: ListingRequest) -> list[NameArgument]:
+    """Parse the requested names of pods. With `--all-namespaces`, a bare name has no namespace.
+
+    Raises:
+        BadName: A name is invalid.
+    """
+    namespace = request.namespace if request.default_namespace else ""
+    return [
+        parse_pod_argument([name], namespace, default_namespace=request.default_namespace)
+        for name in request.names
+    ]
+
+
+def build_pod_filter(request: ListingRequest) -> PodFilter:
+    """Return the filter for the options of a request, except for its names and its resource.
+
+    Raises:
+        BadSettings: A status is invalid.
+    """
+    node_cluster, node = split_node_name(request.node)
+    return PodFilter(
+        source=request.source,
+        namespace=request.default_namespace,
+        workload=request.workload,
+        cluster=node_cluster or request.cluster,
+        node=node,
+        statuses=parse_statuses(request.statuses, PodStatus),
+    )
+
+
+def build_candidate_filter(request: ListingRequest) -> PodFilter:
+    """Return the filter for those options of a request whose result never changes for a pod."""
+    return replace(build_pod_filter(request), cluster="", node="", statuses=())
+
+
+def list_requested_pods(state: State, time_ns: int, request: ListingRequest) -> Listing:
+    """Answer a request for pods from the scheduler's state.
+
+    Raises:
+        NotInLog: The request names a cluster or a node that does not exist.
+    """
+    wanted = build_pod_filter(request)
+    for cluster in (request.cluster, wanted.cluster, wanted.source):
+        require_cluster(state, cluster, request.at)
+    candidates = build_candidate_filter(request)
+    if names := tuple(each.likeliest.name for each in parse_pod_names(request)):
+        candidates = replace(candidates, namespace="", names=names)
+    listing = select_requested_pods(
+        list_pods(state, candidates), time_ns, request, cache(lambda: list_pods(state))
+    )
+    notes = [] if listing.rows or names else _suggest_other_namespaces(state, request)
+    if not request.node:
+        return replace(listing, notes=tuple(notes))
+    # A pod that has ended can name a node that no longer exists.
+    missing = describe_missing_node(state, request.node, request.cluster, request.at)
+    if missing and not listing.rows:
+        raise NotInLog(missing)
+    nodes = list_nodes(state, NodeFilter(cluster=wanted.cluster, names=(wanted.node,)))
+    return replace(listing, notes=(*notes, *map(_describe_other_pods, nodes)))
+
+
+def select_requested_pods(
+    candidates: list[PodRow],
+    time_ns: int,
+    request: ListingRequest,
+    list_known_pods: Callable[[], Sequence[PodRow]],
+) -> Listing:
+    """Answer a request for pods from a list of pods.
+
+    Args:
+        candidates: The pods that match `build_candidate_filter`. If the request has names, these
+            are instead the pods with those names.
+        time_ns: The Unix time that the pods describe.
+        request: The request.
+        list_known_pods: A function that returns the pods to suggest if a name does not exist.
+    """
+    problems = []
+    if request.names:
+        named: dict[str, PodRow] = {}
+        for argument in parse_pod_names(request):
+            found = _find_named_pods(candidates, argument)
+            named |= {row.uid: row for row in found}
+            if not found:
+                problems.append(_describe_missing_pod(argument, list_known_pods(), request))
+        candidates = list(named.values())
+    return Listing(
+        time_ns=time_ns,
+        rows=sort_rows("pod", _apply_filters(candidates, request), request.sort_by),
+        candidates=candidates,
+        not_found="\n".join(problems),
+    )
+
+
+def _apply_filters(rows: list[PodRow], request: ListingRequest) -> list[PodRow]:
+    rows = select_pods(rows, replace(build_pod_filter(request), namespace="", workload=""))
+    if not request.resource:
+        return rows
+    requested = {name for row in rows for name in row.requests}
+    names = [name for name in requested if names_resource(request.resource, name)]
+    return [row for row in rows if any(map(row.requests.get, names))]
+
+
+def _find_named_pods(rows: Sequence[PodRow], argument: NameArgument) -> list[PodRow]:
+    """Return the pods of the first meaning of an argument that any pod has."""
+    for namespace, name in ((each.namespace, each.name) for each in argument.meanings):
+        if found := [row for row in rows if row.name == name and namespace in {"", row.namespace}]:
+            return found
+    return []
+
+
+def _describe_missing_pod(
+    argument: NameArgument, known: Sequence[PodRow], request: ListingRequest
+) -> str:
+    namespace, name = argument.likeliest.namespace, argument.likeliest.name
+    where = f" in namespace {namespace}" if namespace else ""
+    where += f" from cluster {request.source}" if request.source else ""
+    problem = f"there is no elected pod {name}{where}{format_time_phrase(request.at)}"
+    namesakes = [row for row in known if row.name == name]
+    if others := sorted({row.namespace for row in namesakes} - {namespace}) if namespace else []:
+        return f"{problem}: use -n {others[0]}, because that namespace has such a pod"
+    if namesakes:
+        return f"{problem}: use --source {namesakes[0].source}, where such a pod was created"
+    if member := next((row for row in known if row.workload.rpartition("/")[2] == name), None):
+        options = f"--for {member.workload} -n {member.namespace}"
+        return f"{problem}: to list the pods of the workload with that name, use {options}"
+    namespaces = {row.name: row.namespace for row in known}
+    if similar := find_similar_names(name, namespaces):
+        suggestions = [f"{namespaces[each]}/{each}" for each in similar]
+        return f"{problem}: {suggest_names(suggestions)}"
+    return f"{problem}: if the pod has been deleted, select an earlier time with --at"
+
+
+def _suggest_other_namespaces(state: State, request: ListingRequest) -> list[str]:
+    """Say how many pods match the request in other namespaces, if there are any."""
+    if not request.default_namespace:
+        return []
+    everywhere = replace(build_candidate_filter(request), namespace="")
+    rows = _apply_filters(list_pods(state, everywhere), request)
+    if not rows:
+        return []
+    namespaces = join_first_names(sorted({row.namespace for row in rows}))
+    return [f"Use -A to list {_count_pods(len(rows))} in other namespaces ({namespaces})."]
+
+
+def _describe_other_pods(node: NodeRow) -> str:
+    """Say which share of a node is used by pods that the listing cannot contain."""
+    name = f"Node {node.name} in {node.cluster}"
+    if not node.other_pods:
+        return f"{name} has no pods besides those that mcs placed."
+    requests = ", ".join(
+        f"{format_rounded_amount(resource, amount)} {resource}"
+        for resource, amount in node.other_requests.items()
+        if amount
+    )
+    return f"{name} also has {_count_pods(node.other_pods)} that mcs did not place" + (
+        f", requesting {requests}." if requests else "."
+    )
+
+
+def _count_pods(count: int) -> str:
+    return "1 pod" if count == 1 else f"{count:,} pods"

@@ -1,0 +1,98 @@
+"""The rows that a command line of `mcs get` requests, and the answer to that request."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from enum import StrEnum
+from typing import Final, TypeVar
+
+import msgspec
+
+from mcs.errors import BadSettings
+from mcs.quantities import Resources
+from mcs.query.listings.clusters import ClusterRow
+from mcs.query.listings.nodes import NodeRow
+from mcs.query.listings.pods import PodRow
+
+ListedRow = PodRow | NodeRow | ClusterRow
+_Status = TypeVar("_Status", bound=StrEnum)
+
+# kubectl shows the status `Completed` for a pod in the phase Succeeded.
+_STATUS_SYNONYMS: Final = {"completed": "succeeded"}
+
+
+class ListingRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """The arguments and options of `mcs get`, as the user wrote them. An empty field is no filter.
+
+    Attributes:
+        namespace: The value of `--namespace`.
+        default_namespace: The namespace to list, which is empty for all namespaces.
+        cluster: The cluster of the nodes, or the cluster in which the pods run.
+        source: The cluster in which the pods were created.
+        node: The node on which the pods run, as `NAME` or `CLUSTER/NAME`.
+        statuses: Statuses in any case. Each item can contain several, separated by commas.
+        resource: A word that `names_resource` accepts.
+        at: The point in time.
+    """
+
+    names: tuple[str, ...] = ()
+    namespace: str = ""
+    default_namespace: str = ""
+    cluster: str = ""
+    source: str = ""
+    node: str = ""
+    workload: str = ""
+    statuses: tuple[str, ...] = ()
+    resource: str = ""
+    sort_by: str = ""
+    at: str = ""
+
+
+class CapacityTotal(msgspec.Struct, frozen=True, kw_only=True):
+    """The sums over listed nodes or clusters, without lost clusters. The fields are JSON keys."""
+
+    allocatable: Resources
+    used: Resources
+    free: Resources
+
+
+class Listing(msgspec.Struct, frozen=True, kw_only=True):
+    """The answer to a `ListingRequest`.
+
+    Attributes:
+        time_ns: The Unix time that the rows describe.
+        rows: The requested rows, in the requested order.
+        candidates: The rows before the filters whose result can change over time, such as the
+            filter by status. A watch finds the new status of a row here after it has left `rows`.
+        notes: Sentences that help to interpret the rows.
+        not_found: The error message for the requested names that do not exist, if there are any.
+    """
+
+    time_ns: int
+    rows: Sequence[ListedRow]
+    candidates: Sequence[ListedRow]
+    total: CapacityTotal | None = None
+    notes: tuple[str, ...] = ()
+    not_found: str = ""
+
+
+def parse_statuses(texts: Iterable[str], statuses: type[_Status]) -> tuple[_Status, ...]:
+    """Parse the values of `--state`.
+
+    Raises:
+        BadSettings: A value is not one of the statuses.
+    """
+    by_word = {status.lower(): status for status in statuses}
+    parsed = []
+    for word in (word.strip() for text in texts for word in text.split(",")):
+        status = by_word.get(_STATUS_SYNONYMS.get(word.lower(), word.lower()))
+        if status is None:
+            raise BadSettings(f"--state {word!r} is invalid: use one of {', '.join(statuses)}")
+        parsed.append(status)
+    return tuple(parsed)
+
+
+def split_node_name(text: str) -> tuple[str, str]:
+    """Split `CLUSTER/NAME` into the cluster and the name. The cluster of a bare name is empty."""
+    cluster, _, name = text.rpartition("/")
+    return cluster, name

@@ -1,0 +1,75 @@
+"""The orders of rows that `mcs get --sort-by` offers."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from operator import attrgetter
+from typing import Any, Final, TypeVar
+
+from mcs.errors import BadSettings
+from mcs.quantities import Resources
+from mcs.query.get.request import ListedRow
+from mcs.query.listings.pods import PodRow
+from mcs.text.capacity import names_resource
+
+_Row = TypeVar("_Row", bound=ListedRow)
+
+_FIELDS: Final = {
+    "pod": (
+        *("name", "namespace", "status", "cluster", "node", "age", "created"),
+        *("source", "workload", "priority", "user", "reason"),
+    ),
+    "node": ("name", "cluster", "status", "pods", "other-pods", "pool"),
+    "cluster": ("name", "status", "nodes", "pods"),
+}
+# These are the JSONPath expressions that users most often pass to `kubectl get --sort-by`.
+_KUBECTL_PATHS: Final = {
+    "metadata.name": "name",
+    "metadata.namespace": "namespace",
+    "metadata.creationtimestamp": "created",
+    "spec.nodename": "node",
+    "spec.priority": "priority",
+    "status.phase": "status",
+}
+_COMMON_RESOURCES: Final = ("cpu", "memory", "gpu")
+
+
+def list_sort_keys(kind: str) -> tuple[str, ...]:
+    """Return the values of `--sort-by` that are always valid for `pod`, `node` or `cluster`."""
+    return (*_FIELDS[kind], *_COMMON_RESOURCES)
+
+
+def sort_rows(kind: str, rows: Sequence[_Row], sort_by: str) -> Sequence[_Row]:
+    """Sort rows in ascending order of a column, or in descending order if it starts with `-`.
+
+    A resource sorts pods by their requests, and nodes and clusters by their free amount.
+
+    Raises:
+        BadSettings: The rows have no such column or resource.
+    """
+    if not sort_by or not rows:
+        return rows
+    word = sort_by.removeprefix("-").strip("{.}").lower()
+    word = _KUBECTL_PATHS.get(word, word)
+    is_descending = sort_by.startswith("-")
+    if word not in _FIELDS[kind]:
+        return sorted(rows, key=_create_resource_key(kind, rows, word), reverse=is_descending)
+    if word == "age":
+        word, is_descending = "created", not is_descending
+    return sorted(rows, key=attrgetter(word.replace("-", "_")), reverse=is_descending)
+
+
+def _create_resource_key(kind: str, rows: Sequence[ListedRow], word: str) -> Callable[[Any], int]:
+    name = word.removeprefix("free-")
+    present = {resource for row in rows for resource in _get_amounts(row)}
+    resources = [resource for resource in present if names_resource(name, resource)]
+    if not resources and "/" not in name and name not in _COMMON_RESOURCES:
+        raise BadSettings(
+            f"cannot sort by {word!r}: use one of {', '.join(list_sort_keys(kind))}, "
+            "or the name of a resource"
+        )
+    return lambda row: sum(_get_amounts(row).get(resource, 0) for resource in resources)
+
+
+def _get_amounts(row: ListedRow) -> Resources:
+    return row.requests if isinstance(row, PodRow) else row.free
