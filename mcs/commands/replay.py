@@ -13,11 +13,11 @@ from mcs.commands.cli_support.options import (
     at_option,
     format_help_epilog,
     is_on_command_line,
-    json_option,
     option_with_env_var,
     pop_log_source,
     reading_options,
 )
+from mcs.commands.cli_support.output_formats import output_option
 
 if TYPE_CHECKING:
     from mcs.app.log_source import LogSource
@@ -29,13 +29,13 @@ if TYPE_CHECKING:
     epilog=format_help_epilog(
         ("mcs replay --at 10m", "the state ten minutes ago"),
         ("mcs replay --at dec:45", "just after decision 45"),
-        ("mcs replay --at 2026-09-01T12:00:00Z --json", ""),
+        ("mcs replay --at 2026-09-01T12:00:00Z -o json", ""),
         ("mcs replay --follow --since 1h --at 30m", "watch half an hour of history"),
     )
 )
 @reading_options
 @at_option
-@json_option
+@output_option("table", "wide", "json", "yaml")
 @option_with_env_var("--follow", "-f", is_flag=True, help="Play back events from --since to --at.")
 @option_with_env_var(
     "--speed FACTOR",
@@ -49,18 +49,22 @@ if TYPE_CHECKING:
 @option_with_env_var(
     "--plain", is_flag=True, help="With --follow, print plain lines instead of the live view."
 )
-def replay(*, at: str, as_json: bool, follow: bool, **options: Any) -> None:
+def replay(*, at: str, output: str, follow: bool, **options: Any) -> None:
     """Show the output of `mcs status` for a past point in time.
+
+    Without --follow, this command is the same as `mcs status --at`.
 
     With --follow, the command plays back the event log. The playback is a live view on a terminal,
     and plain lines in a pipe. Pauses of more than two seconds are shortened.
     """
     from mcs.commands.cli_support.queries import validate_point_in_time_options
     from mcs.commands.cli_support.status_output import print_status
+    from mcs.query.status.model import StatusFilter
 
     source = pop_log_source(options)
-    if follow and as_json:
-        raise click.UsageError("--follow and --json cannot be combined: leave out one of them")
+    if follow and output != "table":
+        flag = "--json" if output == "json" else f"-o {output}"
+        raise click.UsageError(f"--follow and {flag} cannot be combined: leave out one of them")
     for name in ("since", "speed", "plain"):
         if is_on_command_line(name) and not follow:
             raise click.UsageError(f"--{name} needs --follow: add it, or leave out --{name}")
@@ -69,7 +73,7 @@ def replay(*, at: str, as_json: bool, follow: bool, **options: Any) -> None:
         validate_point_in_time_options(options["since"])
         _play(source, at=at, **options)
     else:
-        print_status(source, as_json=as_json, at=at)
+        print_status(source, output, StatusFilter(), at)
 
 
 def _play(source: LogSource, *, since: str, at: str, speed: float, plain: bool) -> None:

@@ -17,7 +17,7 @@ from mcs.demo.summary import ScenarioResult, render_step_chart
 from mcs.kubernetes.pods.resource_requests import compute_pod_requests
 from mcs.quantities import CPU, parse
 from mcs.query.listings.node_capacity import ClusterNodes, ElectedPodUsage
-from mcs.query.status.live_scene import ClusterPanel, LiveViewContent, PodRow
+from mcs.query.status.live_scene import ClusterPanel, LivePodRow, LiveViewContent
 from mcs.query.status.live_view import LiveView
 from mcs.text.log_lines import LogLine, format_log_line
 from mcs.text.rich_text import to_rich_text
@@ -140,8 +140,8 @@ def _build_panel(cluster: DemoCluster, *, has_joined: bool) -> ClusterPanel:
     )
 
 
-def _build_pair(step: WorkflowStepProgress) -> PodRow:
+def _build_pair(step: WorkflowStepProgress) -> LivePodRow:
     name, node = step.location
-    return PodRow(
+    return LivePodRow(
         proxy=step.name, shows=step.phase, target=name, node=node, delegate=step.execution_phase
     )

@@ -6,8 +6,8 @@ which is chained to all earlier ones, and the running digest of OBSERVATIONS:
 
     412:3f0c…:10233:9be1…     decision sequence, its digest, observation sequence, running digest
 
-`mcs status` and `mcs export` print a checkpoint, and the manifest of an export contains one.
-`mcs verify --expect` compares a log with a checkpoint.
+`mcs status -o wide` and `mcs export` print a checkpoint, and the manifest of an export contains
+one. `mcs verify --expect` compares a log with a checkpoint.
 """
 
 from __future__ import annotations
@@ -45,8 +45,8 @@ class Checkpoint(msgspec.Struct, frozen=True):
         match = _CHECKPOINT_PATTERN.fullmatch(text.strip())
         if match is None:
             raise BadSettings(
-                f"{text!r} is not a checkpoint: copy the whole line that `mcs status` prints "
-                "after 'Checkpoint', such as 412:3f0c…:10233:9be1…"
+                f"{text!r} is not a checkpoint: copy the whole line that `mcs status -o wide` "
+                "prints after 'Checkpoint', such as 412:3f0c…:10233:9be1…"
             )
         decision, decided, observation, observed = match.groups(default="")
         checkpoint = cls(

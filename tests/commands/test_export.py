@@ -98,7 +98,7 @@ def test_an_export_prints_its_content_and_its_checkpoint(run, url, folder):
     assert f"OBSERVATIONS  {first} to {last}, 0 new" in text
     assert "in 2 segments" in text
     assert f"Checkpoint {manifest['checkpoint']}" in text
-    assert manifest["checkpoint"] in run("status", "--nats", url)[1]
+    assert manifest["checkpoint"] in run("status", "-o", "wide", "--nats", url)[1]
 
 
 def test_a_later_export_adds_only_new_messages(run, url, loop, folder):

@@ -48,7 +48,7 @@ def test_the_live_view_shows_clusters_pods_and_events(tmp_path, terminal, capsys
 
     play(tmp_path, "--speed", "1e6")
 
-    assert any("1000m free 0 pods" in each for each in pictures)
+    assert any("1 cpu free 0 pods" in each for each in pictures)
     assert any("800m free" in each and "placed" in each for each in pictures)
     assert any("c1 default/pod-u1   Running     →   c1" in each for each in pictures)
     assert "Succeeded" in pictures[-1]

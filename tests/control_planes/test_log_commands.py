@@ -40,5 +40,6 @@ async def test_the_commands_ask_why_usage_replay_and_verify_work_for_a_remote_po
 
     events = await federation.events("--pod", f"{namespace}/p")
     [placed] = [each["sequence"] for each in events if each["event"]["type"] == "pod.placed"]
-    assert "c1 → c2" in " ".join((await federation.mcs("replay", f"--at=dec:{placed}")).split())
+    past = await federation.mcs("replay", f"--at=dec:{placed}", "--output=wide")
+    assert "c1 → c2" in " ".join(past.split())
     assert "every decision was recomputed" in await federation.mcs("verify")

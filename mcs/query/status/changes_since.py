@@ -17,16 +17,19 @@ from mcs.log.points_in_time import ResolvedPointInTime
 from mcs.projections.run_history import parse_timestamp
 from mcs.projections.runs import RunTracker
 from mcs.projections.state import State
-from mcs.quantities import CPU, Resources, add, gpus, render
+from mcs.quantities import CPU, Resources, add, gpus
 from mcs.query.listings.clusters import describe_cluster_states
 from mcs.query.listings.pending import list_waiting_proxies
 from mcs.query.reader import StateReader
 from mcs.text.amounts import format_duration, format_iso_time
+from mcs.text.capacity import format_rounded_amount
 from mcs.text.rich_text import to_rich_text
-from mcs.text.styled_text import build_text, cluster, quiet
+from mcs.text.styled_text import StyledText, build_text, cluster, quiet
 from mcs.text.tables import create_table
 
-_MAX_HOLDERS: Final = 10
+# With these limits, the summary of the changes fits on a screen of 24 lines.
+_MAX_CLUSTERS: Final = 4
+_MAX_HOLDERS: Final = 6
 
 
 class StateSummary(msgspec.Struct, frozen=True, kw_only=True):
@@ -189,17 +192,20 @@ def compare_state_summaries(
     )
 
 
-def format_federation_changes(changes: FederationChanges) -> RenderableType:
-    """Format the changes in a period for `mcs status --since`."""
+def format_federation_changes(
+    changes: FederationChanges, *, is_wide: bool = False
+) -> RenderableType:
+    """Format the changes in a period for `mcs status --since`.
+
+    Without `is_wide`, long lists are shortened so that the output fits on one screen.
+    """
     lines = [build_text(f"From {_format_time(changes.begin)} to {_format_time(changes.end)} UTC:")]
-    for change in changes.clusters:
-        was, states = ", ".join(change.before), ", ".join(change.now)
-        words = f": {was} → {states}" if was else f": joined, {states}"
-        lines.append(build_text("  ", cluster(change.cluster), words))
-    for each in changes.nodes:
-        moves = ((each.came, "added"), (each.went, "removed"))
-        moved = " and ".join(f"{count:,} {what}" for count, what in moves if count)
-        lines.append(build_text("  ", cluster(each.cluster), f" nodes: {each.now:,} ({moved})"))
+    for section in (
+        list(map(_describe_state_change, changes.clusters)),
+        list(map(_describe_node_change, changes.nodes)),
+    ):
+        shown = section if is_wide else section[:_MAX_CLUSTERS]
+        lines += [*shown, *_describe_omitted(len(section) - len(shown), "  ")]
     waits = (
         f", the longest for {format_duration(changes.longest_wait_s)}"
         if changes.longest_wait_s
@@ -208,38 +214,56 @@ def format_federation_changes(changes: FederationChanges) -> RenderableType:
     lines += [
         build_text(f"  pods placed: {changes.placed:,}, ended: {changes.ended:,}"),
         build_text(
-            f"  pods waiting: {changes.waiting:,}{waits} (previously {changes.waiting_before:,})"
+            f"  pods Pending: {changes.waiting:,}{waits} (previously {changes.waiting_before:,})"
         ),
     ]
+    holders = changes.holders if is_wide else changes.holders[:_MAX_HOLDERS]
     return Group(
         *map(to_rich_text, lines),
-        *([_format_allocations(changes.holders)] if changes.holders else []),
+        *(["", _format_allocations(holders)] if holders else []),
+        *map(to_rich_text, _describe_omitted(len(changes.holders) - len(holders))),
     )
+
+
+def _describe_state_change(change: ClusterStateChange) -> StyledText:
+    was, states = ", ".join(change.before), ", ".join(change.now)
+    words = f": {was} → {states}" if was else f": joined, {states}"
+    return build_text("  ", cluster(change.cluster), words)
+
+
+def _describe_node_change(change: NodeSetChange) -> StyledText:
+    moves = ((change.came, "added"), (change.went, "removed"))
+    moved = " and ".join(f"{count:,} {what}" for count, what in moves if count)
+    return build_text("  ", cluster(change.cluster), f" nodes: {change.now:,} ({moved})")
+
+
+def _describe_omitted(count: int, indent: str = "") -> list[StyledText]:
+    return [build_text(indent, quiet(f"and {count:,} more (-o wide)"))] if count else []
 
 
 def _format_allocations(rows: Sequence[AllocationChange]) -> RenderableType:
     """Format a table of the namespaces whose total requests changed."""
-    shown = rows[:_MAX_HOLDERS]
-    accelerators = [_describe_accelerator_changes(row) for row in shown]
-    extra = ("accelerators",) if any(accelerators) else ()
-    table = create_table("source", "namespace", "cores", *extra, right=("cores",))
-    for row, changes in zip(shown, accelerators, strict=True):
+    accelerators = [_describe_accelerator_changes(row) for row in rows]
+    extra = ("ACCELERATORS",) if any(accelerators) else ()
+    table = create_table("SOURCE", "NAMESPACE", "CPU", *extra, right=("CPU",), spaced=False)
+    for row, changes in zip(rows, accelerators, strict=True):
         table.add_row(
             to_rich_text(build_text(cluster(row.source))),
             to_rich_text(build_text(row.namespace)),
-            f"{render(CPU, row.before.get(CPU, 0))} → {render(CPU, row.now.get(CPU, 0))}",
-            *([Group(*(to_rich_text(build_text(each)) for each in changes))] if extra else []),
+            _describe_change(row, CPU),
+            *([to_rich_text(build_text(changes))] if extra else []),
         )
-    if (more := len(rows) - _MAX_HOLDERS) > 0:
-        table.add_row("", to_rich_text(build_text(quiet(f"and {more} more (--json)"))))
     return table
 
 
-def _describe_accelerator_changes(row: AllocationChange) -> list[str]:
-    return [
-        f"{row.before.get(name, 0)} → {row.now.get(name, 0)} {name}"
-        for name in list_accelerators(add(row.before, row.now))
-    ]
+def _describe_accelerator_changes(row: AllocationChange) -> str:
+    names = list_accelerators(add(row.before, row.now))
+    return ", ".join(f"{_describe_change(row, name)} {name}" for name in names)
+
+
+def _describe_change(row: AllocationChange, resource: str) -> str:
+    amounts = (row.before.get(resource, 0), row.now.get(resource, 0))
+    return " → ".join(format_rounded_amount(resource, amount) for amount in amounts)
 
 
 def _by_difference(row: AllocationChange) -> tuple[int, int]:

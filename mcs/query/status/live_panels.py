@@ -12,16 +12,21 @@ from rich.panel import Panel
 from rich.table import Table
 from rich.text import Text
 
+from mcs.accelerators import list_accelerators
+from mcs.quantities import CPU
 from mcs.query.listings.node_capacity import NodeGroupCpuUsage
-from mcs.query.status.live_scene import ClusterPanel, LiveViewContent, PodRow
+from mcs.query.status.live_scene import ClusterPanel, LivePodRow, LiveViewContent
+from mcs.text.capacity import format_rounded_amount, shorten_resource_names
 from mcs.text.rich_text import to_rich_text
 
 _MIN_BAR_WIDTH: Final = 6
 _MAX_BAR_WIDTH: Final = 40
 _MIN_PANEL_WIDTH: Final = 44
-# In a cluster's panel, the text and the border take this many terminal columns. The rest of the
-# width is available for each node's CPU bar.
-_NODE_TEXT_WIDTH: Final = 27
+# In a cluster's panel, the border and its padding take this many terminal columns.
+_BORDER_WIDTH: Final = 4
+# The texts get at least this width, so that the bars keep their length while the figures change.
+_MIN_TEXT_WIDTH: Final = 23
+_MAX_NAMED_ACCELERATORS: Final = 2
 _HEADING_LINES: Final = 3
 _BORDER_LINES: Final = 2
 _MIN_EVENT_LINES: Final = 3
@@ -57,8 +62,7 @@ def draw_live_view(content: LiveViewContent, width: int, height: int) -> Rendera
     clusters = Table.grid(expand=True)
     for _ in range(per_row):
         clusters.add_column(ratio=1)
-    bar = max(_MIN_BAR_WIDTH, min(_MAX_BAR_WIDTH, width // per_row - _NODE_TEXT_WIDTH))
-    panels = [_draw_cluster(cluster, nodes, bar, colours) for cluster in content.places]
+    panels = [_draw_cluster(each, nodes, width // per_row, colours) for each in content.places]
     for first in range(0, len(panels), per_row):
         clusters.add_row(*panels[first : first + per_row])
     tail = max(_MIN_EVENT_LINES, _MIN_EVENT_LINES + free_lines - rows)
@@ -75,7 +79,7 @@ def draw_live_view(content: LiveViewContent, width: int, height: int) -> Rendera
 def _draw_cluster(
     cluster: ClusterPanel,
     max_rows: int,
-    bar_width: int,
+    width: int,
     colours: dict[str, str],
 ) -> Panel:
     """Draw a cluster's panel with one row per node, in at most `max_rows` rows.
@@ -87,17 +91,37 @@ def _draw_cluster(
     if len(gauges) > max_rows:
         rest = gauges[max_rows - 1 :]
         gauges[max_rows - 1 :] = [_combine_nodes(rest)]
-    for gauge in gauges:
-        count = f"{gauge.pods} pod{'s' if gauge.pods != 1 else ''}"
-        name = gauge.node.removeprefix(f"{cluster.cluster}-")
-        drawn = _draw_bar(bar_width, gauge, colours[cluster.cluster])
-        grid.add_row(Text(name, no_wrap=True), drawn, f"{gauge.free}m free", count)
+    rows = [_describe_node(cluster.cluster, gauge) for gauge in gauges]
+    # The CPU bar gets the width that the texts and the spaces between them leave.
+    text_width = sum(max(map(len, column)) + 1 for column in zip(*rows, strict=True))
+    free_width = width - _BORDER_WIDTH - max(_MIN_TEXT_WIDTH, text_width)
+    bar_width = max(_MIN_BAR_WIDTH, min(_MAX_BAR_WIDTH, free_width))
+    for gauge, row in zip(gauges, rows, strict=True):
+        name, *figures = (Text(cell, no_wrap=True) for cell in row)
+        grid.add_row(name, _draw_bar(bar_width, gauge, colours[cluster.cluster]), *figures)
     title = f"[bold]{cluster.cluster}[/]" + (f" [red]{cluster.note}[/]" if cluster.note else "")
     return Panel(grid, title=title, border_style=colours[cluster.cluster], box=box.ROUNDED)
 
 
+def _describe_node(cluster: str, gauge: NodeGroupCpuUsage) -> tuple[str, str, str]:
+    """Return the name of a node, its free CPU and accelerators, and its number of pods."""
+    allocatable = {name: amounts[0] for name, amounts in gauge.resources.items()}
+    accelerators = shorten_resource_names(list_accelerators(allocatable))
+    free = [f"{gauge.resources[name][2]} {short}" for name, short in accelerators.items()]
+    cpu = format_rounded_amount(CPU, gauge.free)
+    # An amount in millicores is recognizable as CPU without the word.
+    free = [cpu if cpu.endswith("m") else f"{cpu} cpu", *free[:_MAX_NAMED_ACCELERATORS]]
+    pods = f"{gauge.pods} pod{'s' if gauge.pods != 1 else ''}"
+    return gauge.node.removeprefix(f"{cluster}-"), f"{', '.join(free)} free", pods
+
+
 def _combine_nodes(gauges: list[NodeGroupCpuUsage]) -> NodeGroupCpuUsage:
     """Combine several nodes into one row."""
+    resources = {}
+    # All nodes of a cluster list the same resources.
+    for name in gauges[0].resources:
+        allocatable, used, free = zip(*(gauge.resources[name] for gauge in gauges), strict=True)
+        resources[name] = sum(allocatable), sum(used), sum(free)
     return NodeGroupCpuUsage(
         node=f"+{len(gauges)}",
         nodes=len(gauges),
@@ -107,6 +131,7 @@ def _combine_nodes(gauges: list[NodeGroupCpuUsage]) -> NodeGroupCpuUsage:
         used=dict(sum((Counter(gauge.used) for gauge in gauges), Counter[str]())),
         reserved=sum(gauge.reserved for gauge in gauges),
         pods=sum(gauge.pods for gauge in gauges),
+        resources=resources,
     )
 
 
@@ -145,7 +170,7 @@ def _draw_pods(scene: LiveViewContent, rows: int, colours: dict[str, str]) -> Re
     return Group(table, Text(f" {hidden}", "bright_black", no_wrap=True, overflow="ellipsis"))
 
 
-def _summarize_hidden(pairs: tuple[PodRow, ...]) -> str:
+def _summarize_hidden(pairs: tuple[LivePodRow, ...]) -> str:
     counts = Counter(pair.shows for pair in pairs)
     each = ", ".join(f"{count} {shows}" for shows, count in sorted(counts.items()))
     return f"and {len(pairs)} more: {each}"

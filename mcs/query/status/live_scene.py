@@ -12,12 +12,12 @@ from mcs.events.observations import Phase
 from mcs.projections.placement import Placement, PlacementStage
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
+from mcs.query.listings.clusters import list_clusters
 from mcs.query.listings.node_capacity import (
     NodeGroupCpuUsage,
     find_elected_pod_cpu_usage,
     read_available_nodes,
 )
-from mcs.query.status.model import summarize_clusters
 from mcs.text.styled_text import StyledText
 
 
@@ -25,7 +25,7 @@ class ClusterPanel(msgspec.Struct, frozen=True, kw_only=True):
     """One cluster in a live view.
 
     Attributes:
-        gauges: The CPU usage of each node, in display order.
+        gauges: The usage of each node, in display order.
         note: The cluster's problems, or an empty string if it has none.
     """
 
@@ -34,7 +34,7 @@ class ClusterPanel(msgspec.Struct, frozen=True, kw_only=True):
     note: str = ""
 
 
-class PodRow(msgspec.Struct, frozen=True, kw_only=True):
+class LivePodRow(msgspec.Struct, frozen=True, kw_only=True):
     """One row of a live view, which shows a proxy with its delegate, or an ordinary pod.
 
     Attributes:
@@ -69,7 +69,7 @@ class LiveViewContent(msgspec.Struct, frozen=True, kw_only=True):
     title: StyledText
     heading: StyledText
     places: tuple[ClusterPanel, ...]
-    pairs: tuple[PodRow, ...]
+    pairs: tuple[LivePodRow, ...]
     tail: tuple[StyledText, ...]
     tail_title: str
     rows: int = 0
@@ -77,7 +77,7 @@ class LiveViewContent(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def build_cluster_panels(state: State) -> tuple[ClusterPanel, ...]:
-    """Return the clusters of a state with the CPU usage of their nodes."""
+    """Return the clusters of a state with the usage of their nodes."""
     elected = find_elected_pod_cpu_usage(state)
     return tuple(
         ClusterPanel(
@@ -85,14 +85,13 @@ def build_cluster_panels(state: State) -> tuple[ClusterPanel, ...]:
             gauges=read_available_nodes(state, cluster.name).sum_cpu_by_node_group(
                 elected.get(cluster.name, ())
             ),
-            note="" if cluster.states == ("ok",) else ", ".join(cluster.states),
+            note=", ".join(cluster.conditions),
         )
-        for cluster in summarize_clusters(state)
-        if not cluster.is_removed
+        for cluster in list_clusters(state)
     )
 
 
-def build_pod_rows(state: State) -> tuple[PodRow, ...]:
+def build_pod_rows(state: State) -> tuple[LivePodRow, ...]:
     """Return one row for each proxy: unfinished ones oldest first, then finished newest first."""
     proxies = sorted(state.backlog.proxies.values(), key=lambda proxy: (proxy.created, proxy.uid))
     finished = [proxy for proxy in proxies if _is_finished(state, proxy)]
@@ -105,14 +104,14 @@ def _is_finished(state: State, proxy: Proxy) -> bool:
     return proxy.ended and (latest is None or latest.stage >= PlacementStage.ENDED)
 
 
-def _build_row(state: State, proxy: Proxy) -> PodRow:
+def _build_row(state: State, proxy: Proxy) -> LivePodRow:
     latest = state.ledger.get_latest_placement(proxy.uid)
     name = f"{proxy.source} {proxy.namespace}/{proxy.name}"
     if latest is None or (not latest.live and proxy.is_awaiting_placement):
-        return PodRow(proxy=name, shows=_describe_proxy(proxy, None))
+        return LivePodRow(proxy=name, shows=_describe_proxy(proxy, None))
     seen = latest.seen
     node = seen.node if seen is not None and seen.node else latest.node
-    return PodRow(
+    return LivePodRow(
         proxy=name,
         shows=_describe_proxy(proxy, latest),
         target=latest.target,

@@ -1,20 +1,20 @@
 """The status model: clusters, and running, waiting and stuck pods.
 
 `FederationStatus` is what `mcs status` prints as tables or as JSON. The web UI and the live view
-redraw many times a second, so they call only the functions for the parts that they show. To add a
-column to the status of clusters, add a field to `MemberClusterStatus` and compute it in
-`_summarize_cluster`.
+redraw many times a second, so they call only the functions for the parts that they show.
 
 The field names of the structs are JSON keys.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from mcs.decisions.capacity.selection import ClusterSelector
 from mcs.decisions.gang_scheduling import GangOutcome
@@ -25,12 +25,21 @@ from mcs.projections.membership import ClusterMember
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import SkippedEventStatistics, State
 from mcs.quantities import Resources, add
-from mcs.query.listings.clusters import REMOVED_STATES, describe_cluster_states
+from mcs.query.listings.clusters import (
+    REMOVED_STATES,
+    ClusterRow,
+    ResourceSummary,
+    describe_cluster_states,
+    list_clusters,
+    sum_resources,
+)
 from mcs.query.listings.node_capacity import read_cluster_nodes
-from mcs.query.listings.pending import list_waiting_proxies
+from mcs.query.listings.pending import create_pending_summarizer, list_waiting_proxies
+from mcs.query.listings.pods import PodFilter, PodStatus, count_pods_by_status, list_pods
 from mcs.query.status.reservations import ReservationStatus, summarize_reservations
 from mcs.query.status.stuck_pods import StuckPodOrAgent, find_stuck_pods_and_agents
 from mcs.settings import TARGET
+from mcs.text.amounts import format_iso_time
 from mcs.text.cluster_verdicts import explain_verdicts
 from mcs.text.styled_text import to_plain_text
 
@@ -40,22 +49,46 @@ SCHEDULER_INACTIVE_AFTER_S: Final = 10.0
 An active scheduler appends at least every five seconds.
 """
 MAX_WAITING: Final = 20
-"""The number of waiting pods that get a forecast and a row in the table."""
+"""The number of waiting pods that get a forecast."""
 MAX_EXPLAINED: Final = 1000
 """The number of waiting pods that get current verdicts. The rest show their last deferral."""
 
 
+class StatusFilter(msgspec.Struct, frozen=True, kw_only=True):
+    """The part of the federation that a status covers. An empty field selects everything.
+
+    Attributes:
+        namespace: The namespace of the pods.
+        cluster: The only cluster to show, with the pods that are placed in it. Pods that wait have
+            no cluster yet, so this field does not apply to them.
+    """
+
+    namespace: str = ""
+    cluster: str = ""
+
+    def includes(self, namespace: str, *clusters: str) -> bool:
+        """Return whether a pod is covered, given its namespace and its clusters, if it has any."""
+        has_cluster = not self.cluster or not clusters or self.cluster in clusters
+        return has_cluster and self.namespace in {"", namespace}
+
+
+_EVERYTHING: Final = StatusFilter()
+
+
 class MemberClusterStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """The status of one cluster.
+    """The status of one cluster, as its agent last reported it.
 
     Attributes:
         states: The cluster's problems, or only `ok`.
         nodes: The number of nodes.
         ready: The number of nodes that are ready.
-        free: The unused CPU and memory of the nodes that are ready and not cordoned.
-        total: The allocatable CPU and memory of all nodes.
+        free: The unused CPU, memory and accelerators of the nodes that are ready and not cordoned.
+        total: The allocatable CPU, memory and accelerators of all nodes.
         heard_s: The seconds since the last message of the cluster's agent.
         kubernetes: The version of the API server.
+        row: The cluster as `mcs get clusters` lists it. Unlike the other fields, the row has no
+            ready nodes and no free capacity if the cluster is lost. Only `build_status` sets this
+            field, and not for a removed cluster.
     """
 
     name: str
@@ -68,6 +101,7 @@ class MemberClusterStatus(msgspec.Struct, frozen=True, kw_only=True):
     heard_s: float
     kubernetes: str
     epoch: int
+    row: ClusterRow | None = None
 
     @property
     def is_removed(self) -> bool:
@@ -84,6 +118,7 @@ class WaitingPod(msgspec.Struct, frozen=True, kw_only=True):
         reasons: Each cluster's verdict on the pod, as text.
         verdicts: Each cluster's verdict on the pod, as data.
         forecast: The expected start. Only the first pods in the queue have a forecast.
+        summary: The main reason why the pod waits, in one line.
     """
 
     source: str
@@ -97,6 +132,7 @@ class WaitingPod(msgspec.Struct, frozen=True, kw_only=True):
     reasons: dict[str, str]
     verdicts: dict[str, Verdict]
     forecast: Forecast | None = None
+    summary: str = ""
 
 
 class RunningPods(msgspec.Struct, frozen=True, kw_only=True):
@@ -142,6 +178,9 @@ class FederationStatus(msgspec.Struct, frozen=True, kw_only=True):
         checkpoint: The checkpoint of the position, for `mcs verify --expect`.
         behind_s: The age of the state in seconds.
         reservations: The nodes that are reserved for waiting pods.
+        time: The RFC 3339 time that the status describes.
+        resources: The supply of each resource and the demand for it, scarcest resource first.
+        statuses: The number of elected pods with each status.
     """
 
     clusters: tuple[MemberClusterStatus, ...]
@@ -156,6 +195,9 @@ class FederationStatus(msgspec.Struct, frozen=True, kw_only=True):
     checkpoint: str
     behind_s: float
     reservations: tuple[ReservationStatus, ...] = ()
+    time: str = ""
+    resources: tuple[ResourceSummary, ...] = ()
+    statuses: dict[PodStatus, int] = {}
 
 
 def build_status(
@@ -164,6 +206,8 @@ def build_status(
     now_s: float,
     decided_ns: int = 0,
     forecasts: Mapping[str, Forecast] = MappingProxyType({}),
+    wanted: StatusFilter = _EVERYTHING,
+    max_explained: int = MAX_EXPLAINED,
 ) -> FederationStatus:
     """Build the federation status that `mcs status` shows from the scheduler's state.
 
@@ -172,13 +216,29 @@ def build_status(
         now_s: The Unix time to which ages refer.
         decided_ns: The Unix time of the last decision in the state, or 0 if there is none.
         forecasts: The forecasts for waiting pods, by uid.
+        wanted: The part of the federation to describe.
+        max_explained: The number of waiting pods that get current verdicts, which takes time.
     """
     behind_s = max(0.0, now_s - state.now_ns / 1e9) if state.now_ns else 0.0
+    rows = {row.name: row for row in list_clusters(state) if wanted.cluster in {"", row.name}}
+    reservations = (
+        each
+        for each in state.node_reservations.values()
+        if wanted.includes(each.namespace, *(node.cluster for node in each.nodes))
+    )
     return FederationStatus(
-        clusters=summarize_clusters(state, behind_s=behind_s),
-        waiting=_build_waiting_pods(state, forecasts),
-        running=count_running_pods(state),
-        stuck=find_stuck_pods_and_agents(state),
+        clusters=tuple(
+            replace(each, row=rows.get(each.name))
+            for each in summarize_clusters(state, behind_s=behind_s)
+            if wanted.cluster in {"", each.name}
+        ),
+        waiting=_build_waiting_pods(state, forecasts, wanted, max_explained),
+        running=count_running_pods(state, wanted),
+        stuck=tuple(
+            each
+            for each in find_stuck_pods_and_agents(state)
+            if wanted.includes(each.namespace, each.cluster)
+        ),
         skipped=dict(sorted(state.skipped.items())),
         scheduler=SchedulerStatus(
             term=state.term,
@@ -192,8 +252,21 @@ def build_status(
         digest=state.digest(),
         checkpoint=str(Checkpoint(decided=state.decided, observed=state.observed)),
         behind_s=behind_s,
-        reservations=summarize_reservations(state, state.node_reservations.values()),
+        reservations=summarize_reservations(state, reservations),
+        time=format_iso_time(round(now_s * 1000) * 1_000_000),
+        resources=tuple(sum_resources(state, list(rows.values()))) if rows else (),
+        statuses=_count_pods_by_status(state, wanted),
     )
+
+
+def _count_pods_by_status(state: State, wanted: StatusFilter) -> dict[PodStatus, int]:
+    if wanted == _EVERYTHING:
+        return count_pods_by_status(state)
+    rows = list_pods(state, PodFilter(namespace=wanted.namespace))
+    counts = Counter(
+        row.status for row in rows if not row.cluster or wanted.cluster in {"", row.cluster}
+    )
+    return {status: counts[status] for status in PodStatus if status in counts}
 
 
 def summarize_clusters(state: State, *, behind_s: float = 0.0) -> tuple[MemberClusterStatus, ...]:
@@ -239,13 +312,17 @@ def sum_target_capacity(state: State) -> Resources:
     return total
 
 
-def _build_waiting_pods(state: State, forecasts: Mapping[str, Forecast]) -> tuple[WaitingPod, ...]:
+def _build_waiting_pods(
+    state: State, forecasts: Mapping[str, Forecast], wanted: StatusFilter, max_explained: int
+) -> tuple[WaitingPod, ...]:
     selector = ClusterSelector(state, apart=True)
+    summarize = create_pending_summarizer(state)
+    proxies = (each for each in list_waiting_proxies(state) if wanted.includes(each.namespace))
     rows = []
-    for number, proxy in enumerate(list_waiting_proxies(state)):
+    for number, proxy in enumerate(proxies):
         verdicts: dict[str, Verdict] = proxy.deferred or {}
         reasons: dict[str, str] = {}
-        if number < MAX_EXPLAINED and not proxy.blocking_scheduling_gates:
+        if number < max_explained and not proxy.blocking_scheduling_gates:
             # Evaluating every gang would be slow, so reuse the verdicts of the last deferral.
             is_too_large = any(isinstance(each, GroupTooLarge) for each in verdicts.values())
             gang = GangOutcome(fits=False) if is_too_large else None
@@ -253,7 +330,7 @@ def _build_waiting_pods(state: State, forecasts: Mapping[str, Forecast]) -> tupl
             verdicts = {row.cluster: row.verdict for row in explained}
             reasons = {row.cluster: to_plain_text(row.words) for row in explained}
         row = _build_waiting_pod(proxy, reasons, verdicts)
-        rows.append(msgspec.structs.replace(row, forecast=forecasts.get(proxy.uid)))
+        rows.append(replace(row, forecast=forecasts.get(proxy.uid), summary=summarize(proxy)))
     return tuple(rows)
 
 
@@ -274,14 +351,15 @@ def _build_waiting_pod(
     )
 
 
-def count_running_pods(state: State) -> tuple[RunningPods, ...]:
+def count_running_pods(state: State, wanted: StatusFilter = _EVERYTHING) -> tuple[RunningPods, ...]:
     """Count the pods that are placed and have not ended, by source and target."""
     phases: dict[tuple[str, str], dict[str, int]] = {}
     for placement in state.ledger.placements.values():
         # A delegate that the kubelet rejected is in the Failed phase, but its placement holds
         # capacity until the delegate is deleted. Check the phase too, so that such a pod is not
         # counted as running.
-        if placement.holds_capacity and not placement.phase.ended:
+        is_running = placement.holds_capacity and not placement.phase.ended
+        if is_running and wanted.includes(placement.namespace, placement.target):
             row = phases.setdefault((placement.source, placement.target), {})
             row[placement.phase] = row.get(placement.phase, 0) + 1
     return tuple(

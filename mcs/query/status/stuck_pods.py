@@ -11,6 +11,7 @@ import shlex
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from mcs.projections.membership import ClusterMember
 from mcs.projections.placement import Placement, PlacementDesiredState, PlacementStage
@@ -26,6 +27,7 @@ class StuckPodOrAgent(msgspec.Struct, frozen=True, kw_only=True):
         commands: The commands that can unblock the item, safest first.
         costs: A warning for each command that can harm pods.
         cluster: The cluster that needs repair.
+        namespace: The namespace of the pod. It is empty for an agent.
     """
 
     what: str
@@ -33,6 +35,7 @@ class StuckPodOrAgent(msgspec.Struct, frozen=True, kw_only=True):
     commands: tuple[str, ...]
     costs: dict[str, str] = {}
     cluster: str = ""
+    namespace: str = ""
 
 
 CHECK_COMMAND: Final = "mcs check"
@@ -42,13 +45,13 @@ CHECK_COMMAND: Final = "mcs check"
 def find_stuck_pods_and_agents(state: State) -> tuple[StuckPodOrAgent, ...]:
     """Return the stuck pods, pod deletions and agents, in a deterministic order."""
     items = [
-        stuck
-        for id in sorted(state.ledger.placements)
-        if (stuck := _check_placement(state, state.ledger.placements[id])) is not None
+        replace(stuck, namespace=placement.namespace)
+        for _, placement in sorted(state.ledger.placements.items())
+        if (stuck := _check_placement(state, placement)) is not None
     ]
     items += [
-        stuck
-        for uid in sorted(state.backlog.proxies)
+        replace(stuck, namespace=proxy.namespace)
+        for uid, proxy in sorted(state.backlog.proxies.items())
         if (stuck := _check_released(state, uid)) is not None
     ]
     members = sorted(state.membership.members.items())

@@ -7,7 +7,7 @@ from rich.console import Console
 
 from mcs.query.listings.node_capacity import NodeGroupCpuUsage
 from mcs.query.status.live_panels import draw_live_view
-from mcs.query.status.live_scene import ClusterPanel, LiveViewContent, PodRow
+from mcs.query.status.live_scene import ClusterPanel, LivePodRow, LiveViewContent
 from mcs.text.styled_text import build_text
 
 
@@ -22,7 +22,7 @@ def scene(clusters=2, nodes=3, pairs=5, **more):
         )
         for number in range(1, clusters + 1)
     ]
-    each = PodRow(proxy="p", shows="Running", target="c1", node="n1", delegate="Running")
+    each = LivePodRow(proxy="p", shows="Running", target="c1", node="n1", delegate="Running")
     return LiveViewContent(
         title=build_text("the title"),
         heading=build_text("the heading"),
@@ -73,7 +73,7 @@ def test_nodes_that_do_not_fit_on_the_screen_are_combined_in_one_row():
     assert "free" in text
     rest = next(line for line in text.splitlines() if "+" in line)
     count = int(rest.split("+")[1].split()[0])
-    assert f"{count * 250}m free" in rest
+    assert f" {count * 0.25:g} cpu free" in rest
     assert f"{count * 2} pods" in rest
 
 
@@ -98,3 +98,17 @@ def scene_with(places):
 
 def test_a_live_view_without_clusters_can_be_drawn():
     assert any("events: 0" in line for line in drawn(scene_with(())))
+
+
+def test_a_node_shows_its_free_accelerators_next_to_its_free_cpu():
+    resources = {"cpu": (96_000, 40_300, 55_700), "nvidia.com/gpu": (8, 5, 3)}
+    gauges = tuple(
+        NodeGroupCpuUsage(node=f"n{number}", whole=96_000, free=55_700, resources=resources)
+        for number in range(40)
+    )
+
+    lines = drawn(scene_with((ClusterPanel(cluster="c1", gauges=gauges),)), width=80, height=24)
+
+    assert "55.7 cpu, 3 gpu free" in next(line for line in lines if " n0 " in line)
+    rest = next(line for line in lines if "+" in line)
+    assert f", {3 * int(rest.split('+')[1].split()[0])} gpu free" in rest

@@ -1,21 +1,29 @@
-"""``mcs status`` as tables, at the width of a common terminal."""
+"""`mcs status -o wide`, at the width of a common terminal."""
 
 import io
 import re
 
 from rich.console import Console
 
+from mcs.commands.cli_support.output import ReportConsole
 from mcs.events.observations import OperatorAction, Phase
 from mcs.query.status.model import build_status
+from mcs.query.status.one_screen import format_status_summary
 from mcs.query.status.status_table import format_checkpoint_line, format_status
 from tests.log_builder import World, delegate, deleted, node, proxy
 
 
 def shown(world, width=80, **fields):
     fields.setdefault("now_s", world.now_ns / 1e9)
-    console = Console(file=io.StringIO(), width=width, color_system=None)
+    console = ReportConsole(file=io.StringIO(), width=width, color_system=None)
     console.print(format_status(build_status(world.state, **fields)), crop=False)
-    return console.file.getvalue()
+    return "".join(f"{line.rstrip()}\n" for line in console.file.getvalue().splitlines())
+
+
+def summarized(world, **fields):
+    """Return the short status for a terminal of 80 columns."""
+    status = build_status(world.state, now_s=world.now_ns / 1e9, **fields)
+    return "\n".join(map(str, format_status_summary(status, width=80, height=23)))
 
 
 def lost(c1="c1", c2="c2", name="pod-"):
@@ -36,24 +44,27 @@ def lost(c1="c1", c2="c2", name="pod-"):
 
 
 def test_the_status_tables_list_clusters_and_pods_that_are_waiting_stuck_or_running():
-    text = shown(lost())
+    text = re.sub(" +", " ", shown(lost()))
 
     for part in (
-        "c2        lost",
-        "100m / 300m",
-        "c1 default/pod-u2",
+        "c2 Lost 0/1 1 0/300m",
+        "100m/100m",
+        "default/pod-u2 c1",
         "c1: no node is large enough",
         "deletion of",
         "mcs release c1/default/pod-u1",
         "would run twice",
         "mcs cluster remove c2\n",
-        "c1       →   c2          1   1 Running",
+        "c1 → c2 1 1 Running",
     ):
         assert part in text, text
 
 
-def test_no_line_is_wider_than_the_terminal():
-    assert max(map(len, shown(lost()).splitlines())) <= 80
+def test_no_line_of_the_short_status_is_wider_than_the_terminal():
+    text = summarized(lost())
+
+    assert "Stuck: deletion of c1/default/pod-u1 waits for c2 (lost)" in text
+    assert max(map(len, text.splitlines())) <= 80
 
 
 def test_long_cluster_and_pod_names_do_not_cause_truncated_output():
@@ -63,8 +74,15 @@ def test_long_cluster_and_pod_names_do_not_cause_truncated_output():
     text = shown(lost(source, target, pod))
 
     assert "…" not in text.rpartition("State ")[0]
-    for part in ("lost", "16Gi / 16Gi", "last seen", "200m cpu", "only eligible node"):
-        assert part in text, text
+    for part in (
+        "lost",
+        "16Gi/16Gi",
+        "LAST-SEEN",
+        "200m cpu",
+        f"default/{pod}u2",
+        "only eligible node",
+    ):
+        assert part in " ".join(text.split()), text
     # Commands are on one line each, to be copied.
     assert f"mcs release {source}/default/{pod}u1\n" in text
     assert f"mcs cluster remove {target}\n" in text
@@ -77,6 +95,7 @@ def test_the_status_of_an_empty_federation_says_that_no_cluster_has_joined():
 
     assert "No cluster has joined yet" in text
     assert "Scheduler active" in text
+    assert "No cluster has joined yet" in summarized(world)
 
 
 def test_a_scheduler_without_heartbeats_is_shown_as_not_active():
@@ -87,7 +106,7 @@ def test_a_scheduler_without_heartbeats_is_shown_as_not_active():
     assert "Scheduler not active for 1m" in text
 
 
-def test_a_long_list_of_waiting_pods_is_shortened():
+def test_only_the_short_status_shortens_a_long_list_of_waiting_pods():
     world = World()
     world.join("c1", node("n1", cpu=100))
     world.proxies("c1", *[proxy(f"u{number:02}") for number in range(30)])
@@ -95,8 +114,9 @@ def test_a_long_list_of_waiting_pods_is_shortened():
 
     text = shown(world)
 
-    assert "Waiting (30)" in text
-    assert "… and 10 more" in text
+    assert "Pending (30)" in text
+    assert text.count("default/pod-u") == 30
+    assert "default/pod-u03 and 26 more" in summarized(world)
 
 
 def test_the_checkpoint_is_printed_on_one_line():
@@ -117,4 +137,5 @@ def test_the_status_table_shows_how_many_frames_were_skipped_and_where_the_last_
     text = shown(world)
 
     assert re.search(r"2\s+unreadable frame\s+c1, c2", text)
+    assert "Skipped events: 2, written by c1, c2" in summarized(world)
     assert re.search(r"obs 2\s+mcs.obs.c2.proxy", text)

@@ -1,0 +1,54 @@
+"""The phrases that the short and the wide output of `mcs status` share."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from mcs.projections.run_history import parse_timestamp
+from mcs.query.listings.pods import PodStatus
+from mcs.query.status.model import SchedulerStatus
+from mcs.query.status.reservations import ReservationStatus
+from mcs.text.amounts import format_duration
+from mcs.text.capacity import format_age
+from mcs.text.reservations import shorten_iso_time
+from mcs.text.styled_text import StyledText, bad, build_text, good, quiet, verb, wait
+
+NO_CLUSTERS: Final = build_text(
+    wait("No cluster has joined yet"), ": start an agent in each with `mcs agent`"
+)
+
+
+def describe_scheduler(row: SchedulerStatus) -> StyledText:
+    """Say whether a scheduler is active, and name its policy."""
+    if row.silent_s is None:
+        state = bad("has never been active: start one with `mcs scheduler`")
+    elif row.active:
+        state = good("active")
+    else:
+        silent = format_duration(row.silent_s)
+        state = bad(f"not active for {silent}: start one with `mcs scheduler`")
+    more = f", term {row.term}, cycle {row.cycle}, policy {row.policy.score}" if row.term else ""
+    return build_text("Scheduler ", state, quiet(more))
+
+
+def describe_pod_counts(counts: Mapping[PodStatus, int]) -> StyledText:
+    """Say how many elected pods have each status."""
+    text = ", ".join(f"{count:,} {status}" for status, count in counts.items())
+    return build_text(verb("Pods:"), f" {text or 'none'}")
+
+
+def describe_reservation_start(row: ReservationStatus) -> str:
+    """Say when the holder of a reservation will start."""
+    if not row.waiting:
+        return "no longer waits"
+    if row.start_by:
+        return f"by {shorten_iso_time(row.start_by)}"
+    busy = sum(bool(each.lacking) for each in row.nodes)
+    return f"when pods end on {busy} node{'s' if busy > 1 else ''}" if busy else "now"
+
+
+def format_waiting_time(created: str, now: str) -> str:
+    """Format the age of a pod, given its creation time and the current time in RFC 3339 format."""
+    created_s, now_s = parse_timestamp(created), parse_timestamp(now)
+    return "<unknown>" if created_s is None or now_s is None else format_age(now_s - created_s)

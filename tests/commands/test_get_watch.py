@@ -1,0 +1,131 @@
+"""`mcs get --watch` and `mcs status --watch` follow a real NATS server."""
+
+import asyncio
+import contextlib
+import json
+import signal
+import sys
+from asyncio.subprocess import PIPE
+
+import pytest
+
+from mcs.adapters.nats.event_log import connect
+from mcs.adapters.nats.streams import create_or_validate_streams
+from mcs.events.observations import Phase, ProxyGone
+from mcs.ports import Stream
+from mcs.testing.nats_server import embedded_server
+from tests.log_builder import World, delegate, node, proxy
+
+pytestmark = pytest.mark.live
+
+
+def start_world():
+    world = World()
+    world.join("c1", node("n1", cpu=300), proxies=[proxy("u1"), proxy("u2")])
+    return world
+
+
+async def publish(world, url):
+    """Append the messages of a world that the server does not have yet."""
+    log = await connect(url)
+    await create_or_validate_streams(log)
+    for _, subject, _, data in world.observations[(await log.info(Stream.OBSERVATIONS)).last :]:
+        await log.append([(subject, data)])
+    for _, subject, data, _ in world.decisions[(await log.info(Stream.DECISIONS)).last :]:
+        await log.append([(subject, data)])
+    await log.close()
+
+
+@contextlib.asynccontextmanager
+async def start_process(*command):
+    process = await asyncio.create_subprocess_exec(
+        *command,
+        stdout=PIPE,
+        stderr=PIPE,
+        # A test run in the background inherits a SIGINT that is ignored.
+        preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
+    )
+    try:
+        async with asyncio.timeout(120):
+            yield process
+    finally:
+        if process.returncode is None:
+            process.kill()
+        await process.communicate()
+
+
+def watch(url, *arguments):
+    return start_process(sys.executable, "-m", "mcs", *arguments, "--watch", "--nats", url)
+
+
+async def read_words(stream, count=2):
+    return (await stream.readline()).decode().split()[:count]
+
+
+async def test_a_watch_prints_changed_rows_until_it_is_interrupted():
+    world = start_world()
+    world.cycle()
+    async with embedded_server() as server:
+        await publish(world, server.url)
+        async with watch(
+            server.url, "get", "pods", "-n", "default", "--state=pending,starting"
+        ) as mcs:
+            assert [await read_words(mcs.stdout) for _ in range(3)] == [
+                ["NAME", "STATUS"],
+                ["pod-u1", "Starting"],
+                ["pod-u2", "Pending"],
+            ]
+
+            # The pod leaves the filter, and the other pod is not repeated.
+            world.delegates("c1", "c1", delegate("u1.1", node="n1", phase=Phase.RUNNING))
+            await publish(world, server.url)
+            assert await read_words(mcs.stdout, 4) == ["pod-u1", "Running", "c1", "n1"]
+            world.proxies("c1", ProxyGone(uid="u2", namespace="default", name="pod-u2"))
+            await publish(world, server.url)
+            assert await read_words(mcs.stdout) == ["pod-u2", "Deleted"]
+
+            mcs.send_signal(signal.SIGINT)
+            output, errors = await mcs.communicate()
+
+    assert (mcs.returncode, output, errors.strip()) == (130, b"", b"")
+
+
+async def test_a_watch_reports_an_outage_of_nats_and_resumes():
+    world = start_world()
+    async with embedded_server() as server:
+        await publish(world, server.url)
+        async with watch(server.url, "get", "nodes", "-o", "json") as mcs:
+            assert json.loads(await mcs.stdout.readline())["name"] == "n1"
+
+            await server.kill()
+            assert b"The watch is interrupted" in await mcs.stderr.readline()
+            await server.start()
+            world.capacity("c1", node("n2"))
+            await publish(world, server.url)
+
+            assert await mcs.stderr.readline() == b"The watch has resumed.\n"
+            assert json.loads(await mcs.stdout.readline())["name"] == "n2"
+
+
+@pytest.mark.soak
+async def test_a_watch_ends_when_its_reader_exits_although_no_row_changes():
+    async with embedded_server() as server:
+        await publish(start_world(), server.url)
+        script = 'set -o pipefail; timeout 100 "$0" -m mcs get clusters -w --nats "$1" | head -n 1'
+        async with start_process("bash", "-c", script, sys.executable, server.url) as shell:
+            output, errors = await shell.communicate()
+
+    assert (shell.returncode, output.split()[0], errors) == (0, b"NAME", b"")
+
+
+@pytest.mark.soak
+async def test_a_watch_of_the_status_prints_it_again_after_a_change():
+    world = start_world()
+    async with embedded_server() as server:
+        await publish(world, server.url)
+        async with watch(server.url, "status") as mcs:
+            await mcs.stdout.readuntil(b"Pods: 2 Pending\n")
+            world.cycle()
+            await publish(world, server.url)
+
+            await mcs.stdout.readuntil(b"Pods: 1 Pending, 1 Starting\n")
