@@ -181,7 +181,7 @@ def test_each_kind_of_error_has_its_exit_code(error, code):
         (["nothing"], 2, "No such command"),
         (["log", "--since", "soon"], 2, "10m"),
         (["log", "--pod", "step-3"], 2, "default/step-3"),
-        (["why", "step-3"], 2, "NAMESPACE/NAME"),
+        (["why", "a/b/c"], 2, "NAMESPACE/NAME"),
         (["replay", "--at", "then"], 2, "dec:45"),
         (["replay", "--follow", "--speed", "0"], 2, "--speed"),
         (["replay", "--follow", "--since", "then"], 2, "dec:45"),
