@@ -189,6 +189,12 @@ class Federation(ManagedResource):
         await extra.start()
         return extra
 
+    async def add_query_server(self) -> Process:
+        """Start the query server, which answers the users who have only a kubeconfig."""
+        server = self.extra["query-server"] = self._process("query-server", ["query-server"], [])
+        await server.start()
+        return server
+
     async def add_agent(self, cluster: str) -> Process:
         """Start another agent for a cluster, which is a standby as long as one is the leader.
 
