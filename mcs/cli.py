@@ -63,6 +63,7 @@ _GROUPS: Final = {
     "Inspect": {
         "ask": "Check whether and where pods would start now (dry run).",
         "check": "Diagnose problems with an installation.",
+        "get": "List pods, nodes or clusters.",
         "status": "Show clusters, waiting pods and stuck pods.",
         "ui": "Serve the web UI, which shows current and past states.",
         "why": "Explain why a pod is waiting, or how it was placed.",
