@@ -32,7 +32,8 @@ EXIT_INCOMPLETE: Final = 4
 @reading_options
 @option_with_env_var(
     "--expect CHECKPOINT",
-    help="Check that the event log contains this checkpoint from `mcs status` or `mcs export`.",
+    help="Check that the event log contains this checkpoint from `mcs status -o wide` or "
+    "`mcs export`.",
 )
 @json_option
 def verify(*, expect: str, as_json: bool, **options: Any) -> None:
