@@ -159,5 +159,5 @@ def test_the_command_line_selects_one_format_and_overrides_the_environment(usage
 
 def test_status_since_shows_each_accelerator_under_its_own_name(usage, shares):
     text = usage("--since", "1d", log=shares, command="status")[1]
-    for change in ("0 → 1 nvidia.com/gpu ", "0 → 20000 nvidia.com/gpumem", "0 → 4 google.com/tpu"):
+    for change in ("0 → 1 nvidia.com/gpu,", "0 → 20000 nvidia.com/gpumem", "0 → 4 google.com/tpu"):
         assert change in text
