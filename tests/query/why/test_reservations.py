@@ -28,7 +28,7 @@ from mcs.text.pod_names import ProxyName
 from mcs.text.styled_text import to_plain_text
 from tests.log_builder import World, delegate, node, proxy
 from tests.query.pods.test_pod_trace import spans_of
-from tests.query.status.test_status_table import shown
+from tests.query.status.test_status_table import shown, summarized
 from tests.simulator.checkers.checked_world import ManualClock
 from tests.support.logs import WorldLog
 from tests.support.pod_lives import lines_in_time
@@ -253,6 +253,7 @@ def test_the_status_has_one_line_for_each_reservation():
 
     assert "Reservations (1)" in lines
     assert "c0 default/pod-large node n1 in c1 when pods end on 1 node" in lines
+    assert "Reserved: node n1 in c1 for default/pod-large, which starts when" in summarized(world)
     assert build_status(world.state, now_s=0).waiting[1].verdicts["c1"].reserved
 
 
