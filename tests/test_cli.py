@@ -274,7 +274,7 @@ def test_status_prints_tables_by_default(run, served):
     code, text, _ = run("status", "--nats", served)
 
     assert code == 0
-    assert "Waiting (1)" in text
+    assert "Pods: 1 Pending" in text
 
 
 @pytest.mark.live
@@ -330,7 +330,7 @@ def test_mcs_replay_shows_the_state_at_a_past_position_of_the_log(run, served):
     )
     assert code == 0
     assert "As it was at" in text
-    assert "Waiting (1)" in text
+    assert "Pods: 1 Pending" in text
 
 
 @pytest.mark.live
