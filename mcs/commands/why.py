@@ -1,32 +1,40 @@
-"""`mcs why`: explains why a pod is waiting, or how it was placed."""
+"""`mcs why`: explains where a pod or a workload runs, or why it is Pending."""
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
 from mcs.commands.cli_support import name_completion
 from mcs.commands.cli_support.name_completion import source_option
+from mcs.commands.cli_support.namespaces import namespace_option, resolve_namespace
 from mcs.commands.cli_support.options import (
     at_option,
     format_help_epilog,
-    json_option,
     option_with_env_var,
     pop_log_source,
     reading_options,
 )
+from mcs.commands.cli_support.output_formats import DATA_FORMATS, output_option
+
+if TYPE_CHECKING:
+    from mcs.query.why.answer import WhyAnswer
+    from mcs.query.why.explainer import PodExplanation
 
 
 @click.command(
     epilog=format_help_epilog(
-        ("mcs why default/step-3", ""),
-        ("mcs why default/step-3 --at 10m", "ten minutes ago"),
-        ("mcs why default/step-3 --at dec:45", "just after decision 45"),
-        ("mcs why default/step-3 --compare 7d", "show what changed in the last week"),
+        ("mcs why step-3 -n ml", "a pod"),
+        ("mcs why job/train -n ml", "the pods of a Job"),
+        ("mcs why ml/step-3 -o wide", "with all clusters, events and evidence"),
+        ("mcs why ml/step-3 --at 10m", "ten minutes ago"),
+        ("mcs why ml/step-3 --at dec:45", "just after decision 45"),
+        ("mcs why ml/step-3 --compare 7d", "show what changed in the last week"),
     )
 )
-@reading_options
+@namespace_option()
+@output_option("table", "wide", "json", "yaml")
 @source_option
 @at_option
 @option_with_env_var(
@@ -34,35 +42,55 @@ from mcs.commands.cli_support.options import (
     help="Also show what has changed for the pod since this point in time, in the same format as "
     "--at.",
 )
-@json_option
-@click.argument("pod", metavar="NS/NAME", shell_complete=name_completion.pods)
-def why(*, pod: str, cluster: str, at: str, compare: str, as_json: bool, **options: Any) -> None:
-    """Explain why a pod is waiting, or how it was placed.
+@reading_options
+@click.argument(
+    "words",
+    metavar="[KIND/]NAME",
+    nargs=-1,
+    required=True,
+    shell_complete=name_completion.pods_and_workloads,
+)
+def why(
+    *,
+    words: tuple[str, ...],
+    namespace: str,
+    output: str,
+    cluster: str,
+    at: str,
+    compare: str,
+    **options: Any,
+) -> None:
+    """Explain where a pod or a workload runs, or why it is Pending.
 
-    The output lists the pod's events. For each cluster, it shows whether the pod fits, and the
-    capacity, events and bookings behind that result. It also shows the nodes that are reserved for
-    the pod, or for a pod ahead of it. The output covers two points in time: the scheduler's last
-    decision about the pod, and the present (or the time that --at gives).
+    Name a pod as NAME, pod/NAME or NAMESPACE/NAME. Name a workload as in kubectl, such as job/NAME
+    or deploy/NAME.
+
+    The first lines give the answer and say what you can do. Each cluster's verdict follows, and
+    then the pod's history and the evidence from the event log. For a workload, the output counts
+    the pods in each cluster, and explains one pod for each reason why pods do not run.
     """
-    from mcs.commands.cli_support.output import create_wide_console, echo_json
     from mcs.commands.cli_support.queries import run_query, validate_point_in_time_options
-    from mcs.query.events import parse_namespaced_pod_name
-    from mcs.query.why.comparison import format_cluster_fit_changes
-    from mcs.query.why.why_table import format_explanation
+    from mcs.query.explain_by_name import explain_by_name
+    from mcs.query.pods.references import parse_name_argument
 
     source = pop_log_source(options)
-    parse_namespaced_pod_name(pod)
+    name = parse_name_argument(words, namespace, default_namespace=resolve_namespace(namespace))
     validate_point_in_time_options(at, compare)
-    pods = run_query(
-        source, lambda history: history.explain(pod, cluster=cluster, at=at, compare=compare)
+    result = run_query(
+        source, lambda log: explain_by_name(log, name, cluster=cluster, at=at, compare=compare)
     )
-    if as_json:
-        echo_json([each.to_json() for each in pods])
-        return
-    console = create_wide_console()
-    for each in pods:
-        console.print(format_explanation(each.explanation, each.evidence))
-        if each.comparison is not None:
-            console.print(
-                format_cluster_fit_changes(each.comparison.clusters, each.comparison.since_ns)
-            )
+    _print_result(result, output, past=bool(at))
+
+
+def _print_result(result: list[PodExplanation] | WhyAnswer, output: str, *, past: bool) -> None:
+    from mcs.commands.cli_support.output import create_console, echo_data
+    from mcs.query.why.answer_text import format_answer
+    from mcs.query.why.why_table import format_explanations
+
+    if output in DATA_FORMATS:
+        items = result if isinstance(result, list) else [result]
+        echo_data([each.to_json() for each in items], output)
+    elif isinstance(result, list):
+        create_console().print(format_explanations(result, wide=output == "wide"))
+    else:
+        create_console().print(format_answer(result, wide=output == "wide", past=past))

@@ -84,12 +84,15 @@ class ClusterVerdict(msgspec.Struct, frozen=True, kw_only=True):
     chosen_because: str = ""
 
 
-def explain_verdicts_in_queue_order(state: State, uid: str) -> tuple[ClusterVerdict, ...]:
+def explain_verdicts_in_queue_order(
+    state: State, uid: str, *, own_namespace_only: bool = False
+) -> tuple[ClusterVerdict, ...]:
     """Return each cluster's verdict on a waiting proxy, given the pods ahead in the queue.
 
     Those pods are first placed or reserve nodes, as they would in a scheduling cycle.
 
-    The result is empty if the proxy is not waiting.
+    The result is empty if the proxy is not waiting. `explain_verdicts` describes
+    `own_namespace_only`.
     """
     if state.backlog.queue.get_equivalence_class(uid) is None:
         return ()
@@ -102,10 +105,13 @@ def explain_verdicts_in_queue_order(state: State, uid: str) -> tuple[ClusterVerd
         gang = place_group(state, trial.selection, trial.preemption, proxy.group_key)
     is_judged_with_gang = gang is not None and (uid in gang.places or not gang.fits)
     cycle, placed = _try_pods_ahead_of(state, first if is_judged_with_gang else proxy)
-    selection = cycle.selection
+    selection, placed_uids = cycle.selection, {each.uid for each in placed}
+    rows = explain_verdicts(
+        state, selection, proxy, gang, placed_uids, own_namespace_only=own_namespace_only
+    )
     return tuple(
         msgspec.structs.replace(row, basis=_build_basis(state, selection, proxy, row, placed))
-        for row in explain_verdicts(state, selection, proxy, gang, {each.uid for each in placed})
+        for row in rows
     )
 
 
@@ -316,7 +322,7 @@ def _describe_blocking(
         if reader is None or (each.source, each.namespace) == (reader.source, reader.namespace)
     ]
     if len(holders) < len(blocking):
-        holders.insert(0, build_text("pods that are ahead in the queue"))
+        holders.insert(0, build_text("a pod of another namespace"))
     nodes = [each.name for event in blocking for each in event.nodes if each.cluster == name]
     names = join_first([build_text(node(each)) for each in nodes])
     return build_text(

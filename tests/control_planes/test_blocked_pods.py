@@ -64,7 +64,7 @@ async def test_a_deletion_that_the_target_refuses_is_shown_until_it_succeeds(fed
 
     assert REFUSAL in condition(proxy, BLOCKED)["message"]
     assert REFUSAL in described
-    assert REFUSAL in " ".join(why.partition("Now it is being deleted")[2].split())
+    assert REFUSAL in " ".join(why.partition("It is being deleted")[2].partition("\n")[0].split())
     assert REFUSAL in " ".join(status.partition(f"deletion of c1/{namespace}/p")[2].split())
     await source.api.wait_gone(path(namespace, "p"))
 

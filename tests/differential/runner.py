@@ -248,7 +248,7 @@ class Runner:
         if elected and self._explanations < MAX_EXPLANATIONS:
             self._explanations += 1
             name = f"{namespaces[-1]}/{min(elected, key=lambda pod: pod.has_started).name}"
-            evidence.append(await self._federation.mcs("why", name, check=False))
+            evidence.append(await self._federation.mcs("why", name, "-o", "wide", check=False))
         return evidence
 
 

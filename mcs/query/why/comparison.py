@@ -169,7 +169,7 @@ def format_cluster_fit_changes(changes: Sequence[ClusterFitChange], time_ns: int
         return to_rich_text(
             build_text(heading, quiet(" the pod is gone, so there is nothing to compare"))
         )
-    table = create_table("cluster", "nodes that fit", "", right=("nodes that fit",))
+    table = create_table("CLUSTER", "NODES THAT FIT", "CHANGE", right=("NODES THAT FIT",))
     for change in changes:
         count = (
             f"{change.before} → {change.now}" if change.before != change.now else str(change.now)

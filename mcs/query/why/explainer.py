@@ -15,6 +15,7 @@ from mcs.ports import EventLog, StoredMessage, Stream
 from mcs.query.cache.fact_sources import VerdictEvidenceIndex, get_facts_changed_by_line
 from mcs.query.cache.log_cache import LogCache
 from mcs.query.pods.lookup import find_pod_uids_by_name
+from mcs.query.pods.references import NameArgument
 from mcs.query.why.comparison import (
     ClusterFitChange,
     add_decision_times,
@@ -31,6 +32,7 @@ from mcs.query.why.reservations import add_start_times
 from mcs.query.why.why_json import VerdictEvidence, explanation_to_json
 from mcs.text.amounts import format_iso_time
 from mcs.text.log_lines import LogFormatter, LogLine
+from mcs.text.styled_text import to_plain_text
 
 
 class PodFitComparison(msgspec.Struct, frozen=True, kw_only=True):
@@ -81,17 +83,17 @@ class PodExplainer:
 
     async def explain(
         self,
-        key: PodKey,
+        pod: PodKey | NameArgument,
         cluster: str = "",
         *,
         with_forecast: bool = False,
         with_evidence: bool = False,
         compare: ResolvedPointInTime | None = None,
     ) -> list[PodExplanation]:
-        """Explain the placement of each pod that has had the name `key`, oldest pod first.
+        """Explain the placement of each pod that has had a name, oldest pod first.
 
         Args:
-            key: The namespace and the name of the pod.
+            pod: The name. If it has several meanings, the first pod that exists is used.
             cluster: The source cluster, or an empty string for any.
             with_forecast: Whether to forecast when a waiting pod starts, which takes seconds.
             with_evidence: Whether to read the events behind the verdicts, which can be many.
@@ -100,7 +102,7 @@ class PodExplainer:
         Raises:
             NotInLog: There is no such pod.
         """
-        explanations = await self._build_explanations(key, cluster, with_forecast=with_forecast)
+        explanations = await self._build_explanations(pod, cluster, with_forecast=with_forecast)
         evidence = await self._read_evidence(explanations) if with_evidence else {}
         return [
             PodExplanation(
@@ -112,9 +114,9 @@ class PodExplainer:
         ]
 
     async def _build_explanations(
-        self, key: PodKey, cluster: str, *, with_forecast: bool
+        self, pod: PodKey | NameArgument, cluster: str, *, with_forecast: bool
     ) -> list[ProxyExplanation]:
-        uids, lines = await self._read_pod_events(key, cluster)
+        uids, lines = await self._read_pod_events(pod, cluster)
         names = self._formatter.names
         builders = [
             ProxyExplanationBuilder.from_log_lines(uid, names.proxies[uid], lines) for uid in uids
@@ -150,27 +152,38 @@ class PodExplainer:
         lines = [line for stored in messages for line in self._formatter.format_message(stored)]
         replace = msgspec.structs.replace
         reservations = replace(explanation.reservations, own=add_start_times(own, lines))
-        return replace(explanation, reservations=reservations)
+        # The answer was built from the state alone, so its sentences lack the times.
+        before, after = (
+            map(to_plain_text, each.list_sentences())
+            for each in (explanation.reservations, reservations)
+        )
+        with_times = dict(zip(before, after, strict=True))
+        details = tuple(with_times.get(each, each) for each in explanation.answer.details)
+        answer = replace(explanation.answer, details=details)
+        return replace(explanation, answer=answer, reservations=reservations)
 
-    async def _read_pod_events(self, key: PodKey, cluster: str) -> tuple[list[str], list[LogLine]]:
-        """Return the uids of the pods named `key`, and the events of all messages about them."""
+    async def _read_pod_events(
+        self, pod: PodKey | NameArgument, cluster: str
+    ) -> tuple[list[str], list[LogLine]]:
+        """Return the uids of the pods with a name, and the events of all messages about them."""
         # The cache indexes the events of delegates by pod uid and not by pod name. First read the
         # messages that contain the pod's name, to find the uids of the pods with that name.
-        by_name, first_pass = self._cache.find_messages(str(key)), LogFormatter()
+        keys = (pod,) if isinstance(pod, PodKey) else pod.pods
+        by_name, first_pass = self._find_messages(map(str, keys)), LogFormatter()
         lines = [
             line
             for stored in await self._read(by_name)
             for line in first_pass.format_message(stored)
         ]
         named = dict(first_pass.names.proxies)
-        wanted = (key.namespace, key.name)
+        wanted = (keys[0].namespace, keys[0].name)
         if not self._at:
             first_pass.names.record_state(self._cache.state)
         elif not any(each[1:] == wanted and cluster in {"", each[0]} for each in named.values()):
             # No indexed message has the pod's name, possibly because the log was trimmed. Look for
             # the name in the state at the requested time.
             first_pass.names.record_state(await self._cache.at(self._moment.ends))
-        uids = find_pod_uids_by_name(first_pass.names, key, cluster, self._at)
+        uids = find_pod_uids_by_name(first_pass.names, pod, cluster, self._at)
         if not named.keys() >= set(uids):
             self._formatter.names = first_pass.names
 
@@ -237,8 +250,8 @@ class PodExplainer:
             since_ns=earlier.time_ns, clusters=add_decision_times(clusters, times)
         )
 
-    def _find_messages(self, uids: Iterable[str]) -> list[tuple[Stream, int]]:
-        return [message for uid in uids for message in self._cache.find_messages(uid)]
+    def _find_messages(self, keys: Iterable[str]) -> list[tuple[Stream, int]]:
+        return [message for key in keys for message in self._cache.find_messages(key)]
 
     async def _read(self, messages: Iterable[tuple[Stream, int]]) -> list[StoredMessage]:
         """Read the given messages in chronological order, up to the time being explained."""

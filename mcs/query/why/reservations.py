@@ -67,7 +67,7 @@ class ReservationExplanation(msgspec.Struct, frozen=True, kw_only=True):
             remedy = "" if self.is_in_group else _describe_deadline_remedy(each)
             sentences.append(build_text(_describe_blocking(each), remedy))
         if (more := len(self.blocking) - _MAX_BLOCKING) > 0:
-            sentences.append(build_text(quiet(f"For {more} more reservations, add --json.")))
+            sentences.append(build_text(quiet(f"{more} more reservations also keep it waiting.")))
         return [*sentences, self.eligibility] if self.eligibility else sentences
 
 
@@ -82,14 +82,22 @@ def _find_own_reservation(state: State, uid: str) -> NodesReserved | None:
 
 
 def explain_reservations(
-    state: State, uid: str, verdicts: Sequence[ClusterVerdict]
+    state: State, uid: str, verdicts: Sequence[ClusterVerdict], *, own_namespace_only: bool = False
 ) -> ReservationExplanation:
-    """Explain the reservations that concern a pod, given the clusters' verdicts on the pod."""
+    """Explain the reservations that concern a pod, given the clusters' verdicts on the pod.
+
+    With `own_namespace_only`, the result names only pods with the same source and namespace.
+    """
     by_holder = {event.uid: event for row in verdicts for event in row.blocking}
     blocking = summarize_reservations(state, by_holder.values())
     event, proxy = _find_own_reservation(state, uid), state.backlog.proxies.get(uid)
+    own = None if event is None else summarize_reservations(state, [event])[0]
+    if own_namespace_only:
+        assert proxy is not None
+        own = own and _restrict_to_namespace(state, own, proxy)
+        blocking = tuple(_restrict_to_namespace(state, each, proxy) for each in blocking)
     explanation = ReservationExplanation(
-        own=None if event is None else summarize_reservations(state, [event])[0],
+        own=own,
         blocking=blocking,
         is_in_group=proxy is not None and proxy.group is not None,
     )
@@ -105,6 +113,45 @@ def explain_reservations(
         may_reserve_at=format_iso_time(convert_to_time_ns(due_s)),
         eligibility=_describe_eligibility(state, first, due_s, is_blocked=bool(blocking)),
     )
+
+
+def _restrict_to_namespace(
+    state: State, status: ReservationStatus, reader: Proxy
+) -> ReservationStatus:
+    """Return a reservation without the pods of other namespaces and sources than `reader`'s."""
+    scope = (reader.source, reader.namespace)
+    if (status.source, status.namespace) != scope:
+        nodes = tuple(
+            ReservedNodeStatus(
+                cluster=each.cluster, name=each.name, requests={}, lacking={}, pods=()
+            )
+            for each in status.nodes
+        )
+        return ReservationStatus(
+            source="",
+            namespace="",
+            name="",
+            uid="",
+            group="",
+            waiting=status.waiting,
+            nodes=nodes,
+            start_by=status.start_by,
+            review_at="",
+            stalls=0,
+        )
+    visible = {
+        (allocation.cluster, allocation.node, f"{placement.namespace}/{placement.name}")
+        for id, allocation in state.inventory.placed.items()
+        if (placement := state.ledger.placements.get(id))
+        and (placement.source, placement.namespace) == scope
+    }
+
+    def restrict(reserved: ReservedNodeStatus) -> ReservedNodeStatus:
+        pods = [pod for pod in reserved.pods if (reserved.cluster, reserved.name, pod) in visible]
+        others = ["pods of other namespaces"] if len(pods) < len(reserved.pods) else []
+        return msgspec.structs.replace(reserved, pods=(*others, *dict.fromkeys(pods)))
+
+    return msgspec.structs.replace(status, nodes=tuple(map(restrict, status.nodes)))
 
 
 def add_start_times(status: ReservationStatus, lines: Iterable[LogLine]) -> ReservationStatus:
@@ -135,7 +182,7 @@ def _describe_own(status: ReservationStatus) -> Iterator[StyledText]:
     for each in sorted(status.nodes, key=lambda each: not each.lacking)[:_MAX_NODES]:
         yield _describe_reserved_node(each)
     if (more := len(status.nodes) - _MAX_NODES) > 0:
-        yield build_text(quiet(f"For the other {more} nodes, add --json."))
+        yield build_text(quiet(f"{more} more nodes are reserved for it."))
     if status.start_by:
         yield build_text(
             f"{subject} starts by {shorten_iso_time(status.start_by)} at the latest, unless a pod "
@@ -162,7 +209,10 @@ def _describe_reserved_node(status: ReservedNodeStatus) -> StyledText:
 
 
 def _describe_blocking(status: ReservationStatus) -> StyledText:
-    holder = describe_holder(status.namespace, status.name, status.group)
+    holder = build_text("a pod of another namespace")
+    if status.name:
+        name = describe_holder(status.namespace, status.name, status.group)
+        holder = build_text(name, " of ", cluster(status.source))
     nodes = describe_nodes((each.cluster, each.name) for each in status.nodes)
     return build_text(
         "It is ",
@@ -171,8 +221,6 @@ def _describe_blocking(status: ReservationStatus) -> StyledText:
         nodes,
         " that is reserved for ",
         holder,
-        " of ",
-        cluster(status.source),
         ", which is ahead in the queue.",
     )
 

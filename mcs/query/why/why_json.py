@@ -29,6 +29,7 @@ def explanation_to_json(
         "name": pod.name,
         "uid": explanation.uid,
         "time": format_iso_time(explanation.time_ns),
+        "answer": msgspec.to_builtins(explanation.answer),
         "decision": explanation.now.position.decisions,
         "observation": explanation.now.position.observations,
         "standing": to_plain_text(explanation.summary),

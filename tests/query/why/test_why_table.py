@@ -1,6 +1,7 @@
-"""``mcs why`` as text: events, verdicts, what they are based on, and the proxy's state."""
+"""``mcs why`` as text: the answer, the verdicts, the events and the evidence."""
 
 import io
+import re
 
 from rich.console import Console
 
@@ -11,10 +12,10 @@ from tests.query.why.test_explanation import behind, explanation_of
 WIDTH = 130
 
 
-def shown(world, uid):
+def shown(world, uid, *, wide=True):
     console = Console(file=io.StringIO(), width=WIDTH, color_system=None)
     explanation = explanation_of(world, uid)
-    console.print(format_explanation(explanation, behind(world, explanation)))
+    console.print(format_explanation(explanation, behind(world, explanation), wide=wide))
     return "\n".join(line.rstrip() for line in console.file.getvalue().splitlines())
 
 
@@ -26,7 +27,8 @@ def test_a_waiting_pod_is_explained_with_its_last_deferral_and_its_current_verdi
 
     text = shown(world, "u1")
 
-    assert text.startswith("default/pod-u1 of c1  (uid u1)")
+    assert text.startswith("Pod default/pod-u1 is Pending.\nIt needs 200m cpu on one node")
+    assert "(uid u1, " in text
     assert "When it was last deferred, by decision 2" in text
     assert "Now it waits to be placed." in text
     assert (
@@ -51,9 +53,9 @@ def busy():
 def test_a_verdict_lists_the_events_and_bookings_it_is_based_on():
     text = shown(busy(), "u3")
 
-    assert "c1            1   fits: capacity for 1 such pod   ← chosen: tie with c2" in text
+    assert re.search("c1 +1 +fits: capacity for 1 such pod ← chosen: tie with c2", text)
     assert "tie with c1" in text
-    rest = text.partition("Based on:\n")[2].partition("\n\n")[0]
+    rest = text.partition("Evidence for decision 4:\n")[2].partition("\n\n")[0]
     assert rest.splitlines() == [
         "c1  obs 3   node n1 has 940m cpu, 16Gi memory, ready",
         "c1  obs 3   pod default/dns uses 260m cpu on n1",
@@ -84,3 +86,23 @@ def test_mcs_why_lists_an_event_about_several_pods_once_per_verdict():
     world.cycle()
 
     assert shown(world, "u1").count("2 pods use capacity") == 2  # for the decision, and for now
+
+
+def test_the_default_output_stays_short_with_a_hundred_clusters():
+    world = World()
+    for number in range(100):
+        world.join(f"c{number:02}", node("n1", cpu=300), pod("a", "n1", 299 - number))
+    world.proxies("c00", proxy("u1", cpu=250))
+    world.cycle()
+    pending, wide = shown(world, "u1", wide=False), shown(world, "u1")
+    world.capacity("c50", node("n2", cpu=300))
+    world.cycle()
+    placed = shown(world, "u1", wide=False)
+
+    assert len(pending.splitlines()) <= 30
+    assert "and 94 more clusters (94 Full)" in pending
+    # The cluster that is closest to having room comes first, and so does the chosen cluster.
+    assert pending.partition("REASON\n")[2].startswith("c99")
+    assert len(re.findall(r"^c\d\d +Full", wide, re.MULTILINE)) == 100
+    assert len(placed.splitlines()) <= 30
+    assert re.search("VERDICT\nc50 .* chosen", placed)

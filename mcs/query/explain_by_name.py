@@ -1,0 +1,76 @@
+"""Finds out whether a name means a pod or a workload in the event log, and explains that object."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from mcs.errors import BadSettings
+from mcs.projections.state import State
+from mcs.query.errors import NotInLog
+from mcs.query.history import History
+from mcs.query.listings.pods import PodFilter, list_pods
+from mcs.query.pods.references import NameArgument
+from mcs.query.why.answer import WhyAnswer
+from mcs.query.why.answers import (
+    answer_for_log_reader,
+    describe_missing_workload,
+    find_pods,
+    suggest_workload,
+)
+from mcs.query.why.explainer import PodExplanation
+
+_MAX_NAMESPACES: Final = 5
+
+
+async def explain_by_name(
+    history: History, name: NameArgument, *, cluster: str = "", at: str = "", compare: str = ""
+) -> list[PodExplanation] | WhyAnswer:
+    """Explain the first meaning of a name that exists. `History.explain` describes the options.
+
+    Returns:
+        The pods that have had the name, oldest first, or the answer about a workload.
+
+    Raises:
+        NotInLog: No meaning exists.
+        BadSettings: `compare` is given for a workload.
+    """
+    missing_pod = None
+    if name.pods:
+        try:
+            return await history.explain(name, cluster=cluster, at=at, compare=compare)
+        except NotInLog as error:
+            missing_pod = error
+    moment = await history.locate(at)
+    state = await history.at(moment)
+    for reference in (each for each in name.meanings if each.kind):
+        rows = find_pods(state, reference, cluster)
+        # Without a recorded kind, any word matches. The namespace of a mistyped `NAMESPACE/NAME`
+        # must not be taken for a kind.
+        rows = [row for row in rows if reference == name.likeliest or "/" in row.workload]
+        if rows and compare:
+            raise BadSettings(f"--compare needs a pod: name one, such as {rows[0].name}")
+        if rows:
+            return answer_for_log_reader(state, reference, rows, moment.time_ns)
+    raise NotInLog(_describe_missing_name(state, name, cluster, missing_pod))
+
+
+def _describe_missing_name(
+    state: State, name: NameArgument, source: str, missing_pod: NotInLog | None
+) -> str:
+    reference = name.likeliest
+    visible = list_pods(state, PodFilter(source=source, namespace=reference.namespace))
+    if not reference.kind:
+        workload = suggest_workload(reference.name, visible)
+        return (
+            f"there is no elected pod {reference.key}{workload}" if workload else str(missing_pod)
+        )
+    anywhere = find_pods(state, msgspec.structs.replace(reference, namespace=""), source)
+    if namespaces := sorted({row.namespace for row in anywhere}):
+        options = " or ".join(f"-n {each}" for each in namespaces[:_MAX_NAMESPACES])
+        return (
+            f"{reference.kind}/{reference.name} has no elected pods in namespace "
+            f"{reference.namespace}, but in another namespace: use {options}"
+        )
+    return describe_missing_workload(state, reference, source, visible)

@@ -1,0 +1,126 @@
+"""The answer of `mcs why`, which comes before the evidence.
+
+The structs contain only text and numbers, so that they can be sent to a user who may not read the
+event log. The field names are JSON keys.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Final
+
+import msgspec
+
+DELETED: Final = "Deleted"
+"""The status of a pod that no longer exists. All other statuses are values of `PodStatus`."""
+
+
+class ClusterResult(StrEnum):
+    """The kind of a cluster's verdict on a Pending pod. The most promising kind comes first.
+
+    Attributes:
+        FITS: The pod fits now.
+        RESERVED: A node has room, but is reserved for a pod that is ahead in the queue.
+        FULL: The pod or its gang would fit if other pods ended.
+        OVER_LIMIT: The pod's source has reached the limit that the cluster sets for it.
+        UNAVAILABLE: The cluster or its suitable nodes are out of service for now.
+        EXCLUDED: A rule of the pod or of the cluster keeps the pod out.
+        TOO_SMALL: The pod or its gang would not fit even if the cluster were empty.
+    """
+
+    FITS = "Fits"
+    RESERVED = "Reserved"
+    FULL = "Full"
+    OVER_LIMIT = "OverLimit"
+    UNAVAILABLE = "Unavailable"
+    EXCLUDED = "Excluded"
+    TOO_SMALL = "TooSmall"
+
+
+class ClusterAnswer(msgspec.Struct, frozen=True, kw_only=True):
+    """One cluster's verdict on a Pending pod."""
+
+    cluster: str
+    result: ClusterResult
+    text: str
+
+
+class PodAnswer(msgspec.Struct, frozen=True, kw_only=True):
+    """Where a pod runs, or why it does not run.
+
+    Attributes:
+        source: The cluster in which the pod was created.
+        status: A `PodStatus`, or `DELETED`.
+        cluster: The cluster in which the pod runs or ran, if any.
+        node: The node on which the pod runs or ran, if any.
+        created: The pod's creationTimestamp, if it is known.
+        summary: The pod's place, or the main obstacle.
+        details: Further sentences, for example about reservations.
+        advice: What the user can do, with one option in each item.
+        expected_start: A sentence that says when a Pending pod is expected to start, if it can.
+        clusters: The verdicts on a Pending pod, with the most promising cluster first.
+    """
+
+    source: str
+    namespace: str
+    name: str
+    uid: str
+    workload: str = ""
+    status: str
+    cluster: str = ""
+    node: str = ""
+    requests: dict[str, int] = {}
+    created: str = ""
+    summary: str
+    details: tuple[str, ...] = ()
+    advice: tuple[str, ...] = ()
+    expected_start: str = ""
+    clusters: tuple[ClusterAnswer, ...] = ()
+
+
+class PodGroupAnswer(msgspec.Struct, frozen=True, kw_only=True):
+    """The number of a workload's pods that do not run for the same reason, and one such pod."""
+
+    pods: int
+    example: PodAnswer
+
+
+class WorkloadAnswer(msgspec.Struct, frozen=True, kw_only=True):
+    """Where the pods of a workload run, and why some of them do not run.
+
+    Attributes:
+        workload: The kind and the name, such as `Job/train`. Older logs do not record the kind.
+        pods: The number of elected pods.
+        sources: The number of pods from each cluster that has a workload of this name.
+        statuses: The number of pods with each status.
+        clusters: The same numbers for each cluster in which pods run or ran.
+        groups: The reasons why pods do not run.
+        unexplained: The number of pods that do not run for reasons beyond those in `groups`.
+    """
+
+    namespace: str
+    workload: str
+    pods: int
+    sources: dict[str, int]
+    statuses: dict[str, int]
+    clusters: dict[str, dict[str, int]]
+    groups: tuple[PodGroupAnswer, ...]
+    unexplained: int
+
+
+class WhyAnswer(msgspec.Struct, frozen=True, kw_only=True):
+    """The answer about either a pod or a workload, at the RFC 3339 time `time`."""
+
+    time: str
+    pod: PodAnswer | None = None
+    workload: WorkloadAnswer | None = None
+
+    def to_json(self) -> dict[str, object]:
+        """Return the data that `mcs why --output json` prints if there is no evidence."""
+        if self.pod is not None:
+            pod = self.pod
+            identity = {"cluster": pod.source, "namespace": pod.namespace, "name": pod.name}
+            return {**identity, "uid": pod.uid, "time": self.time, "answer": pod}
+        assert self.workload is not None
+        identity = {"namespace": self.workload.namespace, "workload": self.workload.workload}
+        return {**identity, "time": self.time, "answer": self.workload}

@@ -1,0 +1,116 @@
+"""Classifies the clusters' verdicts on a Pending pod, and sorts them by how promising they are."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from mcs.decisions.local_wait import is_lasting_exclusion
+from mcs.decisions.node_fit import fits_empty_node
+from mcs.decisions.runtime_classes import resolve_runtime_class
+from mcs.events.decisions import Excluded, Exclusion, Fits, Insufficient, Verdict
+from mcs.planning.ask.empty_federation import assume_healthy
+from mcs.projections.proxy import Proxy
+from mcs.projections.state import State
+from mcs.query.why.answer import ClusterAnswer, ClusterResult
+from mcs.query.why.shortage import SuitableNode, list_suitable_nodes
+from mcs.text.cluster_verdicts import ClusterVerdict
+from mcs.text.oversized_requests import correct_older_verdicts
+from mcs.text.styled_text import to_plain_text
+
+_CORDONS: Final = frozenset({Exclusion.CLUSTER_CORDONED, Exclusion.VIRTUAL_NODE_CORDONED})
+_ELSEWHERE: Final = frozenset({Exclusion.PINNED_ELSEWHERE, Exclusion.GROUP_ELSEWHERE})
+_RANKS: Final = {result: rank for rank, result in enumerate(ClusterResult)}
+
+
+class ClassifiedCluster(NamedTuple):
+    """A cluster's verdict on a pod, with its kind.
+
+    Attributes:
+        nodes: The nodes that could run the pod, if the cluster is full or its room is reserved.
+    """
+
+    row: ClusterVerdict
+    result: ClusterResult
+    text: str
+    nodes: Sequence[SuitableNode] = ()
+
+    @property
+    def name(self) -> str:
+        """The name of the cluster."""
+        return self.row.cluster
+
+    @property
+    def is_pod_tied_elsewhere(self) -> bool:
+        """Whether the pod must run in another cluster, because of its pin or its group."""
+        return isinstance(self.row.verdict, Excluded) and self.row.verdict.reason in _ELSEWHERE
+
+    def to_answer(self) -> ClusterAnswer:
+        """Return the part that users see."""
+        return ClusterAnswer(cluster=self.name, result=self.result, text=self.text)
+
+
+def classify_clusters(
+    state: State, proxy: Proxy, rows: Sequence[ClusterVerdict]
+) -> list[ClassifiedCluster]:
+    """Classify the verdicts on a waiting pod, and return the most promising cluster first."""
+    verdicts = correct_older_verdicts(state, proxy, {row.cluster: row.verdict for row in rows})
+    return sort_clusters([_classify(state, proxy, row, verdicts[row.cluster]) for row in rows])
+
+
+def sort_clusters(clusters: Sequence[ClassifiedCluster]) -> list[ClassifiedCluster]:
+    """Sort clusters by their result, and then by how close the pod is to fitting."""
+    return sorted(
+        clusters,
+        key=lambda each: (
+            each.is_pod_tied_elsewhere,
+            _RANKS[each.result],
+            not each.row.chosen,
+            -each.row.score,
+            min(map(_compute_lacking_share, each.nodes), default=0.0),
+            each.name,
+        ),
+    )
+
+
+def _compute_lacking_share(node: SuitableNode) -> float:
+    """Return the largest fraction of a request that is not free on a node."""
+    shares = (amount / (amount + node.free[name]) for name, amount in node.lacking.items())
+    return max(shares, default=0.0)
+
+
+def _classify(
+    state: State, proxy: Proxy, row: ClusterVerdict, verdict: Verdict
+) -> ClassifiedCluster:
+    text = to_plain_text(row.words)
+    match verdict:
+        case Fits():
+            return ClassifiedCluster(row, ClusterResult.FITS, text)
+        case Excluded(reason=reason):
+            is_lasting = is_lasting_exclusion(verdict) and reason not in _CORDONS
+            result = ClusterResult.EXCLUDED if is_lasting else ClusterResult.UNAVAILABLE
+            return ClassifiedCluster(row, result, text)
+        case Insufficient(source_limit=True):
+            return ClassifiedCluster(row, ClusterResult.OVER_LIMIT, text)
+        case Insufficient(exceeds_nodes=True):
+            if _would_fit_if_nodes_were_healthy(state, proxy, row.cluster):
+                text = "the nodes that are large enough are cordoned or not ready"
+                return ClassifiedCluster(row, ClusterResult.UNAVAILABLE, text)
+            return ClassifiedCluster(row, ClusterResult.TOO_SMALL, text)
+        case _:
+            nodes = list_suitable_nodes(state, proxy, row.cluster)
+            reserved = {(each.cluster, each.name) for event in row.blocking for each in event.nodes}
+            # A reservation is the obstacle only if the pod would otherwise fit on a reserved node.
+            if isinstance(verdict, Insufficient) and any(
+                not node.lacking and (node.cluster, node.name) in reserved for node in nodes
+            ):
+                return ClassifiedCluster(row, ClusterResult.RESERVED, text, nodes)
+            return ClassifiedCluster(row, ClusterResult.FULL, text, nodes)
+
+
+def _would_fit_if_nodes_were_healthy(state: State, proxy: Proxy, cluster: str) -> bool:
+    pod = resolve_runtime_class(state, proxy, cluster)
+    return any(
+        fits_empty_node(pod.requests, pod.constraints, assume_healthy(node))
+        for node in state.inventory.nodes.get(cluster, {}).values()
+    )

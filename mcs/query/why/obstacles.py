@@ -1,0 +1,294 @@
+"""Finds the main obstacle of a Pending pod, and what its owner can do about it.
+
+The texts describe only the pod, its gang, clusters and nodes. They never name or count other pods.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from mcs.decisions.node_fit import count_replicas, find_node_exclusion
+from mcs.decisions.runtime_classes import resolve_runtime_class
+from mcs.decisions.scale_up import may_scale_up
+from mcs.events.decisions import (
+    Excluded,
+    Exclusion,
+    GroupExceedsCycleBudget,
+    GroupTooLarge,
+    Verdict,
+)
+from mcs.planning.ask.empty_federation import EmptyFederation, PermanentObstacles, assume_healthy
+from mcs.projections.nodes import NodeState
+from mcs.projections.prospective_nodes import build_prospective_node
+from mcs.projections.proxy import Proxy
+from mcs.projections.state import State
+from mcs.quantities import PODS
+from mcs.query.status.stuck_pods import get_unreachable_reason
+from mcs.query.why.answer import ClusterAnswer, ClusterResult
+from mcs.query.why.cluster_results import ClassifiedCluster, classify_clusters, sort_clusters
+from mcs.query.why.shortage import (
+    describe_shortage,
+    is_passed_by_smaller_pods,
+    rank_resource,
+    suggest_smaller_request,
+)
+from mcs.text.amounts import format_amount, format_duration
+from mcs.text.cluster_verdicts import ClusterVerdict
+from mcs.text.styled_text import to_plain_text
+
+RUN_CHECK: Final = "Ask an administrator to run `mcs check`."
+_RAISE_PRIORITY: Final = "Use a PriorityClass with a higher priority, to go ahead of other pods."
+_UNCORDON: Final = "Ask an administrator when the cluster or its nodes will be uncordoned."
+_REPAIR_NODES: Final = "Ask an administrator to repair or uncordon the nodes."
+_ADVICE: Final = {
+    Exclusion.TAINT: "Add a toleration for the taint.",
+    Exclusion.NODE_SELECTOR: "Correct the pod's nodeSelector.",
+    Exclusion.NODE_AFFINITY: "Correct the pod's node affinity.",
+    Exclusion.POD_TOPOLOGY: "Relax the pod's topology spread, pod affinity or anti-affinity.",
+    Exclusion.CLUSTER_LOST: RUN_CHECK,
+    Exclusion.AGENT_STOPPED: RUN_CHECK,
+    Exclusion.CAPACITY_UNKNOWN: RUN_CHECK,
+    Exclusion.CLUSTER_CORDONED: _UNCORDON,
+    Exclusion.VIRTUAL_NODE_CORDONED: _UNCORDON,
+    Exclusion.NODE_CORDONED: _UNCORDON,
+    Exclusion.NODE_NOT_READY: _REPAIR_NODES,
+    Exclusion.BACKOFF: "Fix the cause of the last failure, if it lies in the pod.",
+}
+"""Advice for the exclusions whose own text has no remedy."""
+_HAS_SUITABLE_NODES: Final = (ClusterResult.FITS, ClusterResult.RESERVED, ClusterResult.FULL)
+
+
+class Obstacle(NamedTuple):
+    """The main reason why a pod is Pending. `PodAnswer` describes the fields.
+
+    Attributes:
+        ends_by_waiting: Whether the pod can start once other pods have ended.
+    """
+
+    summary: str
+    advice: tuple[str, ...] = ()
+    details: tuple[str, ...] = ()
+    ends_by_waiting: bool = False
+
+
+class PendingPodDiagnosis:
+    """The analysis of the clusters' verdicts on one waiting pod."""
+
+    def __init__(
+        self,
+        state: State,
+        proxy: Proxy,
+        rows: Sequence[ClusterVerdict],
+        *,
+        own_namespace_only: bool,
+    ) -> None:
+        self._state, self._proxy = state, proxy
+        self._members = state.backlog.queue.groups.get(proxy.group_key) if proxy.group else None
+        self._gang_size = self._members.size if self._members else 1
+        self._clusters = classify_clusters(state, proxy, rows)
+        self._permanent = PermanentObstacles({}, could_ever_run=True)
+        # Copying the federation is slow, and is needless if a single pod has suitable nodes.
+        if rows and (self._gang_size > 1 or self._clusters[0].result not in _HAS_SUITABLE_NODES):
+            largest_group = len(self._members.declared) if self._members else 1
+            empty = EmptyFederation(
+                state, proxy.source, largest_group, own_namespace_only=own_namespace_only
+            )
+            self._permanent = empty.find_obstacles(proxy)
+            self._clusters = sort_clusters([self._refine(each) for each in self._clusters])
+
+    def list_clusters(self) -> tuple[ClusterAnswer, ...]:
+        """Return the verdict of each cluster, with the most promising cluster first."""
+        return tuple(each.to_answer() for each in self._clusters)
+
+    def find_obstacle(self) -> Obstacle:
+        """Return the obstacle that matters most to the pod's owner."""
+        obstacle = self._check_pod_and_source()
+        if obstacle is None and not self._permanent.could_ever_run:
+            obstacle = self._explain_permanent_obstacle()
+        obstacle = obstacle or self._check_gang() or self._explain_temporary_obstacle()
+        pin = self._proxy.pinned_to
+        if pin and obstacle.advice and any(each.is_pod_tied_elsewhere for each in self._clusters):
+            unpin = f"Remove the clustername annotation, which allows only the cluster {pin}."
+            return obstacle._replace(advice=(*obstacle.advice, unpin))
+        return obstacle
+
+    def _refine(self, cluster: ClassifiedCluster) -> ClassifiedCluster:
+        """Replace a shortage with the reason why the cluster could never run the pod, if any."""
+        permanent = self._permanent.verdicts.get(cluster.name)
+        if permanent is None or isinstance(cluster.row.verdict, Excluded):
+            return cluster
+        is_excluded = isinstance(permanent.verdict, Excluded) or (
+            not isinstance(permanent.verdict, GroupTooLarge) and self._list_large_nodes(cluster)
+        )
+        result = ClusterResult.EXCLUDED if is_excluded else ClusterResult.TOO_SMALL
+        return ClassifiedCluster(cluster.row, result, to_plain_text(permanent.words))
+
+    def _check_pod_and_source(self) -> Obstacle | None:
+        proxy = self._proxy
+        if proxy.problem:
+            advice = "Correct the pod, and create it again."
+            return Obstacle(f"No cluster can run it: {proxy.problem}.", (advice,))
+        reason = get_unreachable_reason(self._state.membership.members.get(proxy.source))
+        if reason:
+            summary = f"mcs cannot reach its source cluster {proxy.source} ({reason})."
+            return Obstacle(summary, (RUN_CHECK,))
+        if not self._clusters:
+            return Obstacle("No target cluster has joined the federation.", (RUN_CHECK,))
+        return None
+
+    def _check_gang(self) -> Obstacle | None:
+        proxy, size = self._proxy, self._gang_size
+        if proxy.group is None or self._members is None:
+            return None
+        gang = f"Its gang {proxy.group.name}"
+        if isinstance(proxy.deferred_group, GroupExceedsCycleBudget):
+            return Obstacle(f"{gang} is too large to be placed at once.", ("Use a smaller gang.",))
+        ready = len(self._members.waiting) + len(self._members.served)
+        if proxy.deferred_group is None and ready >= size:
+            return None
+        count = f", and only {ready} can be placed so far" if ready < size else ""
+        return Obstacle(
+            f"{gang} waits for members: {size} are placed together{count}.",
+            ("Check that the other pods exist and are not gated, or lower the gang's size.",),
+        )
+
+    def _explain_permanent_obstacle(self) -> Obstacle:
+        """Explain why a pod would not start even if all clusters were empty and healthy."""
+        if size := self._permanent.oversized_group:
+            return Obstacle(
+                f"It can never start as requested: its group of {size} pods would not fit even if "
+                "the clusters were empty.",
+                ("Use fewer or smaller pods, or ask an administrator to add nodes.",),
+            )
+        allowed = [each for each in self._clusters if not each.is_pod_tied_elsewhere]
+        large_enough = [each for each in allowed if self._list_large_nodes(each)]
+        nodes = [node for each in allowed for node in self._list_nodes(each.name)]
+        if nodes and not large_enough:
+            return _explain_oversized_request(self._proxy, nodes)
+        cluster = (large_enough or allowed or self._clusters)[0]
+        permanent = self._permanent.verdicts.get(cluster.name, cluster.row)
+        pod = resolve_runtime_class(self._state, self._proxy, cluster.name)
+        exclusions = (
+            find_node_exclusion(pod.constraints, assume_healthy(node))
+            for node in self._list_large_nodes(cluster)
+        )
+        cause = permanent.verdict
+        if not isinstance(cause, Excluded):
+            cause = next(filter(None, exclusions), cause)
+        text = to_plain_text(permanent.words)
+        return Obstacle(
+            f"No cluster accepts it, even with free capacity. In {cluster.name}: {text}.",
+            _get_advice(cause),
+        )
+
+    def _explain_temporary_obstacle(self) -> Obstacle:
+        possible = [each for each in self._clusters if each.name not in self._permanent.verdicts]
+        best = (possible or self._clusters)[0]
+        match best.result:
+            case ClusterResult.FITS:
+                return Obstacle(
+                    f"It fits in {best.name}, but the scheduler has not placed it yet.",
+                    ("If it stays Pending, ask an administrator to run `mcs check`.",),
+                )
+            case ClusterResult.RESERVED:
+                summary = "The nodes that have room for it are reserved for a pod ahead of it."
+                return Obstacle(summary, (_RAISE_PRIORITY,), ends_by_waiting=True)
+            case ClusterResult.FULL if best.nodes:
+                return self._explain_full_clusters()
+            case ClusterResult.OVER_LIMIT:
+                advice = f"Ask the administrator of {best.name} to raise the limit."
+                return Obstacle(f"In {best.name}, it is {best.text}.", (advice,), (), True)
+            case _:
+                return Obstacle(
+                    f"No cluster can run it at the moment. In {best.name}: {best.text}.",
+                    _get_advice(best.row.verdict),
+                    self._describe_scale_up_delay(),
+                    ends_by_waiting=best.result is ClusterResult.FULL,
+                )
+
+    def _explain_full_clusters(self) -> Obstacle:
+        state, proxy = self._state, self._proxy
+        full = [each for each in self._clusters if each.result is ClusterResult.FULL]
+        nodes = [node for each in full for node in each.nodes]
+        advice, details = [], [*self._describe_scale_up_delay()]
+        if any(isinstance(each.row.verdict, GroupTooLarge) for each in full):
+            summary = "The pod alone would fit, but there is no room for its whole gang."
+        else:
+            summary = describe_shortage(nodes)
+            # Reservations, pods ahead in the queue, gangs and topology rules could all keep a
+            # smaller pod from using the capacity that appears to be free.
+            if proxy.group is None and not proxy.constraints.topology:
+                uncontested = [each for each in full if not _is_contested(each.row)]
+                usable = [node for each in uncontested for node in each.nodes]
+                advice.append(suggest_smaller_request(proxy, usable))
+        advice.append(_RAISE_PRIORITY)
+        members = self._members.declared if self._members else (proxy.uid,)
+        has_reservation = any(uid in state.node_reservations for uid in members)
+        if not has_reservation and is_passed_by_smaller_pods(state, proxy, nodes, self._gang_size):
+            details.append("Newer, smaller pods keep taking the capacity that becomes free.")
+            if not state.policy.reserve_after_s:
+                advice.append(
+                    "Ask an administrator to turn on node reservations (--reserve-after), so that "
+                    "smaller pods cannot starve this pod."
+                )
+        return Obstacle(summary, tuple(filter(None, advice)), tuple(details), ends_by_waiting=True)
+
+    def _describe_scale_up_delay(self) -> tuple[str, ...]:
+        if may_scale_up(self._state, self._proxy) or not self._state.inventory.prospects.pools:
+            return ()
+        age = format_duration(self._state.policy.grow_after_s)
+        return (f"A cluster may scale up for the pod only when the pod is {age} old.",)
+
+    def _list_nodes(self, cluster: str) -> list[NodeState]:
+        """Return the nodes that a cluster has, and one node of each pool that it can scale up."""
+        inventory = self._state.inventory
+        new_nodes = (
+            build_prospective_node(cluster, pool.seen, name)
+            for (owner, name), pool in inventory.prospects.pools.items()
+            if owner == cluster
+        )
+        return [*inventory.nodes.get(cluster, {}).values(), *new_nodes]
+
+    def _list_large_nodes(self, cluster: ClassifiedCluster) -> list[NodeState]:
+        """Return the nodes that are large enough for the pod, even if they exclude the pod."""
+        requests = resolve_runtime_class(self._state, self._proxy, cluster.name).requests
+        nodes = self._list_nodes(cluster.name)
+        return [node for node in nodes if count_replicas(requests, node, {})[0]]
+
+
+def _is_contested(row: ClusterVerdict) -> bool:
+    return bool(row.blocking) or any(booking.ahead for booking in row.basis.bookings)
+
+
+def _get_advice(verdict: Verdict) -> tuple[str, ...]:
+    advice = _ADVICE.get(verdict.reason) if isinstance(verdict, Excluded) else None
+    return (advice,) if advice else ()
+
+
+def _explain_oversized_request(proxy: Proxy, nodes: Sequence[NodeState]) -> Obstacle:
+    """Explain that none of the nodes that a pod may use is large enough for it."""
+    never = "It can never start as requested"
+    place = f"in {proxy.pinned_to}" if proxy.pinned_to else "in any cluster"
+    largest = {
+        name: max(node.allocatable.get(name, 0) for node in nodes)
+        for name in proxy.requests.keys() - {PODS}
+    }
+    exceeded = [name for name in largest if proxy.requests[name] > largest[name]]
+    if not exceeded:
+        return Obstacle(
+            f"{never}: no node {place} is large enough for all its requests together.",
+            ("Lower the pod's requests, or ask an administrator to add larger nodes.",),
+        )
+    resource = min(exceeded, key=lambda name: (largest[name] > 0, rank_resource(name)))
+    need = f"{never}: it needs {format_amount(resource, proxy.requests[resource])} {resource}"
+    if not largest[resource]:
+        return Obstacle(
+            f"{need}, and no node {place} has any.",
+            (f"Check the name {resource}, or ask an administrator to add such nodes.",),
+        )
+    size = format_amount(resource, largest[resource])
+    return Obstacle(
+        f"{need} on one node, and the largest node {place} has {size}.",
+        (f"Request less {resource} for each pod, or ask an administrator to add larger nodes.",),
+    )

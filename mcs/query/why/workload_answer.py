@@ -1,0 +1,88 @@
+"""Builds the answer about a workload, which explains one pod for each reason not to run."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable, Sequence
+from typing import Final
+
+from mcs.projections.state import State
+from mcs.query.listings.pods import PodRow, PodStatus
+from mcs.query.why.answer import PodAnswer, PodGroupAnswer, WorkloadAnswer
+
+MAX_EXPLAINED_PODS: Final = 5
+"""The most pods that are explained, because each Pending pod needs a trial scheduling cycle."""
+
+
+def answer_for_workload(
+    state: State,
+    name: str,
+    rows: Sequence[PodRow],
+    explain: Callable[[Sequence[str]], Sequence[PodAnswer]],
+) -> WorkloadAnswer:
+    """Summarize the pods of a workload.
+
+    Args:
+        state: The state to read.
+        name: The workload's kind and name.
+        rows: The workload's pods, which all have the same namespace.
+        explain: A function that returns the answers about the pods with the given UIDs.
+    """
+    groups = _group_by_reason(state, rows)
+    explained = groups[:MAX_EXPLAINED_PODS]
+    proxies = state.backlog.proxies
+    # The pod that is first in the queue starts first, so its answer is the most useful.
+    uids = [min(group, key=lambda uid: proxies[uid].queue_sort_key) for group in explained]
+    counts = Counter[str]()
+    examples: dict[str, PodAnswer] = {}
+    for group, answer in zip(explained, explain(uids), strict=True):
+        examples.setdefault(answer.summary, answer)
+        counts[answer.summary] += len(group)
+    by_cluster = defaultdict[str, list[PodRow]](list)
+    for row in rows:
+        if row.cluster:
+            by_cluster[row.cluster].append(row)
+    clusters = sorted(by_cluster, key=lambda each: (-len(by_cluster[each]), each))
+    return WorkloadAnswer(
+        namespace=rows[0].namespace,
+        workload=name,
+        pods=len(rows),
+        sources=dict(Counter(row.source for row in rows).most_common()),
+        statuses=_count_statuses(rows),
+        clusters={each: _count_statuses(by_cluster[each]) for each in clusters},
+        groups=tuple(
+            PodGroupAnswer(pods=counts[summary], example=answer)
+            for summary, answer in examples.items()
+        ),
+        unexplained=sum(map(len, groups[MAX_EXPLAINED_PODS:])),
+    )
+
+
+def _count_statuses(rows: Iterable[PodRow]) -> dict[str, int]:
+    counts = Counter(row.status for row in rows)
+    return {status.value: counts[status] for status in PodStatus if status in counts}
+
+
+def _group_by_reason(state: State, rows: Sequence[PodRow]) -> list[list[str]]:
+    """Return the UIDs of the pods that need an explanation, with the most important group first."""
+    groups = defaultdict[tuple[PodStatus, str, bytes], list[str]](list)
+    for row in rows:
+        if row.status is PodStatus.PENDING:
+            # Pods with different requests can have the same verdicts but different obstacles.
+            pods = state.backlog.queue.get_equivalence_class(row.uid)
+            groups[row.status, row.reason, pods.key.shape if pods else b""].append(row.uid)
+        elif row.status is PodStatus.FAILED:
+            groups[row.status, "", b""].append(row.uid)
+        elif row.reason and row.status is not PodStatus.SUCCEEDED:
+            # An error message can contain the name of the pod or of its delegate.
+            placement = state.ledger.get_live_placement(row.uid)
+            reason = row.reason.replace(placement.delegate, "") if placement else row.reason
+            groups[row.status, reason.replace(row.name, ""), b""].append(row.uid)
+    # Every reason gets one example before any reason gets a second example with other requests.
+    seen, ranks = Counter[tuple[PodStatus, str]](), {}
+    statuses = list(PodStatus)
+    for key in sorted(groups, key=lambda each: -len(groups[each])):
+        status, reason, _ = key
+        ranks[key] = (seen[status, reason], statuses.index(status))
+        seen[status, reason] += 1
+    return [groups[key] for key in sorted(ranks, key=ranks.__getitem__)]

@@ -1,0 +1,232 @@
+"""The answer about a pod names its real obstacle first, and gives advice that works."""
+
+import pytest
+
+from mcs.events.constraints import Constraints, Taint
+from mcs.events.groups import Group
+from mcs.events.node_pools import NodePoolObserved
+from mcs.events.observations import OperatorAction, Phase
+from tests.log_builder import GIB, delegate, node, pod
+from tests.query.why.worlds import GPU, GpuWorld, gpu_node
+
+PASSED = "Newer, smaller pods keep taking the capacity that becomes free."
+
+
+def ask(world, name="p"):
+    return world.answer(name, with_forecast=False).pod
+
+
+def list_results(answer):
+    return [(each.cluster, each.result) for each in answer.clusters]
+
+
+def lose(world, cluster):
+    """Let a cluster miss its heartbeats, while the other clusters keep sending theirs."""
+    for _ in range(2001):
+        world.tick(5)
+    for name in world.epochs.keys() - {cluster}:
+        world.heartbeat(name)
+    world.cycle()
+    assert world.state.membership.members[cluster].lost
+
+
+def test_fragmented_gpus_are_named_and_the_suggested_request_starts():
+    world = GpuWorld(cpu=[0], gpu=[8, 8, 8], small=[2])
+    world.create("a", "b", "c", gpus=5)
+    world.create("p", gpus=8)
+
+    answer = ask(world)
+    world.create("smaller", gpus=3)
+
+    assert answer.summary == (
+        f"It needs 8 {GPU} on one node, but the free capacity is fragmented: the 3 nodes that "
+        "could run it have 9 free in total, and at most 3 on one node."
+    )
+    assert answer.advice[0] == f"Request at most 3 {GPU}, which fits in gpu now."
+    assert list_results(answer) == [("gpu", "Full"), ("cpu", "TooSmall"), ("small", "TooSmall")]
+    assert ask(world, "smaller").status == "Running"
+
+
+def test_gpus_that_are_too_few_in_total_are_not_called_fragmented():
+    world = GpuWorld(c1=[8, 8])
+    world.create("a", "b", gpus=7)
+    world.create("p", gpus=8)
+
+    assert "none of the 2 nodes that could run it has more than 1 free" in ask(world).summary
+
+
+def test_nodes_without_gpus_do_not_hide_that_the_gpu_node_lacks_memory():
+    world = GpuWorld(c1=[8, 0, 0])
+    world.create("a", requests={GPU: 1, "memory": 13 * GIB + 1})
+    world.create("p", requests={GPU: 1, "memory": 8 * GIB})
+
+    answer = ask(world)
+
+    assert answer.summary.startswith("It needs 8Gi memory on one node")
+    assert answer.advice[0].startswith("Request at most 2Gi memory")
+
+
+def test_resources_that_are_free_on_different_nodes_are_both_named():
+    world = GpuWorld(c1=[4, 4])
+    world.create("a", gpus=4)
+    world.capacity("c1", pod("busy", "n2", 1000))
+    world.create("p", requests={GPU: 1, "cpu": 500})
+
+    assert f"enough {GPU} and cpu free at the same time" in ask(world).summary
+
+
+@pytest.mark.parametrize(
+    ("requests", "obstacle"),
+    [
+        ({GPU: 16}, f"it needs 16 {GPU} on one node, and the largest node in any cluster has 8."),
+        ({GPU: 9, "nvidia.com/gup": 1}, "1 nvidia.com/gup, and no node in any cluster has any."),
+        ({GPU: 8, "cpu": 4000}, "is large enough for all its requests together."),
+    ],
+)
+def test_a_request_that_can_never_be_met_comes_before_a_lost_cluster(requests, obstacle):
+    world = GpuWorld(c1=[8], lost=[0])
+    world.capacity("c1", node("large", cpu=8000))
+    lose(world, "lost")
+    world.create("p", requests=requests)
+
+    answer = world.answer("p").pod
+
+    assert answer.summary.startswith("It can never start as requested")
+    assert answer.summary.endswith(obstacle)
+    assert answer.expected_start == ""
+
+
+def test_a_lost_cluster_is_the_obstacle_if_only_that_cluster_is_large_enough():
+    world = GpuWorld(c1=[4], lost=[8])
+    world.create("running", gpus=8)
+    lose(world, "lost")
+    world.create("p", gpus=8)
+
+    assert ask(world).summary == "No cluster can run it at the moment. In lost: cluster lost."
+    assert ask(world, "running").summary == "Its status is unknown, because cluster lost is lost."
+
+
+def test_cordoned_nodes_and_node_pools_do_not_make_a_request_impossible():
+    cordoned = GpuWorld(c1=[0])
+    cordoned.capacity("c1", gpu_node("gpu", 8, cordoned=True))
+    cordoned.create("p", gpus=8)
+    growing = GpuWorld(c1=[0])
+    growing.capacity("c1", NodePoolObserved(name="a100", nodes=0, limit=2, allocatable={GPU: 8}))
+    growing.command(id="1", verb=OperatorAction.CORDON, cluster="c1")
+    growing.create("p", gpus=8)
+
+    assert ask(cordoned).summary.endswith("large enough are cordoned or not ready.")
+    assert ask(growing).summary.endswith("at the moment. In c1: cluster cordoned.")
+
+
+@pytest.mark.parametrize("other_nodes", [[], [node("cpu")]])
+def test_a_taint_on_the_gpu_nodes_comes_before_clusters_without_gpus(other_nodes):
+    world = GpuWorld(c1=[0])
+    taint = Taint(key="dedicated", effect="NoSchedule")
+    world.join("c2", gpu_node("gpu", 8, taints=(taint,)), *other_nodes)
+    world.create("p", gpus=1)
+
+    answer = ask(world)
+
+    assert answer.summary.startswith("No cluster accepts it, even with free capacity. In c2: ")
+    assert answer.summary.endswith("untolerated taint (dedicated).")
+    assert answer.advice == ("Add a toleration for the taint.",)
+    assert list_results(answer) == [("c2", "Excluded"), ("c1", "TooSmall")]
+
+
+def test_a_pinned_pod_is_explained_by_its_own_cluster():
+    world = GpuWorld(a=[8], b=[4])
+    world.create("p", gpus=8, pinned_to="b")
+    world.create("typo", gpus=1, pinned_to="c")
+
+    assert ask(world).summary.endswith("the largest node in b has 4.")
+    assert "Remove the clustername annotation" in ask(world).advice[-1]
+    assert "In c: no such target cluster" in ask(world, "typo").summary
+
+
+def test_a_node_selector_that_matches_nothing_is_named():
+    world = GpuWorld(c1=[8])
+    world.create("p", gpus=1, constraints=Constraints(selector={"zone": "x"}))
+
+    assert ask(world).summary.endswith("unmatched node selector (zone).")
+
+
+@pytest.mark.parametrize(
+    ("pods", "size", "obstacle"),
+    [
+        (1, 2, "Its gang g waits for members: 2 are placed together, and only 1 can be placed"),
+        (2, 2, "The pod alone would fit, but there is no room for its whole gang."),
+        (3, 3, "It can never start as requested: its group of 3 pods would not fit"),
+    ],
+)
+def test_the_obstacle_of_a_gang_is_named(pods, size, obstacle):
+    world = GpuWorld(c1=[8, 8])
+    world.create("busy", gpus=1)
+    world.create(*["p", "q", "r"][:pods], gpus=8, group=Group(name="g", size=size))
+
+    assert ask(world).summary.startswith(obstacle)
+
+
+@pytest.mark.parametrize(
+    ("gate", "advice"),
+    [("kueue.x-k8s.io/admission", "kubectl get workloads -n default"), ("a/b", "the controller")],
+)
+def test_a_gate_is_the_obstacle_even_if_the_pod_would_fit(gate, advice):
+    world = GpuWorld(c1=[8])
+    world.create("p", gpus=1, gates=(gate,))
+
+    answer = ask(world)
+
+    assert (answer.status, answer.clusters) == ("SchedulingGated", ())
+    assert answer.summary.endswith(f"scheduling gate {gate}.")
+    assert advice in answer.advice[0]
+
+
+def test_only_newer_pods_count_as_passing_a_large_pod():
+    world = GpuWorld(c1=[8])
+    world.create("older", gpus=1)
+    world.create("p", gpus=8)
+    before = ask(world)
+    world.create("newer", gpus=1)
+
+    assert PASSED not in before.details
+    assert PASSED in ask(world).details
+    assert "--reserve-after" in ask(world).advice[-1]
+
+
+def test_a_reservation_is_the_obstacle_only_if_the_pod_would_fit_without_it():
+    world = GpuWorld(c1=[8], reserve_after_s=20)
+    world.create("older", gpus=4)
+    world.create("large", gpus=8)
+    world.create("newer", gpus=1)
+    assert "it may reserve nodes" in ask(world, "large").details[-1]
+    world.tick(30)
+    world.cycle()
+    world.create("small", gpus=1)
+    world.create("medium", gpus=4)
+
+    assert list_results(ask(world, "small")) == [("c1", "Reserved")]
+    assert "are reserved for a pod ahead of it" in ask(world, "small").summary
+    assert ask(world, "medium").summary.endswith("has 3 free.")
+    # The 3 free GPUs are reserved, so a smaller request would not start either.
+    assert not any("Request at most" in each for each in ask(world, "medium").advice)
+    assert ask(world, "large").details[0] == "It has reserved node n1 in c1."
+
+
+def test_a_placed_pod_shows_its_place_or_why_it_cannot_start():
+    world = GpuWorld(c1=[8])
+    world.create("p", gpus=1)
+    running = ask(world)
+    world.delegates("c1", "c0", delegate("p-c0-default.1", node="n1", phase=Phase.FAILED))
+
+    assert (running.status, running.cluster, running.node) == ("Running", "c1", "n1")
+    assert ask(world).summary == "It has failed in c1 on node n1."
+
+
+def test_the_error_of_a_pod_that_cannot_start_is_shown():
+    world = GpuWorld(c1=[8])
+    world.settle = world.cycle
+    world.create("p", gpus=1)
+    world.delegates("c1", "c0", delegate("p-c0-default.1", node="n1", problem="ErrImagePull"))
+
+    assert ask(world).details == ("The cluster c1 reports: ErrImagePull",)

@@ -1,0 +1,51 @@
+"""Federations with GPU nodes and several namespaces, for the tests of `mcs why`."""
+
+from msgspec.structs import replace
+
+from mcs.events.decisions import PodPlaced, Policy
+from mcs.events.observations import Phase
+from mcs.query.pods.references import parse_name_argument
+from mcs.query.why.answers import answer_in_namespace
+from mcs.runtime.timestamps import format_metav1_time
+from tests.log_builder import World, delegate, node, proxy
+
+GPU = "nvidia.com/gpu"
+
+
+def gpu_node(name, gpus, **fields):
+    return node(name, more={GPU: gpus} if gpus else {}, **fields)
+
+
+class GpuWorld(World):
+    """A federation with the source `c0`, and with targets whose nodes have these many GPUs."""
+
+    def __init__(self, *, reserve_after_s=0, **nodes):
+        super().__init__(Policy(score="auto", reserve_after_s=reserve_after_s, lost_after_s=10_000))
+        self.join("c0", roles=("source",))
+        for cluster, sizes in nodes.items():
+            self.join(cluster, *(gpu_node(f"n{n}", size) for n, size in enumerate(sizes, 1)))
+
+    def create(self, *names, gpus=0, source="c0", namespace="default", **fields):
+        """Create pods one second later, schedule them, and report the placed pods as running."""
+        self.tick(1)
+        fields.setdefault("requests", {GPU: gpus})
+        created = format_metav1_time(self.now_ns / 1e9)
+        pods = (
+            proxy(f"{name}-{source}-{namespace}", name=name, created=created, **fields)
+            for name in names
+        )
+        self.proxies(source, *(replace(each, namespace=namespace) for each in pods))
+        self.settle()
+
+    def settle(self):
+        """Run a scheduling cycle, and report the placed pods as running."""
+        for each in self.cycle():
+            if isinstance(each, PodPlaced):
+                running = {"node": each.node, "requests": each.requests, "phase": Phase.RUNNING}
+                event = replace(delegate(each.placement, **running), namespace=each.namespace)
+                self.delegates(each.target, each.source, event)
+
+    def answer(self, name, **options):
+        """Return the answer that a developer of the namespace `default` in `c0` gets."""
+        reference = parse_name_argument([name], "default").likeliest
+        return answer_in_namespace(self.state, "c0", reference, **options)
