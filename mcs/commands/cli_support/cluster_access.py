@@ -109,7 +109,9 @@ def pop_cluster_access(options: dict[str, Any]) -> ClusterAccess | None:
                 f"{flag} and {log_flag} cannot be combined: use only one of them"
             )
         return access
-    if any(options.get(name) for name in _LOG_FLAGS) or get_default_credentials_folder().exists():
+    # `Path.exists` would raise an error in a container whose user may not read its home folder.
+    has_credentials = os.path.exists(get_default_credentials_folder())  # noqa: PTH110
+    if has_credentials or any(options.get(name) for name in _LOG_FLAGS):
         return None
     return access if list_kubeconfig_files(access.kubeconfig) or _is_in_pod() else None
 
