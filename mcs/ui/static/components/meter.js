@@ -28,12 +28,11 @@ export function renderCapacityMeter({ allocatable, used, free }) {
 }
 
 // Render the free amount of a resource in a cluster or node, above its meter.
-export function renderCapacity(name, row) {
+export function renderCapacity(name, row, label = "") {
   const capacity = getCapacity(name, row);
-  if (!capacity.allocatable) return html`<span class="muted no-value">–</span>`;
   const [free, total] = formatShareParts(name, capacity.free, capacity.allocatable);
   return html`<span class="capacity">
-    <span><strong>${free}</strong> <span class="muted">of ${total}</span></span>
+    <span><strong>${free}</strong> <span class="muted">of ${total} ${label}</span></span>
     ${renderCapacityMeter(capacity)}
   </span>`;
 }

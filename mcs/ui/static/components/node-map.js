@@ -8,6 +8,8 @@ import { formatAmount, formatCount, formatShare, getResourceLabel } from "../for
 // The largest numbers of tiles that still fit in the large and in the medium size.
 const MAX_LARGE_TILES = 48;
 const MAX_MEDIUM_TILES = 300;
+// A tile shows each accelerator of its node separately if the node has at most this many.
+const MAX_UNITS = 8;
 
 // Return the cells of a cluster that have a resource. A cell is one node, or several nodes with
 // consecutive names if the federation has thousands of nodes.
@@ -58,10 +60,12 @@ function moveTabStop({ currentTarget: map, target, relatedTarget, type }) {
 function renderTile(cluster, cell, resource, index, caption) {
   const [allocatable, used, free] = cell.resources[resource];
   const toPercent = (amount) => Math.min(100, (amount / allocatable) * 100);
-  const style = `--used:${toPercent(used)}%;--taken:${toPercent(allocatable - free)}%`;
+  const style = `--used:${toPercent(used)}%;--taken:${toPercent(allocatable - free)}%;`
+    + `--units:${allocatable}`;
+  const className = allocatable <= MAX_UNITS ? "node-tile divided" : "node-tile";
   const href = cell.nodes === 1 ? linkToNode(cluster.name, cell.node) : linkToCluster(cluster.name);
   const description = describeCell(cell, resource);
-  return html`<a class="node-tile" href=${href} tabindex=${index ? -1 : 0} .style=${style}
+  return html`<a class=${className} href=${href} tabindex=${index ? -1 : 0} .style=${style}
     aria-label=${description} data-tooltip=${description}>${caption ? html`
       <span class="node-tile-name">${caption}</span>
       <span><strong>${formatAmount(resource, free)}</strong> free</span>` : nothing}</a>`;
@@ -69,7 +73,7 @@ function renderTile(cluster, cell, resource, index, caption) {
 
 function chooseSize(count) {
   if (count <= MAX_LARGE_TILES) return "large";
-  return count <= MAX_MEDIUM_TILES ? "medium" : "small";
+  return count <= MAX_MEDIUM_TILES ? "medium" : "tiny";
 }
 
 // Render the nodes of a cluster that have `resource`. With `compact`, the tiles have no captions.

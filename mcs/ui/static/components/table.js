@@ -21,6 +21,9 @@ const collator = new Intl.Collator("en", { numeric: true });
 // The width and the text with which each table was last measured.
 const measurements = new WeakMap();
 
+// The content of a cell without a value. The stacked layout hides such cells.
+export const NO_VALUE = html`<span class="muted no-value">–</span>`;
+
 const getCellClass = (column) => (column.numeric && "numeric") || (column.prose && "prose") || "";
 
 function renderHeading(column, sort, onSort) {

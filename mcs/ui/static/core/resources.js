@@ -2,6 +2,8 @@
 import { sortResources } from "../format/amounts.js";
 import { route } from "./router.js";
 
+export const isAccelerator = (name) => name !== "cpu" && name !== "memory";
+
 // Return the names of the resources: CPU, memory, and then the accelerators.
 export function listResources(snapshot) {
   return sortResources(snapshot.resources.map((summary) => summary.name));

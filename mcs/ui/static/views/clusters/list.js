@@ -14,21 +14,21 @@ const PAGE_SIZE = 50;
 // The clusters that need attention come first.
 const STATUS_ORDER = ["Lost", "NotReady", "Removing", "Cordoned", "Ready"];
 
-const COLUMNS = [
-  {
+export const CLUSTER_COLUMNS = {
+  name: {
     label: "Name",
     sortKey: "name",
     value: (row) => row.name,
     render: ({ name }) => html`
       <a href=${linkToCluster(name)} data-key="cluster ${name}">${name}</a>`,
   },
-  {
+  status: {
     label: "Status",
     sortKey: "status",
     value: (row) => STATUS_ORDER.indexOf(row.status),
     render: (row) => renderStatus(row.status),
   },
-  {
+  nodes: {
     label: "Ready nodes",
     sortKey: "nodes",
     numeric: true,
@@ -36,7 +36,7 @@ const COLUMNS = [
     render: (row) => html`${formatNumber(row.ready_nodes)}
       <span class="muted">of ${formatNumber(row.nodes)}</span>`,
   },
-  {
+  pods: {
     label: "Pods",
     sortKey: "pods",
     numeric: true,
@@ -45,7 +45,7 @@ const COLUMNS = [
       pods ? html`<a href=${linkToPods({ cluster: name })}>${formatNumber(pods)}</a>` : "0"
     ),
   },
-];
+};
 
 export const renderNoClusters = () => html`<div class="card">${renderEmpty(
   "No cluster has joined yet",
@@ -60,7 +60,8 @@ function matchesSearch({ name, status, labels }) {
 }
 
 function renderClusterTable(snapshot, rows) {
-  const columns = [...COLUMNS, ...createCapacityColumns(listResources(snapshot))];
+  const capacityColumns = createCapacityColumns(listResources(snapshot));
+  const columns = [...Object.values(CLUSTER_COLUMNS), ...capacityColumns];
   const sort = route.sort ?? "status";
   const offset = getPageOffset(PAGE_SIZE);
   return html`${renderTable({

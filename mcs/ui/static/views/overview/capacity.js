@@ -11,7 +11,7 @@ import {
   formatCount, formatQuantity, formatShareParts, getResourceLabel,
 } from "../../format/amounts.js";
 
-const MAX_CLUSTERS = 8;
+const MAX_CLUSTERS = 6;
 // A cluster with more nodes than this gets one meter instead of a tile for each node.
 const MAX_TILES = 64;
 

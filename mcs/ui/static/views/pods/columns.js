@@ -2,13 +2,12 @@
 import { html, nothing } from "../../lit-html.js";
 import { renderPodLink } from "../../components/pod-link.js";
 import { renderStatus } from "../../components/status.js";
-import { getSelectedResource, listResources } from "../../core/resources.js";
+import { NO_VALUE } from "../../components/table.js";
+import { getSelectedResource, isAccelerator, listResources } from "../../core/resources.js";
 import { getPodKey, linkToCluster, linkToNode, route } from "../../core/router.js";
 import { formatAmount, formatQuantity, getResourceLabel } from "../../format/amounts.js";
 import { capitalize } from "../../format/text.js";
 import { formatAge } from "../../format/times.js";
-
-export const NO_VALUE = html`<span class="muted no-value">–</span>`;
 
 export const renderDetail = (content) => (
   content ? html`<span class="cell-detail">${content}</span>` : nothing
@@ -67,7 +66,7 @@ export const createRequestColumn = (name) => ({
 // because a pod rarely requests more than one kind.
 export function createRequestColumns(snapshot) {
   const resources = listResources(snapshot);
-  const accelerators = resources.filter((name) => name !== "cpu" && name !== "memory");
+  const accelerators = resources.filter(isAccelerator);
   if (accelerators.length <= 1) return resources.map(createRequestColumn);
   const selected = getSelectedResource(snapshot);
   const renderAccelerators = ({ requests }) => {

@@ -12,7 +12,7 @@ import { formatCount, formatNumber } from "../../format/amounts.js";
 import { renderClusterLink, renderDetail, renderReason } from "./columns.js";
 
 const MAX_PODS_PER_WORKLOAD = 10;
-const MAX_NAMED_CLUSTERS = 2;
+const MAX_NAMED_CLUSTERS = 3;
 // Each expanded workload needs its own request, so expanding one more collapses the oldest.
 const MAX_EXPANDED = 8;
 // If a search finds at most this many pods, their workloads are expanded without a click.
