@@ -1,6 +1,6 @@
 """Benchmark of the web UI (`mcs ui`) on a long log and on a large federation.
 
-    python -m bench.page [--short] [--events N] [--clusters 100] [--nodes 5000]
+    python -m bench.page [--short] [--events N] [--clusters 100] [--nodes 5000] [--pods N]
 
 The log of `bench.recorded` is copied to a real nats-server, with a snapshot near its end. `mcs ui`
 runs as a separate process, and the benchmark sends HTTP requests to it. The cases are:
@@ -14,6 +14,7 @@ runs as a separate process, and the benchmark sends HTTP requests to it. The cas
   plain reader of the log receives it.
 - 100 pages: The CPU time of `mcs ui` for each change, with 100 connected browsers. The baseline is
   one browser.
+- pod table: The latency of a search and of a page of results (see `bench.pod_table`).
 """
 
 from __future__ import annotations
@@ -23,19 +24,24 @@ import contextlib
 import json
 import os
 import random
-import re
-import sys
 import time
-from collections.abc import AsyncGenerator, Awaitable
 from pathlib import Path
-from typing import Any, Final, TypeVar
-
-import aiohttp
+from typing import Any, Final
 
 from bench.observation_writer import ObservationWriter, build_proxy_observed, make_cluster_names
+from bench.pod_table import measure_pod_table
 from bench.recorded import Recording, load_recording
 from bench.report import Report, median, parse_arguments, percentile, print_progress
 from bench.shapes import build_node_observed, generate_shapes
+from bench.web_client import (
+    WebClient,
+    discard_updates,
+    get,
+    measure_ms,
+    start_web_ui,
+    store,
+    stream_updates,
+)
 from mcs.adapters.nats.event_log import JetStream, connect
 from mcs.adapters.nats.object_store import JetStreamSnapshots
 from mcs.adapters.nats.streams import create_or_validate_streams
@@ -50,11 +56,8 @@ from mcs.projections.serialization import deserialize_state, serialize_state
 from mcs.projections.state import State
 from mcs.testing.nats_server import embedded_server
 
-_MESSAGES_PER_BATCH: Final = 500
 _PAGE_BYTES: Final = os.sysconf("SC_PAGE_SIZE")
 _CLOCK_TICKS_PER_S: Final = os.sysconf("SC_CLK_TCK")
-T = TypeVar("T")
-WebClient = aiohttp.ClientSession
 
 
 async def copy_recording(log: JetStream, recording: Recording) -> None:
@@ -62,15 +65,6 @@ async def copy_recording(log: JetStream, recording: Recording) -> None:
     both = [each for messages in recording.messages.values() for each in messages]
     both.sort(key=lambda each: each.time_ns)
     await store(log, both)
-
-
-async def store(log: JetStream, messages: list[StoredMessage]) -> None:
-    """Store messages in order, and wait for an acknowledgement only once per batch."""
-    for number, each in enumerate(messages, start=1):
-        if number % _MESSAGES_PER_BATCH and number < len(messages):
-            await log.connection.publish(each.subject, each.data)
-        else:
-            await log.append([(each.subject, each.data)])
 
 
 async def store_snapshot(log: JetStream) -> State:
@@ -87,39 +81,6 @@ async def store_snapshot(log: JetStream) -> State:
     return state
 
 
-@contextlib.asynccontextmanager
-async def start_web_ui(url: str) -> AsyncGenerator[tuple[WebClient, int], None]:
-    """Start `mcs ui`, and yield an HTTP client for it and its process id."""
-    command = ["-m", "mcs", "ui", "--nats", url, "--listen", "127.0.0.1:0"]
-    process = await asyncio.create_subprocess_exec(
-        sys.executable, *command, stdout=asyncio.subprocess.PIPE
-    )
-    assert process.stdout is not None
-    try:
-        match = re.search(r"http://\S+", (await process.stdout.readline()).decode())
-        assert match is not None, "mcs ui did not start"
-        async with aiohttp.ClientSession(match[0], read_bufsize=2**26) as client:
-            yield client, process.pid
-    finally:
-        process.terminate()
-        await process.wait()
-
-
-async def stream_updates(page: WebClient) -> AsyncGenerator[dict[str, Any], None]:
-    """Yield the live updates that the server pushes to a browser."""
-    async with page.get("/api/live", timeout=aiohttp.ClientTimeout(total=None)) as response:
-        async for line in response.content:
-            if line.startswith(b"data: "):
-                yield json.loads(line[6:])
-
-
-async def measure_ms(work: Awaitable[T]) -> tuple[float, T]:
-    """Await `work`, and return its duration in milliseconds and its result."""
-    began = time.perf_counter()
-    result = await work
-    return 1000 * (time.perf_counter() - began), result
-
-
 def read_cpu_ms(pid: int) -> float:
     """Return the user and system CPU time that a process has used, in milliseconds."""
     # The command name may contain spaces, so count the fields from its closing parenthesis.
@@ -130,14 +91,6 @@ def read_cpu_ms(pid: int) -> float:
 def read_resident_mib(pid: int) -> float:
     """Return the resident memory of a process, in MiB."""
     return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * _PAGE_BYTES / 2**20
-
-
-async def get(page: WebClient, route: str, **parameters: str) -> Any:
-    """Send a GET request to a route of the web UI's API, and return the JSON response."""
-    async with page.get(f"/api/{route}", params=parameters) as response:
-        data = await response.json()
-        assert response.status == 200, data
-        return data
 
 
 async def measure_history_queries(report: Report, recording: Recording, rounds: int) -> None:
@@ -258,7 +211,7 @@ async def measure_live_updates(report: Report, clusters: int, nodes: int, rounds
             report.add(f"live, {case}: p50", median(latencies_ms), "ms", median(floors))
             report.add(f"live, {case}: p99", percentile(latencies_ms, 99), "ms", median(floors))
             one = await cost()
-            others = [asyncio.create_task(_discard_updates(page)) for _ in range(99)]
+            others = [asyncio.create_task(discard_updates(page)) for _ in range(99)]
             await asyncio.sleep(2)
             report.add(f"100 pages, {case}: CPU for a change", await cost(), "ms", one)
             for other in others:
@@ -268,15 +221,11 @@ async def measure_live_updates(report: Report, clusters: int, nodes: int, rounds
         await log.close()
 
 
-async def _discard_updates(page: WebClient) -> None:
-    async with page.get("/api/live", timeout=aiohttp.ClientTimeout(total=None)) as response:
-        async for _ in response.content.iter_any():
-            pass
-
-
 def main() -> None:
     """Run the benchmark."""
-    options = parse_arguments(__doc__, events=1_000_000, clusters=100, nodes=5000, rounds=50)
+    options = parse_arguments(
+        __doc__, events=1_000_000, clusters=100, nodes=5000, pods=100_000, rounds=50
+    )
     events, clusters, nodes, rounds = (
         options.events,
         options.clusters,
@@ -288,6 +237,7 @@ def main() -> None:
     report = Report("page")
     asyncio.run(measure_history_queries(report, load_recording(events), rounds))
     asyncio.run(measure_live_updates(report, clusters, nodes, rounds))
+    asyncio.run(measure_pod_table(report, options.pods, rounds))
     report.show()
 
 
