@@ -4,7 +4,8 @@ The real scheduler code places the pods in 20 clusters. Half of the pods belong 
 and every other pod is a workload of its own. One pod in 20 stays Pending. A browser stays connected
 and the log changes ten times a second, so the server keeps rebuilding its table.
 
-The baseline is a plain Python search of all pod names, followed by sorting the matches.
+Searches and pages are timed as HTTP requests, and in Chromium from the input to the drawn rows. The
+baseline is a plain Python search of all pod names, followed by sorting the matches.
 """
 
 from __future__ import annotations
@@ -44,6 +45,7 @@ from mcs.events.decisions import PodPlaced
 from mcs.events.observations import DelegateObserved, NodeObserved, Phase, ProxyObserved
 from mcs.ports import StoredMessage
 from mcs.testing.nats_server import embedded_server
+from tools.installation.browser import launch_browser
 
 _CLUSTERS: Final = make_cluster_names(20)
 _PODS_PER_NODE: Final = 50
@@ -53,6 +55,24 @@ _CHANGE_INTERVAL_S: Final = 0.1
 _SMALL: Final = PodShape({"cpu": 1000, "memory": GIB}, Constraints())
 _TOO_LARGE: Final = PodShape({"cpu": 1000, "nvidia.com/gpu": 16}, Constraints())
 _SORT_FIELDS: Final = ("name", "-created", "status", "-cpu", "node")
+
+_CURRENT_RESULTS: Final = '[data-results="pods"][aria-busy="false"]'
+# This script runs in the page, so that the result does not include the delays of Playwright.
+_TIME_INPUT: Final = """async (element, [text, selector]) => {
+  const began = performance.now();
+  if (text === null) {
+    element.click();
+  } else {
+    element.value = text;
+    element.dispatchEvent(new Event("input", { bubbles: true }));
+  }
+  while (!document.querySelector(selector)) {
+    if (performance.now() - began > 60000) throw new Error(`${selector} did not appear`);
+    await new Promise(requestAnimationFrame);
+  }
+  await new Promise(requestAnimationFrame);
+  return performance.now() - began;
+}"""
 
 _QueryBuilder = Callable[[random.Random, int], dict[str, str]]
 
@@ -149,6 +169,7 @@ async def measure_pod_table(report: Report, pods: int, rounds: int) -> None:
                 tasks.create_task(_keep_adding_pods(federation, log)),
             ]
             await _measure_requests(report, page, pods, rounds)
+            await _measure_browser(report, page, pods, rounds)
             for task in background:
                 task.cancel()
         await log.close()
@@ -173,6 +194,33 @@ async def _measure_requests(report: Report, page: WebClient, pods: int, rounds: 
         case = f"pod table, {pods:,} pods, {name}"
         report.add(f"{case}: p50", median(latencies_ms), "ms", floor)
         report.add(f"{case}: p99", percentile(latencies_ms, 99), "ms", floor)
+
+
+async def _measure_browser(report: Report, client: WebClient, pods: int, rounds: int) -> None:
+    """Measure the time from a user's input until Chromium has drawn the new rows."""
+    rng, floor = random.Random(2), _measure_plain_search_ms(pods)
+    async with client.get("/") as response:
+        address = str(response.url)
+    latencies_ms: dict[str, list[float]] = {"next page": [], "search": []}
+    async with launch_browser() as browser:
+        page = await browser.new_page(viewport={"width": 1440, "height": 900})
+        await page.goto(f"{address}#view=pods")
+        await page.wait_for_selector(_CURRENT_RESULTS)
+        button = page.get_by_role("button", name="Next page")
+        for number in range(2, rounds + 2):
+            await asyncio.sleep(rng.uniform(0, 0.4))
+            shown = f'{_CURRENT_RESULTS}[data-page="{number}"]'
+            latencies_ms["next page"].append(await button.evaluate(_TIME_INPUT, [None, shown]))
+        field = page.get_by_role("searchbox", name="Filter pods")
+        for number in range(rounds):
+            await asyncio.sleep(rng.uniform(0, 0.4))
+            text = f"step-{number + 1}"
+            shown = f'{_CURRENT_RESULTS}[data-search="{text}"]'
+            latencies_ms["search"].append(await field.evaluate(_TIME_INPUT, [text, shown]))
+    for name, each in latencies_ms.items():
+        case = f"pod table, {pods:,} pods, {name} in Chromium"
+        report.add(f"{case}: p50", median(each), "ms", floor)
+        report.add(f"{case}: p99", percentile(each, 99), "ms", floor)
 
 
 def _measure_plain_search_ms(pods: int) -> float:

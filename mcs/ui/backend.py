@@ -19,8 +19,8 @@ from mcs.errors import BadSettings, LogLost, McsError, Unavailable
 from mcs.projections.state import State
 from mcs.query.cache.log_cache import LogCache
 from mcs.query.cached_history import CachedHistory
-from mcs.query.status.web_view import WebUiFederationView, build_web_view_in_steps
-from mcs.runtime.pauses import Pacer
+from mcs.query.status.web_view import WebUiFederationView
+from mcs.ui.current_view import CurrentViewBuilder
 from mcs.ui.server import serve_web_ui
 from mcs.ui.simulations import SimulationHandlers
 from mcs.ui.tables import TableHandlers
@@ -103,7 +103,8 @@ class _Backend:
 
     def __init__(self, source: LogSource) -> None:
         self.updates = WebUiUpdateBroadcaster()
-        self.tables = TableHandlers(self.wait_for_history, self.updates.watched.is_set)
+        self._views = CurrentViewBuilder(ProcessFork(), self.updates.watched)
+        self.tables = TableHandlers(self.wait_for_history, self._views)
         self._source = source
         self._reader = describe_nats_user(source)
         self._log: Log | None = None
@@ -162,27 +163,17 @@ class _Backend:
         """Send browsers an updated view of the federation whenever the current state changes."""
         await cache.changed.wait()
         while True:
-            changed, began_s = cache.changed, time.process_time()
+            changed, began_s = cache.changed, time.monotonic()
             status = self._get_log_status(cache)
-            self._view = await self._build_current_view(cache)
+            self._view = await self._views.build_view(cache.state)
             self.updates.publish(status, self._view)
             # Building the view of a large federation takes a lot of CPU time. To limit the CPU
-            # usage, sleep in proportion to the CPU time that this update took.
-            await asyncio.sleep((time.process_time() - began_s) / _MAX_CPU_SHARE)
+            # usage, sleep in proportion to the time that this update took.
+            await asyncio.sleep((time.monotonic() - began_s) / _MAX_CPU_SHARE)
             await self.updates.watched.wait()
             while not changed.is_set() and self._get_log_status(cache) == status:
                 with contextlib.suppress(TimeoutError):
                     await asyncio.wait_for(changed.wait(), _POLL_S)
-
-    async def _build_current_view(self, cache: LogCache) -> WebUiFederationView:
-        """Build the view and the table of pods, with pauses in which requests are answered."""
-        pacer, views = Pacer(), []
-        for view in build_web_view_in_steps(cache.state, cache.state.now_ns):
-            views.append(view)
-            await pacer.pause_if_due()
-        if cache.is_current:
-            await self.tables.prepare_current_table(cache.state)
-        return views[-1]
 
     def _get_log_status(self, cache: LogCache) -> LogReadStatus:
         missing = self._problem or (

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from enum import StrEnum
 from typing import Final, TypeVar
@@ -10,42 +9,35 @@ from typing import Final, TypeVar
 import msgspec
 
 from mcs.errors import BadSettings
-from mcs.projections.state import State
 from mcs.query.cached_history import CachedHistory
 from mcs.query.listings.node_table import read_node_page
 from mcs.query.listings.nodes import NodeFilter, NodeStatus
 from mcs.query.listings.pod_table import PageRequest, PodTable
-from mcs.query.listings.pods import BY_NAME, PodFilter, PodStatus, build_pod_rows, list_pods
-from mcs.runtime.pauses import Pacer
+from mcs.query.listings.pods import (
+    PodFilter,
+    PodStatus,
+    split_search,
+)
+from mcs.ui.current_view import CurrentViewBuilder
 
 MAX_PAGE_ROWS: Final = 1000
 MAX_SEARCH_WORDS: Final = 8
 _DEFAULT_PAGE_ROWS: Final = 50
 _MAX_OFFSET: Final = 10**9
 _NS_PER_MS: Final = 1_000_000
-# Building the rows of this many pods takes about 30 ms. A request can wait for that long.
-_PODS_PER_STEP: Final = 5000
 
 _Status = TypeVar("_Status", bound=StrEnum)
 
 
 class TableHandlers:
-    """The handlers of `api/pods` and `api/nodes`, with a cache of the table of pods.
-
-    Building the table of 100,000 pods takes much longer than searching it, and the state of a large
-    federation changes all the time. While a browser is connected, the backend therefore calls
-    `prepare_current_table` before each live update, and requests read the last finished table.
-    """
+    """The handlers of `api/pods` and `api/nodes`."""
 
     def __init__(
-        self, get_history: Callable[[], Awaitable[CachedHistory]], is_watched: Callable[[], bool]
+        self, get_history: Callable[[], Awaitable[CachedHistory]], current: CurrentViewBuilder
     ) -> None:
         self._get_history = get_history
-        self._is_watched = is_watched
-        self._current = PodTable([], 0)
-        self._current_state: State | None = None
-        self._current_position = 0
-        self._building = asyncio.Lock()
+        self._current = current
+        # Building a table takes much longer than searching it, so the last past table is kept.
         self._past: tuple[object, PodTable] | None = None
 
     async def list_pods(self, query: Mapping[str, str]) -> bytes:
@@ -79,47 +71,21 @@ class TableHandlers:
         state = await (await self._get_history()).state_at(query.get("at", ""))
         return msgspec.json.encode(read_node_page(state, state.now_ns // _NS_PER_MS, wanted, page))
 
-    async def prepare_current_table(self, state: State) -> None:
-        """Update the table of the current pods if it is too large to be built for each request."""
-        if max(len(state.backlog.proxies), len(self._current)) > _PODS_PER_STEP:
-            await self._update_current_table(state)
-
     async def _get_current_table(self) -> PodTable:
-        state = await (await self._get_history()).current_state()
-        is_kept_current = self._is_watched() and len(self._current) > _PODS_PER_STEP
-        if not is_kept_current or state is not self._current_state:
-            await self._update_current_table(state)
-        return self._current
-
-    async def _update_current_table(self, state: State) -> None:
-        async with self._building:
-            if state is self._current_state and state.position == self._current_position:
-                return
-            position, time_ms = state.position, state.now_ns // _NS_PER_MS
-            uids, rows, pacer = list(state.backlog.proxies), [], Pacer()
-            # The state can change during each pause. Some rows are then newer than `position`,
-            # which does no harm, because the next update builds them again.
-            for start in range(0, len(uids), _PODS_PER_STEP):
-                proxies = map(state.backlog.proxies.get, uids[start : start + _PODS_PER_STEP])
-                rows += build_pod_rows(state, filter(None, proxies))
-                await pacer.pause_if_due()
-            rows.sort(key=BY_NAME)
-            self._current = PodTable(rows, time_ms)
-            self._current_state, self._current_position = state, position
+        return await self._current.get_pod_table(await (await self._get_history()).current_state())
 
     async def _get_past_table(self, at: str) -> PodTable:
         history = await self._get_history()
         moment = await history.locate(at)
         key = history.cache, moment.ends
         if self._past is None or self._past[0] != key:
-            state = await history.cache.at(moment.ends)
-            self._past = key, PodTable(list_pods(state), state.now_ns // _NS_PER_MS)
+            self._past = key, PodTable(await history.cache.at(moment.ends))
         return self._past[1]
 
 
 def _parse_search(query: Mapping[str, str]) -> str:
     search = query.get("search", "")
-    if len(search.split()) > MAX_SEARCH_WORDS:
+    if len(split_search(search)) > MAX_SEARCH_WORDS:
         raise BadSettings(f"the search has more than {MAX_SEARCH_WORDS} words: use fewer words")
     return search
 

@@ -11,6 +11,7 @@ from mcs.projections.nodes import NodeState
 from mcs.projections.state import State
 from mcs.quantities import PODS, Resources, add
 from mcs.query.listings.node_capacity import list_shown_resources, read_available_nodes
+from mcs.query.listings.pods import split_search
 
 
 class NodeStatus(StrEnum):
@@ -78,8 +79,8 @@ def select_nodes(state: State, wanted: NodeFilter) -> list[NodeState]:
             by_name = state.inventory.nodes.get(cluster, {})
             names = by_name.keys() & wanted.names if wanted.names else by_name
             nodes += [by_name[name] for name in sorted(names)]
-    for word in dict.fromkeys(wanted.search.lower().split()):
-        nodes = [node for node in nodes if word in node.name or word in node.pool.lower()]
+    for word in split_search(wanted.search):
+        nodes = [node for node in nodes if word in f"{node.name} {node.pool}".lower()]
     if wanted.resource:
         nodes = [node for node in nodes if node.allocatable.get(wanted.resource)]
     if wanted.statuses:

@@ -2,24 +2,25 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Callable, Sequence
-from functools import cached_property
-from operator import attrgetter
 from typing import Any, Final
 
 import msgspec
+import numpy as np
+import numpy.typing as npt
 
 from mcs.errors import BadSettings
+from mcs.projections.state import State
 from mcs.quantities import CPU, MEMORY, Resources, sum_amounts
-from mcs.query.listings.pods import PodFilter, PodRow, PodStatus, select_pods
+from mcs.query.listings.pod_columns import Indexes, PodColumns
+from mcs.query.listings.pods import PodFilter, PodRow, PodStatus, list_pods
 
-_STATUS_RANKS: Final = {status: rank for rank, status in enumerate(PodStatus)}
-_TEXT_FIELDS: Final = ("name", "namespace", "source", "workload", "user", "cluster", "node")
-_SORTABLE_FIELDS: Final = (*_TEXT_FIELDS, "priority", "created", "reason")
-_ENDED: Final = frozenset({PodStatus.SUCCEEDED, PodStatus.FAILED})
+_SORTABLE_FIELDS: Final = tuple(
+    field for field in PodRow.__struct_fields__ if field not in {"uid", "requests"}
+)
+_NOT_ENDED: Final = PodFilter(
+    statuses=tuple(set(PodStatus) - {PodStatus.SUCCEEDED, PodStatus.FAILED})
+)
 _MAX_NAMESPACES: Final = 1000
-_get_status: Final = attrgetter("status")
 
 
 class PageRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -43,6 +44,10 @@ class PageRequest(msgspec.Struct, frozen=True, kw_only=True):
         """Whether `sort` is the name of a resource."""
         return self.sort in {CPU, MEMORY} or "/" in self.sort
 
+    def select_positions(self, keys: npt.NDArray[Any]) -> Indexes:
+        """Sort rows by their keys, and return the positions of the rows on this page."""
+        return np.argsort(-keys if self.is_descending else keys, kind="stable")[self.rows]
+
 
 class WorkloadRow(msgspec.Struct, frozen=True, kw_only=True):
     """The matching pods of one workload. A pod without a workload has a row of its own.
@@ -53,7 +58,8 @@ class WorkloadRow(msgspec.Struct, frozen=True, kw_only=True):
         clusters: The clusters in which the pods run or ran.
         requests: The total requests of the pods that have not ended.
         created: The creationTimestamp of the oldest pod.
-        pod: The pod that needs the most attention, such as a Pending pod.
+        reason: The reason why the pod that needs the most attention is not running, if any.
+        pod: The only pod, or None if there are several.
     """
 
     source: str
@@ -64,7 +70,8 @@ class WorkloadRow(msgspec.Struct, frozen=True, kw_only=True):
     clusters: list[str]
     requests: Resources
     created: str
-    pod: PodRow
+    reason: str
+    pod: PodRow | None
 
 
 class PodPage(msgspec.Struct, frozen=True, kw_only=True):
@@ -93,13 +100,18 @@ class PodTable:
     A table does not change. It does not refer to the state either, so the state can move on.
     """
 
-    def __init__(self, rows: list[PodRow], time_ms: int) -> None:
-        """Create a table from rows in the default order of `list_pods`."""
-        self._rows = rows
-        self._time_ms = time_ms
+    def __init__(self, state: State) -> None:
+        rows = list_pods(state)
+        self._time_ms = state.now_ns // 1_000_000
+        self._columns = PodColumns(rows)
+        self._has_not_ended = self._columns.match(_NOT_ENDED)
+        # A table of workloads shows the workload's name, or the name of a pod without a workload.
+        titles = [row.workload.rpartition("/")[2] or row.name for row in rows]
+        ranks = {title: rank for rank, title in enumerate(sorted(set(titles)))}
+        self._title_ranks = np.array([ranks[title] for title in titles], np.int32)
 
     def __len__(self) -> int:
-        return len(self._rows)
+        return len(self._columns)
 
     def read_page(self, wanted: PodFilter, page: PageRequest, *, by_workload: bool) -> PodPage:
         """Return a page of the pods that match a filter, or of their workloads.
@@ -107,82 +119,74 @@ class PodTable:
         Raises:
             BadSettings: The rows cannot be sorted by the requested field.
         """
-        rows = select_pods(self._rows, msgspec.structs.replace(wanted, statuses=()))
-        statuses = _count_statuses(rows)
-        rows = select_pods(rows, PodFilter(statuses=wanted.statuses))
+        columns = self._columns
+        in_any_status = columns.match(msgspec.structs.replace(wanted, statuses=()))
+        pods = np.flatnonzero(in_any_status & columns.match(PodFilter(statuses=wanted.statuses)))
         result = PodPage(
             time_ms=self._time_ms,
-            total=len(rows),
-            count=len(rows),
-            statuses=statuses,
-            namespaces=self._namespaces,
+            total=len(pods),
+            count=len(pods),
+            statuses=dict(columns.count_values("status", np.flatnonzero(in_any_status))),
+            namespaces=columns.fields["namespace"].values[:_MAX_NAMESPACES],
         )
-        if not by_workload:
-            if page.sort:
-                rows = sorted(rows, key=_get_pod_sort_key(page), reverse=page.is_descending)
-            return msgspec.structs.replace(result, pods=rows[page.rows])
-        groups = _group_by_workload(rows)
-        if page.sort:
-            groups.sort(key=_get_workload_sort_key(page), reverse=page.is_descending)
-        workloads = [_summarize_workload(each) for each in groups[page.rows]]
-        return msgspec.structs.replace(result, count=len(groups), workloads=workloads)
+        if by_workload:
+            count, workloads = self._read_workloads(pods, page)
+            return msgspec.structs.replace(result, count=count, workloads=workloads)
+        shown = pods[page.select_positions(self._get_sort_keys(page)[pods])]
+        return msgspec.structs.replace(result, pods=list(map(columns.get_row, shown.tolist())))
 
-    @cached_property
-    def _namespaces(self) -> list[str]:
-        return list(dict.fromkeys(map(attrgetter("namespace"), self._rows)))[:_MAX_NAMESPACES]
-
-
-def _count_statuses(rows: Sequence[PodRow]) -> dict[PodStatus, int]:
-    counts = Counter(map(_get_status, rows))
-    return {status: counts[status] for status in PodStatus if status in counts}
-
-
-def _group_by_workload(rows: Sequence[PodRow]) -> list[list[PodRow]]:
-    groups: dict[object, list[PodRow]] = {}
-    for row in rows:
-        key = (row.source, row.namespace, row.workload) if row.workload else row.uid
-        if key in groups:
-            groups[key].append(row)
+    def _read_workloads(self, pods: Indexes, page: PageRequest) -> tuple[int, list[WorkloadRow]]:
+        """Return the number of workloads to which some pods belong, and a page of them."""
+        # After this sort, the pods of each workload are next to each other.
+        pods = pods[np.argsort(self._columns.workloads[pods], kind="stable")]
+        _, starts, sizes = np.unique(
+            self._columns.workloads[pods], return_index=True, return_counts=True
+        )
+        keys: npt.NDArray[Any]
+        if page.sort == "pods":
+            keys = sizes
+        elif page.sort in {"name", "workload"}:
+            keys = self._title_ranks[pods[starts]]
+        elif page.sorts_by_resource:
+            keys = np.add.reduceat((self._get_sort_keys(page) * self._has_not_ended)[pods], starts)
         else:
-            groups[key] = [row]
-    return list(groups.values())
+            keys = np.minimum.reduceat(self._get_sort_keys(page)[pods], starts)
+        shown = page.select_positions(keys)
+        groups = (
+            pods[start : start + size]
+            for start, size in zip(starts[shown], sizes[shown], strict=True)
+        )
+        return len(starts), list(map(self._summarize_workload, groups))
 
+    def _get_sort_keys(self, page: PageRequest) -> npt.NDArray[Any]:
+        """Return a number for each pod, by which the pods are sorted."""
+        if not page.sort:
+            return np.arange(len(self))
+        if page.sorts_by_resource:
+            requests = self._columns.fields["requests"]
+            return requests.evaluate(lambda amounts: amounts.get(page.sort, 0), np.float64)
+        field = "cluster" if page.sort == "clusters" else page.sort
+        if field not in _SORTABLE_FIELDS:
+            fields = ", ".join(_SORTABLE_FIELDS)
+            raise BadSettings(f"cannot sort pods by {field!r}: use a resource, or one of {fields}")
+        return self._columns.fields[field].codes
 
-def _get_pod_sort_key(page: PageRequest) -> Callable[[PodRow], Any]:
-    if page.sorts_by_resource:
-        return lambda row: row.requests.get(page.sort, 0)
-    if page.sort == "status":
-        return lambda row: _STATUS_RANKS[row.status]
-    if page.sort not in _SORTABLE_FIELDS:
-        fields = ", ".join(("status", *_SORTABLE_FIELDS))
-        raise BadSettings(f"cannot sort pods by {page.sort!r}: use a resource, or one of {fields}")
-    return attrgetter(page.sort)
-
-
-def _get_workload_sort_key(page: PageRequest) -> Callable[[list[PodRow]], Any]:
-    if page.sort == "pods":
-        return len
-    if page.sort in {"name", "workload"}:
-        return lambda pods: pods[0].workload.rpartition("/")[2] or pods[0].name
-    if page.sort == "clusters":
-        page = PageRequest(sort="cluster")
-    get_key = _get_pod_sort_key(page)
-    if page.sorts_by_resource:
-        return lambda pods: sum(get_key(pod) for pod in pods if pod.status not in _ENDED)
-    return lambda pods: min(map(get_key, pods))
-
-
-def _summarize_workload(pods: list[PodRow]) -> WorkloadRow:
-    statuses = _count_statuses(pods)
-    most_urgent = next(iter(statuses))
-    return WorkloadRow(
-        source=pods[0].source,
-        namespace=pods[0].namespace,
-        workload=pods[0].workload,
-        pods=len(pods),
-        statuses=statuses,
-        clusters=sorted({pod.cluster for pod in pods} - {""}),
-        requests=sum_amounts(pod.requests for pod in pods if pod.status not in _ENDED),
-        created=min(pod.created for pod in pods),
-        pod=next(pod for pod in pods if pod.status is most_urgent),
-    )
+    def _summarize_workload(self, pods: Indexes) -> WorkloadRow:
+        columns = self._columns
+        most_urgent = columns.get_row(pods[np.argmin(columns.fields["status"].codes[pods])])
+        requests = columns.count_values("requests", pods[self._has_not_ended[pods]])
+        return WorkloadRow(
+            source=most_urgent.source,
+            namespace=most_urgent.namespace,
+            workload=most_urgent.workload,
+            pods=len(pods),
+            statuses=dict(columns.count_values("status", pods)),
+            clusters=[cluster for cluster, _ in columns.count_values("cluster", pods) if cluster],
+            requests=sum_amounts(
+                {name: amount * count for name, amount in amounts.items()}
+                for amounts, count in requests
+            ),
+            created=columns.count_values("created", pods)[0][0],
+            reason=most_urgent.reason,
+            pod=most_urgent if len(pods) == 1 else None,
+        )

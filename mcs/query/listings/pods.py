@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable
 from enum import StrEnum
-from operator import attrgetter
-from typing import Final
+from functools import partial
+from operator import attrgetter, eq
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -46,6 +47,7 @@ _STATUS_BY_PHASE: Final = {
     Phase.FAILED: PodStatus.FAILED,
     Phase.UNKNOWN: PodStatus.UNKNOWN,
 }
+_SEARCHED_FIELDS: Final = ("name", "namespace", "workload", "user", "cluster", "node")
 _NOT_PLACED: Final = {PodStatus.PENDING, PodStatus.SCHEDULING_GATED}
 
 
@@ -77,6 +79,13 @@ class PodRow(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     reason: str
 
 
+class PodCondition(NamedTuple):
+    """A condition that a row meets if `accepts` returns true for at least one of the `fields`."""
+
+    fields: tuple[str, ...]
+    accepts: Callable[[Any], bool]
+
+
 class PodFilter(msgspec.Struct, frozen=True, kw_only=True):
     """The conditions that a listed pod must meet. An empty field matches every pod.
 
@@ -98,6 +107,35 @@ class PodFilter(msgspec.Struct, frozen=True, kw_only=True):
     node: str = ""
     statuses: tuple[PodStatus, ...] = ()
     resource: str = ""
+
+    def list_conditions(self) -> list[PodCondition]:
+        """Return the conditions that a row must meet."""
+        conditions = [
+            PodCondition((field,), partial(eq, value))
+            for field in ("source", "namespace", "workload", "cluster", "node")
+            if (value := getattr(self, field))
+        ]
+        if self.names:
+            conditions.append(PodCondition(("name",), frozenset(self.names).__contains__))
+        if self.statuses:
+            conditions.append(PodCondition(("status",), frozenset(self.statuses).__contains__))
+        if self.resource:
+            conditions.append(
+                PodCondition(("requests",), lambda amounts: bool(amounts.get(self.resource)))
+            )
+        return conditions + [_match_word(word) for word in split_search(self.search)]
+
+
+def split_search(search: str) -> list[str]:
+    """Return the distinct words of a search, in lowercase.
+
+    A slash separates words too, so that a search for `NAMESPACE/NAME` or `job/NAME` finds pods.
+    """
+    return list(dict.fromkeys(search.lower().replace("/", " ").split()))
+
+
+def _match_word(word: str) -> PodCondition:
+    return PodCondition(_SEARCHED_FIELDS, lambda value: word in value.lower())
 
 
 BY_NAME: Final = attrgetter("namespace", "name", "source", "created")
@@ -126,24 +164,9 @@ def select_pods(rows: list[PodRow], wanted: PodFilter) -> list[PodRow]:
 
     Unlike in `list_pods`, the filter's `workload` must equal the `workload` of a row.
     """
-    for field in ("source", "namespace", "workload", "cluster", "node"):
-        if value := getattr(wanted, field):
-            get_value = attrgetter(field)
-            rows = [row for row in rows if get_value(row) == value]
-    if names := frozenset(wanted.names):
-        rows = [row for row in rows if row.name in names]
-    if wanted.statuses:
-        rows = [row for row in rows if row.status in wanted.statuses]
-    if wanted.resource:
-        rows = [row for row in rows if row.requests.get(wanted.resource)]
-    for word in dict.fromkeys(wanted.search.lower().split()):
-        rows = [
-            row
-            for row in rows
-            if word in row.name
-            or word in f"{row.namespace}/{row.name} {row.cluster}/{row.node}"
-            or word in f"{row.workload} {row.user}".lower()
-        ]
+    for condition in wanted.list_conditions():
+        getters = [attrgetter(field) for field in condition.fields]
+        rows = [row for row in rows if any(condition.accepts(get(row)) for get in getters)]
     return rows
 
 

@@ -6,12 +6,11 @@ The field names of the structs are JSON keys. Amounts are millicores and bytes.
 from __future__ import annotations
 
 import math
-from collections import Counter, deque
-from collections.abc import Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 import msgspec
-from msgspec.structs import replace
 
 from mcs.decisions.reason_text import format_verdict
 from mcs.projections.placement import Placement, PlacementStage
@@ -26,7 +25,6 @@ from mcs.query.listings.clusters import (
     sum_resources,
 )
 from mcs.query.listings.node_capacity import (
-    ElectedPodUsage,
     NodeGroupCpuUsage,
     find_elected_pod_cpu_usage,
     read_available_nodes,
@@ -142,62 +140,42 @@ class WebUiFederationView(msgspec.Struct, frozen=True, kw_only=True):
     time_ms: int
     decision: int
     observation: int
-    clusters: tuple[WebUiClusterView, ...] = ()
-    resources: tuple[ResourceSummary, ...] = ()
-    statuses: dict[PodStatus, int] = {}
-    waiting: tuple[PodsWaitingForSameReason, ...] = ()
-    moving: tuple[StartingPod, ...] = ()
-    moving_count: int = 0
-    held: tuple[UserAllocationRow, ...] = ()
-    held_count: int = 0
+    clusters: tuple[WebUiClusterView, ...]
+    resources: tuple[ResourceSummary, ...]
+    statuses: dict[PodStatus, int]
+    waiting: tuple[PodsWaitingForSameReason, ...]
+    moving: tuple[StartingPod, ...]
+    moving_count: int
+    held: tuple[UserAllocationRow, ...]
+    held_count: int
 
 
 def build_web_view(state: State, time_ns: int) -> WebUiFederationView:
     """Build the data that the web UI displays for a state at the Unix time `time_ns`."""
-    return deque(build_web_view_in_steps(state, time_ns), maxlen=1)[0]
-
-
-def build_web_view_in_steps(state: State, time_ns: int) -> Iterator[WebUiFederationView]:
-    """Build the view one part at a time, and yield the view so far after each step.
-
-    With 100,000 pods, the whole view takes too long for a server that also answers requests. The
-    state may change between two steps, so a part can be newer than the position in the view.
-    """
-    view = WebUiFederationView(
+    clusters = list_clusters(state)
+    live = [each for each in state.ledger.placements.values() if each.holds_capacity]
+    moving = [each for each in live if each.stage < PlacementStage.STARTED]
+    held = _sum_allocations(live, state.backlog.users)
+    return WebUiFederationView(
         time_ms=time_ns // 1_000_000,
         decision=state.decided.sequence,
         observation=state.observed.sequence,
+        clusters=_build_clusters(state, clusters),
+        resources=tuple(sum_resources(state, clusters)),
+        statuses=count_pods_by_status(state),
+        waiting=_group_waiting(state),
+        moving=tuple(_build_starting_pod(state, each) for each in moving[:_MAX_LISTED_PODS]),
+        moving_count=len(moving),
+        held=held[:_MAX_ALLOCATIONS],
+        held_count=len(held),
     )
-    pods = _count_pods_by_target(state)
-    yield view
-    elected = find_elected_pod_cpu_usage(state)
-    yield view
-    rows = list_clusters(state)
-    yield (view := replace(view, clusters=_build_clusters(state, rows, pods, elected)))
-    yield (view := replace(view, resources=tuple(sum_resources(state, rows))))
-    yield (view := replace(view, statuses=count_pods_by_status(state)))
-    yield (view := replace(view, waiting=_group_waiting(state)))
-    live = [each for each in state.ledger.placements.values() if each.holds_capacity]
-    moving = [each for each in live if each.stage < PlacementStage.STARTED]
-    starting = tuple(_build_starting_pod(state, each) for each in moving[:_MAX_LISTED_PODS])
-    yield (view := replace(view, moving=starting, moving_count=len(moving)))
-    held = _sum_allocations(live, state.backlog.users)
-    yield replace(view, held=held[:_MAX_ALLOCATIONS], held_count=len(held))
 
 
-def _count_pods_by_target(state: State) -> dict[str, dict[str, int]]:
+def _build_clusters(state: State, rows: Sequence[ClusterRow]) -> tuple[WebUiClusterView, ...]:
     pods: dict[str, dict[str, int]] = {}
     for running in count_running_pods(state):
         pods.setdefault(running.target, {})[running.source] = running.count
-    return pods
-
-
-def _build_clusters(
-    state: State,
-    rows: Sequence[ClusterRow],
-    pods: Mapping[str, dict[str, int]],
-    elected: Mapping[str, Sequence[ElectedPodUsage]],
-) -> tuple[WebUiClusterView, ...]:
+    elected = find_elected_pod_cpu_usage(state)
     group_size = math.ceil(sum(row.nodes for row in rows) / MAX_NODE_CELLS) or 1
     return tuple(
         WebUiClusterView(

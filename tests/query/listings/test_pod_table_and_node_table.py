@@ -8,6 +8,7 @@ from mcs.query.listings.nodes import NodeFilter
 from mcs.query.listings.pod_table import PageRequest, PodTable
 from mcs.query.listings.pods import PodFilter, PodStatus, list_pods
 from tests.log_builder import World, node, proxy
+from tests.random_histories import RandomWorld
 
 GPU = "nvidia.com/gpu"
 
@@ -29,7 +30,7 @@ def state():
 
 
 def read(state, *, by_workload=False, statuses=(), **page):
-    table = PodTable(list_pods(state), 0)
+    table = PodTable(state)
     wanted = PodFilter(statuses=statuses)
     return table.read_page(wanted, PageRequest(**page), by_workload=by_workload)
 
@@ -58,8 +59,27 @@ def test_a_workload_adds_up_its_pods_and_shows_the_pod_that_needs_attention(stat
     assert (result.total, result.count) == (4, 3)
     assert (train.workload, train.requests, train.clusters) == ("Job/train", {GPU: 4}, ["c1"])
     assert train.statuses == {"Pending": 1, "Starting": 1}
-    assert (train.pod.name, train.pod.reason) == ("train-2", f"no node has enough free {GPU}")
+    assert (train.pod, train.reason) == (None, f"no node has enough free {GPU}")
     assert (alone.pod.name, web.pod.name) == ("alone", "web")
+
+
+@pytest.mark.parametrize("sort", ["", "name", "pods", "status", "clusters", GPU])
+def test_a_table_without_matching_pods_is_empty(state, sort):
+    for table in (state, World().state):
+        result = read(table, by_workload=True, statuses=(PodStatus.FAILED,), sort=sort)
+
+        assert (result.count, result.workloads) == (0, [])
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_the_table_and_the_list_contain_the_same_pods(seed):
+    state = RandomWorld(seed).run(150).state
+    table = PodTable(state)
+
+    for wanted in (PodFilter(), PodFilter(search="1"), PodFilter(source="c1", resource="cpu")):
+        page = table.read_page(wanted, PageRequest(limit=1000), by_workload=False)
+        assert page.pods == list_pods(state, wanted)
+    assert len(table) > 0
 
 
 def test_the_counts_of_the_statuses_ignore_the_selected_status(state):
