@@ -1,5 +1,5 @@
 // The headline figure of one resource in the federation, in a cluster or on a node.
-import { html, nothing } from "../lit-html.js";
+import { html } from "../lit-html.js";
 import { navigate } from "../core/router.js";
 import { formatAmount, formatShareParts, getResourceLabel } from "../format/amounts.js";
 import { renderCapacityMeter } from "./meter.js";
@@ -10,7 +10,7 @@ function describeUse(name, { allocatable, used, free, pending }) {
     `${formatAmount(name, used)} used`,
     unavailable > 0 && `${formatAmount(name, unavailable)} unavailable`,
     pending > 0 && `${formatAmount(name, pending)} pending`,
-  ].filter(Boolean).join(" · ");
+  ].filter(Boolean).map((text) => html`<span>${text}</span> `);
 }
 
 // Render the free amount of a resource. If `selected` names a resource, the figure is a button
@@ -18,12 +18,10 @@ function describeUse(name, { allocatable, used, free, pending }) {
 export function renderResourceStat(name, capacity, selected) {
   const [free, total] = formatShareParts(name, capacity.free, capacity.allocatable);
   const content = html`
-    <span class="stat-label">${getResourceLabel(name)} free</span>
-    <span class="stat-value">
-      ${free} <small>of ${total}${name === "cpu" ? " cores" : nothing}</small>
-    </span>
+    <span class="stat-label">${name === "cpu" ? "CPU cores" : getResourceLabel(name)} free</span>
+    <span class="stat-value">${free} <small>of ${total}</small></span>
     ${renderCapacityMeter(capacity)}
-    <span class="stat-detail">${describeUse(name, capacity)}</span>`;
+    <span class="stat-detail parts">${describeUse(name, capacity)}</span>`;
   if (!selected) return html`<div class="stat">${content}</div>`;
   return html`<button type="button" class="stat" aria-pressed=${name === selected}
     @click=${() => navigate({ resource: name })}>${content}</button>`;

@@ -27,6 +27,11 @@ export function formatNumber(value) {
   return (size < 100 ? formatTenths : formatWhole)(value);
 }
 
+function formatRoundedDown(value) {
+  const factor = (value < 10 && 100) || (value < 100 && 10) || 1;
+  return formatNumber(Math.floor(value * factor) / factor);
+}
+
 // Format a count with its noun, such as "1 pod" or "1,200 pods".
 export function formatCount(count, singular, plural = `${singular}s`) {
   return `${formatNumber(count)} ${count === 1 ? singular : plural}`;
@@ -70,7 +75,9 @@ export function formatShareParts(name, part, whole) {
   const unit = chooseUnit(name, whole);
   const hasSameUnit = chooseUnit(name, part).size === unit.size;
   const partText = hasSameUnit ? formatNumber(part / unit.size) : formatAmount(name, part);
-  return [partText, formatAmount(name, whole)];
+  // Rounding must not show a node as empty when it is not, as in "2 of 2 TiB free".
+  const looksEqual = hasSameUnit && part < whole && partText === formatNumber(whole / unit.size);
+  return [looksEqual ? formatRoundedDown(part / unit.size) : partText, formatAmount(name, whole)];
 }
 
 // Format a part of a total: "3 of 80", "12 of 60 GiB" or "512 GiB of 2 TiB".

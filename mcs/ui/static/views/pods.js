@@ -58,7 +58,8 @@ function renderResults(snapshot, { data, error, isCurrent, parameters }) {
 function describeResults({ data, parameters }) {
   if (!data) return "The pods that mcs schedules";
   const pods = formatCount(data.total, hasFilters() ? "matching pod" : "pod");
-  return parameters.group && data.total ? `${pods} in ${formatCount(data.count, "workload")}` : pods;
+  if (!parameters.group || !data.total) return pods;
+  return `${pods} in ${formatCount(data.count, "workload")}`;
 }
 
 export function renderPods(snapshot) {

@@ -53,7 +53,10 @@ export function renderRecentEvents(snapshot, cluster = "") {
     <a class="numeric" href=${linkToTime(event.ms)} title="Show this time">
       ${formatTime(event.ms, snapshot.time_ms)}</a>
     <span class="dot tone-${event.tone}"></span>
-    <div>${event.text}${event === latestChange ? renderChangesSince(event, snapshot) : nothing}</div>
+    <div>
+      <span>${event.text}</span>
+      ${event === latestChange ? renderChangesSince(event, snapshot) : nothing}
+    </div>
   </li>`;
   return renderCard({
     title: "Recent events",

@@ -2,8 +2,9 @@
 import { html } from "../../lit-html.js";
 import { renderCapacity } from "../../components/meter.js";
 import { NO_VALUE } from "../../components/table.js";
-import { isAccelerator } from "../../core/resources.js";
+import { getSelectedResource, isAccelerator } from "../../core/resources.js";
 import { route } from "../../core/router.js";
+import { getSnapshot } from "../../core/selected-time.js";
 import { getResourceLabel } from "../../format/amounts.js";
 
 const createColumn = (name) => ({
@@ -15,9 +16,9 @@ const createColumn = (name) => ({
   render: (row) => (row.allocatable[name] ? renderCapacity(name, row) : NO_VALUE),
 });
 
-// Return one column for several kinds of accelerators. It sorts by the kind that the link names.
+// Return one column for several kinds of accelerators. It sorts by the selected kind.
 function createSharedColumn(accelerators) {
-  const preferred = [route.sort?.replace(/^-/, ""), route.resource];
+  const preferred = [route.sort?.replace(/^-/, ""), getSelectedResource(getSnapshot())];
   const sortedKind = preferred.find((name) => accelerators.includes(name)) ?? accelerators[0];
   const render = (row) => {
     const names = accelerators.filter((name) => row.allocatable[name]);
@@ -28,7 +29,7 @@ function createSharedColumn(accelerators) {
 }
 
 // Return a column for each resource. More than `maxAccelerators` kinds share one column.
-export function createCapacityColumns(resources, { maxAccelerators = 3 } = {}) {
+export function createCapacityColumns(resources, { maxAccelerators = 2 } = {}) {
   const accelerators = resources.filter(isAccelerator);
   if (accelerators.length <= maxAccelerators) return resources.map(createColumn);
   const others = resources.filter((name) => !isAccelerator(name));

@@ -41,7 +41,9 @@ function renderStats({ name, row }, resources, selected) {
       detail: "placed by mcs",
       href: linkToPods({ cluster: name }),
     })}
-    ${resources.map((resource) => renderResourceStat(resource, getCapacity(resource, row), selected))}
+    ${resources.map((resource) => (
+      renderResourceStat(resource, getCapacity(resource, row), selected)
+    ))}
   </section>`;
 }
 

@@ -36,7 +36,9 @@ function renderCluster(cluster, resource) {
     <div class="capacity-free numeric">
       <strong>${free}</strong> <span class="muted">of ${total} free</span>
     </div>
-    ${hasTiles ? renderNodeMap(cluster, resource, { compact: true }) : renderCapacityMeter(capacity)}
+    ${hasTiles
+      ? renderNodeMap(cluster, resource, { compact: true })
+      : renderCapacityMeter(capacity)}
     <div class="capacity-note muted small">${describeLargestFreeAmount(cells, resource)}</div>
   </li>`;
 }
@@ -53,9 +55,11 @@ function renderOmitted(listedCount, matchingCount, clusterCount, resource) {
 }
 
 export function renderCapacityByCluster(snapshot, resource) {
+  // A full cluster comes before a cluster that accepts no pods.
+  const getRank = ({ row }) => (row.status === "Ready" ? row.free[resource] : -1);
   const matching = snapshot.clusters
     .filter(({ row }) => row.allocatable[resource])
-    .sort((first, second) => second.row.free[resource] - first.row.free[resource]);
+    .sort((first, second) => getRank(second) - getRank(first));
   const listed = matching.slice(0, MAX_CLUSTERS);
   return renderCard({
     title: "Free capacity",

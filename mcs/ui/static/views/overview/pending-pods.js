@@ -48,7 +48,9 @@ export function renderPendingPods({ waiting, time_ms: nowMs }) {
   const omitted = waiting.length - MAX_REASONS;
   const href = linkToPods({ status: NOT_PLACED });
   const list = html`
-    <ul class="rows">${waiting.slice(0, MAX_REASONS).map((group) => renderReason(group, nowMs))}</ul>
+    <ul class="rows">
+      ${waiting.slice(0, MAX_REASONS).map((group) => renderReason(group, nowMs))}
+    </ul>
     ${omitted > 0 ? html`<div class="card-footer">
       <a href=${href}>${formatCount(omitted, "more reason")}</a>
     </div>` : nothing}`;
@@ -68,7 +70,9 @@ export function renderStartingPods({ moving, moving_count: count, time_ms: nowMs
     title: "Starting pods",
     actions: renderStatus("Starting", formatCount(count, "pod")),
     body: html`
-      <ul class="pod-list">${listed.map((entry) => renderPod(entry.pod, nowMs, describe(entry)))}</ul>
+      <ul class="pod-list">
+        ${listed.map((entry) => renderPod(entry.pod, nowMs, describe(entry)))}
+      </ul>
       ${renderMore(count - listed.length, linkToPods({ status: "Starting" }))}`,
   });
 }

@@ -17,7 +17,7 @@ export const renderReason = (reason) => (
   reason ? html`<span class="pod-reason">${capitalize(reason)}</span>` : nothing
 );
 
-export const renderClusterLink = (cluster) => html`<a href=${linkToCluster(cluster)}>${cluster}</a>`;
+export const renderClusterLink = (name) => html`<a href=${linkToCluster(name)}>${name}</a>`;
 
 // Render where a pod runs, and the reason if it does not run.
 function renderPlacement({ cluster, node, reason }) {

@@ -12,7 +12,8 @@ import { formatCount, formatNumber } from "../../format/amounts.js";
 import { renderClusterLink, renderDetail, renderReason } from "./columns.js";
 
 const MAX_PODS_PER_WORKLOAD = 10;
-const MAX_NAMED_CLUSTERS = 3;
+// The clusters of a workload are counted instead of named if their names are longer than this.
+const MAX_CLUSTER_NAMES_LENGTH = 45;
 // Each expanded workload needs its own request, so expanding one more collapses the oldest.
 const MAX_EXPANDED = 8;
 // If a search finds at most this many pods, their workloads are expanded without a click.
@@ -81,7 +82,7 @@ const renderStatuses = ({ statuses }) => html`<div class="status-list">
 
 // Render the clusters of a workload, and the reason of the pod that needs the most attention.
 function renderPlacement({ clusters, pod }) {
-  const links = clusters.length > MAX_NAMED_CLUSTERS
+  const links = clusters.length > 1 && clusters.join(", ").length > MAX_CLUSTER_NAMES_LENGTH
     ? html`<span title=${clusters.join(", ")}>${formatCount(clusters.length, "cluster")}</span>`
     : clusters.map((name, index) => html`${index ? ", " : ""}${renderClusterLink(name)}`);
   return html`${links}${renderReason(pod.reason)}`;
