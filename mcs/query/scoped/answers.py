@@ -22,10 +22,12 @@ from mcs.errors import (
     NoSuchMoment,
 )
 from mcs.planning.ask.report import AskReport, build_ask_report
+from mcs.projections.run_history import parse_timestamp
 from mcs.projections.state import State
 from mcs.query.ask import discover_pods, simulate_pods
 from mcs.query.errors import NotInLog
 from mcs.query.listings.pods import list_pods
+from mcs.query.pods.references import PodOrWorkload
 from mcs.query.progress import ignore_progress_or_notice
 from mcs.query.scoped.manifests import refuse_pods_in_other_namespaces, unpack_manifest
 from mcs.query.scoped.messages import (
@@ -36,8 +38,9 @@ from mcs.query.scoped.messages import (
     ScopedQuery,
     WhyQuery,
 )
+from mcs.query.why.answer import WhyAnswer
+from mcs.query.why.answers import answer_in_namespace
 from mcs.runtime.control.queries import MAX_BODY_BYTES, QueryResponse, build_error_response
-from mcs.text.amounts import format_iso_time
 
 _USER_ERRORS: Final = (
     *(BadGroup, BadManifest, BadName, BadQuantity, BadSettings),
@@ -64,6 +67,14 @@ class QueryScope(NamedTuple):
     source: str
     namespace: str | None
     created_ns: int = 0
+
+    @property
+    def oldest_pod_ns(self) -> int:
+        """The Unix time before which pods belonged to a deleted namespace with the same name.
+
+        The state keeps such a pod until its target has confirmed that the pod is gone.
+        """
+        return max(0, self.created_ns - _API_SERVER_CLOCK_SKEW_NS)
 
 
 def compute_response(
@@ -105,31 +116,16 @@ def describe_failure(error: Exception) -> QueryResponse:
 
 def _compute_answer(
     state: State, time_ns: int, scope: QueryScope, query: ScopedQuery
-) -> ScopedPodList | AskReport:
+) -> ScopedPodList | WhyAnswer | AskReport:
     # The listings treat an empty source or namespace as a wildcard.
     assert scope.source
     assert scope.namespace != ""
-    if scope.created_ns:
-        _hide_earlier_namespace(state, scope)
     if isinstance(query, PodsQuery):
         return _list_pods(state, time_ns, scope, query)
     if isinstance(query, WhyQuery):
-        raise BadSettings("this query server cannot explain pods")
+        return _explain(state, time_ns, scope, query)
     assert isinstance(query, AskQuery)
     return _simulate(state, scope, query)
-
-
-def _hide_earlier_namespace(state: State, scope: QueryScope) -> None:
-    """Move the pods of a deleted namespace with the same name out of the scope.
-
-    The state keeps such a pod for as long as its target has not confirmed that the pod is gone.
-    """
-    oldest = format_iso_time(scope.created_ns - _API_SERVER_CLOCK_SKEW_NS)
-    for proxy in list(state.backlog.proxies.values()):
-        is_in_scope = (proxy.source, proxy.namespace) == (scope.source, scope.namespace)
-        if is_in_scope and proxy.created < oldest:
-            state.backlog.mark_gone(proxy.uid)
-            proxy.namespace = ""
 
 
 def _list_pods(state: State, time_ns: int, scope: QueryScope, query: PodsQuery) -> ScopedPodList:
@@ -141,7 +137,21 @@ def _list_pods(state: State, time_ns: int, scope: QueryScope, query: PodsQuery) 
     selected = msgspec.structs.replace(
         query.filter, source=scope.source, namespace=scope.namespace or query.filter.namespace
     )
-    return ScopedPodList(time_ns=time_ns, source=scope.source, pods=list_pods(state, selected))
+    rows = [
+        row
+        for row in list_pods(state, selected)
+        if (parse_timestamp(row.created) or 0) >= scope.oldest_pod_ns // SECOND_NS
+    ]
+    return ScopedPodList(time_ns=time_ns, source=scope.source, pods=rows)
+
+
+def _explain(state: State, time_ns: int, scope: QueryScope, query: WhyQuery) -> WhyAnswer:
+    if scope.namespace is None:
+        raise BadSettings("`mcs why` needs the namespace of the pod: use --namespace")
+    reference = PodOrWorkload(namespace=scope.namespace, name=query.name, kind=query.kind)
+    return answer_in_namespace(
+        state, scope.source, reference, time_ns=time_ns, created_since_ns=scope.oldest_pod_ns
+    )
 
 
 def _simulate(state: State, scope: QueryScope, query: AskQuery) -> AskReport:

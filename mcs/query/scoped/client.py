@@ -11,14 +11,17 @@ from mcs.errors import BadSettings
 from mcs.kubernetes.workloads.discovery import find_workloads
 from mcs.planning.ask.report import AskReport
 from mcs.query.listings.pods import PodFilter
+from mcs.query.pods.references import PodOrWorkload
 from mcs.query.scoped.manifests import pack_manifest
 from mcs.query.scoped.messages import (
     AskQuery,
     PodsQuery,
     ScopedPodList,
     ScopedQuery,
+    WhyQuery,
     decode_answer,
 )
+from mcs.query.why.answer import WhyAnswer
 from mcs.runtime.control.queries import MAX_BODY_BYTES, QueryKind, QueryRequest, QueryResponse
 
 QuerySender = Callable[[QueryRequest], Awaitable[QueryResponse]]
@@ -41,6 +44,15 @@ class ScopedQueryClient:
         """List pods (`mcs get pods`). A filter without a namespace needs access to all of them."""
         query = PodsQuery(filter=selected, at=at)
         return await self._request(QueryKind.PODS, selected.namespace, query, ScopedPodList)
+
+    async def why(self, reference: PodOrWorkload, at: str = "") -> WhyAnswer:
+        """Explain the status of a pod or a workload (`mcs why`).
+
+        Raises:
+            NotInLog: The namespace has no such pod or workload.
+        """
+        query = WhyQuery(name=reference.name, kind=reference.kind, at=at)
+        return await self._request(QueryKind.WHY, reference.namespace, query, WhyAnswer)
 
     async def ask(
         self,
