@@ -11,10 +11,20 @@ from mcs.errors import BadSettings
 from mcs.projections.state import Listener
 from mcs.query.errors import NotInLog
 from mcs.query.history import History
+from mcs.query.listings.nodes import NodeFilter
+from mcs.query.listings.pods import PodFilter
 from mcs.query.progress import NoticeCallback, ProgressCallback, ignore_progress_or_notice
 from mcs.query.what_if import WhatIfScenarios
 
-__all__ = ["History", "Listener", "NotInLog", "WhatIfScenarios", "open_history"]
+__all__ = [
+    "History",
+    "Listener",
+    "NodeFilter",
+    "NotInLog",
+    "PodFilter",
+    "WhatIfScenarios",
+    "open_history",
+]
 
 
 def open_history(

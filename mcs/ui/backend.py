@@ -21,7 +21,7 @@ from mcs.query.cache.log_cache import LogCache
 from mcs.query.cached_history import CachedHistory
 from mcs.query.status.web_view import WebUiFederationView
 from mcs.ui.current_view import CurrentViewBuilder
-from mcs.ui.server import serve_web_ui
+from mcs.ui.server import LookupHandler, serve_web_ui
 from mcs.ui.simulations import SimulationHandlers
 from mcs.ui.tables import TableHandlers
 from mcs.ui.typed_times import resolve_typed_time
@@ -59,7 +59,7 @@ async def run_web_ui(
     backend = _Backend(source)
     simulations = SimulationHandlers(source, backend.get_state, ProcessFork())
     usage = UsageHandlers(backend.wait_for_history)
-    lookups = {
+    lookups: dict[str, LookupHandler] = {
         "moment": backend.status_at,
         "line": backend.timeline,
         "pod": backend.explain_pod,
