@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from mcs.deployment.manifests import UI_APP
+from mcs.deployment.query_server import QUERY_SERVER_APP
 from mcs.install.checks.api_server import REACHABILITY_CHECK
 from mcs.install.checks.check import (
     HealthCheckDefinition,
@@ -94,24 +95,30 @@ def _check_installed(facts: ClusterFacts) -> Iterator[HealthProblem]:
         yield HealthProblem("mcs is not installed in this cluster", format_reinstall_command(facts))
 
 
-def _make_readiness_check(*, web_ui: bool) -> Callable[[ClusterFacts], Iterator[HealthProblem]]:
+def _make_readiness_check(
+    optional_name: str = "",
+) -> Callable[[ClusterFacts], Iterator[HealthProblem]]:
     """Create a check for Deployments with unready pods.
 
     Args:
-        web_ui: If true, check only the web UI. Otherwise check all other Deployments. The web UI
-            has a separate check, because its failure must not cause other checks to be skipped.
+        optional_name: The name of the only Deployment to check, which must be one that scheduling
+            does not need. By default, all other Deployments are checked. An optional Deployment has
+            a separate check, because its failure must not cause other checks to be skipped.
     """
+
+    def is_checked(name: str) -> bool:
+        return name == optional_name if optional_name else name not in {UI_APP, QUERY_SERVER_APP}
 
     def find(facts: ClusterFacts) -> Iterator[HealthProblem]:
         for deployment in facts.workloads:
-            if deployment.ready < deployment.wanted and web_ui is (deployment.name == UI_APP):
+            if deployment.ready < deployment.wanted and is_checked(deployment.name):
                 reason = f": {deployment.problem}" if deployment.problem else ""
                 pods = ("describe", "pods", "-l", f"app.kubernetes.io/name={deployment.name}")
                 yield HealthProblem(
                     f"{deployment.ready} of {deployment.wanted} pods of {deployment.name} "
                     f"are ready{reason}",
                     format_kubectl_for_mcs_namespace(facts, *pods),
-                    warning=web_ui or deployment.ready > 0,
+                    warning=bool(optional_name) or deployment.ready > 0,
                 )
 
     return find
@@ -246,13 +253,19 @@ AGENT_CHECKS: Final[tuple[HealthCheckDefinition[ClusterFacts], ...]] = (
     HealthCheckDefinition(
         "deployments",
         "the Deployments of mcs are ready",
-        _make_readiness_check(web_ui=False),
+        _make_readiness_check(),
         NEEDS_INSTALLATION,
     ),
     HealthCheckDefinition(
         "page",
         "the web UI is ready, if it is installed",
-        _make_readiness_check(web_ui=True),
+        _make_readiness_check(UI_APP),
+        NEEDS_INSTALLATION,
+    ),
+    HealthCheckDefinition(
+        "query-server",
+        "the query server is ready, if it is installed",
+        _make_readiness_check(QUERY_SERVER_APP),
         NEEDS_INSTALLATION,
     ),
     HealthCheckDefinition(

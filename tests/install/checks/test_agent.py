@@ -146,3 +146,11 @@ def test_an_unready_web_ui_causes_a_warning_and_other_problems_are_still_reporte
     assert list(found) == ["page", "lease"]
     assert found["page"].warning
     assert found["page"].text == "0 of 1 pods of mcs-ui are ready: ImagePullBackOff"
+
+
+def test_an_unready_query_server_causes_a_warning_and_other_problems_are_still_reported():
+    server = InstalledDeployment(name="mcs-query-server", wanted=1, ready=0, problem="OOMKilled")
+    found = problems(joined(), workloads=(server,), lease_age_s=60.0)
+
+    assert list(found) == ["query-server", "lease"]
+    assert found["query-server"].warning
