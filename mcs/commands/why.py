@@ -7,11 +7,18 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from mcs.commands.cli_support import name_completion
+from mcs.commands.cli_support.cluster_access import (
+    kubeconfig_options,
+    pop_cluster_access,
+    refuse_log_only_options,
+    run_cluster_query,
+)
 from mcs.commands.cli_support.name_completion import source_option
 from mcs.commands.cli_support.namespaces import namespace_option, resolve_namespace
 from mcs.commands.cli_support.options import (
     at_option,
     format_help_epilog,
+    is_on_command_line,
     option_with_env_var,
     pop_log_source,
     reading_options,
@@ -42,6 +49,7 @@ if TYPE_CHECKING:
     help="Also show what has changed for the pod since this point in time, in the same format as "
     "--at.",
 )
+@kubeconfig_options
 @reading_options
 @click.argument(
     "words",
@@ -68,17 +76,28 @@ def why(
     The first lines give the answer and say what you can do. Each cluster's verdict follows, and
     then the pod's history and the evidence from the event log. For a workload, the output counts
     the pods in each cluster, and explains one pod for each reason why pods do not run.
+
+    With only a kubeconfig, you get the answer and the verdicts for your own namespace. The history,
+    the evidence, --cluster and --compare need access to the event log.
     """
     from mcs.commands.cli_support.queries import run_query, validate_point_in_time_options
-    from mcs.query.explain_by_name import explain_by_name
+    from mcs.query.explain_by_name import explain_by_name, explain_through_cluster
     from mcs.query.pods.references import parse_name_argument
 
-    source = pop_log_source(options)
-    name = parse_name_argument(words, namespace, default_namespace=resolve_namespace(namespace))
+    access = pop_cluster_access(options)
+    default_namespace = namespace or (access.namespace if access else resolve_namespace(""))
+    name = parse_name_argument(words, namespace, default_namespace=default_namespace)
     validate_point_in_time_options(at, compare)
-    result = run_query(
-        source, lambda log: explain_by_name(log, name, cluster=cluster, at=at, compare=compare)
-    )
+    result: list[PodExplanation] | WhyAnswer
+    if access is not None:
+        # The variable MCS_CLUSTER may be set for other commands, so it is ignored here.
+        refuse_log_only_options({"--cluster": is_on_command_line("cluster"), "--compare": compare})
+        result = run_cluster_query(access, lambda client: explain_through_cluster(client, name, at))
+    else:
+        result = run_query(
+            pop_log_source(options),
+            lambda log: explain_by_name(log, name, cluster=cluster, at=at, compare=compare),
+        )
     _print_result(result, output, past=bool(at))
 
 

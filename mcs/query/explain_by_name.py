@@ -1,17 +1,19 @@
-"""Finds out whether a name means a pod or a workload in the event log, and explains that object."""
+"""Finds out whether a name means a pod or a workload, and explains that object."""
 
 from __future__ import annotations
 
+import contextlib
 from typing import Final
 
 import msgspec
 
-from mcs.errors import BadSettings
+from mcs.errors import BadSettings, Forbidden
 from mcs.projections.state import State
 from mcs.query.errors import NotInLog
 from mcs.query.history import History
 from mcs.query.listings.pods import PodFilter, list_pods
 from mcs.query.pods.references import NameArgument
+from mcs.query.scoped.client import ScopedQueryClient
 from mcs.query.why.answer import WhyAnswer
 from mcs.query.why.answers import (
     answer_for_log_reader,
@@ -54,6 +56,32 @@ async def explain_by_name(
         if rows:
             return answer_for_log_reader(state, reference, rows, moment.time_ns)
     raise NotInLog(_describe_missing_name(state, name, cluster, missing_pod))
+
+
+async def explain_through_cluster(
+    client: ScopedQueryClient, name: NameArgument, at: str = ""
+) -> WhyAnswer:
+    """Explain the first meaning of a name that exists, for a user who has only a kubeconfig.
+
+    The likeliest meaning is tried first, because the user is rarely allowed to query the namespace
+    of the other meaning, and each denied query appears in the cluster's audit log.
+
+    Raises:
+        NotInLog: No meaning exists.
+        Forbidden: The user may not list the pods in the namespace of the likeliest meaning.
+    """
+    try:
+        return await client.why(name.likeliest, at)
+    except (NotInLog, Forbidden):
+        for reference in (each for each in name.meanings if each != name.likeliest):
+            with contextlib.suppress(NotInLog, Forbidden):
+                answer = await client.why(reference, at)
+                # The answer repeats the user's words if the log does not record the kind. In that
+                # case, the supposed kind is more likely the namespace of a mistyped pod.
+                typed = f"{reference.kind}/{reference.name}"
+                if answer.workload is None or answer.workload.workload != typed:
+                    return answer
+        raise
 
 
 def _describe_missing_name(

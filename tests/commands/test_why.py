@@ -1,12 +1,15 @@
 """`mcs why` on exported logs: the forms of names, the output formats and `--compare`."""
 
 import json
+import logging
 import re
 
 import pytest
 import yaml
+from click.shell_completion import ShellComplete
 
 from mcs import cli
+from mcs.commands.cli_support import name_completion
 from mcs.events.observations import NodeGone
 from tests.log_builder import namespace, node, proxy
 from tests.planning.histories import RunningPodsWorld
@@ -163,3 +166,27 @@ def test_a_pending_job_of_an_older_log_gets_the_answer_first_on_unwrapped_lines(
     assert "smaller pods keep taking" in lines[4]
     assert "not enough memory" not in text
     assert len(lines) <= 24
+
+
+@pytest.mark.parametrize(
+    ("words", "typed", "names"),
+    [
+        (["-n", "ml"], "", ["a", "db-0", "job/train", "statefulset/db", "train-0"]),
+        (["-n", "ml"], "pod/t", ["pod/train-0"]),
+        ([], "job/", ["job/a"]),
+        ([], "ml/d", ["ml/db-0"]),
+        ([], "h", ["head"]),
+    ],
+)
+def test_completion_offers_the_pods_and_workloads_of_the_namespace(
+    names_log, monkeypatch, tmp_path, words, typed, names
+):
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "kubeconfig"))
+    # Completion gives up after a short time, and turns off logging for the rest of its process.
+    monkeypatch.setattr(name_completion, "TIMEOUT_S", 60)
+    monkeypatch.setattr(logging, "disable", lambda: None)
+    completer = ShellComplete(cli.mcs_group, {}, "mcs", "_MCS_COMPLETE")
+
+    found = completer.get_completions(["why", "--log", str(names_log), *words], typed)
+
+    assert [each.value for each in found] == names

@@ -130,7 +130,9 @@ def _format_clusters(clusters: Sequence[ClusterAnswer], *, wide: bool) -> list[R
     table = create_table("CLUSTER", "RESULT", "REASON", spaced=False)
     for each in shown:
         result = _RESULT_STYLES.get(each.result, wait)(each.result.value)
-        table.add_row(*map(format_line, (cluster(each.cluster), result, each.text)))
+        table.add_row(
+            format_line(cluster(each.cluster)), format_line(result), format_line(each.text)
+        )
     parts: list[RenderableType] = [Text(), table]
     if hidden := Counter(each.result.value for each in clusters[len(shown) :]):
         more = format_count(hidden.total(), "more cluster")

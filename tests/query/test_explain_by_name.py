@@ -1,0 +1,52 @@
+"""How `mcs why` chooses among the meanings of a name for a user who has only a kubeconfig."""
+
+import pytest
+
+from mcs.errors import Forbidden
+from mcs.query.errors import NotInLog
+from mcs.query.explain_by_name import explain_through_cluster
+from mcs.query.pods.references import parse_name_argument
+from mcs.query.scoped.answers import QueryScope
+from mcs.query.scoped.client import ScopedQueryClient
+from tests.query.scoped.tenants import RecordingClient
+from tests.query.why.worlds import GpuWorld
+
+
+async def explain(word, *allowed):
+    """Return the answer for a user who may list the pods of these namespaces, and the queries."""
+    world, queried = GpuWorld(c1=[8]), []
+    world.create("train-0", gpus=1, workload="Job/train")
+    world.create("head", gpus=1, workload="RayCluster/ray")
+    world.create("guess-x7k2p", gpus=1)
+    world.create("a", gpus=1, namespace="job")
+
+    async def send(request):
+        queried.append(request.namespace)
+        if request.namespace not in allowed:
+            raise Forbidden(f"not allowed in {request.namespace}")
+        return await RecordingClient(world, QueryScope("c0", request.namespace))._answer(request)
+
+    answer = await explain_through_cluster(ScopedQueryClient(send), parse_name_argument([word]))
+    return answer, queried
+
+
+@pytest.mark.parametrize("word", ["job/train", "pod/head", "default/head", "head"])
+async def test_a_usual_name_takes_one_query_in_the_users_namespace(word):
+    assert (await explain(word, "default"))[1] == ["default"]
+
+
+async def test_the_other_meaning_is_used_if_the_likeliest_is_missing_or_forbidden():
+    assert (await explain("job/a", "default", "job"))[0].pod.namespace == "job"
+    assert (await explain("raycluster/ray", "default"))[0].workload.workload == "RayCluster/ray"
+
+
+@pytest.mark.parametrize(
+    ("word", "error", "message"),
+    [
+        ("job/a", NotInLog, "job/a has no elected pods in namespace default"),
+        ("ml/guess", Forbidden, "not allowed in ml"),
+    ],
+)
+async def test_the_error_is_about_the_likeliest_meaning(word, error, message):
+    with pytest.raises(error, match=message):
+        await explain(word, "default")
