@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+import msgspec
+
 from mcs.decisions.node_fit import count_replicas, find_node_exclusion
 from mcs.decisions.runtime_classes import resolve_runtime_class
 from mcs.decisions.scale_up import may_scale_up
@@ -90,11 +92,12 @@ class PendingPodDiagnosis:
         self._permanent = PermanentObstacles({}, could_ever_run=True)
         # Copying the federation is slow, and is needless if a single pod has suitable nodes.
         if rows and (self._gang_size > 1 or self._clusters[0].result not in _HAS_SUITABLE_NODES):
-            largest_group = len(self._members.declared) if self._members else 1
             empty = EmptyFederation(
-                state, proxy.source, largest_group, own_namespace_only=own_namespace_only
+                state, proxy.source, self._gang_size, own_namespace_only=own_namespace_only
             )
-            self._permanent = empty.find_obstacles(proxy)
+            # The pods of an inferred group can start one by one, so they need not fit together.
+            pod = msgspec.structs.replace(proxy, group=None) if self._gang_size == 1 else proxy
+            self._permanent = empty.find_obstacles(pod)
             self._clusters = sort_clusters([self._refine(each) for each in self._clusters])
 
     def list_clusters(self) -> tuple[ClusterAnswer, ...]:
@@ -198,7 +201,9 @@ class PendingPodDiagnosis:
                 return self._explain_full_clusters()
             case ClusterResult.OVER_LIMIT:
                 advice = f"Ask the administrator of {best.name} to raise the limit."
-                return Obstacle(f"In {best.name}, it is {best.text}.", (advice,), (), True)
+                return Obstacle(
+                    f"In {best.name}, it is {best.text}.", (advice,), ends_by_waiting=True
+                )
             case _:
                 return Obstacle(
                     f"No cluster can run it at the moment. In {best.name}: {best.text}.",

@@ -230,3 +230,11 @@ def test_the_error_of_a_pod_that_cannot_start_is_shown():
     world.delegates("c1", "c0", delegate("p-c0-default.1", node="n1", problem="ErrImagePull"))
 
     assert ask(world).details == ("The cluster c1 reports: ErrImagePull",)
+
+
+def test_an_inferred_group_is_not_too_large_because_its_pods_can_start_one_by_one():
+    world = GpuWorld(c1=[8])
+    world.command(id="1", verb=OperatorAction.CORDON, cluster="c1")
+    world.create("p", "q", gpus=8, group=Group(name="g", size=1, inferred=True))
+
+    assert ask(world).summary.endswith("at the moment. In c1: cluster cordoned.")
