@@ -8,6 +8,7 @@ import click
 import msgspec
 
 from mcs.commands.cli_support.install_options import image_option, relay_option, replicas_option
+from mcs.commands.cli_support.label_and_pool_options import pop_entry_edits
 from mcs.commands.cli_support.option_types import DOMAIN, NAMESPACE, NETWORK, SECRET
 from mcs.commands.cli_support.options import (
     combine_options,
@@ -16,6 +17,7 @@ from mcs.commands.cli_support.options import (
     pop_log_source,
     reading_options,
 )
+from mcs.commands.cli_support.policy_options import deployed_policy_options, pop_policy_values
 from mcs.commands.cli_support.processes import REFUSE_HELP, list_roles, reservable_percent_option
 
 domain_option = option_with_env_var(
@@ -68,6 +70,7 @@ def manifests() -> None:
     epilog=format_help_epilog(
         ("mcs manifests agent --cluster c1 | kubectl apply -f -", ""),
         ("mcs manifests agent --cluster gpu --target", "only run pods from other clusters"),
+        ("mcs manifests agent --cluster c1 --label price=3 --pool auto=any", ""),
         notes="To set other options of `mcs agent`, add MCS_… environment variables to the "
         "Deployment.",
     )
@@ -108,6 +111,22 @@ def manifests() -> None:
     "`kubectl exec`, and its remote pods keep their Services and ServiceAccounts. This also "
     "deploys the relay. May be repeated.",
 )
+@click.option(
+    "--label",
+    "labels",
+    metavar="KEY=VALUE",
+    multiple=True,
+    help="Label of the cluster, such as price=3. Pods select clusters by label in the same way as "
+    "they select nodes. May be repeated.",
+)
+@click.option(
+    "--pool",
+    "pools",
+    metavar="POOL",
+    multiple=True,
+    help="Node pool that an autoscaler can scale up. The format is that of `mcs agent --pool`, "
+    "such as a100=8xnvidia.com/gpu,96cpu,1Ti,max=8. May be repeated.",
+)
 @reservable_percent_option
 @relay_option
 @_replicated_options
@@ -117,6 +136,7 @@ def agent(**options: Any) -> None:
     from mcs.names import parse_cluster_name
 
     parse_cluster_name(options["cluster"])
+    options["variables"] = {"agent": _pop_agent_variables(options)}
     click.echo(
         render_agent_manifests(
             _to_deployment_settings(options, "agent"),
@@ -231,14 +251,18 @@ def nats() -> None:
 @manifests.command(
     epilog=format_help_epilog(
         ("mcs manifests scheduler | kubectl apply -f -", ""),
+        ("mcs manifests scheduler --score binpack --reserve-after 1h", "set the policy"),
         notes="The scheduler connects only to NATS and needs no access to the Kubernetes API.",
     )
 )
 @_replicated_options
+@deployed_policy_options
 def scheduler(**options: Any) -> None:
     """Print the scheduler's Deployment, for any cluster that can reach NATS."""
     from mcs.deployment.manifests import render_scheduler_manifests
+    from mcs.deployment.settings_variables import format_policy_variables
 
+    options["variables"] = {"scheduler": format_policy_variables(pop_policy_values(options))}
     click.echo(render_scheduler_manifests(_to_deployment_settings(options, "scheduler")), nl=False)
 
 
@@ -255,6 +279,31 @@ def ui(**options: Any) -> None:
     from mcs.deployment.manifests import build_ui_objects, to_yaml
 
     click.echo(to_yaml(build_ui_objects(_to_deployment_settings(options, "ui"))), nl=False)
+
+
+def _pop_agent_variables(options: dict[str, Any]) -> dict[str, str]:
+    """Remove `--label` and `--pool` from `options`, and return the variables that set them.
+
+    Raises:
+        BadSettings: A value is invalid, is for another cluster, or is a removal.
+    """
+    from mcs.deployment.settings_variables import ENTRY_NOUNS, apply_entry_edits
+    from mcs.errors import BadSettings
+
+    edits = pop_entry_edits(options)
+    for edit in edits:
+        entry = f"the {ENTRY_NOUNS[edit.variable]} {edit.key}"
+        if edit.cluster not in {"", options["cluster"]}:
+            raise BadSettings(
+                f"{entry} is for the cluster {edit.cluster!r}, but these manifests are for "
+                f"{options['cluster']}: correct the name, or leave out the value"
+            )
+        if edit.value is None:
+            raise BadSettings(
+                f"cannot remove {entry}, because `mcs manifests` does not read the cluster: pass "
+                "only the values that the cluster should keep, and apply the manifests again"
+            )
+    return apply_entry_edits({}, edits)
 
 
 def _to_deployment_settings(options: dict[str, Any], process: str) -> Any:

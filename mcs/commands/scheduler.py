@@ -15,6 +15,7 @@ from mcs.commands.cli_support.options import (
     pop_log_source,
     process_options,
 )
+from mcs.commands.cli_support.policy_options import scheduler_policy_options
 from mcs.commands.cli_support.processes import (
     STOPPING_NOTE,
     run_until_stopped,
@@ -33,65 +34,7 @@ from mcs.commands.cli_support.processes import (
 )
 @nats_options
 @process_options
-@option_with_env_var(
-    "--score POLICY",
-    default="auto",
-    help="How to choose among the clusters in which a pod fits: auto, most-replicas, binpack, "
-    "spread, cheapest, prefer-home, prefer:CLUSTER,CLUSTER,… or a weighted sum such as "
-    "2*most-replicas+spread. auto packs pods with accelerators, and uses most-replicas for other "
-    "pods (policy).",
-)
-@option_with_env_var(
-    "--reserve-after SECONDS",
-    "reserve_after_s",
-    type=click.IntRange(min=0),
-    default=1800,
-    help="Time after which a waiting pod or gang reserves nodes, so that smaller pods cannot keep "
-    "it waiting. 0 disables reservations (policy).",
-)
-@option_with_env_var(
-    "--lost-after SECONDS",
-    "lost_after_s",
-    type=click.IntRange(min=10),
-    default=40,
-    help="Time without a heartbeat after which a cluster is considered lost (policy).",
-)
-@option_with_env_var(
-    "--stuck-after SECONDS",
-    "stuck_after_s",
-    type=click.IntRange(min=1),
-    default=30,
-    help="Time after which a pod that has not started is retried in another cluster (policy).",
-)
-@option_with_env_var(
-    "--grow-after SECONDS",
-    "grow_after_s",
-    type=click.IntRange(min=0),
-    default=0,
-    help="Time that a pod which fits nowhere waits for free capacity before a cluster scales up "
-    "for it (policy).",
-)
-@option_with_env_var(
-    "--grow-within SECONDS",
-    "grow_within_s",
-    type=click.IntRange(min=1),
-    default=600,
-    help="Time that a pod waits for a new node before it is retried in another cluster (policy).",
-)
-@option_with_env_var(
-    "--backoff SECONDS",
-    "backoff_s",
-    type=click.IntRange(min=1),
-    default=10,
-    help="Initial back-off before a pod is retried in a cluster that rejected it (policy).",
-)
-@option_with_env_var(
-    "--backoff-max SECONDS",
-    "backoff_max_s",
-    type=click.IntRange(min=1),
-    default=300,
-    help="Maximum back-off before a pod is retried in a cluster that rejected it (policy).",
-)
+@scheduler_policy_options
 @option_with_env_var(
     "--snapshot-every SECONDS",
     "snapshot_every_s",

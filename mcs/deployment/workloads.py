@@ -43,6 +43,7 @@ class DeploymentSettings(msgspec.Struct, frozen=True, kw_only=True):
         replicas: The number of pods.
         domain: The domain of the mcs annotations and labels.
         service_monitor: Whether to add a ServiceMonitor for the Prometheus Operator.
+        variables: Further environment variables, by the command that gets them, such as `agent`.
     """
 
     image: str
@@ -52,6 +53,7 @@ class DeploymentSettings(msgspec.Struct, frozen=True, kw_only=True):
     replicas: int = 2
     domain: str = DEFAULT_DOMAIN
     service_monitor: bool = False
+    variables: dict[str, dict[str, str]] = {}
 
 
 def build_namespace_and_account(namespace: str, name: str) -> list[Json]:
@@ -135,6 +137,10 @@ def _build_container(
         "env": [
             *({"name": key, "value": value} for key, value in variables.items()),
             *([_POD_IP_VARIABLE] if command == "agent" else []),
+            *(
+                {"name": key, "value": value}
+                for key, value in settings.variables.get(command, {}).items()
+            ),
         ],
         "ports": ports,
         # On a busy node, for example after a reboot, the process can take minutes to start and

@@ -21,8 +21,9 @@ This page lists all values of the Helm chart in `deploy/helm/mcs`.
 To install the chart, see [Install with Helm](../installation/helm.md).
 Helm rejects unknown values, so a misspelled name causes an error.
 
-Each value under `options` sets the [command-line option](cli.md) of the same name.
-For example, `scheduler.options.lostAfter` sets `mcs scheduler --lost-after`.
+Each value under `options` and `policy` sets the [command-line option](cli.md) of the same name.
+For example, `scheduler.policy.lostAfter` sets `mcs scheduler --lost-after`.
+For examples, see [Change settings](../administration/change-settings.md).
 """
 
 SECTIONS = {
@@ -33,7 +34,7 @@ SECTIONS = {
     ),
     "scheduler": (
         "## Scheduler\n\nEnable the mcs scheduler in one cluster that can reach NATS.\n"
-        "Values that are marked *(policy)* apply to the whole federation."
+        "The values under `scheduler.policy` apply to the whole federation."
     ),
     "queryServer": (
         "## Query server\n\nThe [query server](../administration/query-server.md) is installed "
@@ -85,7 +86,7 @@ def render_row(name, value):
 
 def find_unit(name):
     """Return the unit of a value such as `scheduler.options.keep`, or None if it has no unit."""
-    component, _, key = name.partition(".options.")
+    component, _, key = name.replace(".policy.", ".options.").partition(".options.")
     if not key:
         return None
     command_name, option = (re.sub("[A-Z]", r"-\g<0>", each).lower() for each in (component, key))

@@ -44,6 +44,13 @@ agent:
   reservablePercent: 100
   # Roles of this cluster. Elected pods are created in a source, and run in a target.
   roles: [source, target]
+  # Labels of this cluster, such as {country: de, price: 3}. Pods select clusters by label in the
+  # same way as they select nodes. Set a label to null to remove it.
+  clusterLabels: {}
+  # Node pools that an autoscaler can scale up, by name, such as {a100: [8xnvidia.com/gpu, 96cpu,
+  # 1Ti, max=8]}. Each pool is a list or a comma-separated string of the parts that `mcs agent
+  # --pool` accepts. Set a pool to null to remove it.
+  nodePools: {}
   # Secret with the NATS credentials that `mcs nats` created, or '' for none.
   natsSecret: mcs-agent-nats
   # Number of replicas. One replica is active, and the others are on standby.
@@ -69,13 +76,11 @@ agent:
     # get from their source. A token is always renewed at half of its lifetime. Accepts a unit, as
     # in 5m. Minimum: 1s.
     # tokenRenewal: 1800.0
-    # Node pool that an autoscaler can scale up, such as a100=8xnvidia.com/gpu,96cpu,1Ti,max=8. Give
-    # the free capacity of a new node and the maximum number of nodes. You can append labels
-    # (KEY=VALUE) and taints (KEY=VALUE:EFFECT). Use NAME=any if the cluster adds nodes to fit any
-    # pod. Karpenter NodePools are detected automatically.
+    # List of values for `--pool`. Prefer `agent.nodePools`, which overrides entries of the same
+    # name.
     # pool: []
-    # Label of this cluster, such as price=3. Pods select clusters by label in the same way as they
-    # select nodes. May be repeated.
+    # List of values for `--label`. Prefer `agent.clusterLabels`, which overrides entries of the
+    # same name.
     # label: []
     # Interval between heartbeats. Keep it well below the scheduler's --lost-after. Accepts a unit,
     # as in 5m. Minimum: 0.1s.
@@ -109,6 +114,33 @@ relay:
 # The scheduler. Enable it in one cluster that can reach NATS.
 scheduler:
   enabled: false
+  # The scheduling policy, which applies to the whole federation.
+  policy: {}
+    # How to choose among the clusters in which a pod fits: auto, most-replicas, binpack, spread,
+    # cheapest, prefer-home, prefer:CLUSTER,CLUSTER,… or a weighted sum such as 2*most-
+    # replicas+spread. auto packs pods with accelerators, and uses most-replicas for other pods.
+    # score: auto
+    # Time after which a waiting pod or gang reserves nodes, so that smaller pods cannot keep it
+    # waiting. 0 disables reservations. Accepts a unit, as in 5m.
+    # reserveAfter: 1800
+    # Time without a heartbeat after which a cluster is considered lost. Accepts a unit, as in 5m.
+    # Minimum: 10s.
+    # lostAfter: 40
+    # Time after which a pod that has not started is retried in another cluster. Accepts a unit, as
+    # in 5m. Minimum: 1s.
+    # stuckAfter: 30
+    # Time that a pod which fits nowhere waits for free capacity before a cluster scales up for it.
+    # Accepts a unit, as in 5m.
+    # growAfter: 0
+    # Time that a pod waits for a new node before it is retried in another cluster. Accepts a unit,
+    # as in 5m. Minimum: 1s.
+    # growWithin: 600
+    # Initial back-off before a pod is retried in a cluster that rejected it. Accepts a unit, as in
+    # 5m. Minimum: 1s.
+    # backoff: 10
+    # Maximum back-off before a pod is retried in a cluster that rejected it. Accepts a unit, as in
+    # 5m. Minimum: 1s.
+    # backoffMax: 300
   # Secret with the NATS credentials that `mcs nats` created, or '' for none.
   natsSecret: mcs-scheduler-nats
   # Number of replicas. One replica is active, and the others are on standby.
@@ -120,31 +152,21 @@ scheduler:
   options: {}
     # Minimum level of log lines.
     # logLevel: info
-    # How to choose among the clusters in which a pod fits: auto, most-replicas, binpack, spread,
-    # cheapest, prefer-home, prefer:CLUSTER,CLUSTER,… or a weighted sum such as 2*most-
-    # replicas+spread. auto packs pods with accelerators, and uses most-replicas for other pods
-    # (policy).
+    # Prefer `scheduler.policy.score`, which overrides it.
     # score: auto
-    # Time after which a waiting pod or gang reserves nodes, so that smaller pods cannot keep it
-    # waiting. 0 disables reservations (policy). Accepts a unit, as in 5m.
+    # Prefer `scheduler.policy.reserveAfter`, which overrides it.
     # reserveAfter: 1800
-    # Time without a heartbeat after which a cluster is considered lost (policy). Accepts a unit, as
-    # in 5m. Minimum: 10s.
+    # Prefer `scheduler.policy.lostAfter`, which overrides it.
     # lostAfter: 40
-    # Time after which a pod that has not started is retried in another cluster (policy). Accepts a
-    # unit, as in 5m. Minimum: 1s.
+    # Prefer `scheduler.policy.stuckAfter`, which overrides it.
     # stuckAfter: 30
-    # Time that a pod which fits nowhere waits for free capacity before a cluster scales up for it
-    # (policy). Accepts a unit, as in 5m.
+    # Prefer `scheduler.policy.growAfter`, which overrides it.
     # growAfter: 0
-    # Time that a pod waits for a new node before it is retried in another cluster (policy). Accepts
-    # a unit, as in 5m. Minimum: 1s.
+    # Prefer `scheduler.policy.growWithin`, which overrides it.
     # growWithin: 600
-    # Initial back-off before a pod is retried in a cluster that rejected it (policy). Accepts a
-    # unit, as in 5m. Minimum: 1s.
+    # Prefer `scheduler.policy.backoff`, which overrides it.
     # backoff: 10
-    # Maximum back-off before a pod is retried in a cluster that rejected it (policy). Accepts a
-    # unit, as in 5m. Minimum: 1s.
+    # Prefer `scheduler.policy.backoffMax`, which overrides it.
     # backoffMax: 300
     # Interval between snapshots of the state, which speed up restarts. 0 disables snapshots and the
     # deletion of old events. Accepts a unit, as in 5m.

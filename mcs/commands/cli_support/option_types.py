@@ -70,9 +70,13 @@ class RegexOptionType(click.ParamType):  # type: ignore[type-arg]  # not generic
         self.max_length = max_length
         self.expected = expected
 
+    def matches(self, value: str) -> bool:
+        """Return whether a value matches the pattern and is not too long."""
+        return len(value) <= self.max_length and bool(re.fullmatch(self.pattern, value))
+
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
         """Return the value unchanged, or fail if it is too long or does not match."""
-        if len(value) > self.max_length or not re.fullmatch(self.pattern, value):
+        if not self.matches(value):
             self.fail(f"{value!r} is not {self.expected}.", param, ctx)
         return value
 
@@ -108,6 +112,8 @@ NETWORK: Final = _NetworkType(
     r"^[0-9a-fA-F.:]+/[0-9]{1,3}$", "a range of IP addresses, such as 10.0.0.0/28"
 )
 _WORD: Final = "([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)"
+LABEL_KEY_PATTERN: Final = rf"({_NAME}(\.{_NAME})*/)?{_WORD}"
+LABEL_VALUE_PATTERN: Final = f"{_WORD}?"
 LABEL: Final = RegexOptionType(
-    rf"^({_NAME}(\.{_NAME})*/)?{_WORD}={_WORD}?$", "a label: use KEY=VALUE, such as price=3", 380
+    f"^{LABEL_KEY_PATTERN}={LABEL_VALUE_PATTERN}$", "a label: use KEY=VALUE, such as price=3", 380
 )

@@ -39,6 +39,16 @@ _LABEL: Final = re.compile(r"([^=:,]+)=([^=:,]*)")
 _MIN_PRIORITY: Final = re.compile(r"min-priority=(-?\d{1,10})")
 _ANY: Final = "any"
 
+POOL_NAME_PATTERN: Final = _NAME.pattern
+"""The regular expression for the name of a pool."""
+POOL_PART_PATTERN: Final = "|".join(
+    [_ANY, *(each.pattern for each in (_COUNT, _CPU, _MEMORY, _TAINT, _LABEL))]
+).replace("[^=:,]", r"[^=:,\s]")
+"""The regular expression for one comma-separated part of a pool that contains no whitespace.
+
+`max=8` and `min-priority=0` match because they have the form of a label.
+"""
+
 EXPENDABLE_PRIORITY_CUTOFF: Final = -10
 """The priority below which Cluster Autoscaler ignores a pod by default, without any Event."""
 
@@ -86,7 +96,7 @@ def parse_node_pool_option(text: str) -> NodePoolObserved:
     labels: dict[str, str] = {}
     taints: list[Taint] = []
     limit, min_priority, fits_any_pod = 0, EXPENDABLE_PRIORITY_CUTOFF, False
-    for part in rest.split(","):
+    for part in map(str.strip, rest.split(",")):
         if part == _ANY:
             fits_any_pod = True
         elif match := _MIN_PRIORITY.fullmatch(part):

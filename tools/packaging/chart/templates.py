@@ -43,6 +43,11 @@ _FILE_BY_NAME: Final = {
     QUERY_SERVER_APP: "query-server",
     RELAY_APP: "relay",
 }
+# These processes have values outside `options` that also become environment variables.
+_OPTION_TEMPLATES: Final = {
+    ".Values.agent": '"mcs.agentOptions" .Values.agent',
+    ".Values.scheduler": '"mcs.schedulerOptions" .Values.scheduler',
+}
 _FILE_BY_KIND: Final = {
     "ClusterRole": "rbac",
     "ClusterRoleBinding": "rbac",
@@ -220,10 +225,11 @@ def _add_placeholders(template: TemplateBuilder, values: str) -> dict[str, str]:
 
     `values` is the expression for the group of values of one process.
     """
+    options = _OPTION_TEMPLATES.get(values, f'"mcs.options" {values}.options')
     actions = {
         "replicas": f"{{{{ {values}.replicas }}}}",
         "resources": f"{{{{ toJson {values}.resources }}}}",
-        "options": f'{{{{- include "mcs.options" {values}.options | nindent INDENT }}}}',
+        "options": f"{{{{- include {options} | nindent INDENT }}}}",
         "pod": "{{- with .Values.pod }}{{ toYaml . | nindent INDENT }}{{ end }}",
     }
     return {name: template.add_placeholder(action) for name, action in actions.items()}

@@ -14,11 +14,17 @@ import yaml
 from mcs.commands import agent, manifests, query_server, relay, scheduler, ui
 from mcs.commands.cli_support.option_types import DurationOptionType, RegexOptionType
 from mcs.commands.cli_support.options import nats_options
+from mcs.commands.cli_support.policy_options import scheduler_policy_options
 from mcs.deployment.manifests import build_agent_objects, build_scheduler_objects, build_ui_objects
 from mcs.deployment.nats_server import get_default_secret_name
 from mcs.deployment.rbac import SOURCE_AND_TARGET
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.names import MAX_CLUSTER_NAME
+from tools.packaging.chart.setting_schemas import (
+    CLUSTER_LABELS_SCHEMA,
+    NODE_POOLS_SCHEMA,
+    SCORE_PATTERN,
+)
 
 OPTIONS_WITHOUT_VALUE: Final = {
     "--kubeconfig": "a pod has a service account",
@@ -103,6 +109,24 @@ class HelmValue(NamedTuple):
     hidden: bool = False
 
 
+_CLUSTER_LABELS: Final = HelmValue(
+    "clusterLabels",
+    "Labels of this cluster, such as {country: de, price: 3}. Pods select clusters by label in the "
+    "same way as they select nodes. Set a label to null to remove it.",
+    {},
+    CLUSTER_LABELS_SCHEMA,
+)
+_NODE_POOLS: Final = HelmValue(
+    "nodePools",
+    "Node pools that an autoscaler can scale up, by name, such as {a100: [8xnvidia.com/gpu, 96cpu, "
+    "1Ti, max=8]}. Each pool is a list or a comma-separated string of the parts that `mcs agent "
+    "--pool` accepts. Set a pool to null to remove it.",
+    {},
+    NODE_POOLS_SCHEMA,
+)
+_POLICY_OPTIONS: Final = click.command(scheduler_policy_options(lambda: None)).params
+
+
 def build_values() -> list[HelmValue]:
     """Return all values in the order of values.yaml."""
     shared = _convert_options(manifests.scheduler, ("image", "nats", "domain", "service-monitor"))
@@ -134,12 +158,44 @@ def build_values() -> list[HelmValue]:
             "dashboard", "Add a ConfigMap with the dashboard, which Grafana's sidecar loads."
         ),
         pod,
-        _build_process_values("agent", [*_convert_options(manifests.agent, own), roles]),
+        _build_process_values(
+            "agent", [*_convert_options(manifests.agent, own), roles, _CLUSTER_LABELS, _NODE_POOLS]
+        ),
         _build_process_values("relay", []),
-        _build_process_values("scheduler", []),
+        _build_process_values("scheduler", [_build_policy_values()]),
         _build_query_server_values(),
         _build_process_values("ui", []),
     ]
+
+
+def _build_policy_values() -> HelmValue:
+    """Return the group `scheduler.policy`, whose values can be set to null to restore a default."""
+    parts = []
+    for option in _POLICY_OPTIONS:
+        assert isinstance(option, click.Option)
+        value = _convert_option(option)
+        types = value.schema["type"]
+        schema = {**value.schema, "type": [*([types] if isinstance(types, str) else types), "null"]}
+        if value.name == "score":
+            schema["pattern"] = SCORE_PATTERN
+        help = value.help.replace(" (policy)", "")
+        parts.append(value._replace(help=help, schema=schema, hidden=True))
+    description = "The scheduling policy, which applies to the whole federation."
+    return HelmValue("policy", description, {}, parts=tuple(parts))
+
+
+def _convert_process_option(option: click.Option) -> HelmValue:
+    """Convert an option to a value under `options`, which may refer to the value to use instead."""
+    value = _convert_option(option)._replace(hidden=True)
+    if option.name in {each.name for each in _POLICY_OPTIONS}:
+        return value._replace(help=f"Prefer `scheduler.policy.{value.name}`, which overrides it.")
+    if preferred := {"labels": _CLUSTER_LABELS, "pools": _NODE_POOLS}.get(str(option.name)):
+        help = (
+            f"List of values for `{option.opts[0]}`. Prefer `agent.{preferred.name}`, which "
+            "overrides entries of the same name."
+        )
+        return value._replace(help=help)
+    return value
 
 
 def _build_flag(name: str, help: str) -> HelmValue:
@@ -152,7 +208,7 @@ def _build_process_values(name: str, own: list[HelmValue]) -> HelmValue:
     preset_variables = {each["name"] for each in container["env"]}
     command, description = _PROCESSES[name]
     options = [
-        _convert_option(each)._replace(hidden=True)
+        _convert_process_option(each)
         for each in command.params
         if isinstance(each, click.Option)
         and not OPTIONS_WITHOUT_VALUE.keys() & {*each.opts}

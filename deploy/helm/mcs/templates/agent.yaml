@@ -119,7 +119,7 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: status.podIP
-        {{- include "mcs.options" .Values.agent.options | nindent 8 }}
+        {{- include "mcs.agentOptions" .Values.agent | nindent 8 }}
         {{- if not (has "source" .Values.agent.roles) }}
         - name: MCS_TARGET
           value: 'true'

@@ -50,7 +50,7 @@ spec:
         - name: MCS_NATS_DIR
           value: /etc/mcs/nats
         {{- end }}
-        {{- include "mcs.options" .Values.scheduler.options | nindent 8 }}
+        {{- include "mcs.schedulerOptions" .Values.scheduler | nindent 8 }}
         ports:
         - name: metrics
           containerPort: 9090

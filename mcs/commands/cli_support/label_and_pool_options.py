@@ -1,0 +1,93 @@
+"""Parses `--label` and `--pool` for `mcs install` and `mcs manifests agent`.
+
+Both options take the value that `mcs agent` takes. The prefix `CLUSTER:` limits a value to one
+cluster, and `KEY-` removes a label or a pool, as in `kubectl label`.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Any
+
+from mcs.commands.cli_support.option_types import LABEL
+from mcs.errors import BadSettings
+
+if TYPE_CHECKING:
+    from mcs.deployment.settings_variables import EntryEdit
+
+
+def pop_entry_edits(options: dict[str, Any]) -> list[EntryEdit]:
+    """Remove the parameters `labels` and `pools` from `options`, and parse their values.
+
+    Raises:
+        BadSettings: A value is invalid, or two values contradict each other.
+    """
+    from mcs.deployment.settings_variables import ENTRY_NOUNS
+
+    edits = [*map(_parse_label, options.pop("labels")), *map(_parse_pool, options.pop("pools"))]
+    values: dict[tuple[str, str, str], str | None] = {}
+    for variable, cluster, key, value in edits:
+        if values.setdefault((variable, cluster, key), value) != value:
+            raise BadSettings(
+                f"the {ENTRY_NOUNS[variable]} {key} is given twice with different values: remove "
+                "one of them, or put CLUSTER: before a value that is meant for one cluster"
+            )
+    return edits
+
+
+def _parse_label(text: str) -> EntryEdit:
+    from mcs.deployment.settings_variables import LABEL_VARIABLE, EntryEdit
+    from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
+
+    cluster, entry = _split_cluster(text)
+    if key := _find_removed_key(entry):
+        return EntryEdit(LABEL_VARIABLE, cluster, key, None)
+    if not LABEL.matches(entry):
+        raise BadSettings(
+            f"--label {text!r} is not {LABEL.expected}. Keys and values follow the rules of "
+            "Kubernetes labels, and each label needs its own --label"
+        )
+    key, _, value = entry.partition("=")
+    if key == CLUSTER_NAME_LABEL:
+        raise BadSettings(
+            f"--label cannot set {key}, because mcs sets this label to the name of the cluster: "
+            "choose another key"
+        )
+    return EntryEdit(LABEL_VARIABLE, cluster, key, value)
+
+
+def _parse_pool(text: str) -> EntryEdit:
+    from mcs.deployment.settings_variables import POOL_VARIABLE, EntryEdit
+    from mcs.kubernetes.nodes.node_pools import parse_node_pool_option
+
+    cluster, entry = _split_cluster(text)
+    if name := _find_removed_key(entry):
+        return EntryEdit(POOL_VARIABLE, cluster, name, None)
+    # The agent splits its variable at whitespace, so a pool must not contain any.
+    entry = ",".join(part.strip() for part in entry.split(","))
+    if re.search(r"\s", entry):
+        raise BadSettings(
+            f"--pool {text!r} contains a space: separate the parts of a pool with commas, and "
+            "give each pool its own --pool"
+        )
+    name = parse_node_pool_option(entry).name
+    return EntryEdit(POOL_VARIABLE, cluster, name, entry.partition("=")[2])
+
+
+def _split_cluster(text: str) -> tuple[str, str]:
+    """Split `[CLUSTER:]KEY=VALUE` into the cluster, which may be empty, and the rest.
+
+    A key has no colon. A kubeconfig context before the key and a taint after the key can have one.
+    """
+    head, equals, value = text.partition("=")
+    cluster, colon, key = head.rpartition(":")
+    # An unset shell variable in `"$CLUSTER:price=3"` must not change all clusters.
+    if colon and not cluster:
+        raise BadSettings(f"{text!r} has no cluster before the colon: use CLUSTER{text}")
+    return cluster, key + equals + value
+
+
+def _find_removed_key(entry: str) -> str:
+    """Return the key of an entry that has the form `KEY-`, or "" for any other entry."""
+    match = re.fullmatch(r"([^=\s]+)-", entry)
+    return match[1] if match else ""

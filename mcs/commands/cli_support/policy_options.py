@@ -1,0 +1,129 @@
+"""The options that set the scheduling policy, for `mcs scheduler` and the commands that deploy it.
+
+The name of each option's parameter is the name of a field of `Policy`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, Final, NamedTuple
+
+import click
+
+from mcs.commands.cli_support.options import F, combine_options, option_with_env_var
+
+
+class _PolicyOption(NamedTuple):
+    """One option of the policy. Only a duration has a `minimum`."""
+
+    flag: str
+    field: str
+    default: str | int
+    minimum: int | None
+    help: str
+
+
+_OPTIONS: Final = (
+    _PolicyOption(
+        flag="--score POLICY",
+        field="score",
+        default="auto",
+        minimum=None,
+        help="How to choose among the clusters in which a pod fits: auto, most-replicas, binpack, "
+        "spread, cheapest, prefer-home, prefer:CLUSTER,CLUSTER,… or a weighted sum such as "
+        "2*most-replicas+spread. auto packs pods with accelerators, and uses most-replicas for "
+        "other pods",
+    ),
+    _PolicyOption(
+        flag="--reserve-after SECONDS",
+        field="reserve_after_s",
+        default=1800,
+        minimum=0,
+        help="Time after which a waiting pod or gang reserves nodes, so that smaller pods cannot "
+        "keep it waiting. 0 disables reservations",
+    ),
+    _PolicyOption(
+        flag="--lost-after SECONDS",
+        field="lost_after_s",
+        default=40,
+        minimum=10,
+        help="Time without a heartbeat after which a cluster is considered lost",
+    ),
+    _PolicyOption(
+        flag="--stuck-after SECONDS",
+        field="stuck_after_s",
+        default=30,
+        minimum=1,
+        help="Time after which a pod that has not started is retried in another cluster",
+    ),
+    _PolicyOption(
+        flag="--grow-after SECONDS",
+        field="grow_after_s",
+        default=0,
+        minimum=0,
+        help="Time that a pod which fits nowhere waits for free capacity before a cluster scales "
+        "up for it",
+    ),
+    _PolicyOption(
+        flag="--grow-within SECONDS",
+        field="grow_within_s",
+        default=600,
+        minimum=1,
+        help="Time that a pod waits for a new node before it is retried in another cluster",
+    ),
+    _PolicyOption(
+        flag="--backoff SECONDS",
+        field="backoff_s",
+        default=10,
+        minimum=1,
+        help="Initial back-off before a pod is retried in a cluster that rejected it",
+    ),
+    _PolicyOption(
+        flag="--backoff-max SECONDS",
+        field="backoff_max_s",
+        default=300,
+        minimum=1,
+        help="Maximum back-off before a pod is retried in a cluster that rejected it",
+    ),
+)
+
+
+def _build_option(option: _PolicyOption, **settings: Any) -> Callable[[F], F]:
+    if option.minimum is not None:
+        settings["type"] = click.IntRange(min=option.minimum)
+    return option_with_env_var(option.flag, option.field, **settings)
+
+
+scheduler_policy_options = combine_options(
+    *(_build_option(each, default=each.default, help=f"{each.help} (policy).") for each in _OPTIONS)
+)
+"""The options of `mcs scheduler`."""
+
+# These options read no environment variables. A variable that is left over from a local `mcs
+# scheduler` must not change the policy of an installation.
+deployed_policy_options = combine_options(
+    *(
+        _build_option(
+            each,
+            default=None,
+            envvar=None,
+            help=f"{each.help}. The scheduler's default is {each.default}.",
+        )
+        for each in _OPTIONS
+    )
+)
+"""The options of `mcs install` and `mcs manifests scheduler`, which are None unless given."""
+
+
+def pop_policy_values(options: dict[str, Any]) -> dict[str, str | int]:
+    """Remove `deployed_policy_options` from `options`, and return the values that were given.
+
+    Raises:
+        BadSettings: `--score` is invalid.
+    """
+    values = {each.field: options.pop(each.field) for each in _OPTIONS}
+    if values["score"] is not None:
+        from mcs.decisions.policies.registry import parse_scoring_policy
+
+        parse_scoring_policy(values["score"])
+    return {field: value for field, value in values.items() if value is not None}
