@@ -4,19 +4,22 @@ from __future__ import annotations
 
 import asyncio
 import shlex
+from typing import Any
 
 import click
 
 from mcs.commands.cli_support.install_options import (
     contexts_argument,
-    image_option,
+    kept_image_option,
+    kept_replicas_option,
     nats_dir_option,
     relay_option,
-    replicas_option,
 )
+from mcs.commands.cli_support.label_and_pool_options import pop_entry_edits
 from mcs.commands.cli_support.nats_members import resolve_credentials_folder
 from mcs.commands.cli_support.option_types import NAMESPACE
 from mcs.commands.cli_support.options import format_help_epilog, option_with_env_var
+from mcs.commands.cli_support.policy_options import deployed_policy_options, pop_policy_values
 
 
 @click.command(
@@ -27,15 +30,17 @@ from mcs.commands.cli_support.options import format_help_epilog, option_with_env
             "let both clusters share a namespace",
         ),
         ("mcs install gpu=arn:aws:eks:eu-west-1:1:cluster/g c1", "name the clusters gpu and c1"),
-        ("mcs install kind-c1 kind-c2 --dry-run", ""),
-        notes="Run the command again to add a cluster, or to repair or upgrade an installation. "
-        "Repeat --image and --replicas each time, because an omitted option returns to its "
-        "default. An installed relay stays. Repeating --open-namespace or --share-namespace "
-        "restores any namespace label that you have removed.",
+        ("mcs install c1 c2 --score cheapest --label c1:price=3 --label c2:price=5", ""),
+        ("mcs install c2 --pool a100=8xnvidia.com/gpu,96cpu,1Ti,max=8", ""),
+        ("mcs install c2 --label price- --pool a100-", "remove a label and a node pool"),
+        ("mcs install c1 c2 --score binpack --dry-run", "show what would change"),
+        notes="Run the command again to change a setting, to add a cluster, or to repair or "
+        "upgrade an installation. Each run keeps the settings that you do not name. Repeating "
+        "--open-namespace or --share-namespace restores any namespace label that you have removed.",
     )
 )
-@image_option
-@replicas_option
+@kept_image_option
+@kept_replicas_option
 @option_with_env_var(
     "--open-namespace NAME",
     "namespaces",
@@ -66,23 +71,53 @@ from mcs.commands.cli_support.options import format_help_epilog, option_with_env
     help="Let the named clusters run pods for other clusters, but not send pods to them. GKE "
     "Autopilot requires this option. Later runs of this command keep the role.",
 )
+@click.option(
+    "--label",
+    "labels",
+    metavar="[CLUSTER:]KEY=VALUE",
+    multiple=True,
+    help="Set a label of each named cluster, or only of CLUSTER. Pods select clusters by label in "
+    "the same way as they select nodes. [CLUSTER:]KEY- removes the label. May be repeated.",
+)
+@click.option(
+    "--pool",
+    "pools",
+    metavar="[CLUSTER:]POOL",
+    multiple=True,
+    help="Declare a node pool that an autoscaler can scale up in each named cluster, or only in "
+    "CLUSTER. The format is that of `mcs agent --pool`, such as "
+    "a100=8xnvidia.com/gpu,96cpu,1Ti,max=8. [CLUSTER:]NAME- removes the pool. May be repeated.",
+)
+@click.option(
+    "--reservable-percent",
+    metavar="PERCENT",
+    type=click.IntRange(0, 100),
+    help="Share of the nodes of each named cluster that can be reserved for pods that have waited "
+    "too long. The agent's default is 100.",
+)
+@deployed_policy_options
 @nats_dir_option
 @click.option(
-    "--dry-run", is_flag=True, help="Print the manifests, except Secrets, and change nothing."
+    "--dry-run",
+    is_flag=True,
+    help="Change nothing. Print the manifests, except Secrets, and then the settings that would "
+    "change.",
 )
 @contexts_argument
 def install(
     *,
     clusters: tuple[str, ...],
-    image: str,
-    replicas: int,
+    image: str | None,
+    replicas: int | None,
     namespaces: tuple[str, ...],
     shared: tuple[str, ...],
     relay: bool,
     ui: bool,
     target_only: bool,
+    reservable_percent: int | None,
     nats_dir: str,
     dry_run: bool,
+    **settings: Any,
 ) -> None:
     """Install mcs in clusters and join them into a federation.
 
@@ -91,8 +126,11 @@ def install(
 
     If the folder --nats-dir holds no credentials yet, the first cluster also gets NATS and the
     scheduler. Later runs leave both in that cluster, even if you do not name it. If the folder
-    holds credentials for a NATS server that you run yourself, each run deploys a scheduler in the
-    first cluster that you name.
+    holds credentials for a NATS server that you run yourself, the first cluster gets a scheduler
+    unless the federation has one.
+
+    The options from --score to --backoff-max set the scheduler's policy, which applies to the whole
+    federation. To change the policy, name the cluster that runs the scheduler.
     """
     from mcs.commands.cli_support.progress import InstallProgressDisplay
     from mcs.install import install as installation
@@ -107,6 +145,9 @@ def install(
         relay=relay,
         ui=ui,
         target_only=target_only,
+        policy=pop_policy_values(settings),
+        edits=pop_entry_edits(settings),
+        reservable_percent=reservable_percent,
     )
     folder = resolve_credentials_folder(nats_dir)
     if dry_run:

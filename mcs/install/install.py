@@ -4,49 +4,38 @@ from __future__ import annotations
 
 import asyncio
 import shlex
-from collections.abc import Sequence
-from typing import Final, NamedTuple
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+import msgspec
 
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.process.clock import SystemClock
-from mcs.deployment.manifests import UI_APP, to_yaml
+from mcs.deployment.manifests import SCHEDULER_APP, UI_APP, to_yaml
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.deployment.nats_objects import build_nats_objects
 from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME
+from mcs.deployment.permissions import AGENT_APP
 from mcs.errors import NotReady
+from mcs.install.changes import compare_settings
 from mcs.install.checks.check import CheckSeverity
 from mcs.install.checks.collectors.preflight import run_preflight_checks
+from mcs.install.kept_settings import choose_image
 from mcs.install.kind_images import load_image_into_kind
+from mcs.install.layout import InstallLayout, choose_layout
 from mcs.install.members import wait_for_clusters_to_join
-from mcs.install.nats import (
-    create_streams,
-    find_cluster_hosting_nats,
-    install_nats_server,
-    use_existing_nats_server,
-)
+from mcs.install.nats import create_streams, install_nats_server, use_existing_nats_server
+from mcs.install.option_checks import list_option_warnings, resolve_edited_clusters
 from mcs.install.ownership import check_no_foreign_owners, create_namespaces
 from mcs.install.plan import InstallOptions, annotate_image_id, build_cluster_manifests
-from mcs.install.rollouts import wait_for_workloads
+from mcs.install.rollouts import wait_for_replaced_pods, wait_for_workloads
 from mcs.install.sites import NAMESPACE, InstallationSite, connect_to_clusters
 from mcs.install.smoke_test import run_test_pods
 from mcs.install.waiting import InstallProgress
 from mcs.kubernetes.json_data import Json
+from mcs.text.styled_text import replace_control_characters
 
 _PLACEHOLDER_URL: Final = "tls://ADDRESS:4222"
-
-
-class _Layout(NamedTuple):
-    """The clusters in which NATS, the scheduler and the web UI are installed.
-
-    Attributes:
-        server: The cluster that runs NATS, or None if NATS runs outside the given clusters.
-        scheduler: The cluster that runs the scheduler, or None if it runs outside them.
-        ui_sites: The clusters that run the web UI.
-    """
-
-    server: InstallationSite | None
-    scheduler: InstallationSite | None
-    ui_sites: Sequence[InstallationSite] = ()
 
 
 async def install(
@@ -54,47 +43,44 @@ async def install(
 ) -> None:
     """Install mcs in the given clusters, and verify the installation with test pods.
 
-    This is idempotent: objects that are already correct are not changed.
+    This is idempotent: objects that are already correct are not changed. Installed settings that
+    the options do not name are kept.
 
     Raises:
         NotReady: A component cannot be installed or does not start. The message gives a remedy.
-        BadSettings, BadName: The options are invalid. See `connect_to_clusters` and
-            `use_existing_nats_server`.
+        BadSettings, BadName: The options are invalid, or do not suit the clusters.
         ClusterError, LogError: A request to an API server or to NATS failed.
     """
     async with connect_to_clusters(options.clusters, target_only=options.target_only) as sites:
-        layout = await _choose_layout(sites, folder, options)
-        names = [site.name for site in sites]
+        options = _resolve_options(options, sites)
+        layout = await choose_layout(sites, folder, options)
         planned = _build_objects_by_cluster(sites, layout, options, folder)
+        for warning in list_option_warnings(options, sites, _list_known_clusters(sites, folder)):
+            progress.warn(warning)
         async with asyncio.TaskGroup() as tasks:
             for site in sites:
                 tasks.create_task(_check_site(site, planned[site.name], progress))
-        async with asyncio.TaskGroup() as tasks:
-            loading = [
-                tasks.create_task(load_image_into_kind(each, options.image, progress))
-                for each in sites
-            ]
-        images = {site.name: task.result() for site, task in zip(sites, loading, strict=True)}
+        images = {site.name: options.image or choose_image(site, sites) for site in sites}
+        image_ids = await _load_images(sites, images, progress)
+        names = [site.name for site in sites]
         if layout.server:
             await install_nats_server(layout.server, folder, names, progress)
         else:
             await use_existing_nats_server(folder, names, progress)
         await create_streams(folder, progress)
-        # The manifests contain the URL of NATS, which might have been unknown until the NATS server
-        # was installed above. Build the manifests again with the final URL.
+        # The manifests depend on the URL of NATS and on the policy in the event log. Both might
+        # have been unknown until NATS was set up above, so build the manifests again.
+        layout = await choose_layout(sites, folder, options)
         planned = _build_objects_by_cluster(sites, layout, options, folder)
         async with asyncio.TaskGroup() as tasks:
             for site in sites:
-                members = [NatsMember(NatsRole.CLUSTER, site.name)]
-                if site is layout.scheduler:
-                    members.append(NatsMember(NatsRole.SCHEDULER, DEFAULT_MEMBER_NAME))
-                if site in layout.ui_sites:
-                    members.append(NatsMember(NatsRole.AUDITOR, DEFAULT_MEMBER_NAME))
-                secrets = [folder.read_member_secret(member) for member in members]
-                objects = annotate_image_id(planned[site.name], images[site.name])
+                secrets = _read_secrets(site, layout, folder)
+                objects = annotate_image_id(planned[site.name], image_ids[site.name])
                 tasks.create_task(_install_site(site, options, objects, secrets, progress))
-        await wait_for_clusters_to_join(sites, folder, progress)
-        await run_test_pods(sites, options.image, progress)
+        cordoned = await wait_for_clusters_to_join(sites, folder, progress, options.policy)
+        for name in sorted(cordoned.intersection(names)):
+            progress.warn(f"{name} is cordoned, so it gets no test pod")
+        await run_test_pods([site for site in sites if site.name not in cordoned], images, progress)
         for site in layout.ui_sites:
             scope = ("--context", site.context, "--namespace", NAMESPACE)
             forward = shlex.join(
@@ -108,65 +94,92 @@ async def install(
 async def render_install_manifests(options: InstallOptions, folder: CredentialsFolder) -> str:
     """Return the manifests that `install` would apply as YAML, except for Secrets.
 
+    Comments at the end list the settings of each cluster, and how they would change.
+
     Raises:
-        BadSettings, BadName, ClusterError: The clusters cannot be opened. See
-            `connect_to_clusters`.
+        BadSettings, BadName: The options are invalid, or do not suit the clusters.
+        ClusterError: A request to an API server failed.
     """
     async with connect_to_clusters(options.clusters, target_only=options.target_only) as sites:
-        layout = await _choose_layout(sites, folder, options)
+        options = _resolve_options(options, sites)
+        layout = await choose_layout(sites, folder, options)
         objects = _build_objects_by_cluster(sites, layout, options, folder)
-        if layout.server:
-            objects[layout.server.name][:0] = build_nats_objects(exposed=True)
-        return "".join(
-            f"# For {site.context}, which is called {site.name}\n{to_yaml(objects[site.name])}"
-            for site in sites
-        )
+    settings = [each for site in sites for each in compare_settings(site, objects[site.name])]
+    warnings = list_option_warnings(options, sites, _list_known_clusters(sites, folder))
+    # The changes come last, where they stay on the screen after the manifests have scrolled past.
+    plan = [
+        "Plan (nothing was changed):",
+        *(each.describe() for each in sorted(settings, key=lambda each: each.is_change)),
+        *(f"Warning: {warning}" for warning in warnings),
+    ]
+    if layout.server:
+        objects[layout.server.name][:0] = build_nats_objects(exposed=True)
+    manifests = "".join(
+        f"# For {site.context}, which is called {site.name}\n{to_yaml(objects[site.name])}"
+        for site in sites
+    )
+    return manifests + "".join(f"# {replace_control_characters(line)}\n" for line in plan)
 
 
-async def _choose_layout(
-    sites: Sequence[InstallationSite], folder: CredentialsFolder, options: InstallOptions
-) -> _Layout:
-    """Choose the clusters for NATS, the scheduler and the web UI.
+def _resolve_options(options: InstallOptions, sites: Sequence[InstallationSite]) -> InstallOptions:
+    return msgspec.structs.replace(options, edits=resolve_edited_clusters(options.edits, sites))
 
-    Existing components stay where they are. New components go to the first cluster, but NATS is not
-    installed if the credentials folder belongs to another server.
-    """
-    server = scheduler = await find_cluster_hosting_nats(sites)
-    if server is None and folder.exists():
-        # NATS runs outside the given clusters. If the credentials folder names a kubeconfig
-        # context, `mcs install` installed NATS and a scheduler in that cluster earlier, and no new
-        # scheduler is needed. Otherwise, the scheduler goes to the first cluster.
-        scheduler = None if folder.server_kube_context else sites[0]
-    elif server is None:
-        server = scheduler = sites[0]
-    ui_sites = [site for site in sites if site.ui]
-    if options.ui and not ui_sites:
-        ui_sites = [scheduler or sites[0]]
-    return _Layout(server, scheduler, ui_sites)
+
+def _list_known_clusters(sites: Sequence[InstallationSite], folder: CredentialsFolder) -> list[str]:
+    """Return the names of the given clusters and of all clusters that have NATS credentials."""
+    members = folder.list_members() if folder.exists() else {}
+    known = {member.name for member in members if member.role is NatsRole.CLUSTER}
+    return sorted(known | {site.name for site in sites})
 
 
 def _build_objects_by_cluster(
     sites: Sequence[InstallationSite],
-    layout: _Layout,
+    layout: InstallLayout,
     options: InstallOptions,
     folder: CredentialsFolder,
 ) -> dict[str, list[Json]]:
     """Return the objects to apply to each cluster, by cluster name."""
-    members = folder.list_members() if folder.exists() else {}
-    known = {member.name for member in members if member.role is NatsRole.CLUSTER}
-    known |= {site.name for site in sites}
+    known = _list_known_clusters(sites, folder)
     url = folder.url if folder.exists() else _PLACEHOLDER_URL
+    for_new_scheduler = msgspec.structs.replace(
+        options, policy={**layout.recorded_policy, **options.policy}
+    )
     return {
         site.name: build_cluster_manifests(
             site,
-            options,
+            options if SCHEDULER_APP in site.deployments else for_new_scheduler,
             url=url,
-            scheduler=site is layout.scheduler,
+            scheduler=site in layout.schedulers,
             ui=site in layout.ui_sites,
-            known=sorted(known),
+            known=known,
+            sites=sites,
         )
         for site in sites
     }
+
+
+async def _load_images(
+    sites: Sequence[InstallationSite], images: Mapping[str, str], progress: InstallProgress
+) -> dict[str, str]:
+    """Load local images into kind clusters, and return the id of each cluster's image."""
+    async with asyncio.TaskGroup() as tasks:
+        loading = {
+            site.name: tasks.create_task(load_image_into_kind(site, images[site.name], progress))
+            for site in sites
+        }
+    return {name: task.result() for name, task in loading.items()}
+
+
+def _read_secrets(
+    site: InstallationSite, layout: InstallLayout, folder: CredentialsFolder
+) -> list[Json]:
+    """Return the Secrets with the NATS credentials of the components that a cluster runs."""
+    members = [NatsMember(NatsRole.CLUSTER, site.name)]
+    if site in layout.schedulers:
+        members.append(NatsMember(NatsRole.SCHEDULER, DEFAULT_MEMBER_NAME))
+    if site in layout.ui_sites:
+        members.append(NatsMember(NatsRole.AUDITOR, DEFAULT_MEMBER_NAME))
+    return [folder.read_member_secret(member) for member in members]
 
 
 async def _check_site(
@@ -198,5 +211,12 @@ async def _install_site(
     await create_namespaces(site, [*options.open, *options.shared])
     namespaces = [each for each in objects if each["kind"] == "Namespace"]
     await site.apply([*namespaces, *secrets, *objects])
+    # Report the changes before the rollout, because they stay applied even if the rollout fails.
+    for setting in compare_settings(site, objects):
+        if setting.is_change:
+            progress.done(setting.describe())
     await wait_for_workloads(site, objects, progress)
+    # An agent records in the event log that it has left when it shuts down. Once the previous
+    # agents are gone, the cluster is thus ready only after a new agent has reported its settings.
+    await wait_for_replaced_pods(site, AGENT_APP, progress)
     progress.done(f"mcs runs in {site.name}")

@@ -1,4 +1,4 @@
-"""Waits until the log shows that clusters have joined the federation."""
+"""Waits until the log shows that clusters have joined the federation, with their settings."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.app.history import connect_history
 from mcs.deployment.nats_accounts import NatsRole
 from mcs.deployment.permissions import AGENT_APP
+from mcs.deployment.settings_variables import POLICY_VARIABLES, PolicyValues, format_option_name
 from mcs.install.nats import build_log_source
 from mcs.install.rollouts import read_last_log_line
 from mcs.install.sites import NAMESPACE, InstallationSite
@@ -20,9 +21,15 @@ _TIMEOUT_S = 120.0
 
 
 async def wait_for_clusters_to_join(
-    sites: Sequence[InstallationSite], folder: CredentialsFolder, progress: InstallProgress
-) -> None:
-    """Wait until all clusters have joined the federation and are ready.
+    sites: Sequence[InstallationSite],
+    folder: CredentialsFolder,
+    progress: InstallProgress,
+    policy: PolicyValues | None = None,
+) -> set[str]:
+    """Wait until all clusters have joined the federation and are ready, and `policy` is active.
+
+    Returns:
+        The names of the clusters that are cordoned, for all sources or for one of `sites`.
 
     Raises:
         NotReady: A cluster is not ready in time. The message includes its agent's last log line.
@@ -37,11 +44,25 @@ async def wait_for_clusters_to_join(
             for site in sites:
                 if problem := _describe_membership_problem(state, site.name):
                     return f"{site.name} {problem}: {await _read_last_agent_log_line(site)}"
-            return ""
+            return _describe_policy_problem(state, policy or {})
 
         await poll_until_ready(progress, "federation", poll, _TIMEOUT_S)
     verb = "is" if len(sites) == 1 else "are"
     progress.done(f"{', '.join(site.name for site in sites)} {verb} in the federation")
+    members = [state.membership.members[site.name] for site in sites]
+    return {member.name for member in members if member.cordoned} | {
+        name for member in members for name, is_cordoned in member.cordons.items() if is_cordoned
+    }
+
+
+def _describe_policy_problem(state: State, policy: PolicyValues) -> str:
+    for field, value in policy.items():
+        if (active := getattr(state.policy, field)) != value:
+            return (
+                f"the active scheduler still has {format_option_name(POLICY_VARIABLES[field])} "
+                f"{active} (if another cluster runs a scheduler too, add it to the command)"
+            )
+    return ""
 
 
 def _describe_membership_problem(state: State, name: str) -> str:
@@ -49,7 +70,9 @@ def _describe_membership_problem(state: State, name: str) -> str:
     if member is None:
         return "has not joined"
     conditions = [
-        each for each in describe_cluster_states(state, member) if each not in {"ok", "cordoned"}
+        each
+        for each in describe_cluster_states(state, member)
+        if each != "ok" and not each.endswith("cordoned")
     ]
     return f"is not ready ({', '.join(conditions)})" if conditions else ""
 

@@ -3,16 +3,41 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import cast
+from typing import Final, cast
 
 import msgspec
 
-from mcs.deployment.manifests import build_agent_objects, build_scheduler_objects, build_ui_objects
+from mcs.deployment.manifests import (
+    SCHEDULER_APP,
+    build_agent_objects,
+    build_scheduler_objects,
+    build_ui_objects,
+)
 from mcs.deployment.nats_server import get_default_secret_name
+from mcs.deployment.permissions import AGENT_APP
+from mcs.deployment.settings_variables import (
+    RESERVABLE_PERCENT_VARIABLE,
+    EntryEdit,
+    PolicyValues,
+    apply_entry_edits,
+    format_policy_variables,
+)
 from mcs.deployment.shared_namespaces import build_open_namespace, build_shared_namespace_objects
 from mcs.deployment.workloads import DeploymentSettings
+from mcs.install.kept_settings import (
+    change_variables,
+    check_variable_is_editable,
+    choose_image,
+    keep_installed_settings,
+    read_literal_variables,
+)
 from mcs.install.sites import NAMESPACE, InstallationSite
-from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.json_data import Json, get_dict
+from mcs.names import RELAY_APP
+
+_DEFAULT_REPLICAS: Final = 2
+# `--replicas` applies only to these Deployments.
+_REPLICATED_APPS: Final = {AGENT_APP, RELAY_APP, SCHEDULER_APP}
 
 
 class InstallOptions(msgspec.Struct, frozen=True, kw_only=True):
@@ -20,23 +45,31 @@ class InstallOptions(msgspec.Struct, frozen=True, kw_only=True):
 
     Attributes:
         clusters: The clusters, each given as `CONTEXT` or `NAME=CONTEXT`.
-        image: The container image of mcs.
-        replicas: The number of replicas of the agent and the scheduler.
+        image: The container image of mcs, or None to keep the installed image.
+        replicas: The number of replicas of the agent, the relay and the scheduler, or None to keep
+            the installed numbers.
         open: The namespaces whose pods may run in all clusters.
         shared: The namespaces that get every consent. They imply `relay`.
         relay: Whether to install the relay.
         ui: Whether to install the web UI in one of the clusters.
         target_only: Whether the clusters only run pods for other clusters.
+        policy: The values of the policy that the command changes.
+        edits: The cluster labels and node pools that the command sets or removes.
+        reservable_percent: The share of each cluster's nodes that can be reserved, or None to keep
+            the installed share.
     """
 
     clusters: Sequence[str]
-    image: str
-    replicas: int = 2
+    image: str | None = None
+    replicas: int | None = None
     open: Sequence[str] = ()
     shared: Sequence[str] = ()
     relay: bool = False
     ui: bool = False
     target_only: bool = False
+    policy: PolicyValues = {}
+    edits: Sequence[EntryEdit] = ()
+    reservable_percent: int | None = None
 
 
 def build_cluster_manifests(
@@ -47,8 +80,11 @@ def build_cluster_manifests(
     scheduler: bool,
     known: Iterable[str],
     ui: bool = False,
+    sites: Sequence[InstallationSite] = (),
 ) -> list[Json]:
     """Build the Kubernetes objects that install mcs in one cluster, without NATS and credentials.
+
+    The Deployments keep each installed setting that the options do not name.
 
     Args:
         site: The cluster, which always gets an agent.
@@ -57,21 +93,28 @@ def build_cluster_manifests(
         scheduler: Whether to include the scheduler.
         known: The names of all clusters. Open namespaces accept pods from these clusters.
         ui: Whether to include the web UI.
+        sites: All clusters of the command. A new cluster gets the image that the others have.
+
+    Raises:
+        BadSettings: A setting cannot be kept or changed.
     """
+    image = choose_image(site, sites) if options.image is None else options.image
+    agent = site.deployments.get(AGENT_APP)
+    replicas = options.replicas or (agent.spec.replicas if agent else 0) or _DEFAULT_REPLICAS
 
     def settings(process: str) -> DeploymentSettings:
         return DeploymentSettings(
-            image=options.image,
+            image=image,
             namespace=NAMESPACE,
             nats=url,
             nats_secret=get_default_secret_name(process),
-            replicas=options.replicas,
+            replicas=replicas,
             domain=site.domain,
         )
 
     peers = [name for name in known if name != site.name]
     relay = options.relay or site.relay or bool(options.shared)
-    return [
+    objects = [
         *(build_scheduler_objects(settings("scheduler")) if scheduler else []),
         *(build_ui_objects(settings("ui")) if ui else []),
         *build_agent_objects(settings("agent"), cluster=site.name, roles=site.roles, relay=relay),
@@ -82,6 +125,34 @@ def build_cluster_manifests(
             for manifest in build_shared_namespace_objects(name, peers, site.roles, NAMESPACE)
         ),
     ]
+    for manifest in objects:
+        if manifest["kind"] == "Deployment":
+            _configure_deployment(site, manifest, options)
+    return objects
+
+
+def _configure_deployment(site: InstallationSite, manifest: Json, options: InstallOptions) -> None:
+    """Give a Deployment its installed settings, and then the settings that the options name."""
+    name = get_dict(manifest, "metadata")["name"]
+    keep_installed_settings(
+        site,
+        manifest,
+        keeps_image=options.image is None,
+        keeps_replicas=options.replicas is None or name not in _REPLICATED_APPS,
+    )
+    if name == SCHEDULER_APP:
+        change_variables(site, manifest, format_policy_variables(options.policy))
+    elif name == AGENT_APP:
+        edits = [edit for edit in options.edits if edit.cluster in {"", site.name}]
+        # A removal changes no variable if the entry is hidden in a ConfigMap or an argument, so
+        # `change_variables` would not notice that the removal has no effect.
+        for edit in edits:
+            check_variable_is_editable(site, AGENT_APP, edit.variable)
+        installed = read_literal_variables(site.deployments.get(AGENT_APP))
+        variables = apply_entry_edits(installed, edits)
+        if options.reservable_percent is not None:
+            variables[RESERVABLE_PERCENT_VARIABLE] = str(options.reservable_percent)
+        change_variables(site, manifest, variables)
 
 
 def annotate_image_id(objects: Iterable[Json], image_id: str) -> list[Json]:
@@ -95,5 +166,8 @@ def annotate_image_id(objects: Iterable[Json], image_id: str) -> list[Json]:
     for manifest in manifests if image_id else ():
         if manifest["kind"] == "Deployment":
             template = cast(Json, cast(Json, manifest["spec"])["template"])
-            cast(Json, template["metadata"])["annotations"] = {"checksum/image": image_id}
+            metadata = cast(Json, template["metadata"])
+            metadata["annotations"] = get_dict(metadata, "annotations") | {
+                "checksum/image": image_id
+            }
     return manifests

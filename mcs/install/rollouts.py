@@ -11,7 +11,7 @@ import msgspec
 
 import mcs
 from mcs.errors import ClusterError, NotReady
-from mcs.install.sites import InstallationSite
+from mcs.install.sites import NAMESPACE, InstallationSite
 from mcs.install.waiting import InstallProgress, poll_until_ready
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PODS, Pod
@@ -24,6 +24,7 @@ from mcs.kubernetes.status.rollout import (
 )
 
 _WORKLOADS: Final = {kind.name: kind for kind in (DEPLOYMENTS, STATEFUL_SETS)}
+_GRACE_PERIOD_S: Final = 30.0
 _LABEL: Final = "app.kubernetes.io/name"
 _CUSTOM_IMAGE_REMEDY: Final = (
     "Load it into the cluster's nodes, or use --image to choose a pullable image"
@@ -47,6 +48,24 @@ async def wait_for_workloads(
     for manifest in objects:
         if manifest["kind"] in _WORKLOADS:
             await _wait_for_workload(site, manifest, progress)
+
+
+async def wait_for_replaced_pods(
+    site: InstallationSite, name: str, progress: InstallProgress
+) -> None:
+    """Wait until the pods that a rollout of the Deployment `name` has replaced are gone.
+
+    A rollout counts as complete while these pods are still shutting down. A pod on an unreachable
+    node never finishes terminating, so the wait ends without an error after the grace period.
+    """
+
+    async def poll() -> str:
+        pods = await site.api.list(PODS, namespace=NAMESPACE, labels=f"{_LABEL}={name}")
+        is_stopping = any(pod.metadata.deletion_timestamp for pod in pods.items)
+        return f"{name}: the previous pods are shutting down" if is_stopping else ""
+
+    with suppress(NotReady):
+        await poll_until_ready(progress, site.name, poll, _GRACE_PERIOD_S)
 
 
 async def _wait_for_workload(

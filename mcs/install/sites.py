@@ -10,13 +10,13 @@ from typing import Final, NamedTuple, cast
 from mcs.adapters.kubernetes.cluster import KubernetesCluster, connect
 from mcs.adapters.kubernetes.configuration import list_context_names
 from mcs.deployment.kinds import get_kind_of_manifest
-from mcs.deployment.manifests import RELAY_VARIABLE, UI_APP, parse_agent_roles
+from mcs.deployment.manifests import RELAY_VARIABLE, parse_agent_roles
 from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.rbac import SOURCE_AND_TARGET
-from mcs.errors import BadName, BadSettings, NotFound
+from mcs.errors import BadName, BadSettings
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import NAMESPACES
-from mcs.kubernetes.status.rollout import DEPLOYMENTS, get_workload_env_vars
+from mcs.kubernetes.status.rollout import DEPLOYMENTS, ReplicatedWorkload, get_workload_env_vars
 from mcs.names import DEFAULT_DOMAIN, MAX_CLUSTER_NAME, parse_cluster_name
 from mcs.ports import Patch
 from mcs.settings import SOURCE, TARGET
@@ -33,8 +33,8 @@ class InstallationSite(NamedTuple):
         api: The client for its API server.
         domain: The annotation domain of the installed agent, or the default.
         roles: The roles of the installed agent, or the requested roles if there is no agent.
-        ui: Whether the web UI is already installed.
         relay: Whether the relay is already installed.
+        deployments: The Deployments that were in the namespace of mcs at the start, by name.
     """
 
     name: str
@@ -42,8 +42,8 @@ class InstallationSite(NamedTuple):
     api: KubernetesCluster
     domain: str = DEFAULT_DOMAIN
     roles: Sequence[str] = SOURCE_AND_TARGET
-    ui: bool = False
     relay: bool = False
+    deployments: Mapping[str, ReplicatedWorkload] = {}
 
     async def apply(self, objects: Iterable[Json]) -> None:
         """Create or update objects with server-side apply.
@@ -97,15 +97,17 @@ async def connect_to_clusters(
             if uid in seen:
                 raise BadSettings(f"{seen[uid]} and {context} point to the same cluster")
             seen[uid] = context
-            installed = await _read_environment(api, AGENT_APP)
+            listed = await api.list(DEPLOYMENTS, namespace=NAMESPACE)
+            deployments = {each.metadata.name: each for each in listed.items}
+            agent = deployments.get(AGENT_APP)
+            installed = get_workload_env_vars(agent) if agent else {}
             name = resolve_cluster_name(given, installed.get("MCS_CLUSTER", ""), context)
             if name in {each.name for each in sites}:
                 raise BadSettings(f"two clusters would be called {name}: use NAME={context}")
             domain = installed.get("MCS_DOMAIN", DEFAULT_DOMAIN)
             roles = resolve_cluster_roles(installed, context, target_only=target_only)
-            ui = bool(await _read_environment(api, UI_APP))
             relay = RELAY_VARIABLE in installed
-            sites.append(InstallationSite(name, context, api, domain, roles, ui, relay))
+            sites.append(InstallationSite(name, context, api, domain, roles, relay, deployments))
         yield sites
 
 
@@ -164,11 +166,3 @@ def resolve_cluster_roles(
             f"mcs uninstall {context}"
         )
     return (TARGET,) if target_only else roles
-
-
-async def _read_environment(api: KubernetesCluster, name: str) -> dict[str, str]:
-    """Return the environment variables of an mcs Deployment, or {} if it does not exist."""
-    try:
-        return get_workload_env_vars(await api.get(DEPLOYMENTS, name, namespace=NAMESPACE))
-    except NotFound:
-        return {}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -26,9 +26,11 @@ _CLEANUP_TIMEOUT_S: Final = 60.0
 
 
 async def run_test_pods(
-    sites: Sequence[InstallationSite], image: str, progress: InstallProgress
+    sites: Sequence[InstallationSite], images: Mapping[str, str], progress: InstallProgress
 ) -> None:
     """Run a test pod from each cluster in the cluster that follows it in `sites`, then clean up.
+
+    `images` has the image of mcs by cluster name. A pod uses the image that its target can pull.
 
     Raises:
         NotReady: A pod did not run in its target. The message gives the reason.
@@ -44,7 +46,7 @@ async def run_test_pods(
         await asyncio.gather(*(site.apply([opened]) for site in sites))
         async with asyncio.TaskGroup() as tasks:
             for source, target in pairs:
-                tasks.create_task(_run_pod(source, target, image, progress))
+                tasks.create_task(_run_pod(source, target, images[target.name], progress))
     finally:
         # Ignore a timeout of the cleanup, because that exception would replace the error of a
         # failed test pod. `mcs uninstall` later removes or reports any leftover objects.

@@ -11,6 +11,7 @@ import pytest
 
 from tests.docs.pages import read_page, sections
 from tests.docs.walkthrough import follow
+from tests.install.recorded_settings import run_pod, succeed
 from tools.cluster.fresh_clusters import FreshClusters
 
 pytestmark = [
@@ -43,12 +44,6 @@ def clusters():
         asyncio.run(fresh.__aexit__(None, None, None))
 
 
-async def succeed(clusters, command):
-    code, output = await clusters.run(command)
-    assert code == 0, output
-    return output
-
-
 async def follow_section(clusters, page, heading):
     await follow(clusters, sections(page, level=2)[heading], PLACEHOLDERS)
 
@@ -62,29 +57,13 @@ async def read_clusters(clusters, field):
     return {each["name"]: each[field] for each in (await read_status(clusters))["clusters"]}
 
 
-async def run_pod(clusters, name, source, node_selector):
-    """Run an elected pod in the namespace `ml` to its end, and return the name of its node."""
-    kubectl = f"kubectl --context {source} --namespace ml"
-    overrides = json.dumps({"spec": {"nodeSelector": node_selector}})
-    await succeed(
-        clusters,
-        f"{kubectl} run {name} --image busybox:1.37 --restart Never --overrides '{overrides}' "
-        "--annotations multicluster.admiralty.io/elect= -- true",
-    )
-    succeeded = "--for 'jsonpath={.status.phase}=Succeeded' --timeout 180s"
-    await succeed(clusters, f"{kubectl} wait pod/{name} {succeeded}")
-    node = await succeed(clusters, f"{kubectl} get pod/{name} -o 'jsonpath={{.spec.nodeName}}'")
-    await succeed(clusters, f"{kubectl} delete pod/{name}")
-    return node
-
-
 async def test_mcs_install_joins_two_clusters(clusters):
     await follow(clusters, read_page("installation/mcs-install.md"), PLACEHOLDERS)
 
     assert await read_clusters(clusters, "states") == {"prod-a": ["ok"], "prod-b": ["ok"]}
 
 
-async def test_environment_variables_change_the_policy_labels_and_node_pools(clusters):
+async def test_mcs_install_changes_the_policy_labels_and_node_pools(clusters):
     # The page's own commands check that the policy, the label and the node pool took effect.
     await follow(clusters, read_page("administration/change-settings.md"), PLACEHOLDERS)
 
@@ -95,7 +74,10 @@ async def test_environment_variables_change_the_policy_labels_and_node_pools(clu
 async def test_an_added_cluster_exchanges_pods_with_the_existing_clusters(clusters):
     # The next test checks what the second run of `mcs install` does to these manual changes.
     await succeed(clusters, SCHEDULER.format("set resources") + " --limits memory=1Gi")
-    await succeed(clusters, SCHEDULER.format("set env") + " MCS_LOG_FORMAT=plain")
+    await succeed(
+        clusters, SCHEDULER.format("set env") + " MCS_LOG_FORMAT=plain MCS_LOST_AFTER=120"
+    )
+    await succeed(clusters, SCHEDULER.format("set env") + " MCS_METRICS_PORT=09090")
     patch = {"spec": {"template": {"spec": {"nodeSelector": {"kubernetes.io/os": "linux"}}}}}
     await succeed(clusters, SCHEDULER.format("patch") + f" --patch '{json.dumps(patch)}'")
 
@@ -106,13 +88,15 @@ async def test_an_added_cluster_exchanges_pods_with_the_existing_clusters(cluste
     assert await run_pod(clusters, "incoming", "prod-c", {name: "prod-a"}) == "mcs-prod-a"
 
 
-async def test_mcs_install_keeps_added_fields_and_resets_its_own_fields(clusters):
+async def test_mcs_install_keeps_the_operators_settings_and_resets_its_other_fields(clusters):
     deployment = json.loads(await succeed(clusters, SCHEDULER.format("get --output json")))
     pod = deployment["spec"]["template"]["spec"]
     (container,) = pod["containers"]
     assert pod["nodeSelector"] == {"kubernetes.io/os": "linux"}
-    assert container["resources"]["limits"] == {"memory": "512Mi"}
-    assert {"name": "MCS_LOG_FORMAT", "value": "json"} in container["env"]
+    assert container["resources"]["limits"] == {"memory": "1Gi"}
+    assert {"name": "MCS_LOG_FORMAT", "value": "plain"} in container["env"]
+    assert {"name": "MCS_KEEP", "value": "7d"} in container["env"]
+    assert {"name": "MCS_METRICS_PORT", "value": "9090"} in container["env"]
 
     policy = (await read_status(clusters))["scheduler"]["policy"]
     assert (policy["score"], policy["lost_after_s"]) == ("binpack", 120)

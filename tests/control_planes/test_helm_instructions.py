@@ -10,8 +10,10 @@ import pytest
 
 from tests.docs.pages import ROOT, read_page, sections
 from tests.docs.walkthrough import follow
+from tests.install.recorded_settings import read_recorded_settings, run_pod
 from tools.cluster.fresh_clusters import FreshClusters
 from tools.installation import parts
+from tools.polling import eventually
 
 pytestmark = [pytest.mark.soak, pytest.mark.kubernetes, pytest.mark.needs("containerd", "helm")]
 
@@ -74,6 +76,42 @@ async def test_the_helm_instructions_run_a_pod_of_one_cluster_in_the_other():
 
         await assert_test_pod_runs_in_prod_b(clusters)
         await follow_with_real_address(clusters, rest)
+
+
+async def test_helm_sets_changes_and_removes_the_policy_labels_and_pools():
+    steps = sections(HELM_PAGE, level=2)
+    helm = "helm --kube-context prod-a -n mcs-system {} mcs deploy/helm/mcs --wait"
+    values = (
+        "--values prod-a.yaml --set agent.replicas=1,scheduler.replicas=1,queryServer.replicas=0 "
+        "--set scheduler.policy.score=cheapest,scheduler.policy.reserveAfter=1h "
+        "--set agent.clusterLabels.spot=true,agent.clusterLabels.price=1 "
+        "--set 'agent.nodePools.a100={8xnvidia.com/gpu, 96cpu, max=8}'"
+    )
+    changes = (
+        "--reuse-values --set scheduler.policy.score=null,agent.clusterLabels.spot=null "
+        "--set agent.clusterLabels.country=de,agent.nodePools.a100=null "
+        "--set 'agent.nodePools.t4={4cpu,max=2}'"
+    )
+    async with start_clusters() as clusters:
+
+        async def read_settings():
+            policy, labels, pools = await read_recorded_settings(clusters)
+            return policy.score, policy.reserve_after_s, labels.get("prod-a"), pools
+
+        files, _, _ = steps["3. Install the chart"].partition("Install one Helm release")
+        for markdown in (steps["1. Set up NATS"], steps["2. Create the Secrets"], files):
+            await follow_with_real_address(clusters, markdown)
+        await follow_with_real_address(clusters, steps["4. Label a namespace"])
+
+        await run(clusters, f"{helm.format('install')} {values}")
+        installed = ("cheapest", 3600, {"price": "1", "spot": "true"}, {("prod-a", "a100"): 8})
+        await eventually(read_settings, accept=installed.__eq__, timeout_s=90)
+
+        await run(clusters, f"{helm.format('upgrade')} {changes}")
+        upgraded = ("auto", 3600, {"country": "de", "price": "1"}, {("prod-a", "t4"): 2})
+        await eventually(read_settings, accept=upgraded.__eq__, timeout_s=90)
+        # No node has this label, so the pod can run only because its cluster has the label.
+        await run_pod(clusters, "labeled", "prod-a", {"country": "de"})
 
 
 async def test_the_plain_yaml_instructions_run_a_remote_pod_and_credentials_can_be_replaced():

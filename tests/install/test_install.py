@@ -12,6 +12,7 @@ import pytest
 import urllib3
 import yaml
 
+import mcs
 from tests.docs.pages import read_page
 from tools.cluster.fresh_clusters import FreshClusters
 from tools.process.free_ports import reserve_port
@@ -79,7 +80,8 @@ async def test_install_repairs_a_failed_installation_and_is_idempotent(clusters)
         return await asyncio.gather(*pairs)
 
     planes = clusters.planes.values()
-    await succeed(clusters, INSTALL)
+    # Without --image, the command would keep the image of the failed installation.
+    await succeed(clusters, f"{INSTALL} --image {mcs.IMAGE}")
     repaired = await state()
     await succeed(clusters, INSTALL)
 

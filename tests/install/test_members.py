@@ -4,6 +4,7 @@ import pytest
 
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.app.log_source import LogSource
+from mcs.errors import NotReady
 from mcs.install import members
 from mcs.install.sites import InstallationSite
 from tests.adapters.archive.exports import export_to_folder
@@ -48,3 +49,18 @@ async def test_the_verb_agrees_with_the_number_of_named_clusters(
     await members.wait_for_clusters_to_join(sites, CredentialsFolder(tmp_path), progress)
 
     assert progress.steps == [message]
+
+
+@pytest.mark.real_time
+async def test_the_wait_fails_if_the_active_scheduler_has_another_policy(tmp_path, monkeypatch):
+    world = World()
+    world.join("prod-a", node())
+    world.cycle()
+    await export_to_folder(WorldLog(world).broker, tmp_path / "log")
+    exported = LogSource(folder=str(tmp_path / "log"))
+    monkeypatch.setattr(members, "build_log_source", lambda *_: exported)
+    monkeypatch.setattr(members, "_TIMEOUT_S", 0.0)
+    arguments = ([], CredentialsFolder(tmp_path), RecordedProgress())
+
+    with pytest.raises(NotReady, match="the active scheduler still has --lost-after 40"):
+        await members.wait_for_clusters_to_join(*arguments, {"lost_after_s": 120})

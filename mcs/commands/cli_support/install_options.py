@@ -10,19 +10,21 @@ from mcs.commands.cli_support.options import (
     option_with_env_var,
 )
 
-image_option = option_with_env_var(
-    "--image",
-    metavar="IMAGE",
-    type=IMAGE,
-    default=mcs.IMAGE,
-    help="Container image of mcs, built from the Dockerfile. Prefer a digest: "
-    "REGISTRY/mcs@sha256:…",
+_IMAGE_HELP = (
+    "Container image of mcs, built from the Dockerfile. Prefer a digest: REGISTRY/mcs@sha256:…"
 )
-replicas_option = option_with_env_var(
-    "--replicas",
-    type=click.IntRange(1, 9),
-    default=2,
-    help="Number of replicas. One replica is active, and the others are on standby.",
+_REPLICAS_HELP = "Number of replicas. One replica is active, and the others are on standby."
+_REPLICAS = click.IntRange(1, 9)
+
+image_option = option_with_env_var("--image IMAGE", type=IMAGE, default=mcs.IMAGE, help=_IMAGE_HELP)
+replicas_option = option_with_env_var("--replicas", type=_REPLICAS, default=2, help=_REPLICAS_HELP)
+kept_image_option = option_with_env_var(
+    "--image IMAGE",
+    type=IMAGE,
+    help=f"{_IMAGE_HELP} Default: the installed image, or {mcs.IMAGE}.",
+)
+kept_replicas_option = option_with_env_var(
+    "--replicas", type=_REPLICAS, help=f"{_REPLICAS_HELP} Default: the installed number, or 2."
 )
 relay_option = option_with_env_var(
     "--relay",

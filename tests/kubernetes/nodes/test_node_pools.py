@@ -76,7 +76,7 @@ def test_an_invalid_pool_option_is_refused_with_an_example(text, words):
 
 
 def test_the_documented_pool_example_makes_a_gpu_pod_wait_for_a_new_node():
-    (text,) = re.findall(r"MCS_POOL='(\S+)'", read_page("administration/change-settings.md"))
+    (text,) = re.findall(r"prod-b --pool (\S+)", read_page("administration/change-settings.md"))
     page = read_page("administration/autoscaling.md")
     world = World()
     world.join("onprem", node(cpu=1000))

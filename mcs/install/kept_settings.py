@@ -1,0 +1,168 @@
+"""Carries the settings of an installation over to the Deployments that `mcs install` applies.
+
+Server-side apply removes or resets whatever an earlier run has applied and the next run omits. Each
+run therefore starts from the installed Deployments, and changes only what its options name.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final, cast
+
+import mcs
+from mcs.deployment.permissions import AGENT_APP
+from mcs.deployment.query_server import QUERY_SERVER_APP
+from mcs.deployment.settings_variables import (
+    ENTRY_NOUNS,
+    POLICY_VARIABLES,
+    RESERVABLE_PERCENT_VARIABLE,
+    format_option_name,
+)
+from mcs.errors import BadSettings
+from mcs.install.sites import NAMESPACE, InstallationSite
+from mcs.kubernetes.json_data import Json, get_dict, get_list
+from mcs.kubernetes.status.rollout import ReplicatedWorkload
+
+DEFAULT_IMAGE_ANNOTATION: Final = "multicluster-scheduler/default-image"
+"""The annotation of a Deployment that holds the default image of the version that installed it."""
+# Only this version installed Deployments without the annotation.
+_FIRST_DEFAULT_IMAGE: Final = "mcs:0.1.0"
+# Other variables that an operator has added need no care, because `mcs install` never applies them.
+_KEPT_VARIABLES: Final = {
+    *ENTRY_NOUNS,
+    *POLICY_VARIABLES.values(),
+    RESERVABLE_PERCENT_VARIABLE,
+    "MCS_LOG_FORMAT",
+}
+
+
+def get_main_container(deployment: ReplicatedWorkload) -> Json:
+    """Return the container that runs mcs, even if an operator has added a sidecar."""
+    containers = get_list(deployment.spec.template.spec, "containers")
+    name = deployment.metadata.name.removeprefix("mcs-")
+    return next((each for each in containers if each["name"] == name), containers[0])
+
+
+def read_literal_variables(deployment: ReplicatedWorkload | None) -> dict[str, str]:
+    """Return the variables of a Deployment, except those that refer to another object."""
+    entries = get_list(get_main_container(deployment), "env") if deployment else ()
+    return {
+        str(each["name"]): str(each.get("value", "")) for each in entries if "valueFrom" not in each
+    }
+
+
+def choose_image(site: InstallationSite, sites: Sequence[InstallationSite]) -> str:
+    """Return the image for a cluster if `--image` is omitted.
+
+    An installed cluster keeps its image. A new cluster gets the image of the other `sites`.
+
+    Raises:
+        BadSettings: The right image cannot be determined.
+    """
+    relevant = [site] if AGENT_APP in site.deployments else sites
+    images = {
+        _get_kept_image(each, each.deployments[AGENT_APP])
+        for each in relevant
+        if AGENT_APP in each.deployments
+    }
+    if len(images) > 1:
+        raise BadSettings(
+            f"cannot choose an image for {site.name}, because the other clusters run different "
+            f"images ({', '.join(sorted(images))}): first run `mcs install {site.context} --image "
+            "IMAGE`"
+        )
+    return images.pop() if images else mcs.IMAGE
+
+
+def _get_kept_image(site: InstallationSite, deployment: ReplicatedWorkload) -> str:
+    """Return the installed image, or this version's default in place of an earlier default.
+
+    Raises:
+        BadSettings: The operator chose the image for another version of mcs.
+    """
+    image = str(get_main_container(deployment)["image"])
+    annotations = deployment.metadata.annotations or {}
+    earlier_default = annotations.get(DEFAULT_IMAGE_ANNOTATION, _FIRST_DEFAULT_IMAGE)
+    if image == earlier_default:
+        return mcs.IMAGE
+    # The webhooks and RBAC rules of one version do not always work with the image of another.
+    if earlier_default != mcs.IMAGE:
+        raise BadSettings(
+            f"{site.name} runs the image {image}, which another version of mcs installed: pass "
+            f"--image with an image of mcs {mcs.__version__}"
+        )
+    return image
+
+
+def keep_installed_settings(
+    site: InstallationSite, manifest: Json, *, keeps_image: bool, keeps_replicas: bool
+) -> None:
+    """Copy the operator's settings from the installed Deployment into its new manifest.
+
+    Raises:
+        BadSettings: The image cannot be kept.
+    """
+    metadata = get_dict(manifest, "metadata")
+    metadata["annotations"] = get_dict(metadata, "annotations") | {
+        DEFAULT_IMAGE_ANNOTATION: mcs.IMAGE
+    }
+    installed = site.deployments.get(str(metadata["name"]))
+    if installed is None:
+        return
+    container, current = _get_manifest_container(manifest), get_main_container(installed)
+    container |= {field: current[field] for field in ("args", "resources") if current.get(field)}
+    if keeps_image:
+        container["image"] = _get_kept_image(site, installed)
+    # Zero replicas turn the query server off. Any other Deployment is scaled to zero only during
+    # maintenance, and `mcs install` must start it again.
+    if keeps_replicas and (installed.spec.replicas or metadata["name"] == QUERY_SERVER_APP):
+        get_dict(manifest, "spec")["replicas"] = installed.spec.replicas
+    # The variables stay in their installed order, because another order would restart the pods.
+    _merge_variables(
+        container, (each for each in get_list(current, "env") if each["name"] in _KEPT_VARIABLES)
+    )
+
+
+def change_variables(site: InstallationSite, manifest: Json, variables: Mapping[str, str]) -> None:
+    """Set variables in the new manifest of a Deployment.
+
+    A variable without entries stays in the manifest with an empty value, which mcs treats as unset.
+    Omitting the variable would not remove it if `kubectl set env` has written it before.
+    """
+    name = str(get_dict(manifest, "metadata")["name"])
+    for variable in variables:
+        check_variable_is_editable(site, name, variable)
+    entries: list[Json] = [{"name": key, "value": value} for key, value in variables.items()]
+    _merge_variables(_get_manifest_container(manifest), entries)
+
+
+def check_variable_is_editable(site: InstallationSite, name: str, variable: str) -> None:
+    """Check that the installed Deployment `name` takes a setting from the variable's own value.
+
+    Raises:
+        BadSettings: The setting comes from a container argument, a ConfigMap or a Secret.
+    """
+    installed = site.deployments.get(name)
+    if installed is None:
+        return
+    container, option = get_main_container(installed), format_option_name(variable)
+    prefix = f"cannot change {option} in {site.name}, because the Deployment {NAMESPACE}/{name}"
+    arguments = cast(list[str], container.get("args") or [])
+    if any(argument.partition("=")[0] == option for argument in arguments):
+        raise BadSettings(f"{prefix} sets it as a container argument: remove that argument first")
+    if any(each["name"] == variable and "valueFrom" in each for each in get_list(container, "env")):
+        raise BadSettings(
+            f"{prefix} reads {variable} from a ConfigMap or a Secret: change the value there, and "
+            "restart the Deployment"
+        )
+
+
+def _merge_variables(container: Json, entries: Iterable[Json]) -> None:
+    """Replace the container's variables that have the names of `entries`, and append the rest."""
+    by_name = {each["name"]: each for each in (*get_list(container, "env"), *entries)}
+    container["env"] = list(by_name.values())
+
+
+def _get_manifest_container(manifest: Json) -> Json:
+    template = get_dict(get_dict(manifest, "spec"), "template")
+    return get_list(get_dict(template, "spec"), "containers")[0]

@@ -1,0 +1,78 @@
+"""Checks the policy, label and pool options of `mcs install` against the named clusters."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+
+from mcs.decisions.policies.prefer import Prefer
+from mcs.decisions.policies.registry import parse_scoring_policy
+from mcs.decisions.policies.weighted import WeightedSumPolicy
+from mcs.deployment.permissions import AGENT_APP
+from mcs.deployment.settings_variables import ENTRY_NOUNS, EntryEdit, parse_entries
+from mcs.errors import BadSettings
+from mcs.install.kept_settings import read_literal_variables
+from mcs.install.ownership import describe_object_owner
+from mcs.install.plan import InstallOptions
+from mcs.install.sites import InstallationSite
+
+
+def resolve_edited_clusters(
+    edits: Sequence[EntryEdit], sites: Sequence[InstallationSite]
+) -> list[EntryEdit]:
+    """Return the edits with cluster names in place of kubeconfig contexts.
+
+    Raises:
+        BadSettings: An edit is for a cluster that is not among `sites`.
+    """
+    names = {site.context: site.name for site in sites} | {site.name: site.name for site in sites}
+    for edit in edits:
+        if edit.cluster and edit.cluster not in names:
+            raise BadSettings(
+                f"the {ENTRY_NOUNS[edit.variable]} {edit.key} is for the cluster {edit.cluster!r}, "
+                f"but the command names only {', '.join(site.name for site in sites)}: correct "
+                "the name, or add the context of that cluster to the command"
+            )
+    return [edit._replace(cluster=names.get(edit.cluster, "")) for edit in edits]
+
+
+def list_option_warnings(
+    options: InstallOptions, sites: Sequence[InstallationSite], known: Collection[str]
+) -> Iterator[str]:
+    """Yield a warning for each option that is valid, but is probably a mistake.
+
+    Args:
+        options: The options, with resolved cluster names.
+        sites: The named clusters.
+        known: The names of all clusters of the federation.
+    """
+    for edit in options.edits:
+        edited = [site for site in sites if edit.cluster in {"", site.name}]
+        if edit.value is None and not any(_has_entry(site, edit) for site in edited):
+            yield (
+                f"There is no {ENTRY_NOUNS[edit.variable]} {edit.key} to remove in "
+                f"{', '.join(site.name for site in edited)}"
+            )
+    if "score" in options.policy:
+        for name in _list_preferred_clusters(str(options.policy["score"])):
+            if name not in known:
+                yield f"--score prefers {name}, but the federation has no such cluster yet"
+    for site in sites:
+        agent = site.deployments.get(AGENT_APP)
+        if agent and describe_object_owner(agent.metadata) == "Helm":
+            yield (
+                f"Helm manages mcs in {site.name}, so the next `helm upgrade` can undo the changes "
+                "of this command. Change the values of the release instead"
+            )
+
+
+def _has_entry(site: InstallationSite, edit: EntryEdit) -> bool:
+    variables = read_literal_variables(site.deployments.get(AGENT_APP))
+    return edit.key in parse_entries(variables.get(edit.variable, ""))
+
+
+def _list_preferred_clusters(score: str) -> list[str]:
+    policy = parse_scoring_policy(score)
+    parts = (
+        [part for _, part in policy.parts] if isinstance(policy, WeightedSumPolicy) else [policy]
+    )
+    return [name for part in parts if isinstance(part, Prefer) for name in part.clusters]
