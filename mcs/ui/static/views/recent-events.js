@@ -15,9 +15,12 @@ const lookUpSnapshot = createLookup("moment");
 
 // Return the figures that a change of a cluster can affect, as [label, text].
 function listFigures(snapshot, resource) {
-  const capacity = snapshot.resources.find(({ name }) => name === resource)?.allocatable ?? 0;
+  const describeCapacity = (name) => {
+    const capacity = snapshot.resources.find((summary) => summary.name === name)?.allocatable ?? 0;
+    return [`${getResourceLabel(name)} capacity`, formatAmount(name, capacity)];
+  };
   return [
-    [`${getResourceLabel(resource)} capacity`, formatAmount(resource, capacity)],
+    ...[...new Set(["cpu", resource])].map(describeCapacity),
     ["placed pods", formatNumber(sum(snapshot.clusters.map(({ row }) => row.pods)))],
     ["pending pods", formatNumber(snapshot.statuses.Pending ?? 0)],
   ];

@@ -1,12 +1,12 @@
 // The columns of tables that list pods.
 import { html, nothing } from "../../lit-html.js";
 import { renderPodLink } from "../../components/pod-link.js";
+import { renderSentence } from "../../components/sentence.js";
 import { renderStatus } from "../../components/status.js";
 import { NO_VALUE } from "../../components/table.js";
 import { getSelectedResource, isAccelerator, listResources } from "../../core/resources.js";
 import { getPodKey, linkToCluster, linkToNode, route } from "../../core/router.js";
 import { formatAmount, formatQuantity, getResourceLabel } from "../../format/amounts.js";
-import { capitalize } from "../../format/text.js";
 import { formatAge } from "../../format/times.js";
 
 export const renderDetail = (content) => (
@@ -14,7 +14,7 @@ export const renderDetail = (content) => (
 );
 
 export const renderReason = (reason) => (
-  reason ? html`<span class="pod-reason">${capitalize(reason)}</span>` : nothing
+  reason ? html`<span class="pod-reason">${renderSentence(reason)}</span>` : nothing
 );
 
 export const renderClusterLink = (name) => html`<a href=${linkToCluster(name)}>${name}</a>`;

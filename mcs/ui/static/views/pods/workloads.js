@@ -81,11 +81,12 @@ const renderStatuses = ({ statuses }) => html`<div class="status-list">
 </div>`;
 
 // Render the clusters of a workload, and the reason of the pod that needs the most attention.
-function renderPlacement({ clusters, pod }) {
+function renderPlacement({ clusters, reason }) {
   const links = clusters.length > 1 && clusters.join(", ").length > MAX_CLUSTER_NAMES_LENGTH
     ? html`<span title=${clusters.join(", ")}>${formatCount(clusters.length, "cluster")}</span>`
-    : clusters.map((name, index) => html`${index ? ", " : ""}${renderClusterLink(name)}`);
-  return html`${links}${renderReason(pod.reason)}`;
+    : clusters.map((name, index) => html`${index ? ", " : ""}<span
+      class="word">${renderClusterLink(name)}</span>`);
+  return html`${links}${renderReason(reason)}`;
 }
 
 // The renderers of a workload's cells, by the column's sort key. All other columns render the same
