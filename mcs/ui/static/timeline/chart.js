@@ -1,0 +1,171 @@
+// A chart of the numbers of running and pending pods over time, with axes and a tooltip.
+//
+// A sample is [Unix ms, pending pods, running pods by cluster], and applies until the next sample.
+import { html, nothing, svg } from "../lit-html.js";
+import { redraw } from "../core/redraw.js";
+import { formatCount, formatNumber, sum } from "../format/amounts.js";
+import { formatTimestamp } from "../format/times.js";
+import { listTimeTicks, roundUpAxisMaximum } from "./axes.js";
+
+// The size of the drawing in SVG units. The browser stretches it to the size of the chart.
+const WIDTH = 1000;
+const HEIGHT = 100;
+// The window needs this many pixels of width for each label of the time axis.
+const WINDOW_WIDTH_PER_TICK = 100;
+// A label this close to the right edge, in pixels, would stick out of the chart.
+const EDGE_MARGIN = 30;
+// The tooltip describes the events that are at most this many pixels from the pointer.
+const EVENT_DISTANCE = 10;
+const MAX_TOOLTIP_CLUSTERS = 5;
+const MAX_TOOLTIP_EVENTS = 3;
+const EMPTY_SAMPLE = [0, 0, {}];
+
+const formatAxisValue = new Intl.NumberFormat("en", { notation: "compact" }).format;
+// Adding up the clusters of every sample in every render would be slow.
+const runningTotals = new WeakMap();
+// The name of the chart under the pointer, and the pointer's position from 0 to 1.
+let pointer = null;
+
+function countRunning(sample, cluster) {
+  if (cluster) return Object.hasOwn(sample[2], cluster) ? sample[2][cluster] : 0;
+  if (!runningTotals.has(sample)) runningTotals.set(sample, sum(Object.values(sample[2])));
+  return runningTotals.get(sample);
+}
+
+// A pending pod has no cluster yet, so the chart of one cluster shows none.
+const countPending = (sample, cluster) => (cluster ? 0 : sample[1]);
+const countPods = (sample, cluster) => (
+  countRunning(sample, cluster) + countPending(sample, cluster)
+);
+const nameRunningPods = (cluster) => (cluster ? `Running in ${cluster}` : "Running");
+const findSample = (samples, ms) => samples.findLast(([time]) => time <= ms) ?? EMPTY_SAMPLE;
+const toFraction = (ms, { from, to }) => Math.max(0, Math.min(1, (ms - from) / (to - from)));
+const toLeftStyle = (ms, range) => `left:${toFraction(ms, range) * 100}%`;
+
+const selectSamples = (samples, { from, to }) => samples
+  .filter(([ms], index) => ms <= to && (samples[index + 1]?.[0] ?? to) >= from);
+
+// Return the top of a value axis that suits the samples within a range.
+export function findAxisMaximum(samples, range, cluster) {
+  const counts = selectSamples(samples, range).map((sample) => countPods(sample, cluster));
+  return roundUpAxisMaximum(Math.max(0, ...counts));
+}
+
+// Describe the pod counts at a time, for screen readers.
+export function describeCounts({ samples, cluster }, ms) {
+  const sample = findSample(samples, ms);
+  const running = `${formatCount(countRunning(sample, cluster), "pod")} running`;
+  return cluster ? `${running} in ${cluster}` : `${running}, ${formatNumber(sample[1])} pending`;
+}
+
+// Return the position of a pointer event in a chart's plot, from 0 to 1.
+export function locatePointer(event) {
+  const { left, width } = event.currentTarget.getBoundingClientRect();
+  return Math.max(0, Math.min(1, (event.clientX - left) / width));
+}
+
+function renderAreas({ samples, range, maximum, cluster }) {
+  const visible = selectSamples(samples, range);
+  if (!visible.length) return nothing;
+  const x = [...visible.map(([ms]) => (toFraction(ms, range) * WIDTH).toFixed(1)), WIDTH];
+  const toHeights = (count) => visible
+    .map((sample) => (HEIGHT * (1 - count(sample, cluster) / maximum)).toFixed(1));
+  const renderArea = (tone, lower, upper) => {
+    const forward = upper.map((y, index) => `V${y}H${x[index + 1]}`).join("");
+    const backward = lower.map((y, index) => `V${y}H${x[index]}`).reverse().join("");
+    return svg`<path class="tone-${tone}" d="M${x[0]} ${lower[0]}${forward}${backward}Z"></path>`;
+  };
+  const [zero, running, total] = [() => 0, countRunning, countPods].map(toHeights);
+  return [renderArea("good", zero, running), renderArea("pending", running, total)];
+}
+
+const renderCount = (label, count, tone) => html`<div class=${tone ? "" : "chart-tooltip-part"}>
+  <span>${tone ? html`<span class="dot tone-${tone}"></span>` : nothing}${label}</span>
+  <span class="numeric">${formatNumber(count)}</span>
+</div>`;
+
+function renderClusterCounts(sample) {
+  const counts = Object.entries(sample[2]).sort(([, first], [, second]) => second - first);
+  const others = counts.splice(MAX_TOOLTIP_CLUSTERS).map(([, count]) => count);
+  if (others.length) counts.push([formatCount(others.length, "other cluster"), sum(others)]);
+  return counts.map(([name, count]) => renderCount(name, count));
+}
+
+function renderTooltip({ samples, range, cluster, events = [] }, ms) {
+  const sample = findSample(samples, ms);
+  const distanceMs = ((range.to - range.from) * EVENT_DISTANCE) / innerWidth;
+  const nearby = events.filter((event) => Math.abs(event.ms - ms) <= distanceMs);
+  return html`<div class="chart-tooltip" role="tooltip"
+    .style=${`--position:${toFraction(ms, range) * 100}%`}>
+    <time>${formatTimestamp(ms)}</time>
+    ${cluster ? nothing : renderCount("Pending", sample[1], "pending")}
+    ${renderCount(nameRunningPods(cluster), countRunning(sample, cluster), "good")}
+    ${cluster ? nothing : renderClusterCounts(sample)}
+    ${nearby.slice(0, MAX_TOOLTIP_EVENTS).map(({ tone, text }) => html`
+      <p class="tone-${tone}">${text}</p>`)}
+  </div>`;
+}
+
+function renderTimeAxis(range) {
+  const ticks = listTimeTicks(range, Math.max(5, innerWidth / WINDOW_WIDTH_PER_TICK))
+    .filter(({ ms }) => (1 - toFraction(ms, range)) * innerWidth > EDGE_MARGIN);
+  return html`<div class="chart-time-axis" aria-hidden="true">
+    ${ticks.map(({ ms, label }) => html`<span .style=${toLeftStyle(ms, range)}>${label}</span>`)}
+  </div>`;
+}
+
+function movePointer(position) {
+  pointer = position;
+  redraw();
+}
+
+export const renderLegend = (cluster) => html`<span class="chart-legend">
+  <span><span class="dot tone-good"></span>${nameRunningPods(cluster)}</span>
+  ${cluster ? nothing : html`<span><span class="dot tone-pending"></span>Pending</span>`}
+</span>`;
+
+// Render a chart, which has these fields:
+//   name        A name for the chart. Charts with the same name show their tooltips together.
+//   samples     The samples, oldest first.
+//   range       The period to show, as {from, to} in Unix ms.
+//   maximum     The top of the value axis.
+//   cluster     The only cluster to show, if any.
+//   events      The events to mark, as {ms, tone, text}.
+//   selectedMs  The time to mark with a cursor, if any.
+//   cursorTone  The tone of the cursor.
+//   tooltipMs   The time for which to show the tooltip while the pointer is elsewhere, if any.
+//   overlay     Further content that covers the plot.
+export function renderChart(chart) {
+  const { name, range, maximum, events = [], selectedMs } = chart;
+  const isHovered = pointer?.name === name;
+  const tooltipMs = isHovered
+    ? Math.round(range.from + pointer.fraction * (range.to - range.from))
+    : chart.tooltipMs;
+  const followPointer = (event) => movePointer({ name, fraction: locatePointer(event) });
+  const renderLine = (className, ms) => html`
+    <span class=${className} .style=${toLeftStyle(ms, range)}></span>`;
+  // A finger leaves the chart when it is lifted. Its tooltip stays until the next touch elsewhere.
+  const handleLeave = (event) => event.pointerType === "touch" || movePointer(null);
+  return html`<div class="chart">
+    <div class="chart-value-axis" aria-hidden="true">
+      ${[maximum, maximum / 2, 0].map((value) => html`<span>${formatAxisValue(value)}</span>`)}
+    </div>
+    <div class="chart-plot" @pointerdown=${followPointer} @pointermove=${followPointer}
+      @pointerleave=${handleLeave}>
+      <svg viewBox="0 0 ${WIDTH} ${HEIGHT}" preserveAspectRatio="none" aria-hidden="true">
+        ${renderAreas(chart)}
+      </svg>
+      ${events.map(({ ms, tone }) => renderLine(`chart-event tone-${tone}`, ms))}
+      ${selectedMs ? renderLine(`chart-cursor tone-${chart.cursorTone}`, selectedMs) : nothing}
+      ${isHovered ? renderLine("chart-hover-line", tooltipMs) : nothing}
+      ${chart.overlay ?? nothing}
+      ${tooltipMs ? renderTooltip(chart, tooltipMs) : nothing}
+    </div>
+    ${renderTimeAxis(range)}
+  </div>`;
+}
+
+for (const type of ["pointerdown", "keydown"]) {
+  addEventListener(type, () => pointer && movePointer(null), { capture: true });
+}
+addEventListener("resize", redraw);

@@ -1,0 +1,63 @@
+// The period that the timeline shows. In a link, `show` is its length in seconds, and `from` is its
+// beginning.
+import { createLookup, toTimestamp } from "../core/api.js";
+import { getLogEnd, live } from "../core/live.js";
+import { getLogStart, getTimeline } from "../core/log-timeline.js";
+import { navigate, route } from "../core/router.js";
+import { getSelectedTime, selectTime } from "../core/selected-time.js";
+
+// While the range follows the present, its samples are requested again after this fraction of its
+// length, but not more often than every MIN_REFRESH_MS.
+const REFRESH_FRACTION = 1 / 50;
+const MIN_REFRESH_MS = 10000;
+
+const lookUpDetails = createLookup("line");
+
+// Return the length that the user has chosen in ms, or Infinity for the whole log.
+export const getChosenLength = () => (route.show > 0 ? Math.max(1, route.show * 1000) : Infinity);
+
+// Return the range that starts at `preferredFrom`, or a centered range if that one lacks `ms`.
+function placeRange(ms, preferredFrom) {
+  const logStart = getLogStart();
+  const logEnd = Math.max(getLogEnd(), logStart + 1);
+  const length = Math.min(getChosenLength(), logEnd - logStart);
+  const isInside = ms !== null && ms >= preferredFrom && ms <= preferredFrom + length;
+  const wanted = isInside ? preferredFrom : (ms ?? logEnd) - length / 2;
+  const from = Math.round(Math.max(logStart, Math.min(wanted, logEnd - length)));
+  return { from, to: Math.round(from + length) };
+}
+
+// Return the visible range as {from, to} in Unix ms. It always contains the selected time.
+export const getVisibleRange = () => placeRange(getSelectedTime(), Date.parse(route.from));
+
+export function setChosenLength(seconds) {
+  navigate({ show: seconds, from: null });
+}
+
+// Select a time like `selectTime`, and move the visible range only if the time lies outside it.
+export function moveToTime(ms, options) {
+  const previous = getVisibleRange();
+  const loaded = selectTime(ms, options);
+  const isFixed = getSelectedTime() !== null && getChosenLength() < Infinity;
+  const { from } = placeRange(getSelectedTime(), previous.from);
+  navigate({ from: isFixed ? new Date(from).toISOString() : null }, { replace: true });
+  return loaded;
+}
+
+// Return the samples of the whole log, with more detailed samples in the visible range.
+export function getDetailedTimeline() {
+  const timeline = getTimeline();
+  if (getChosenLength() === Infinity || !timeline.begins_ms) return timeline;
+  const { from, to } = getVisibleRange();
+  // A range that ends in the present moves all the time, so request it again only in steps.
+  const followsLog = to >= getLogEnd();
+  const stepMs = followsLog ? Math.max(MIN_REFRESH_MS, getChosenLength() * REFRESH_FRACTION) : 1;
+  const steppedFrom = Math.floor(from / stepMs) * stepMs;
+  const parameters = { from: toTimestamp(steppedFrom), to: followsLog ? "" : toTimestamp(to) };
+  const revision = `${live.fractionRead === 1} ${Math.floor(to / stepMs)}`;
+  const details = lookUpDetails(parameters, revision).data?.samples ?? [];
+  if (!details.length) return timeline;
+  const before = timeline.samples.filter(([ms]) => ms < details[0][0]);
+  const after = timeline.samples.filter(([ms]) => ms > details.at(-1)[0]);
+  return { ...timeline, samples: [...before, ...details, ...after] };
+}

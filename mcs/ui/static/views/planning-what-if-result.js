@@ -1,0 +1,212 @@
+// The result of a what-if simulation, which compares these outcomes: what the event log recorded, a
+// simulation without changes (the baseline), and the scenario, if the user has changed a setting.
+import { html, nothing } from "../lit-html.js";
+import { renderSegments } from "../components/controls.js";
+import { renderIcon } from "../components/icons.js";
+import { renderCard, renderEmpty, renderStat } from "../components/page.js";
+import { getPageOffset, renderPager } from "../components/pager.js";
+import { renderTable } from "../components/table.js";
+import { navigate, route } from "../core/router.js";
+import { formatCount, formatNumber, getResourceLabel } from "../format/amounts.js";
+import { formatTimestamp } from "../format/times.js";
+import { findAxisMaximum, renderChart, renderLegend } from "../timeline/chart.js";
+
+// The headings of the outcomes, in the order of the report.
+const HEADINGS = ["Recorded", "Baseline", "Scenario"];
+const WAIT_STATISTICS = [["mean_s", "Mean"], ["p90_s", "90th percentile"], ["max_s", "Longest"]];
+const WAIT_UNITS = [["d", 86400], ["h", 3600], ["m", 60], ["s", 1]];
+const CLUSTERS_PER_PAGE = 15;
+
+// Translate the name of an outcome in the server's progress reports.
+export const nameOutcome = (name) => (name === "decided again" ? HEADINGS[1] : name);
+
+// Format a time of `waits` in its two largest units. It is rounded down, so that a lower bound
+// stays true.
+function formatWait(waits, statistic) {
+  const seconds = waits[statistic];
+  const index = WAIT_UNITS.findIndex(([, size]) => seconds >= size || size === 1);
+  const [[unit, size], [smallUnit, smallSize] = []] = WAIT_UNITS.slice(index);
+  const rest = smallUnit ? Math.floor((seconds % size) / smallSize) : 0;
+  const whole = smallUnit ? Math.floor(seconds / size) : Math.floor(seconds * 10) / 10;
+  return `${waits.lower_bound ? "≥\u00a0" : ""}${whole}${unit}${rest ? ` ${rest}${smallUnit}` : ""}`;
+}
+
+// Format a fraction with one decimal. Only exactly none is 0%, and only exactly all is 100%.
+function formatShare(fraction = 0) {
+  const isPartial = fraction > 0 && fraction < 1;
+  const percent = isPartial ? Math.min(99.9, Math.max(0.1, fraction * 100)) : fraction * 100;
+  return `${percent.toFixed(isPartial ? 1 : 0)}%`;
+}
+
+const listKeys = (outcomes, field) => (
+  [...new Set(outcomes.flatMap(({ figures }) => Object.keys(figures[field])))]
+);
+
+// The main figures as [label, function that formats an outcome's figures].
+const HEADLINES = [
+  ["Still pending at the end", ({ waiting }) => formatNumber(waiting)],
+  ["Started without waiting", ({ waits }) => formatShare(waits.no_wait)],
+  ["Mean wait", ({ waits }) => formatWait(waits, "mean_s")],
+  ["Longest wait", ({ waits }) => formatWait(waits, "max_s")],
+];
+
+// Render a table with a column for each outcome. A row is [label, function that renders the figures
+// of an outcome].
+function renderComparison(label, firstHeading, rows, outcomes) {
+  const columns = outcomes.map(({ figures }, index) => (
+    { label: HEADINGS[index], numeric: true, render: ([, render]) => render(figures) }
+  ));
+  return html`<div class="comparison">${renderTable({
+    label, rows, columns: [{ label: firstHeading, render: ([name]) => name }, ...columns],
+  })}</div>`;
+}
+
+// The effect of a scenario is its difference from the unchanged simulation, because both have the
+// same simplifications. Without a scenario, the simulation is compared with the event log.
+function renderHeadlines(outcomes) {
+  const [baseline, last] = outcomes.slice(-2).map(({ figures }) => figures);
+  const baselineName = outcomes.length > 2 ? "Baseline" : "Recorded";
+  return html`<div class="stats">${HEADLINES.map(([label, format]) => renderStat({
+    label, value: format(last), detail: `${baselineName}: ${format(baseline)}`,
+  }))}</div>`;
+}
+
+// Warn of job sizes that never started, because they barely affect the figures for all pods.
+function renderStarvation({ figures }) {
+  const starved = figures.waits_by_size.filter(({ jobs, waits }) => waits.still_waiting === jobs);
+  if (!starved.length || !figures.ran) return nothing;
+  const sizes = starved.map(({ size, jobs }) => `${size} (${formatCount(jobs, "job")})`);
+  return html`<p class="notice tone-pending">${renderIcon("warning")}<span>
+    All jobs of these sizes were still pending at the end, while other jobs ran:
+    ${sizes.join(", ")}. They may be too large for every node, or smaller pods may starve them.
+  </span></p>`;
+}
+
+function renderCharts({ begin, end, outcomes }) {
+  const shown = [outcomes[0], outcomes.at(-1)];
+  // At a lower arrival rate, the simulation continues after the end of the period.
+  const lastSampleMs = Math.max(...shown.map(({ line }) => line.at(-1)?.[0] ?? 0));
+  const [from, endMs] = [Date.parse(begin), Date.parse(end)];
+  const range = { from, to: lastSampleMs > endMs + (endMs - from) / 100 ? lastSampleMs : endMs };
+  const maximum = Math.max(...shown.map(({ line }) => findAxisMaximum(line, range)));
+  const renderOutcome = (outcome) => html`<div>
+    <h3>${HEADINGS[outcomes.indexOf(outcome)]}</h3>
+    ${renderChart({ name: "what-if", samples: outcome.line, range, maximum })}
+  </div>`;
+  return renderCard({
+    title: "Pods over time",
+    actions: renderLegend(),
+    body: html`<div class="what-if-charts">${shown.map(renderOutcome)}</div>`,
+  });
+}
+
+function renderFigures(outcomes) {
+  const rows = [["Pods that ran", ({ ran }) => formatNumber(ran)], ...HEADLINES];
+  if (outcomes.some(({ figures }) => figures.waits.deleted)) {
+    rows.splice(2, 0, ["Deleted while pending", ({ waits }) => formatNumber(waits.deleted)]);
+  }
+  rows.push(["Ran remotely", ({ remote }) => formatNumber(remote)]);
+  for (const name of listKeys(outcomes, "used")) {
+    rows.push([`${getResourceLabel(name)} utilization`, ({ used }) => formatShare(used[name])]);
+  }
+  if (outcomes.some(({ figures }) => figures.price !== null)) {
+    rows.push(["Price", ({ price }) => formatNumber(price ?? 0)]);
+  }
+  const title = "Outcomes";
+  const body = renderComparison(title, "Figure", rows, outcomes);
+  return renderCard({ title, body, flush: true });
+}
+
+function renderWaitsBySize({ outcomes, node_cpu: nodeCpu }) {
+  const sizes = outcomes[0].figures.waits_by_size;
+  const [statistic] = WAIT_STATISTICS.find(([name]) => name === route.waits) ?? WAIT_STATISTICS[0];
+  const rows = sizes.map(({ size, jobs }) => [
+    html`${size}<small class="muted">${formatCount(jobs, "job")}</small>`,
+    (figures) => {
+      const waits = figures.waits_by_size.find((other) => other.size === size)?.waits;
+      if (!waits) return "–";
+      const pending = waits.still_waiting && `${formatNumber(waits.still_waiting)} pending`;
+      return html`${formatWait(waits, statistic)}
+        ${pending ? html`<small class="still-pending">${pending}</small>` : nothing}`;
+    },
+  ]);
+  const title = "Waits by job size";
+  const hasNodeShares = nodeCpu > 0 && sizes.some(({ accelerator }) => !accelerator);
+  return renderCard({
+    title,
+    actions: renderSegments({
+      label: "Statistic",
+      options: WAIT_STATISTICS,
+      selected: statistic,
+      onSelect: (name) => navigate({ waits: name }, { replace: true }),
+    }),
+    body: html`${renderComparison(title, "Job size", rows, outcomes)}
+      <p class="comparison-note muted small">
+        A gang counts as one job. ${hasNodeShares ? `Jobs without accelerators are sized by the
+        ${formatCount(nodeCpu / 1000, "core")} of a typical node.` : nothing}
+      </p>`,
+    flush: true,
+  });
+}
+
+// Render the number of pods that ran in each cluster, with the largest changes first.
+function renderClusters(outcomes) {
+  const countPods = (figures, name) => figures.clusters[name]?.pods ?? 0;
+  const [baseline, last] = outcomes.slice(-2).map(({ figures }) => figures);
+  const getChange = (name) => Math.abs(countPods(last, name) - countPods(baseline, name));
+  const names = listKeys(outcomes, "clusters").sort((first, second) => (
+    getChange(second) - getChange(first) || countPods(last, second) - countPods(last, first)
+  ));
+  const offset = getPageOffset(CLUSTERS_PER_PAGE);
+  const rows = names.slice(offset, offset + CLUSTERS_PER_PAGE)
+    .map((name) => [name, (figures) => formatNumber(countPods(figures, name))]);
+  const title = "Pods that ran in each cluster";
+  return renderCard({
+    title,
+    body: html`${renderComparison(title, "Cluster", rows, outcomes)}
+      ${renderPager({ count: names.length, pageSize: CLUSTERS_PER_PAGE })}`,
+    flush: true,
+  });
+}
+
+function renderNotes({ notes, outcomes }) {
+  const { same, both } = outcomes[1].compared;
+  const accuracy = `The baseline runs ${formatNumber(same)} of `
+    + `${formatCount(both, "pod")} in the cluster that the event log recorded.`;
+  // The first note states the period in UTC. The heading has it in the chosen time zone.
+  const sentences = [...(both ? [accuracy] : []), ...notes.slice(1)];
+  return renderCard({
+    title: "Accuracy and assumptions",
+    body: html`<ul class="what-if-notes">${sentences.map((text) => html`<li>${text}</li>`)}</ul>`,
+  });
+}
+
+// Render the output of `mcs what-if --output json`.
+export function renderWhatIfResult(report) {
+  const { outcomes, pods } = report;
+  // Without pods, the figures would claim that all pods started without waiting.
+  if (!pods) {
+    return html`<div class="card">
+      ${renderEmpty("No pods ran or waited in this period", "Choose another period.")}
+    </div>`;
+  }
+  const period = [report.begin, report.end].map((time) => formatTimestamp(Date.parse(time)));
+  return html`<section class="what-if-result stack" aria-label="Result">
+    <div class="what-if-heading">
+      <h2>${outcomes.length > 2 ? `Scenario: ${outcomes[2].name}` : "Baseline"}</h2>
+      <p class="muted">
+        ${formatCount(pods, "pod")} from ${period.join(" to ")}. The baseline is a simulation
+        without any changes.
+      </p>
+    </div>
+    ${renderHeadlines(outcomes)}
+    ${renderStarvation(outcomes.at(-1))}
+    ${renderCharts(report)}
+    <div class="what-if-tables">
+      ${renderFigures(outcomes)}
+      ${renderWaitsBySize(report)}
+      ${renderClusters(outcomes)}
+      ${renderNotes(report)}
+    </div>
+  </section>`;
+}

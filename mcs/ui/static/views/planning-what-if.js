@@ -1,0 +1,121 @@
+// The form of a what-if simulation. The link holds its settings.
+import { html, nothing } from "../lit-html.js";
+import { renderSelect } from "../components/controls.js";
+import { renderCard, renderEmpty } from "../components/page.js";
+import { getPeriod, renderPeriodError, renderPeriodPicker } from "../components/period-picker.js";
+import { createLookup } from "../core/api.js";
+import { getTimeline } from "../core/log-timeline.js";
+import { afterRedraw } from "../core/redraw.js";
+import { navigate, route } from "../core/router.js";
+import { renderRunButton, renderRunStatus, Simulation } from "./planning-simulation.js";
+import { nameOutcome, renderWhatIfResult } from "./planning-what-if-result.js";
+
+const SCHEDULERS = [["", "Unchanged"], ["default", "Default (spreads)"], ["packing", "Packing"]];
+
+const simulation = new Simulation("what-if");
+const lookUpPolicies = createLookup("policies");
+// The settings of the last run, to notice when the form no longer describes the result.
+let simulatedSettings = "";
+
+// Return the clusters of the selected time, and those that have joined or left at other times.
+function listClusterNames(snapshot) {
+  const names = [
+    ...snapshot.clusters.map(({ name }) => name),
+    ...getTimeline().marks.map(([, name]) => name),
+    route.without,
+    route.add_cluster,
+  ];
+  return [...new Set(names.filter(Boolean))].sort();
+}
+
+// Return the options of `mcs what-if` that the form describes.
+function getOptions(clusters) {
+  const { policy, without, load, target_scheduler, reserve_after } = route;
+  const hasNodes = route.add_nodes && route.add_nodes !== "0";
+  const add = hasNodes ? `${route.add_cluster ?? clusters[0]}=${route.add_nodes}` : "";
+  return { policy: policy?.trim(), without, add, load, target_scheduler, reserve_after };
+}
+
+// A period that ends in the present moves all the time, but that is no change of the settings.
+function serializeSettings(period, clusters) {
+  const times = period.parameters.to ? period.parameters : [route.since, route.show];
+  return JSON.stringify([getOptions(clusters), period.presetName, times]);
+}
+
+const setParameter = (name, value) => navigate({ [name]: value }, { replace: true });
+
+const renderTextField = (label, name, placeholder, { inputmode, list } = {}) => html`
+  <label class="field">
+    <span>${label}</span>
+    <input placeholder=${placeholder} inputmode=${inputmode ?? nothing} list=${list ?? nothing}
+      autocomplete="off" autocapitalize="off" spellcheck="false" maxlength="200"
+      .value=${route[name] ?? ""} @input=${({ target }) => setParameter(name, target.value)}>
+  </label>`;
+
+const renderChoiceField = (label, name, options) => html`
+  <label class="field">
+    <span>${label}</span>
+    ${renderSelect({
+      label,
+      options,
+      selected: route[name] ?? options[0]?.[0],
+      onSelect: (value) => setParameter(name, value),
+    })}
+  </label>`;
+
+// On a small screen, the progress and the result are below the form.
+function reveal(selector) {
+  afterRedraw(() => document.querySelector(selector)?.scrollIntoView({ block: "nearest" }));
+}
+
+function renderForm(period, clusters) {
+  const handleSubmit = (event) => {
+    event.preventDefault();
+    if (period.problem) return;
+    const since = new Date(period.from).toISOString();
+    simulatedSettings = serializeSettings(period, clusters);
+    const run = simulation.start({ since, until: period.parameters.to, ...getOptions(clusters) });
+    reveal(".run-status");
+    run.then(() => reveal(".what-if-result .stats, .run-status .notice"));
+  };
+  const clusterOptions = clusters.map((name) => [name, name]);
+  return html`<form class="planning-form stack" @submit=${handleSubmit}>
+    <div class="planning-fields what-if-fields">
+      ${renderPeriodPicker(period)}
+      ${renderTextField("Arrival rate (× recorded)", "load", "1", { inputmode: "decimal" })}
+      ${renderChoiceField("Remove cluster", "without", [["", "None"], ...clusterOptions])}
+      ${renderTextField("Add nodes", "add_nodes", "0", { inputmode: "numeric" })}
+      ${renderChoiceField("Add them to cluster", "add_cluster", clusterOptions)}
+      ${renderTextField("Placement policy", "policy", "Unchanged", { list: "policies" })}
+      ${renderChoiceField("kube-scheduler", "target_scheduler", SCHEDULERS)}
+      ${renderTextField("Reserve nodes after (such as 5m)", "reserve_after", "Unchanged")}
+      <div class="what-if-submit">${renderRunButton(simulation, "Simulate")}</div>
+    </div>
+    <datalist id="policies">
+      ${(lookUpPolicies().data ?? []).map((name) => html`<option value=${name}></option>`)}
+    </datalist>
+    ${renderPeriodError(period)}
+  </form>`;
+}
+
+// The progress begins with the name of the outcome that is being simulated.
+function describeProgress(progress) {
+  return progress.replace(/^[^:]+(?=:)/, nameOutcome) || "Simulating…";
+}
+
+export function renderWhatIf(snapshot) {
+  const [period, clusters] = [getPeriod("timeline"), listClusterNames(snapshot)];
+  const { result, isRunning, error, wasCancelled } = simulation;
+  const isOutdated = result && simulatedSettings !== serializeSettings(period, clusters);
+  const hint = "Change a setting and click Simulate. Without changes, the result shows how closely "
+    + "the simulation reproduces what happened.";
+  return html`
+    ${renderCard({ title: "Scenario", body: renderForm(period, clusters) })}
+    ${renderRunStatus(simulation, describeProgress(simulation.progress))}
+    ${isOutdated ? html`<p class="notice tone-neutral">
+      The result below is for other settings. Click Simulate to update it.
+    </p>` : nothing}
+    ${result ? renderWhatIfResult(result) : nothing}
+    ${result || isRunning || error || wasCancelled ? nothing : html`
+      <div class="card">${renderEmpty("No simulation yet", hint)}</div>`}`;
+}
