@@ -4,7 +4,7 @@ import { getLiveRevision, getLogEnd, live } from "./live.js";
 import { getLogStart, getTimeline } from "./log-timeline.js";
 import { linkTo, navigate, onRouteChange, route } from "./router.js";
 
-const TIME_PARAMETERS = ["at", "from"];
+const TIME_PARAMETERS = ["at", "from", "since", "until"];
 
 const lookUpSnapshot = createLookup("moment");
 let shownSnapshot = null;
@@ -18,18 +18,18 @@ const isIsoTime = (text) => /^\d{4}-\d\d-\d\dT[\d:.]+Z$/.test(text) && !isNaN(Da
 const listTypedTimes = () => TIME_PARAMETERS
   .filter((name) => route[name] && !isIsoTime(route[name]));
 
-// Return the Unix ms of a typed time. The server parses it, so that the web UI accepts the same
-// values as the option --at.
-export async function parseTime(text) {
-  return isIsoTime(text) ? Date.parse(text) : (await fetchJson("moment", { at: text })).time_ms;
+// Return the Unix ms of a typed time in a link. The server parses it, so that links accept the same
+// values as the option --at. Only the selected time must lie within the event log.
+async function parseTime(name, text) {
+  const request = name === "at" ? fetchJson("moment", { at: text }) : fetchJson("time", { text });
+  return (await request).time_ms;
 }
 
 // Rewrite a typed time in the link as an ISO time, or remove it if it is invalid.
 async function resolveTypedTime(name) {
   const text = route[name];
-  const { ms, error } = await parseTime(text).then((parsed) => ({ ms: parsed }), (problem) => (
-    { error: problem.message }
-  ));
+  const { ms, error } = await parseTime(name, text)
+    .then((parsed) => ({ ms: parsed }), (problem) => ({ error: problem.message }));
   if (route[name] !== text) return;
   navigate({ [name]: error ? null : new Date(ms).toISOString() }, { replace: true });
   if (error) linkError = error;
