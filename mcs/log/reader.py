@@ -131,7 +131,7 @@ async def read_chronologically(
             stream = Stream.of(head.subject)
             heads[stream] = await anext(sources[stream], None)
     if follow:
-        async with aclosing(_follow(log, end_position)) as news:
+        async with aclosing(follow_chronologically(log, end_position)) as news:
             async for stored in news:
                 yield stored
 
@@ -197,7 +197,9 @@ def get_chronological_key(stored: StoredMessage) -> tuple[int, bool]:
     return stored.time_ns, Stream.of(stored.subject) is Stream.DECISIONS
 
 
-async def _follow(log: EventLog, ends: StreamPositions) -> AsyncGenerator[StoredMessage, None]:
+async def follow_chronologically(
+    log: EventLog, ends: StreamPositions
+) -> AsyncGenerator[StoredMessage, None]:
     """Yield new messages indefinitely, in sorted batches that are a tenth of a second apart."""
     # A decision is always written after the observations that it is based on. Read DECISIONS first,
     # so that those observations are already stored when OBSERVATIONS is read.

@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Mapping
+from collections import deque
+from collections.abc import AsyncGenerator, Iterator, Mapping
 from contextlib import aclosing
+from typing import Final
 
 import msgspec
 
 from mcs.errors import BadName, BadSettings
 from mcs.events import Decision, Observation
-from mcs.log.reader import StreamPositions, read_chronologically
+from mcs.log.reader import StreamPositions, follow_chronologically, read_chronologically
 from mcs.names import PodKey
-from mcs.ports import Stream
+from mcs.ports import StoredMessage, Stream
+from mcs.query.progress import QueryProgress
 from mcs.query.reader import StateReader
 from mcs.text.log_lines import LogFormatter, LogLine, encode_cloud_event
 from mcs.text.styled_text import to_plain_text
 from mcs.text.times import parse_time_to_ns
+
+_MESSAGES_PER_REPORT: Final = 1000
 
 
 class LogEntry(msgspec.Struct, frozen=True, kw_only=True):
@@ -55,6 +60,7 @@ class EventFilter(msgspec.Struct, frozen=True, kw_only=True):
     """The conditions that an event must meet. Empty fields match every event."""
 
     cluster: str = ""
+    namespace: str = ""
     pod: PodKey | None = None
     since_ns: int = 0
 
@@ -67,11 +73,12 @@ class EventFilter(msgspec.Struct, frozen=True, kw_only=True):
         return self.matches_pod(line)
 
     def matches_pod(self, line: LogLine) -> bool:
-        """Return whether an event concerns the selected pod, if one is selected."""
-        if self.pod is None:
-            return True
+        """Return whether an event concerns the selected pod and namespace, if any are selected."""
         proxy = line.proxy
-        return proxy is not None and PodKey(proxy.namespace, proxy.name) == self.pod
+        if proxy is None:
+            return self.pod is None and not self.namespace
+        is_selected_pod = self.pod in {None, PodKey(proxy.namespace, proxy.name)}
+        return is_selected_pod and self.namespace in {"", proxy.namespace}
 
 
 def parse_namespaced_pod_name(text: str) -> PodKey:
@@ -91,6 +98,7 @@ async def build_event_filter(
     stream_ends: StreamPositions,
     *,
     cluster: str = "",
+    namespace: str = "",
     pod: str,
     since: str,
     follow: bool,
@@ -106,29 +114,59 @@ async def build_event_filter(
     if reader.export and follow:
         raise BadSettings(
             f"{reader.export.folder} is an exported log, which gets no new events: "
-            "leave out --follow"
+            "leave out --follow or --watch"
         )
     return EventFilter(
         cluster=cluster,
+        namespace=namespace,
         pod=parse_namespaced_pod_name(pod) if pod else None,
         since_ns=parse_time_to_ns(since, await reader.now_s(stream_ends)) if since else 0,
     )
 
 
 async def read_events(
-    reader: StateReader, *, cluster: str, pod: str, since: str, follow: bool
+    reader: StateReader,
+    *,
+    cluster: str,
+    namespace: str = "",
+    pod: str,
+    since: str,
+    until: str = "",
+    tail: int | None = None,
+    routine: bool = True,
+    follow: bool,
 ) -> AsyncGenerator[LogEntry, None]:
-    """Yield the matching events of both streams, oldest first."""
+    """Yield the matching events of both streams, oldest first. See `History.events`."""
+    if until and follow:
+        raise BadSettings("--until cannot be combined with --follow or --watch: leave out one")
     log, formatter = reader.log, LogFormatter()
     ends = await StreamPositions.from_log(log)
     identities = {stream: (await log.info(stream)).identity for stream in Stream}
     wanted = await build_event_filter(
-        reader, ends, cluster=cluster, pod=pod, since=since, follow=follow
+        reader, ends, cluster=cluster, namespace=namespace, pod=pod, since=since, follow=follow
     )
-    async with aclosing(
-        read_chronologically(log, ends, since_ns=wanted.since_ns, follow=follow)
-    ) as messages:
+    if until:
+        ends = (await reader.locate_period(since, until))[1].ends
+
+    def list_entries(stored: StoredMessage) -> Iterator[LogEntry]:
+        for index, line in enumerate(formatter.format_message(stored)):
+            if wanted.matches(line) and (routine or not line.quiet):
+                yield LogEntry(line=line, index=index, stream_identities=identities)
+
+    newest: deque[LogEntry] = deque(maxlen=tail)
+    done = 0
+    async with aclosing(read_chronologically(log, ends, since_ns=wanted.since_ns)) as messages:
         async for stored in messages:
-            for index, line in enumerate(formatter.format_message(stored)):
-                if wanted.matches(line):
-                    yield LogEntry(line=line, index=index, stream_identities=identities)
+            newest.extend(list_entries(stored))
+            while tail is None and newest:
+                yield newest.popleft()
+            done += 1
+            if tail is not None and done % _MESSAGES_PER_REPORT == 0:
+                reader.on_progress(QueryProgress("reading", done, ends.total_messages))
+    for entry in newest:
+        yield entry
+    if follow:
+        async with aclosing(follow_chronologically(log, ends)) as messages:
+            async for stored in messages:
+                for entry in list_entries(stored):
+                    yield entry

@@ -52,7 +52,7 @@ _MAX_EVENTS: Final = 32
 
 
 async def read_pod_trace_spans(
-    reader: StateReader, *, pod: str, since: str, follow: bool
+    reader: StateReader, *, pod: str, since: str, follow: bool, namespace: str = ""
 ) -> AsyncGenerator[list[PodSpan], None]:
     """Yield batches of the trace spans that ended at or after the time `since`.
 
@@ -60,7 +60,9 @@ async def read_pod_trace_spans(
     scheduler appends a message every few seconds.
     """
     ends = await StreamPositions.from_log(reader.log)
-    wanted = await build_event_filter(reader, ends, pod=pod, since=since, follow=follow)
+    wanted = await build_event_filter(
+        reader, ends, pod=pod, namespace=namespace, since=since, follow=follow
+    )
     formatter, traces = (
         LogFormatter(),
         PodSpanBuilder((await reader.load_initial_state()).backlog.proxies),
