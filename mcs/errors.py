@@ -16,6 +16,7 @@ McsError
     AppendRejected        Another writer appended first. Read on (a scheduler stands by).
     Uncertain             An append got no response. First find out whether it was stored.
     Unavailable           Nothing was stored. Retry.
+      NotInstalled        No NATS server is configured or found. Say how to start.
       LogFull             NATS is out of storage. Trim the log and retry.
       NoResponders        No process subscribes to the subject. Retry.
       Refused             The receiver of a request responded with an error. Report it.
@@ -129,6 +130,10 @@ class Uncertain(LogError):
 
 class Unavailable(LogError):
     """The log is unreachable, and nothing was stored."""
+
+
+class NotInstalled(Unavailable):
+    """The user has no NATS credentials, and no NATS server runs on the default address."""
 
 
 class LogFull(Unavailable):

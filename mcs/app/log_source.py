@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import os
+import socket
 from collections.abc import AsyncGenerator
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
+from urllib.parse import urlsplit
 
 import msgspec
 
@@ -19,7 +22,7 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.app.member_permissions import check_nats_permissions
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME
-from mcs.errors import NoStream, Unavailable
+from mcs.errors import NoStream, NotInstalled, Unavailable
 from mcs.ports import Stream
 from mcs.runtime.retry import retry
 
@@ -30,6 +33,7 @@ Log = JetStream | ExportedEventLog
 """A live log in NATS, or an exported log in a folder."""
 DEFAULT_URL: Final = "nats://127.0.0.1:4222"
 DEFAULT_OPERATOR: Final = NatsMember(NatsRole.OPERATOR, DEFAULT_MEMBER_NAME)
+_PROBE_TIMEOUT_S: Final = 0.5
 
 
 class LogSource(msgspec.Struct, frozen=True, kw_only=True):
@@ -101,6 +105,7 @@ async def open_nats(source: LogSource, *, name: str) -> AsyncGenerator[JetStream
             url = await stack.enter_async_context(serve_demo_log(run))
             credentials = get_demo_credentials_folder(run).get_login(source.member).credentials
         else:
+            require_installation(source)
             url, credentials = find_nats_login(source)
         url = await stack.enter_async_context(forward_port_if_needed(url))
         log = await connect(url, credentials=credentials, name=name)
@@ -129,6 +134,39 @@ async def forward_port_if_needed(url: str) -> AsyncGenerator[str, None]:
         yield local_url
 
 
+def is_log_available(source: LogSource) -> bool:
+    """Return whether a log is configured, or else a server listens on the default address."""
+    if source.url or source.nats_dir or source.folder or source.demo_dir:
+        return True
+    if source.credentials != NatsCredentials() or _has_default_credentials():
+        return True
+    address = urlsplit(DEFAULT_URL)
+    try:
+        socket.create_connection((address.hostname, address.port or 0), _PROBE_TIMEOUT_S).close()
+    except OSError:
+        return False
+    return True
+
+
+def _has_default_credentials() -> bool:
+    # `Path.exists` would raise an error in a container whose user may not read its home folder.
+    return os.path.exists(get_default_credentials_folder())  # noqa: PTH110
+
+
+def require_installation(source: LogSource) -> None:
+    """Fail at once if an operator has no log to connect to, instead of after a timeout.
+
+    Raises:
+        NotInstalled: No log is configured, and no server listens on the default address.
+    """
+    # Schedulers, agents and `mcs streams apply` are often started together with NATS, so they wait.
+    if source.member.role is NatsRole.OPERATOR and not is_log_available(source):
+        raise NotInstalled(
+            f"no installation found: there are no NATS credentials in "
+            f"{get_default_credentials_folder()}, and no server listens on {DEFAULT_URL}"
+        )
+
+
 def find_nats_login(source: LogSource) -> tuple[str, NatsCredentials]:
     """Return the URL of NATS and the credentials to connect with.
 
@@ -138,7 +176,7 @@ def find_nats_login(source: LogSource) -> tuple[str, NatsCredentials]:
     folder = Path(source.nats_dir) if source.nats_dir else get_default_credentials_folder()
     # Do not use the default credentials folder if it does not exist or if the user gave a NATS URL.
     # That URL might belong to another federation, which must not receive the default credentials.
-    if not source.nats_dir and (source.url or not folder.exists()):
+    if not source.nats_dir and (source.url or not _has_default_credentials()):
         return source.url or DEFAULT_URL, source.credentials
     login = CredentialsFolder(folder).get_login(source.member)
     credentials = (

@@ -19,7 +19,7 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.app.history import create_history
 from mcs.app.log_source import LogSource, find_nats_login, open_nats
 from mcs.deployment.manifests import SCHEDULER_APP
-from mcs.errors import BadSettings, Unavailable
+from mcs.errors import BadSettings, NotInstalled, Unavailable
 from mcs.events.frames import SCHEMA
 from mcs.install.checks.agent import CONTEXT_CHECK, INSTALLED_CHECK, LOG_ONLY_CHECKS
 from mcs.install.checks.api_server import API_SERVER_CHECKS
@@ -145,6 +145,9 @@ async def _read_nats(source: LogSource) -> _NatsData:
             return await _read_log(connection, source)
     except BadSettings as error:
         return _NatsData(nats=NatsFacts(error=str(error), refused=True))
+    except NotInstalled as error:
+        remedy = "Run `mcs install`, or give the credentials with --nats-dir"
+        return _NatsData(nats=NatsFacts(error=f"{error}. {remedy}"))
     except Unavailable as error:
         return _NatsData(nats=NatsFacts(error=str(error)))
 

@@ -277,7 +277,7 @@ class NatsConnection:
         # the caller has already given up.
         self.client._pending.clear()  # noqa: SLF001 (no public API; a test guards this)
         self.client._pending_data_size = 0  # noqa: SLF001 (as above)
-        if not self._closing:
+        if self.connected.is_set() and not self._closing:
             logger.warning("NATS at %s: the connection broke; reconnecting", self.redacted_url)
         self._connection_lost()
 

@@ -397,6 +397,8 @@ class _FirstConnectGuard:
                 "other users with the same role"
             )
         reason = f" ({self._last_error})" if self._last_error else ""
+        if isinstance(self._last_error, ConnectionRefusedError):
+            reason = " (connection refused)"
         raise Unavailable(
             f"cannot connect to NATS at {url} within {timeout_s:g} s{reason}; check that the "
             "server is running and reachable from this machine"
