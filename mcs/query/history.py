@@ -14,6 +14,7 @@ from mcs.events import SCHEMA, codec, subjects
 from mcs.events.checkpoints import Checkpoint
 from mcs.log.points_in_time import ResolvedPointInTime
 from mcs.log.reader import StreamPositions, read_chronologically
+from mcs.names import PodKey
 from mcs.planning.ask.results import AskResult
 from mcs.planning.forecast import forecast_if_federation_is_small
 from mcs.ports import Archive, ChildProcessRunner, Storage, StoredMessage, Stream, StreamInfo
@@ -29,6 +30,7 @@ from mcs.query.listings.clusters import ClusterRow, list_clusters
 from mcs.query.listings.nodes import NodeFilter, NodeRow, list_nodes
 from mcs.query.listings.pods import PodFilter, PodRow, list_pods
 from mcs.query.playback import LogPlayer, prepare_log_player
+from mcs.query.pods.name_search import search_pod
 from mcs.query.pods.pod_history import PodHistory, read_pod_histories
 from mcs.query.pods.pod_trace import read_pod_trace_spans
 from mcs.query.pods.references import NameArgument
@@ -38,6 +40,7 @@ from mcs.query.status.changes_since import FederationChanges, read_federation_ch
 from mcs.query.status.log_size import LogSize, read_log_size
 from mcs.query.status.model import MAX_WAITING, FederationStatus, build_status
 from mcs.query.usage import UsageReport, read_usage
+from mcs.query.versions import FederationVersions, read_versions
 from mcs.query.what_if import RecordedLogPeriod, record_log_period
 from mcs.query.why.explainer import PodExplanation
 from mcs.text.trace_spans import PodSpan
@@ -139,13 +142,40 @@ class History:
         return await read_usage(self._reader, *await self._reader.locate_period(since, until), by)
 
     def events(
-        self, *, cluster: str = "", pod: str = "", since: str = "", follow: bool = False
+        self,
+        *,
+        cluster: str = "",
+        namespace: str = "",
+        pod: str = "",
+        since: str = "",
+        until: str = "",
+        tail: int | None = None,
+        routine: bool = True,
+        follow: bool = False,
     ) -> AsyncGenerator[LogEntry, None]:
         """Iterate over the events of both streams, oldest first (`mcs log --all`).
 
-        `since` must be a time, not a position. With `follow`, the iteration waits for new events.
+        Args:
+            cluster: Only the events of this cluster.
+            namespace: Only the events of the elected pods in this namespace.
+            pod: Only the events of this pod.
+            since: The earliest time, which must not be a position.
+            until: The latest point in time.
+            tail: Only this many of the newest events.
+            routine: Whether to include heartbeats and other routine events.
+            follow: Whether to wait for new events after the last stored event.
         """
-        return read_events(self._reader, cluster=cluster, pod=pod, since=since, follow=follow)
+        return read_events(
+            self._reader,
+            cluster=cluster,
+            namespace=namespace,
+            pod=pod,
+            since=since,
+            until=until,
+            tail=tail,
+            routine=routine,
+            follow=follow,
+        )
 
     async def replay(
         self, since: PointInTime = "", until: PointInTime = "", *, speed: float = 10.0
@@ -185,6 +215,14 @@ class History:
             pod, cluster=cluster, at=at, compare=earlier, with_forecast=True, with_evidence=True
         )
 
+    async def find_pod(self, pod: NameArgument, *, cluster: str = "", at: str = "") -> PodKey:
+        """Return the existing or deleted pod that a name on the command line refers to.
+
+        Raises:
+            NotInLog: There is no such pod.
+        """
+        return await search_pod(self._reader, pod, cluster, at)
+
     async def pod_history(self, pod: str, *, cluster: str = "", at: str = "") -> list[PodHistory]:
         """Return the events and life cycle stages of each pod named `pod` (`mcs history`).
 
@@ -194,10 +232,12 @@ class History:
         return await read_pod_histories(self._reader, parse_namespaced_pod_name(pod), cluster, at)
 
     def spans(
-        self, *, pod: str = "", since: str = "", follow: bool = False
+        self, *, pod: str = "", namespace: str = "", since: str = "", follow: bool = False
     ) -> AsyncGenerator[list[PodSpan], None]:
         """Iterate over batches of trace spans, one for each stage of a pod (`mcs trace`)."""
-        return read_pod_trace_spans(self._reader, pod=pod, since=since, follow=follow)
+        return read_pod_trace_spans(
+            self._reader, pod=pod, namespace=namespace, since=since, follow=follow
+        )
 
     # The following methods run simulations.
 
@@ -270,6 +310,10 @@ class History:
     async def size(self) -> LogSize | None:
         """Return the disk space that the log takes in NATS, or None for an exported log."""
         return None if self._storage is None else await read_log_size(self._reader, self._storage)
+
+    async def versions(self) -> FederationVersions:
+        """Return the versions of the scheduler and the agents (`mcs version`)."""
+        return await read_versions(self._reader.log, await self.at())
 
     async def read_agent_schema_version(self, cluster: str) -> int:
         """Return the event schema version that a cluster's agent writes.
