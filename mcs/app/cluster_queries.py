@@ -152,7 +152,7 @@ class PlacementQuerySender:
         raise NotReady(
             f"mcs is not installed in the cluster at {self._cluster.url}, or is too old to answer "
             "queries: choose another cluster with --context, or install or upgrade mcs with "
-            "`mcs install`"
+            "`mcs install`. To try mcs without a cluster, run `mcs demo`."
         )
 
 

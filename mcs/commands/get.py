@@ -117,7 +117,7 @@ def get(
     from mcs.commands.cli_support.watching import refuse_watch_of_the_past
 
     kind, names = get_arguments.parse_get_arguments(words)
-    access = pop_cluster_access(options)
+    access = pop_cluster_access(options, by_default=kind == "pod")
     source = pop_log_source(options)
     request = _build_request(kind, names, access, options)
     if watch:
@@ -126,7 +126,12 @@ def get(
     if access is None:
         _print_from_log(source, kind, request, printer, watch=watch)
     else:
-        refuse_log_only_options({f"`mcs get {kind}s`": kind != "pod", "--source": request.source})
+        if kind != "pod":
+            raise click.UsageError(
+                f"`mcs get {kind}s` needs NATS credentials instead of a kubeconfig: leave out "
+                "--context, --kubeconfig and --as, and select the credentials with --nats-dir"
+            )
+        refuse_log_only_options({"--source": request.source})
         print_pods_through_cluster(access, request, printer, watch=watch)
 
 

@@ -98,7 +98,7 @@ async def test_a_watch_reports_an_outage_of_nats_and_resumes():
             assert json.loads(await mcs.stdout.readline())["name"] == "n1"
 
             await server.kill()
-            assert b"The watch is interrupted" in await mcs.stderr.readline()
+            assert b"mcs: warning: the watch is interrupted" in await mcs.stderr.readline()
             await server.start()
             world.capacity("c1", node("n2"))
             await publish(world, server.url)

@@ -63,6 +63,16 @@ def build_query(namespace):
     }
 
 
+# A NATS server on the default address would be preferred to the kubeconfig, and no server can
+# listen on port 0.
+MCS_WITHOUT_DEFAULT_SERVER = """
+from mcs import cli
+from mcs.app import log_source
+log_source.DEFAULT_URL = "nats://127.0.0.1:0"
+cli.main()
+"""
+
+
 async def run(federation, user, *arguments, cluster="c1", stdin=""):
     """Run mcs without NATS credentials, in a context whose namespace is `ml`."""
     plane = federation.planes[cluster]
@@ -73,7 +83,7 @@ async def run(federation, user, *arguments, cluster="c1", stdin=""):
     if not file.exists():
         file.write_text(json.dumps(content))
     child = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-m", "mcs", *arguments),
+        *(sys.executable, "-c", MCS_WITHOUT_DEFAULT_SERVER, *arguments),
         env={"PATH": os.environ["PATH"], "HOME": str(federation.folder), "KUBECONFIG": str(file)},
         stdin=asyncio.subprocess.PIPE,
         stdout=asyncio.subprocess.PIPE,

@@ -84,10 +84,14 @@ class ClusterAccess(NamedTuple):
         return resolve_namespace("", kubeconfig=self.kubeconfig, context=self.context)
 
 
-def pop_cluster_access(options: dict[str, Any]) -> ClusterAccess | None:
+def pop_cluster_access(options: dict[str, Any], *, by_default: bool = True) -> ClusterAccess | None:
     """Remove the `kubeconfig_options` from `options`, and return the cluster to query.
 
     Call this function before `pop_log_source`.
+
+    Args:
+        options: The parsed options of the command, which are modified in place.
+        by_default: Whether the kubeconfig may be used without an option that selects it.
 
     Returns:
         The cluster, if an option such as `--context` is on the command line, or if the user has a
@@ -97,7 +101,7 @@ def pop_cluster_access(options: dict[str, Any]) -> ClusterAccess | None:
         click.UsageError: The options contradict each other.
     """
     from mcs.adapters.kubernetes.kubeconfig_files import list_kubeconfig_files
-    from mcs.adapters.nats.credentials_folder import get_default_credentials_folder
+    from mcs.app.log_source import LogSource, is_log_available
 
     access = ClusterAccess(**{name: options.pop(name) for name in _KUBECONFIG_FLAGS})
     if access.as_groups and not access.as_user:
@@ -109,11 +113,10 @@ def pop_cluster_access(options: dict[str, Any]) -> ClusterAccess | None:
                 f"{flag} and {log_flag} cannot be combined: use only one of them"
             )
         return access
-    # `Path.exists` would raise an error in a container whose user may not read its home folder.
-    has_credentials = os.path.exists(get_default_credentials_folder())  # noqa: PTH110
-    if has_credentials or any(options.get(name) for name in _LOG_FLAGS):
+    if not by_default or any(options.get(name) for name in _LOG_FLAGS):
         return None
-    return access if list_kubeconfig_files(access.kubeconfig) or _is_in_pod() else None
+    has_cluster = list_kubeconfig_files(access.kubeconfig) or _is_in_pod()
+    return access if has_cluster and not is_log_available(LogSource()) else None
 
 
 def refuse_log_only_options(values: Mapping[str, object]) -> None:

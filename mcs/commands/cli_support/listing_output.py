@@ -8,6 +8,7 @@ from typing import Any, Final
 import click
 from msgspec.structs import replace
 
+from mcs.commands.cli_support.messages import print_note
 from mcs.commands.cli_support.output import echo_data
 from mcs.commands.cli_support.output_formats import DATA_FORMATS
 from mcs.query.errors import NotInLog
@@ -157,7 +158,7 @@ class ListingPrinter:
             time = shorten_iso_time(format_iso_time(listing.time_ns))
             notes.append(f"This is the state at {time}.")
         for note in notes:
-            click.secho(_sanitize(note), err=True, dim=True)
+            print_note(_sanitize(note))
 
 
 def _get_key(row: ListedRow) -> tuple[str, ...]:

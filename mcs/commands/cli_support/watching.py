@@ -15,12 +15,12 @@ import click
 
 from mcs.app.history import connect_history
 from mcs.app.log_source import LogSource
+from mcs.commands.cli_support.messages import print_note, print_warning
 from mcs.commands.cli_support.progress import QueryProgressDisplay
 from mcs.errors import BadSettings, LogLost, Unavailable
 from mcs.log.points_in_time import ResolvedPointInTime
 from mcs.log.reader import StreamPositions
 from mcs.projections.state import State
-from mcs.text.styled_text import replace_control_characters
 
 _INTERVAL_S: Final = 0.5
 _RETRY_S: Final = 2.0
@@ -56,7 +56,7 @@ class WatchSession:
         """Print an update, and wait until the next update is due."""
         if self._is_interrupted:
             self._is_interrupted = False
-            click.echo("The watch has resumed.", err=True)
+            print_note("The watch has resumed.")
         began_s = time.process_time()
         print_update()
         self.has_started = True
@@ -66,8 +66,7 @@ class WatchSession:
     def _report_outage(self, cause: str) -> None:
         if not self._is_interrupted:
             self._is_interrupted = True
-            notice = f"The watch is interrupted, and will resume automatically: {cause}"
-            click.echo(replace_control_characters(notice), err=True)
+            print_warning(f"the watch is interrupted, and will resume automatically: {cause}")
 
 
 def refuse_watch_of_the_past(at: str) -> None:

@@ -1,14 +1,19 @@
 """Commands choose between the event log and the kubeconfig."""
 
 import json
+import socket
 
 import click
 import pytest
 from click.testing import CliRunner
 
+from mcs.app import log_source
 from mcs.commands.cli_support import cluster_access
 from mcs.commands.cli_support.cluster_access import kubeconfig_options, pop_cluster_access
 from mcs.commands.cli_support.options import reading_options
+from tests.support import command_line
+
+default_address = command_line.default_address
 
 
 @click.command()
@@ -24,7 +29,7 @@ def run(*arguments, **environment):
 
 
 @pytest.fixture(autouse=True)
-def home(tmp_path, monkeypatch):
+def home(tmp_path, monkeypatch, default_address):
     """Create a home folder with a kubeconfig and without NATS credentials."""
     contexts = [
         {"name": "a", "context": {"namespace": "ml"}},
@@ -43,6 +48,15 @@ def home(tmp_path, monkeypatch):
 def test_without_nats_credentials_the_kubeconfig_and_its_namespace_are_used():
     assert run() == "namespace ml"
     assert run("--context", "b") == "namespace default"
+
+
+def test_a_server_on_the_default_nats_address_is_preferred_to_the_kubeconfig(monkeypatch):
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        monkeypatch.setattr(
+            log_source, "DEFAULT_URL", f"nats://127.0.0.1:{server.getsockname()[1]}"
+        )
+
+        assert run() == "log"
 
 
 def test_without_a_kubeconfig_the_log_is_used(home):
