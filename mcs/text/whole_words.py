@@ -33,7 +33,8 @@ def keep_words_whole(
     if isinstance(renderable, Group):
         return renderable, options
     size = _measure(console, renderable)
-    if isinstance(renderable, Padding) and size.maximum < options.max_width:
+    # A padded block fills all available width with spaces, which is wasteful in a pipe.
+    if isinstance(renderable, Padding) and options.max_width == UNLIMITED_WIDTH:
         return renderable, options.update_width(max(size.maximum, 1))
     return renderable, options.update_width(max(options.max_width, size.minimum))
 

@@ -5,10 +5,14 @@ import json
 
 import click
 import pytest
+from msgspec.structs import replace
 
 from mcs import cli
 from mcs.events.observations import DelegateGone, End, Phase
-from tests.log_builder import World, delegate, node, proxy
+from mcs.projections.usage import UsageHours
+from mcs.query.usage import UsageReport
+from mcs.query.usage_order import sort_usage
+from tests.log_builder import World, delegate, namespace, node, proxy
 from tests.stored_log import exported
 
 HOUR_S = 3600
@@ -161,3 +165,78 @@ def test_status_since_shows_each_accelerator_under_its_own_name(usage, shares):
     text = usage("--since", "1d", log=shares, command="status")[1]
     for change in ("0 → 1 nvidia.com/gpu,", "0 → 20000 nvidia.com/gpumem", "0 → 4 google.com/tpu"):
         assert change in text
+
+
+@pytest.fixture(scope="module")
+def teams(tmp_path_factory):
+    """A log in which three teams run pods for an hour. The team with the most CPUs has no GPUs."""
+    world = World()
+    world.join("c1")
+    world.join("c2", node("n1", cpu=100_000, more={"nvidia.com/gpu": 8}))
+    world.join("c3", node("n1", cpu=1000, more={"google.com/tpu": 8}))
+    world.capacity("c2", namespace("ci"), namespace("ml"))
+    world.capacity("c3", namespace("ml"))
+    pods = [
+        ("ci", {"cpu": 50_000}),
+        ("default", {"cpu": 2000, "nvidia.com/gpu": 1}),
+        ("ml", {"cpu": 1000, "nvidia.com/gpu": 4}),
+        ("ml", {"cpu": 500, "google.com/tpu": 2}),
+    ]
+    for number, (team, requests) in enumerate(pods):
+        world.proxies("c1", replace(proxy(f"u{number}", requests=requests), namespace=team))
+    assert len(world.cycle()) == len(pods)
+    world.tick(HOUR_S)
+    return exported(world, tmp_path_factory.mktemp("teams") / "log")
+
+
+def read_table(text):
+    """Return the words of each line of the only table in the output."""
+    _period, table, _checkpoint = text.split("\n\n")
+    return [line.split() for line in table.splitlines()]
+
+
+def test_the_default_table_starts_with_the_team_that_used_the_most_gpu_hours(usage, teams):
+    assert read_table(usage(log=teams)[1]) == [
+        ["NAMESPACE", "GPU-HOURS", "CPU-HOURS", "GIB-HOURS", "POD-HOURS", "google.com/tpu"],
+        ["ml", "4.00", "1.50", "0.00", "2.00", "2.00"],
+        ["default", "1.00", "2.00", "0.00", "1.00", "0.00"],
+        ["ci", "0.00", "50.00", "0.00", "1.00", "0.00"],
+    ]
+
+
+@pytest.mark.parametrize(
+    ("options", "names"),
+    [
+        ("--sort-by cpu", ["ci", "default", "ml"]),
+        ("--sort-by google.com/tpu", ["ml", "ci", "default"]),
+        ("--by target,namespace --sort-by name", ["c2", "c2", "c2", "c3"]),
+        ("-n ml --by target", ["c2", "c3"]),
+        ("-n ml -A", ["ml", "default", "ci"]),
+        ("--cluster c3", ["ml"]),
+    ],
+)
+def test_the_table_can_be_sorted_and_filtered(usage, teams, options, names):
+    assert [row[0] for row in read_table(usage(*options.split(), log=teams)[1])[1:]] == names
+
+
+def test_without_gpus_the_rows_are_sorted_by_another_accelerator():
+    def hours(team, cores, **accelerators):
+        names = {"source": "", "namespace": team, "user": "", "target": ""}
+        amounts = {"pod_hours": 1, "core_hours": cores, "memory_gib_hours": 0, "gpu_hours": 0}
+        return UsageHours(**names, **amounts, accelerator_hours=accelerators)
+
+    unsorted = [hours("ci", 9), hours("ml", 1, **{"google.com/tpu": 2})]
+    report = UsageReport(begin_ns=0, end_ns=0, checkpoint="", rows=unsorted)
+
+    assert [row.namespace for row in sort_usage(report, "", ()).rows] == ["ml", "ci"]
+
+
+def test_json_and_csv_stay_sorted_by_cpu_unless_sort_by_is_given(usage, teams):
+    def list_teams(*options):
+        text = usage("--by", "namespace", "--csv", *options, log=teams)[1]
+        return [row["namespace"] for row in csv.DictReader(text.splitlines())]
+
+    data = json.loads(usage("--by", "namespace", "--json", log=teams)[1])
+
+    assert list_teams() == [row["namespace"] for row in data["rows"]] == ["ci", "default", "ml"]
+    assert list_teams("--sort-by", "gpu") == ["ml", "default", "ci"]

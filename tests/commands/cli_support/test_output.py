@@ -70,7 +70,7 @@ SENTENCE = "the pod does not fit on any node because every node lacks free accel
 
 def build_report(name):
     table = create_table("POD", "COUNT", "REASON", right=("COUNT",))
-    table.add_row(name, "1 / 2", SENTENCE)
+    table.add_row(name, "1 2", SENTENCE)
     return Group(Text(f"{name} {SENTENCE}"), table, Padding(Group(Text(name), table), (0, 0, 0, 4)))
 
 
@@ -95,8 +95,8 @@ def test_a_pipe_gets_unwrapped_lines_without_padding(monkeypatch, capsys):
     create_console().print(build_report("train"))
 
     assert capsys.readouterr().out.splitlines() == [
-        *(f"train {SENTENCE}", "", "POD     COUNT   REASON", f"train   1 / 2   {SENTENCE}", ""),
-        *("    train", "", "    POD     COUNT   REASON", f"    train   1 / 2   {SENTENCE}", ""),
+        *(f"train {SENTENCE}", "", "POD     COUNT   REASON", f"train     1 2   {SENTENCE}", ""),
+        *("    train", "", "    POD     COUNT   REASON", f"    train     1 2   {SENTENCE}", ""),
     ]
 
 
