@@ -11,13 +11,20 @@ import importlib
 import io
 import os
 import sys
-from pathlib import Path
 from typing import Any, Final
 
 import click
 from click.shell_completion import CompletionItem, ShellComplete
 
 import mcs
+from mcs.commands.cli_support.kubectl_syntax import normalize_arguments
+from mcs.commands.cli_support.messages import (
+    get_program_name,
+    print_error,
+    print_log_records_as_warnings,
+    use_program_name,
+)
+from mcs.commands.cli_support.usage_errors import describe_usage_error
 from mcs.commands.completion import COMPLETION_VARIABLE
 from mcs.errors import (
     BadManifest,
@@ -29,82 +36,102 @@ from mcs.errors import (
     McsError,
     NewerFormat,
     NoSuchMoment,
+    NotInstalled,
     Unavailable,
     Uncertain,
     flatten_errors,
 )
 from mcs.query.errors import NotInLog
-from mcs.text.styled_text import replace_control_characters
 
 CONTEXT: Final = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
 
 # The summary of each command, grouped by help section. The summaries are repeated here so that the
 # top-level help does not have to import the commands.
 _GROUPS: Final = {
-    "Try": {
-        "demo": "Run two simulated clusters on this machine.",
-        "estimate": "Simulate a workload on a federation and on separate clusters.",
+    "Everyday commands": {
+        "get": "List pods, nodes or clusters.",
+        "why": "Explain where a pod runs, or why a pod or Job is Pending.",
+        "status": "Show the capacity of clusters and why pods are Pending.",
+        "ask": "Check whether and where pods would start now (dry run).",
+        "usage": "Report GPU, CPU and memory hours by team or cluster.",
+        "ui": "Serve the web UI, which shows current and past states.",
     },
-    "Install": {
+    "Get started": {
+        "demo": "Run two simulated clusters on this machine.",
         "install": "Install mcs in clusters and join them into a federation.",
-        "uninstall": "Remove mcs from clusters.",
+        "check": "Diagnose problems with an installation.",
+    },
+    "Look into the past": {
+        "history": "Show all events of one pod, with durations.",
+        "log": "Print the event log.",
+        "replay": "Show the status at a past point in time.",
+        "trace": "Send traces of pods to OpenTelemetry.",
+    },
+    "Plan capacity": {
+        "what-if": "Simulate past pods with another policy, capacity or load.",
+        "estimate": "Compare a federation with separate clusters by simulation.",
+    },
+    "Administer": {
+        "cluster": "List, cordon, uncordon or remove clusters.",
+        "release": "Finish the deletion of a pod whose target is unreachable.",
         "nats": "Manage the accounts and certificates for nats-server.",
         "streams": "Create or check the streams in NATS.",
         "manifests": "Print Kubernetes manifests for `kubectl apply -f -`.",
-        "completion": "Print the completion script for a shell.",
+        "uninstall": "Remove mcs from clusters.",
     },
-    "Run": {
+    "Audit": {
+        "verify": "Check the event log and recompute every decision.",
+        "export": "Copy the event log to a folder.",
+        "erase": "Erase all past events from the event log.",
+    },
+    "Run a component": {
         "scheduler": "Run a scheduler, active or standby.",
         "agent": "Run the agent of one cluster.",
         "relay": "Carry connections between the pods of different clusters.",
         "query-server": "Answer the queries of users who have only a kubeconfig.",
         "cert-controller": "Manage the webhook certificate on behalf of the agents.",
     },
-    "Inspect": {
-        "ask": "Check whether and where pods would start now (dry run).",
-        "check": "Diagnose problems with an installation.",
-        "get": "List pods, nodes or clusters.",
-        "status": "Show clusters, waiting pods and stuck pods.",
-        "ui": "Serve the web UI, which shows current and past states.",
-        "why": "Explain why a pod is waiting, or how it was placed.",
-        "log": "Print the event log.",
-        "history": "Show all events of one pod, with durations.",
-        "replay": "Show the status at a past point in time.",
-        "usage": "Report resource usage by cluster, namespace or user.",
-        "what-if": "Simulate past pods with another policy, capacity or load.",
-        "trace": "Send traces of pods to OpenTelemetry.",
-    },
-    "Operate": {
-        "cluster": "Cordon, uncordon or remove a cluster.",
-        "release": "Finish the deletion of a pod whose target is unreachable.",
-    },
-    "Audit": {
-        "verify": "Check the event log's integrity and recompute every decision.",
-        "export": "Copy the event log to a folder.",
-        "erase": "Erase all past events from the event log.",
+    "Other commands": {
+        "version": "Print the versions of the client, scheduler and agents.",
+        "completion": "Print the completion script for a shell.",
+        "help": "Print the help of a command.",
     },
 }
 _COMMANDS: Final = {name: each for group in _GROUPS.values() for name, each in group.items()}
 
-_EPILOG: Final = """\b
+_EXAMPLES: Final = """\b
 Examples:
-  mcs demo                       try mcs without a cluster or a NATS server
-  mcs install kind-c1 kind-c2    install mcs in two contexts of your kubeconfig
-  mcs status                     show the clusters and their pods
-  mcs why default/step-3         explain the placement of a pod
-  mcs check                      find out why something does not work
+  mcs get pods -n ml                   Where does my pod run?
+  mcs why job/train -n ml              Why is this Job Pending?
+  mcs get clusters                     How many GPUs are free, and where?
+  mcs get pods --node n1 --at 10m      What ran on a node 10 minutes ago?
+  mcs usage --since 7d                 Which team used the most GPU hours?
+  mcs demo                             Try mcs without a cluster."""
+
+_EPILOG: Final = """\b
+Run `mcs help COMMAND` for the options of a command. Most options also have
+an environment variable, such as MCS_NATS_DIR for --nats-dir.
 
 \b
-You can also set options with environment variables, such as MCS_NATS_DIR for --nats-dir.
-Exit codes: 0 success, 1 a cluster rejected a request, 2 invalid usage, 3 NATS is unavailable,
-  4 event log missing or incomplete, 5 no such pod, cluster or point in time, 130 interrupted.
-  For other exit codes, see the help of `streams apply`, `verify`, `check` and `ask`."""
+Exit codes: 0 success, 1 a cluster rejected a request, 2 invalid usage,
+  3 NATS is unavailable, 4 event log missing or incomplete,
+  5 no such pod, cluster or point in time, 130 interrupted. For other exit
+  codes, see the help of `streams apply`, `verify`, `check` and `ask`."""
 
+_HOW_TO_START: Final = """
+To get started:
+  mcs demo                  try mcs without a cluster
+  mcs install CONTEXT...    install mcs in clusters of your kubeconfig
 
-class _UnknownName(click.ClickException):
-    """The error for a pod or cluster name that is not in the log."""
+To read an existing event log, add one of these options:
+  --nats-dir FOLDER    NATS credentials from your administrator
+  --log FOLDER         a folder that `mcs export` wrote
+  --demo-dir DIR       the folder of `mcs demo`, which is mcs-demo by default
 
-    exit_code = 5
+If mcs runs in your cluster, these commands need only your kubeconfig:
+  kubectl mcs get pods
+  kubectl mcs why POD
+  kubectl mcs ask -f FILE"""
 
 
 class LazyCommandGroup(click.Group):
@@ -136,6 +163,10 @@ class LazyCommandGroup(click.Group):
         ]
         return commands or super().shell_complete(ctx, incomplete)
 
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Parse the arguments, including the forms that only kubectl would otherwise accept."""
+        return super().parse_args(ctx, normalize_arguments(ctx, args))
+
     def invoke(self, ctx: click.Context) -> Any:
         """Run the command, and treat a closed pipe (`mcs log | head`) as success."""
         try:
@@ -146,8 +177,6 @@ class LazyCommandGroup(click.Group):
             # again, so first redirect standard output to /dev/null.
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
             return 0
-        except NotInLog as error:
-            raise _UnknownName(replace_control_characters(str(error))) from error
 
     def format_commands(
         self,
@@ -162,7 +191,11 @@ class LazyCommandGroup(click.Group):
                 formatter.write_dl(rows)
 
 
-@click.command(cls=LazyCommandGroup, context_settings=CONTEXT, epilog=_EPILOG)
+@click.command(
+    cls=LazyCommandGroup,
+    context_settings=CONTEXT,
+    epilog=use_program_name(f"{_EXAMPLES}\n\n{_EPILOG}"),
+)
 @click.version_option(mcs.__version__, prog_name="mcs")
 def mcs_group() -> None:
     """Multi-cluster scheduler for Kubernetes.
@@ -177,7 +210,7 @@ def mcs_group() -> None:
 
 def main(arguments: list[str] | None = None) -> None:
     """Run a command line, and turn expected errors into a message and an exit code."""
-    program = "kubectl mcs" if Path(sys.argv[0]).name == "kubectl-mcs" else "mcs"
+    print_log_records_as_warnings()
     for stream in (sys.stdout, sys.stderr):
         # Replace characters that the terminal's encoding does not support, instead of failing.
         if isinstance(stream, io.TextIOWrapper):
@@ -186,13 +219,19 @@ def main(arguments: list[str] | None = None) -> None:
         # With standalone_mode=False, click returns the exit code instead of exiting.
         code = mcs_group.main(
             args=arguments,
-            prog_name=program,
+            prog_name=get_program_name(),
             complete_var=COMPLETION_VARIABLE,
             standalone_mode=False,
         )
         sys.exit(code)
-    except click.ClickException as error:
+    except click.exceptions.NoArgsIsHelpError as error:
         error.show()
+        sys.exit(error.exit_code)
+    except click.UsageError as error:
+        print_error(describe_usage_error(error))
+        sys.exit(error.exit_code)
+    except click.ClickException as error:
+        print_error(error.format_message())
         sys.exit(error.exit_code)
     except (click.Abort, KeyboardInterrupt):
         sys.exit(130)
@@ -231,15 +270,14 @@ def get_exit_code(error: McsError) -> int:
             return 3
         case LogLost() | LogError():
             return 4
-        case NoSuchMoment():
+        case NoSuchMoment() | NotInLog():
             return 5
         case _:
             return 1
 
 
 def _exit_with(error: McsError) -> None:
-    click.secho("mcs: ", err=True, fg="red", bold=True, nl=False)
-    click.echo(replace_control_characters(str(error)), err=True)
+    print_error(f"{error}\n{_HOW_TO_START}" if isinstance(error, NotInstalled) else str(error))
     sys.exit(get_exit_code(error))
 
 

@@ -117,9 +117,13 @@ class World:
             )
         )
 
-    def join(self, cluster, *nodes, roles=("source", "target"), id="", uid="", proxies=()):
+    def join(
+        self, cluster, *nodes, roles=("source", "target"), id="", uid="", proxies=(), **fields
+    ):
         """Join a cluster, with full resyncs of these nodes and proxies."""
-        event = ClusterJoined(id=id or f"join-{cluster}", uid=uid or f"uid-{cluster}", roles=roles)
+        event = ClusterJoined(
+            id=id or f"join-{cluster}", uid=uid or f"uid-{cluster}", roles=roles, **fields
+        )
         data = codec.encode(
             ObservationFrame(cluster=cluster, channel=subjects.CLUSTER, events=(event,))
         )
@@ -217,8 +221,13 @@ class World:
             state.observe(*self.observations[state.observed.sequence])
         return state
 
-    def _append(self, events):
-        term = max(1, self.state.term)
+    def take_over(self, version):
+        """Let a scheduler of this version begin the next term."""
+        term = self.state.term + 1
+        self._append((SchedulerClaimed(term=term, id=f"claim-{term}", version=version),), term)
+
+    def _append(self, events, term=0):
+        term = term or max(1, self.state.term)
         cycle = build_cycle_frames(self.state, term, tuple(events))
         for index, (frame, (subject, data)) in enumerate(
             zip(cycle.frames, cycle.messages, strict=True)

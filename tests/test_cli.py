@@ -17,25 +17,12 @@ from mcs.errors import BadSettings, LogLost, NotFound, Unavailable
 from mcs.names import Keys
 from mcs.testing.nats_server import embedded_server, free_port
 from tests.log_builder import World, node, proxy
+from tests.support import command_line
 
 HEAVY = {"nats", "aiohttp", "kubernetes_asyncio", "cryptography", "prometheus_client", "rich"}
 
 
-@pytest.fixture
-def run(capsys):
-    """Return a function that runs a command line and returns its exit code, stdout and stderr."""
-
-    def call(*arguments):
-        try:
-            cli.main([*arguments])
-        except SystemExit as end:
-            code = end.code
-        else:
-            code = 0
-        captured = capsys.readouterr()
-        return code or 0, captured.out, captured.err
-
-    return call
+run, default_address = command_line.run, command_line.default_address
 
 
 @pytest.fixture(scope="module")
@@ -178,9 +165,9 @@ def test_each_kind_of_error_has_its_exit_code(error, code):
 @pytest.mark.parametrize(
     ("arguments", "code", "remedy"),
     [
-        (["nothing"], 2, "No such command"),
+        (["nothing"], 2, "mcs --help"),
         (["log", "--since", "soon"], 2, "10m"),
-        (["log", "--pod", "step-3"], 2, "default/step-3"),
+        (["log", "--pod", "a/b/c"], 2, "default/step-3"),
         (["why", "a/b/c"], 2, "NAMESPACE/NAME"),
         (["replay", "--at", "then"], 2, "dec:45"),
         (["replay", "--follow", "--speed", "0"], 2, "--speed"),
@@ -195,7 +182,7 @@ def test_each_kind_of_error_has_its_exit_code(error, code):
             2,
             "--demo-dir and --log cannot be combined",
         ),
-        (["release", "c1/step-3"], 2, "CLUSTER/NAMESPACE/NAME"),
+        (["release", "c1//step-3"], 2, "CLUSTER/NAMESPACE/NAME"),
         (["cluster", "remove", "c1"], 2, "--confirm-dead"),
         (["agent"], 2, "--cluster"),
         (["agent", "--cluster", "C_1"], 2, "lower-case"),
@@ -222,6 +209,8 @@ def test_the_error_for_an_unreachable_server_has_its_url_and_a_remedy(run):
     assert code == 3
     assert url in errors
     assert "check that the server is running" in errors
+    assert errors.startswith("mcs: cannot connect")
+    assert errors.count("\n") == 1
 
 
 @pytest.mark.live
@@ -282,14 +271,13 @@ def test_the_log_can_be_filtered_by_pod_cluster_or_time(run, served):
     _, whole, _ = run("log", "--nats", served)
     _, pod, _ = run("log", "--nats", served, "--pod", "default/pod-u1")
     _, c2, _ = run("log", "--nats", served, "--cluster", "c2")
-    _, later, _ = run("log", "--nats", served, "--since", "2100-01-01")
+    _, later, said = run("log", "--nats", served, "--since", "2100-01-01")
     _, everything, _ = run("log", "--nats", served, "--all")
 
     assert "proxy default/pod-u2 requests" in whole
     assert [("pod-u1" in line) for line in pod.splitlines()] == [True, True]
     assert "joined" in c2
     assert "pod-u1" not in c2
-    _, _, said = run("log", "--nats", served, "--cluster", "c9")
     assert later == ""
     assert "no matching events" in said
     assert "heartbeat: " in everything
@@ -398,6 +386,10 @@ def test_commands_exit_with_code_5_and_suggest_known_names_for_an_unknown_pod_or
         (("why", "default/pod-u2", "--at", "obs:10"), "up to obs:10; the log has no elected pods"),
         (("why", "default/pod-u1", "--cluster", "c2"), "from cluster c2"),
         (("cluster", "cordon", "c9"), "c1, c2"),
+        (("log", "--cluster", "c9"), "no cluster c9"),
+        (("usage", "--cluster", "c9"), "no cluster c9"),
+        (("log", "--pod", "default/pod-u3"), "default/pod-u2"),
+        (("release", "pod-u3"), "default/pod-u2"),
         (("release", "c1/default/nothing"), "no pod is being deleted"),
     ):
         code, _, errors = run(*arguments, "--nats", served)

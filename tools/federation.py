@@ -235,8 +235,16 @@ class Federation(ManagedResource):
         return await connect(self.nats.url, credentials=self.members.credentials, name=name)
 
     async def events(self, *arguments: str) -> list[dict[str, Any]]:
-        """Return the events that `mcs log --json` prints with these additional arguments."""
-        text = await self.mcs("log", "--json", *arguments)
+        """Return the events that `mcs log --json` prints with these additional arguments.
+
+        The list is empty for a pod that has not reached the log yet.
+        """
+        try:
+            text = await self.mcs("log", "--json", *arguments)
+        except RuntimeError as error:
+            if "there is no elected pod" not in str(error):
+                raise
+            return []
         return [json.loads(line) for line in text.splitlines() if line.startswith("{")]
 
     async def wait(self, what: str, condition: Callable[[], Any], timeout_s: float = 60.0) -> Any:

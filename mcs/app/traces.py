@@ -23,7 +23,7 @@ _MAX_RETRY_S: Final = 30.0
 
 
 async def send_traces(
-    history: History, *, pod: str = "", since: str = "", follow: bool = False
+    history: History, *, pod: str = "", namespace: str = "", since: str = "", follow: bool = False
 ) -> int:
     """Send trace spans of pods from the log to OpenTelemetry, and return how many were sent.
 
@@ -36,7 +36,8 @@ async def send_traces(
     """
     sent = 0
     with closing(_create_sender()) as sender:
-        async with aclosing(history.spans(pod=pod, since=since, follow=follow)) as batches:
+        batches = history.spans(pod=pod, namespace=namespace, since=since, follow=follow)
+        async with aclosing(batches):
             async for spans in batches:
                 await send_span_batch(sender, spans, keep_trying=follow)
                 sent += len(spans)

@@ -9,11 +9,11 @@ import click
 
 from mcs.commands.cli_support.options import (
     format_help_epilog,
-    json_option,
     nats_options,
     option_with_env_var,
     pop_log_source,
 )
+from mcs.commands.cli_support.output_formats import DATA_FORMATS, output_option
 
 EXIT_CHECK_FAILED: Final = 9
 
@@ -22,7 +22,7 @@ EXIT_CHECK_FAILED: Final = 9
     epilog=format_help_epilog(
         ("mcs check", "check NATS, the event log and all clusters in your kubeconfig"),
         ("mcs check --context kind-c1", "check NATS, the event log and only this cluster"),
-        ("mcs check --json | jq '.[] | select(.level != \"ok\")'", ""),
+        ("mcs check -o json | jq '.[] | select(.level != \"ok\")'", ""),
         notes="The exit code is 9 if a check fails. Warnings do not affect the exit code.",
     )
 )
@@ -37,13 +37,13 @@ EXIT_CHECK_FAILED: Final = 9
 @option_with_env_var(
     "--namespace NAME", default="mcs-system", help="Namespace in which mcs is installed."
 )
-@json_option
-def check(*, as_json: bool, **options: Any) -> None:
+@output_option()
+def check(*, output: str, **options: Any) -> None:
     """Diagnose an installation, and print the command that fixes each problem.
 
     This command changes nothing. It creates test pods only as dry runs.
     """
-    from mcs.commands.cli_support.output import SanitizingConsole, echo_json
+    from mcs.commands.cli_support.output import create_console, echo_data
     from mcs.install.checks.check import CheckSeverity
     from mcs.install.checks.report import check_results_to_json, format_check_report
     from mcs.install.diagnosis import run_all_checks as run_checks
@@ -53,10 +53,10 @@ def check(*, as_json: bool, **options: Any) -> None:
     # passed to the checks.
     source = pop_log_source(options)
     results = asyncio.run(run_checks(source, **options))
-    if as_json:
-        echo_json(check_results_to_json(results))
+    if output in DATA_FORMATS:
+        echo_data(check_results_to_json(results), output)
     else:
-        console = SanitizingConsole(highlight=False)
+        console = create_console()
         for line in format_check_report(results):
             # Do not break long lines, because users copy the suggested commands.
             console.print(to_rich_text(line), soft_wrap=True)

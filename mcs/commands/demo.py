@@ -38,13 +38,16 @@ def demo(*, dir: str, fresh: bool, speed: float, plain: bool) -> None:
     """
     from rich.console import Console
 
+    from mcs.commands.cli_support.output import create_console
     from mcs.demo.run import DemoSettings, run_demo
 
     program = find_program(sys.argv[0])
     settings = DemoSettings(
         folder=Path(dir), fresh=fresh, speed=speed, plain=plain, program=program
     )
-    results = run_demo(settings, Console(highlight=False))
+    # The live view needs a console that crops its panels to the size of the terminal.
+    console = Console(highlight=False) if sys.stdout.isatty() else create_console()
+    results = run_demo(settings, console)
     if not all(each.succeeded for each in results):
         log_command = f"{program} log --demo-dir {shlex.quote(dir)}"
         raise click.ClickException(f"not every pod succeeded: see `{log_command}`")

@@ -9,6 +9,7 @@ from mcs.commands.cli_support.options import (
     is_on_command_line,
     option_with_env_var,
 )
+from mcs.commands.cli_support.output_formats import DATA_FORMATS, output_option
 from mcs.commands.cli_support.workloads import load_option, load_workload, scheduling_options
 
 
@@ -92,7 +93,7 @@ from mcs.commands.cli_support.workloads import load_option, load_workload, sched
 @option_with_env_var(
     "--seed N", type=click.IntRange(0), default=0, help="Seed for all random choices."
 )
-@option_with_env_var("--json", "as_json", is_flag=True, help="Print JSON instead of tables.")
+@output_option()
 def estimate(
     *,
     workload: tuple[str, ...],
@@ -110,7 +111,7 @@ def estimate(
     after_s: int,
     trials: int,
     seed: int,
-    as_json: bool,
+    output: str,
 ) -> None:
     """Simulate a workload on a federation and on separate clusters.
 
@@ -120,7 +121,7 @@ def estimate(
     WORKLOAD is either a synthetic model (steady, bursts, diurnal or heavy-tail) or a trace, which
     consists of CSV files that list nodes and pods.
     """
-    from mcs.commands.cli_support.output import SanitizingConsole, echo_json
+    from mcs.commands.cli_support.output import create_console, echo_data
     from mcs.commands.cli_support.progress import QueryProgressDisplay
     from mcs.events.decisions import DEFAULT_POLICY
     from mcs.planning.estimate.autoscaler import AutoscalerSettings, parse_simulated_pools
@@ -155,7 +156,7 @@ def estimate(
             reserve_after_s=reserve_after_s,
             progress=lambda *step: display(QueryProgress(*step)),
         )
-    if as_json:
-        echo_json(compared)
+    if output in DATA_FORMATS:
+        echo_data(compared, output)
     else:
-        SanitizingConsole(highlight=False).print(render_estimate_report(simulated, compared))
+        create_console().print(render_estimate_report(simulated, compared))

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from mcs.commands.cli_support.messages import print_warning
 from mcs.commands.cli_support.options import (
     format_help_epilog,
     option_with_env_var,
@@ -71,9 +72,8 @@ def _export_tables(source: LogSource, folder: Path) -> None:
     with QueryProgressDisplay(delay_s=0.0) as progress:
         tables = asyncio.run(export_tables(source, folder, progress))
     if tables.skipped:
-        click.echo(
+        print_warning(
             f"this version of mcs cannot read {tables.skipped} of the events, so it skipped them: "
-            "upgrade mcs, or see `mcs log`",
-            err=True,
+            "upgrade mcs, or see `mcs log`"
         )
     click.echo(f"{folder}: {tables.events:,} events from {tables.messages:,} messages")

@@ -2,47 +2,62 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
 from mcs.commands.cli_support import name_completion
 from mcs.commands.cli_support.name_completion import source_option
+from mcs.commands.cli_support.namespaces import namespace_option
 from mcs.commands.cli_support.options import (
     at_option,
     format_help_epilog,
-    json_option,
     pop_log_source,
     reading_options,
 )
+from mcs.commands.cli_support.output_formats import DATA_FORMATS, output_option
+from mcs.commands.cli_support.pod_selection import parse_pod
+
+if TYPE_CHECKING:
+    from mcs.query.history import History
+    from mcs.query.pods.pod_history import PodHistory
 
 
 @click.command(
     epilog=format_help_epilog(
-        ("mcs history default/step-3", ""),
-        ("mcs history default/step-3 --json | jq '.[].stages_s'", "seconds by stage"),
+        ("mcs history step-3 -n default", ""),
+        ("mcs history default/step-3 -o json | jq '.[].stages_s'", "seconds by stage"),
     )
 )
-@reading_options
+@namespace_option()
 @source_option
 @at_option
-@json_option
-@click.argument("pod", metavar="NS/NAME", shell_complete=name_completion.pods)
-def history(*, pod: str, cluster: str, at: str, as_json: bool, **options: Any) -> None:
+@output_option()
+@reading_options
+@click.argument("pod", metavar="POD", nargs=-1, required=True, shell_complete=name_completion.pods)
+def history(
+    *, pod: tuple[str, ...], namespace: str, cluster: str, at: str, output: str, **options: Any
+) -> None:
     """Show all events of a pod with the time between them, and the duration of each stage.
 
-    If several pods have used the same name, each pod is shown separately.
+    POD is NAME, pod/NAME or NAMESPACE/NAME. If several pods have used the same name, each pod is
+    shown separately.
     """
-    from mcs.commands.cli_support.output import create_wide_console, echo_json
+    from mcs.commands.cli_support.output import create_console, echo_data
     from mcs.commands.cli_support.queries import run_query, validate_point_in_time_options
-    from mcs.query.events import parse_namespaced_pod_name
     from mcs.query.pods.history_table import format_pod_histories, history_to_json
 
-    source = pop_log_source(options)
-    parse_namespaced_pod_name(pod)
+    source, argument = pop_log_source(options), parse_pod(pod, namespace)
     validate_point_in_time_options(at)
-    pods = run_query(source, lambda log: log.pod_history(pod, cluster=cluster, at=at))
-    if as_json:
-        echo_json([history_to_json(each) for each in pods])
+
+    async def read(log: History) -> list[PodHistory]:
+        key, *other_meanings = argument.pods
+        if other_meanings:
+            key = await log.find_pod(argument, cluster=cluster, at=at)
+        return await log.pod_history(str(key), cluster=cluster, at=at)
+
+    pods = run_query(source, read)
+    if output in DATA_FORMATS:
+        echo_data([history_to_json(each) for each in pods], output)
     else:
-        create_wide_console().print(format_pod_histories(pods))
+        create_console().print(format_pod_histories(pods))

@@ -2,109 +2,147 @@
 
 from __future__ import annotations
 
-import sys
 import time
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from typing import TYPE_CHECKING, Any
 
 import click
 
 from mcs.commands.cli_support import name_completion
+from mcs.commands.cli_support.messages import print_note
 from mcs.commands.cli_support.options import (
     SINCE_HELP,
     format_help_epilog,
+    is_on_command_line,
     option_with_env_var,
     pop_log_source,
     reading_options,
+)
+from mcs.commands.cli_support.output_formats import DATA_FORMATS, output_option
+from mcs.commands.cli_support.pod_selection import (
+    find_selected_pod,
+    parse_pod_filter,
+    pod_filter_options,
 )
 from mcs.durations import DAY_NS
 
 if TYPE_CHECKING:
     from mcs.query.events import LogEntry
+    from mcs.query.history import History
 
 
 @click.command(
     epilog=format_help_epilog(
-        ("mcs log --follow", ""),
-        ("mcs log --pod default/step-3", "the events of one pod"),
+        ("mcs log --tail 20 --follow", "the newest events, and then new ones"),
+        ("mcs log step-3 -n default", "the events of one pod"),
         ("mcs log --cluster c2 --since 10m", "the last ten minutes of one cluster"),
-        ("mcs log --json | jq .event", "complete events"),
-        ("mcs log --cloudevents --follow", "stream CloudEvents to other tools"),
+        ("mcs log -o json | jq .event", "complete events"),
+        ("mcs log -o cloudevents --follow", "stream CloudEvents to other tools"),
     )
 )
-@reading_options
-@option_with_env_var("--follow", "-f", is_flag=True, help="Keep printing new events.")
+@pod_filter_options
 @option_with_env_var(
     "--cluster NAME",
     help="Print only the events of this cluster.",
     shell_complete=name_completion.clusters,
 )
-@option_with_env_var(
-    "--pod NS/NAME",
-    help="Print only the events of this elected pod.",
-    shell_complete=name_completion.pods,
-)
 @option_with_env_var("--since TIME", help=SINCE_HELP)
 @option_with_env_var(
-    "--all", "everything", is_flag=True, help="Include heartbeats and other routine events."
+    "--until MOMENT",
+    "--at",
+    envvar=None,
+    help="End time, in the same format as --since, or a position such as dec:45. Default: now.",
 )
 @option_with_env_var(
-    "--json", "as_json", is_flag=True, help="Print one complete JSON object for each event."
+    "--tail N",
+    type=click.IntRange(-1),
+    default=-1,
+    help="Number of the newest events to print. -1 prints all events.",
 )
 @option_with_env_var(
-    "--cloudevents", is_flag=True, help="Print each event as a CloudEvent 1.0 in JSON."
+    "--follow", "-f", "--watch", "-w", is_flag=True, help="Keep printing new events."
 )
-def log(*, follow: bool, cluster: str, pod: str, since: str, **options: Any) -> None:
+@option_with_env_var(
+    "--all",
+    "everything",
+    is_flag=True,
+    help="Include heartbeats and other routine events. JSON and YAML always include them.",
+)
+@output_option("text", *DATA_FORMATS, "cloudevents")
+@option_with_env_var("--cloudevents", is_flag=True, help="Same as -o cloudevents.")
+@reading_options
+def log(
+    *, cluster: str, since: str, until: str, tail: int, follow: bool, output: str, **options: Any
+) -> None:
     """Print the event log, starting with the oldest event.
 
-    The columns are the time (UTC), the stream (obs for observations, dec for decisions), the
-    sequence number, the cluster (source → target for decisions) and the event.
-    """
-    from mcs.commands.cli_support.queries import run_query, validate_event_filter_options
+    To print only the events of one elected pod, give POD as NAME, pod/NAME or NAMESPACE/NAME.
 
-    source = pop_log_source(options)
-    validate_event_filter_options(pod=pod, since=since)
-    shown, hidden = run_query(
-        source,
-        lambda history: print_events(
-            history.events(cluster=cluster, pod=pod, since=since, follow=follow), **options
-        ),
-    )
-    if not shown and not hidden:
-        click.secho("no matching events", dim=True, err=True)
-    if hidden and sys.stdout.isatty():
-        click.secho(f"{hidden} routine events hidden (--all)", dim=True, err=True)
+    The columns are the time (UTC), the stream (obs for observations, dec for decisions), the
+    sequence number, the cluster (source → target for decisions) and the event. The other output
+    formats print each complete event as a line of JSON, a YAML document or a CloudEvent 1.0.
+    """
+    from mcs.commands.cli_support import queries
+    from mcs.commands.cli_support.progress import QueryProgressDisplay
+    from mcs.query.get.not_found import require_cluster
+
+    source, (argument, namespace) = pop_log_source(options), parse_pod_filter(options)
+    queries.validate_time_options(since)
+    queries.validate_point_in_time_options(until)
+    routine = options["everything"] or output in DATA_FORMATS
+    # Together with `--json`, this flag prints CloudEvents that include the routine events.
+    if options["cloudevents"] and not is_on_command_line("output"):
+        output = "cloudevents"
+    progress = QueryProgressDisplay()
+
+    async def run(history: History) -> int:
+        entries = history.events(
+            cluster=cluster,
+            namespace=namespace,
+            pod=await find_selected_pod(history, argument, follow=follow),
+            since=since,
+            until=until,
+            tail=None if tail < 0 else tail,
+            routine=routine,
+            follow=follow,
+        )
+        count = await print_events(entries, output, before_output=progress.close)
+        if cluster and not count:
+            require_cluster(await history.at(), cluster)
+        return count
+
+    if not queries.run_query(source, run, progress=progress):
+        print_note("no matching events" + ("" if routine else "; --all includes routine events"))
 
 
 async def print_events(
     entries: AsyncGenerator[LogEntry, None],
+    output: str = "text",
     *,
-    everything: bool = False,
-    as_json: bool = False,
-    cloudevents: bool = False,
-) -> tuple[int, int]:
-    """Print events as they arrive, and return how many were shown and how many were hidden."""
-    from mcs.commands.cli_support.output import SanitizingConsole, echo_json
+    before_output: Callable[[], None] = lambda: None,
+) -> int:
+    """Print events as they arrive, and return their number.
+
+    `before_output` is called before each event is printed, so that it can end a progress bar.
+    """
+    from mcs.commands.cli_support.output import SanitizingConsole, echo_data, echo_json
     from mcs.text import log_lines
     from mcs.text.rich_text import to_rich_text
 
-    console = SanitizingConsole(highlight=False, soft_wrap=not sys.stdout.isatty())
-    shown = hidden = 0
+    console, count = SanitizingConsole(highlight=False), 0
     async with aclosing(entries):
         async for entry in entries:
-            if entry.line.quiet and not (everything or as_json):
-                hidden += 1
-                continue
-            shown += 1
-            if cloudevents:
+            before_output()
+            count += 1
+            if output == "cloudevents":
                 if entry.event is not None:
                     echo_json(entry.to_cloud_event())
-            elif as_json:
-                echo_json(log_lines.encode_log_line(entry.line))
+            elif output in DATA_FORMATS:
+                echo_data(log_lines.encode_log_line(entry.line), output, stream=True)
             else:
                 is_old = time.time_ns() - entry.time_ns > DAY_NS
-                console.print(
-                    to_rich_text(log_lines.format_log_line(entry.line, date=is_old)), soft_wrap=True
-                )
-    return shown, hidden
+                line = log_lines.format_log_line(entry.line, date=is_old)
+                # A line is never wrapped, because each line is one event.
+                console.print(to_rich_text(line), soft_wrap=True)
+    return count

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import datetime as dt
+from typing import Final
 
 import click
 
 from mcs.commands.cli_support.install_options import nats_dir_option
+from mcs.commands.cli_support.messages import print_warning
 from mcs.commands.cli_support.nats_members import (
     build_nats_members,
     open_existing_credentials_folder,
@@ -20,7 +22,10 @@ from mcs.commands.cli_support.options import (
     format_help_epilog,
     option_with_env_var,
 )
+from mcs.commands.cli_support.output_formats import DATA_FORMATS, output_option
 from mcs.deployment.nats_server import list_initial_members
+
+_EXPIRY_WARNING: Final = dt.timedelta(days=30)
 
 _member_options = combine_options(
     nats_dir_option,
@@ -111,14 +116,26 @@ def renew(*, nats_dir: str) -> None:
     update_credentials_folder(open_existing_credentials_folder(nats_dir))
 
 
-@nats.command(name="list")
+@nats.command(name="list", epilog=format_help_epilog(("mcs nats list", "")))
 @nats_dir_option
-def list_members(*, nats_dir: str) -> None:
+@output_option()
+def list_members(*, nats_dir: str, output: str) -> None:
     """List all members, with the dates on which their certificates expire."""
-    folder = open_existing_credentials_folder(nats_dir)
-    for member, certificate in folder.list_members().items():
-        end = certificate.not_valid_after_utc
-        colour = None if end - utc_now() > dt.timedelta(days=30) else "red"
-        click.echo(
-            f"{member.role:<10} {member.name:<20} " + click.style(f"{end:%Y-%m-%d}", fg=colour)
+    from mcs.commands.cli_support.output import echo_columns, echo_data
+
+    members = open_existing_credentials_folder(nats_dir).list_members()
+    rows = [(each.role, each.name, members[each].not_valid_after_utc) for each in members]
+    if output in DATA_FORMATS:
+        echo_data(
+            [{"role": role, "name": name, "expires": end} for role, name, end in rows], output
+        )
+    else:
+        cells = ((role, name, f"{end:%Y-%m-%d}") for role, name, end in rows)
+        echo_columns([("ROLE", "NAME", "EXPIRES"), *cells])
+    if expiring := [
+        f"{role} {name}" for role, name, end in rows if end <= utc_now() + _EXPIRY_WARNING
+    ]:
+        print_warning(
+            f"certificates have expired or expire within {_EXPIRY_WARNING.days} days "
+            f"({', '.join(expiring)}): run `mcs nats renew`"
         )

@@ -9,8 +9,14 @@ import click
 import msgspec
 from prometheus_client import CollectorRegistry
 
-from mcs.app.log_source import LogSource, register_certificate_metric, wait_for_log
+from mcs.app.log_source import (
+    LogSource,
+    register_certificate_metric,
+    require_installation,
+    wait_for_log,
+)
 from mcs.app.process import ProcessSettings, run_process, serve_metrics
+from mcs.commands.cli_support.messages import print_warning
 from mcs.commands.cli_support.options import (
     format_help_epilog,
     option_with_env_var,
@@ -59,6 +65,7 @@ async def _serve(source: LogSource, listen: str, process: ProcessSettings) -> No
             async with contextlib.AsyncExitStack() as connection:
                 await wait_for_log(connection, source, "mcs ui")
             unready_reason = ""
+        require_installation(source)
         await backend.run_web_ui(source, listen, on_started=_print_address, on_error=_print_error)
 
 
@@ -67,4 +74,4 @@ def _print_address(url: str) -> None:
 
 
 def _print_error(error: Exception) -> None:
-    click.echo(f"{error}; trying again", err=True)
+    print_warning(f"{error}; trying again")

@@ -9,11 +9,11 @@ import click
 
 from mcs.commands.cli_support.options import (
     format_help_epilog,
-    json_option,
     option_with_env_var,
     pop_log_source,
     reading_options,
 )
+from mcs.commands.cli_support.output_formats import DATA_FORMATS, output_option
 
 EXIT_INCOMPLETE: Final = 4
 """The exit code for a log with missing messages, such as an interrupted export."""
@@ -35,14 +35,14 @@ EXIT_INCOMPLETE: Final = 4
     help="Check that the event log contains this checkpoint from `mcs status -o wide` or "
     "`mcs export`.",
 )
-@json_option
-def verify(*, expect: str, as_json: bool, **options: Any) -> None:
+@output_option()
+def verify(*, expect: str, output: str, **options: Any) -> None:
     """Check that the event log is complete and unchanged, and recompute every decision.
 
     For the first difference, the command prints the expected frame, the actual frame and the
     preceding events.
     """
-    from mcs.commands.cli_support.output import SanitizingConsole, echo_json
+    from mcs.commands.cli_support.output import create_console, echo_data
     from mcs.commands.cli_support.progress import QueryProgressDisplay
     from mcs.commands.cli_support.queries import run_query
     from mcs.events.checkpoints import Checkpoint
@@ -64,15 +64,14 @@ def verify(*, expect: str, as_json: bool, **options: Any) -> None:
     # missing messages has already been printed.
     if not result.is_complete and not findings.differences:
         sys.exit(EXIT_INCOMPLETE)
-    if as_json:
-        echo_json(
-            build_verification_report(
-                findings, events, seconds=result.seconds, exported=result.is_export
-            )
+    if output in DATA_FORMATS:
+        report = build_verification_report(
+            findings, events, seconds=result.seconds, exported=result.is_export
         )
+        echo_data(report, output)
     else:
         view = format_verification(
             findings, events, seconds=result.seconds, exported=result.is_export
         )
-        SanitizingConsole(highlight=False).print(view)
+        create_console().print(view)
     sys.exit(EXIT_CODES[get_verification_verdict(findings)])

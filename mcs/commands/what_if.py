@@ -11,11 +11,11 @@ from mcs.commands.cli_support.options import (
     SINCE_HELP,
     format_help_epilog,
     is_on_command_line,
-    json_option,
     option_with_env_var,
     pop_log_source,
     reading_options,
 )
+from mcs.commands.cli_support.output_formats import DATA_FORMATS, output_option
 from mcs.commands.cli_support.workloads import load_option, load_workload, scheduling_options
 
 
@@ -61,7 +61,7 @@ from mcs.commands.cli_support.workloads import load_option, load_workload, sched
     default=4,
     help="Number of clusters over which the nodes of a trace are distributed.",
 )
-@json_option
+@output_option()
 @reading_options
 def what_if(
     *,
@@ -75,7 +75,7 @@ def what_if(
     target_scheduler: str | None,
     reserve_after_s: int | None,
     clusters: int,
-    as_json: bool,
+    output: str,
     **options: Any,
 ) -> None:
     """Simulate the pods in the event log with another policy, capacity or load.
@@ -86,7 +86,7 @@ def what_if(
 
     To simulate a trace or a model instead of the event log, pass WORKLOAD as for `mcs estimate`.
     """
-    from mcs.commands.cli_support.output import SanitizingConsole, echo_json
+    from mcs.commands.cli_support.output import create_console, echo_data
     from mcs.commands.cli_support.progress import QueryProgressDisplay
     from mcs.commands.cli_support.queries import run_query, validate_point_in_time_options
     from mcs.planning.what_if.report import render_what_if_report
@@ -113,7 +113,7 @@ def what_if(
             validate_point_in_time_options(since, until)
             period = run_query(source, lambda history: history.record(since, until))
             answer = period.what_if(alternatives, progress)
-    if as_json:
-        echo_json(answer)
+    if output in DATA_FORMATS:
+        echo_data(answer, output)
     else:
-        SanitizingConsole(highlight=False).print(render_what_if_report(answer))
+        create_console().print(render_what_if_report(answer))

@@ -23,6 +23,8 @@ _mcs_completion mcs
 printf '%s\\n' "${COMPREPLY[@]}"
 """
 
+STATUS = "status\tShow the capacity of clusters and why pods are Pending."
+
 served = test_cli.served
 
 
@@ -41,7 +43,7 @@ def bash(*words, **variables):
 
 
 def test_bash_completes_commands_and_options():
-    assert bash("st") == ["streams", "status"]
+    assert bash("st") == ["status", "streams"]
     assert "--nats-dir" in bash("status", "--nats")
     assert bash("scheduler", "--log-format", "") == ["plain", "json"]
 
@@ -72,8 +74,7 @@ def test_an_unresponsive_nats_server_does_not_hang_shell_completion():
 def test_fish_completes_commands():
     script = "mcs completion fish | source; complete --do-complete 'mcs stat'"
 
-    # click's fish script cuts the summary at the first comma.
-    assert run_program("fish", "--no-config", "-c", script) == ["status\tShow clusters"]
+    assert run_program("fish", "--no-config", "-c", script) == [STATUS]
 
 
 @pytest.mark.needs("zsh")
@@ -90,4 +91,4 @@ def test_kubectl_runs_and_completes_the_plug_in():
     usage = run_program(kubectl, "mcs", "status", "--help")[0]
     commands = run_program(kubectl, "__complete", "mcs", "stat")
     assert usage == "Usage: kubectl mcs status [OPTIONS]"
-    assert commands == ["status\tShow clusters, waiting pods and stuck pods.", ":4"]
+    assert commands == [STATUS, ":4"]

@@ -281,7 +281,7 @@ def test_an_invalid_trace_is_rejected_with_file_and_line(estimate, tmp_path):
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        ([], "Missing argument"),
+        ([], "missing argument"),
         (["no-such"], "no-such: no such file or model (models: steady, bursts"),
         (["steady", "bursts"], "steady is a model and cannot be combined"),
         (["steady", "--policy", "no-such"], "no-such"),

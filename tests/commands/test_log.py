@@ -1,4 +1,4 @@
-"""`mcs log --cloudevents` conforms to CloudEvents 1.0 and prints new events as they arrive."""
+"""`mcs log` selects events, conforms to CloudEvents 1.0, and prints new events as they arrive."""
 
 import asyncio
 import json
@@ -71,7 +71,7 @@ async def test_new_decisions_are_printed_as_they_come(tmp_path, capsys):
         await create_or_validate_streams(connection)
         for _, subject, _, data in world.observations:
             await connection.append([(subject, data)])
-        task = asyncio.create_task(print_events(history.events(follow=True), cloudevents=True))
+        task = asyncio.create_task(print_events(history.events(follow=True), "cloudevents"))
 
         def read_output():
             nonlocal text
@@ -88,3 +88,44 @@ async def test_new_decisions_are_printed_as_they_come(tmp_path, capsys):
 
     (placed,) = [line for line in text.splitlines() if "pod.placed" in line]
     assert json.loads(placed)["subject"] == "c1/default/pod-u1"
+
+
+def test_tail_prints_the_newest_events_that_would_be_printed_without_it(printed):
+    events = printed("--cloudevents")
+
+    assert printed("--cloudevents", "--tail", "7") == events[-7:]
+    assert printed("-o", "cloudevents", "--tail", "-1") == events
+    assert printed("--json", "--tail", "0") == []
+
+
+def test_until_ends_the_output_at_a_position(printed):
+    events = printed("--json", "--until", "dec:5")
+
+    assert max(each["sequence"] for each in events if each["stream"] == "DECISIONS") == 5
+    assert printed("--json", "--at", "dec:5", "--tail", "1") == events[-1:]
+
+
+def test_json_together_with_cloudevents_prints_all_events_as_cloudevents(printed):
+    assert printed("--json", "--cloudevents") == printed("--cloudevents", "--all")
+
+
+@pytest.mark.live
+async def test_tail_prints_old_events_without_waiting_for_a_new_event(tmp_path):
+    world = World()
+    world.join("c1", node("n1"), proxies=[proxy("u1")])
+    world.proxies("c1", proxy("u2"))
+    *old, new = [(subject, data) for _, subject, _, data in world.observations]
+    async with embedded_server(tmp_path) as server, open_history(nats=server.url) as history:
+        connection = await connect(server.url)
+        await create_or_validate_streams(connection)
+        for message in old:
+            await connection.append([message])
+        entries = history.events(tail=1, routine=False, follow=True)
+
+        first = await anext(entries)
+        await connection.append([new])
+        second = await anext(entries)
+        await entries.aclose()
+        await connection.close()
+
+    assert [each.line.proxy.name for each in (first, second)] == ["pod-u1", "pod-u2"]

@@ -2,6 +2,7 @@
 
 import asyncio
 import datetime as dt
+import json
 import shutil
 
 import pytest
@@ -96,10 +97,10 @@ def test_mcs_nats_add_prints_how_to_update_the_server_manually_if_nats_is_unreac
         "tls://127.0.0.1:1"
     )
 
-    code, text, _ = run("nats", "add", "c3")
+    code, _, text = run("nats", "add", "c3")
 
     assert code == 0
-    assert "nats-server has not loaded this change yet" in text
+    assert "mcs: warning: nats-server has not loaded this change yet" in text
     assert f"kubectl apply -f {folder.server}/secret.json" in text
     assert f"--values {folder.server}/values.json" in text
 
@@ -108,8 +109,8 @@ def test_mcs_nats_add_prints_how_to_update_the_server_manually_if_nats_is_unreac
 def test_mcs_nats_remove_reports_a_name_that_is_not_a_member_of_the_federation(run, server):
     run("nats", "add", "ann", "--role", "operator")
 
-    assert "cluster c2: no such member\n" in run("nats", "remove", "c2")[1]
-    assert "cluster ann: no such member; use --role operator" in run("nats", "remove", "ann")[1]
+    assert "cluster c2: no such member; see `mcs nats list`\n" in run("nats", "remove", "c2")[2]
+    assert "cluster ann: no such member; use --role operator" in run("nats", "remove", "ann")[2]
 
 
 def test_list_shows_each_member_with_its_certificate_expiry(run, folder):
@@ -120,7 +121,10 @@ def test_list_shows_each_member_with_its_certificate_expiry(run, folder):
     end = dt.datetime.now(dt.UTC) + CERTIFICATE_LIFETIME
     [line] = [line for line in text.splitlines() if "c1" in line]
     assert line.split() == ["cluster", "c1", f"{end:%Y-%m-%d}"]
-    assert len(text.splitlines()) == 5
+    assert text.split()[:3] == ["ROLE", "NAME", "EXPIRES"]
+    assert len(text.splitlines()) == 1 + 5
+    member = json.loads(run("nats", "list", "-o", "json")[1])[text.splitlines().index(line) - 1]
+    assert (member["role"], member["name"], member["expires"][:10]) == tuple(line.split())
 
 
 @pytest.mark.live
@@ -205,14 +209,17 @@ def copied(run, folder, tmp_path):
 def test_mcs_nats_add_and_remove_report_success_only_after_nats_loads_the_new_member_list(
     run, folder, copied
 ):
-    added = run("nats", "add", "c3")[1]
-    again = run("nats", "add", "c3")[1]
+    def change(verb):
+        return "".join(run("nats", verb, "c3")[1:])
+
+    added = change("add")
+    again = change("add")
     shutil.copytree(folder.server, copied, dirs_exist_ok=True)
-    known = run("nats", "add", "c3")[1]
-    removed = run("nats", "remove", "c3")[1]
-    again_removed = run("nats", "remove", "c3")[1]
+    known = change("add")
+    removed = change("remove")
+    again_removed = change("remove")
     shutil.copytree(folder.server, copied, dirs_exist_ok=True)
-    unknown = run("nats", "remove", "c3")[1]
+    unknown = change("remove")
 
     for text in (added, again, removed, again_removed):
         assert "has loaded the current list" not in text

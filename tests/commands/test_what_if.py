@@ -4,6 +4,7 @@ import json
 from datetime import datetime
 from pathlib import Path
 
+import click
 import pytest
 
 from mcs import cli
@@ -38,7 +39,7 @@ def test_the_simulation_is_compared_with_the_recorded_log(what_if, log):
     assert "recorded" in text
     assert "pods run in the same cluster; waits differ by 0 on average" in text
     assert what_if("--log", log, "--since", "30d")[2] == (
-        "the log begins at 2023-11-14 22:13:20 UTC, "
+        "mcs: warning: the log begins at 2023-11-14 22:13:20 UTC, "
         "so the result does not cover the whole period since 30d\n"
     )
 
@@ -89,8 +90,10 @@ def test_without_any_cluster_every_pod_waits(what_if, trace, source):
 
 def test_a_report_with_many_columns_fits_in_80_columns(what_if, log, monkeypatch):
     monkeypatch.setenv("COLUMNS", "80")
+    monkeypatch.setenv("TTY_COMPATIBLE", "1")
     policies = ("binpack", "spread", "most-replicas", "prefer-home")
     _, text, _ = what_if("--log", log, "--without", "c1", *(f"--policy={p}" for p in policies))
+    assert max(map(len, click.unstyle(text).splitlines())) <= 80
     assert "…" not in text
     assert text.count("mean wait") == 2
     assert "Waits by job size" in text

@@ -6,6 +6,7 @@ Run it with `python -m tests.docs.capacity_planning`.
 import re
 import shlex
 
+from click import unstyle
 from click.testing import CliRunner
 
 from mcs.cli import mcs_group
@@ -21,10 +22,10 @@ def render_page():
 
 
 def run_example(arguments):
-    runner = CliRunner(env={"COLUMNS": "80"})
+    runner = CliRunner(env={"TTY_COMPATIBLE": "1", "COLUMNS": "80"})
     result = runner.invoke(mcs_group, shlex.split(arguments), catch_exceptions=False)
     assert result.exit_code == 0, result.output
-    lines = [line.rstrip() for line in result.stdout.splitlines()]
+    lines = [line.rstrip() for line in unstyle(result.stdout).splitlines()]
     printed = re.sub(r"\n{3,}", "\n\n", "\n".join(lines)).strip()
     return f"```console\n$ mcs {arguments}\n{printed}\n```"
 

@@ -13,10 +13,18 @@ from tests.docs.pages import PAGES, ROOT
 
 # These options have no environment variable, because a confirmation must be typed each time.
 WITHOUT_VARIABLE = {"help", "version", "confirm", "confirm_dead", "delete_pods", "dry_run"}
+# The options that follow kubectl's conventions have a variable only in some commands, because
+# `MCS_NAMESPACE`, `MCS_CLUSTER` and `MCS_OUTPUT` already had other meanings or values.
+LIKE_KUBECTL = {"namespace", "all_namespaces", "output", "sort_by", "as_user", "as_groups"}
 # These options were added after other commands had the same variables, which users may have set for
 # those commands.
 LATER = {
     "mcs status --since",
+    "mcs status --at",
+    "mcs status --cluster",
+    "mcs get --cluster",
+    "mcs log --until",
+    "mcs usage --cluster",
     "mcs estimate --pool",
     "mcs estimate --grow-after",
     "mcs estimate --reserve-after",
@@ -70,6 +78,7 @@ def test_every_option_is_an_environment_variable_too():
         for option in command.params
         if isinstance(option, click.Option)
         and option.name not in WITHOUT_VARIABLE
+        and (option.envvar or option.name not in LIKE_KUBECTL)
         and f"{' '.join(path)} {option.opts[0]}" not in LATER
         and option.envvar != "MCS_" + option.opts[0].strip("-").upper().replace("-", "_")
     ]

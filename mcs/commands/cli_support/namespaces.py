@@ -15,7 +15,6 @@ def namespace_option(
     # `MCS_NAMESPACE` names the namespace in which mcs is installed, so it must not apply here.
     return option_with_env_var(
         "--namespace NAME",
-        "-n",
         envvar=None,
         help=help_text,
         shell_complete=name_completion.create_name_completer(

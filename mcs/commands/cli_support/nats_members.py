@@ -16,6 +16,7 @@ from mcs.adapters.nats.credentials_folder import (
     CredentialsUpdateSummary,
     get_default_credentials_folder,
 )
+from mcs.commands.cli_support.messages import print_warning
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.errors import BadSettings, McsError, NotReady
 from mcs.kubernetes.kinds import CERTIFICATE
@@ -28,8 +29,8 @@ def remove_nats_members(nats_dir: str, role: str, names: Sequence[str]) -> None:
     for member in unwanted:
         if member not in members:
             roles = [other.role for other in members if other.name == member.name]
-            hint = f"; use --role {roles[0]}" if roles else ""
-            click.echo(f"{role} {member.name}: no such member{hint}")
+            hint = f"; use --role {roles[0]}" if roles else "; see `mcs nats list`"
+            print_warning(f"{role} {member.name}: no such member{hint}")
     update_credentials_folder(folder, remove=unwanted)
 
 
@@ -66,7 +67,7 @@ def _reload(folder: CredentialsFolder, change: CredentialsUpdateSummary) -> None
         )
         if folder.server_kube_context:
             raise NotReady(f"{text}\nRun `mcs nats renew` to try again.") from error
-        click.echo(f"{text}\n{format_nats_update_instructions(folder)}")
+        print_warning(f"{text}\n{format_nats_update_instructions(folder)}")
     else:
         click.echo(f"nats-server at {folder.url} has loaded the current list of members.")
 

@@ -8,6 +8,7 @@ from typing import Any, Final, TypeVar
 import click
 from click.shell_completion import CompletionItem
 
+from mcs.commands.cli_support.messages import use_program_name
 from mcs.commands.cli_support.option_types import DurationOptionType
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -35,6 +36,9 @@ _LOGIN_OPTIONS: Final = {
 
 They are hidden from `--help`, because a standard installation does not need them.
 """
+
+_SHORT_FLAGS: Final = {"--namespace": "-n", "--output": "-o"}
+"""The short forms that these options have in kubectl, and therefore in every command of mcs."""
 
 _PATHS: Final = {"FILE": "file", "FOLDER": "dir", "DIR": "dir"}
 _DURATION_EXAMPLES: Final = {"SECONDS": "5m", "HOURS": "7d"}
@@ -72,6 +76,8 @@ def option_with_env_var(name: str, *more: str, **settings: Any) -> Callable[[F],
         settings.setdefault("callback", _reject_empty_time)
     if settings.get("metavar") in _PATHS:
         settings.setdefault("shell_complete", _complete_path)
+    if name in _SHORT_FLAGS and _SHORT_FLAGS[name] not in more:
+        more = (_SHORT_FLAGS[name], *more)
     return click.option(name, *more, **settings)
 
 
@@ -153,10 +159,6 @@ at_option: Callable[[F], F] = option_with_env_var(
     "an observation (obs:678).",
 )
 
-json_option: Callable[[F], F] = option_with_env_var(
-    "--json", "as_json", is_flag=True, help="Print JSON."
-)
-
 by_option: Callable[[F], F] = option_with_env_var(
     "--by NAME",
     help="Name to record in the event log as the command's author. Default: your user name.",
@@ -236,6 +238,5 @@ def format_help_epilog(*examples: tuple[str, str], notes: str = "") -> str:
     """
     width = max((len(command) for command, meaning in examples if meaning), default=0) + 2
     lines = [f"  {command:<{width}}{meaning}".rstrip() for command, meaning in examples]
-    return "\n\n".join(
-        filter(None, ("\b\nExamples:\n" + "\n".join(lines), notes, ENVIRONMENT_NOTE))
-    )
+    paragraphs = ("\b\nExamples:\n" + "\n".join(lines), notes, ENVIRONMENT_NOTE)
+    return use_program_name("\n\n".join(filter(None, paragraphs)))

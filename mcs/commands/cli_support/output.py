@@ -13,7 +13,9 @@ import msgspec
 import yaml
 from rich.console import Console, ConsoleOptions, ConsoleRenderable, RenderableType, RenderHook
 from rich.segment import Segment
+from rich.text import Text
 
+from mcs.commands.cli_support.messages import get_program_name
 from mcs.text.styled_text import CONTROL_CHARACTERS, replace_control_characters
 from mcs.text.tables import align_columns
 from mcs.text.whole_words import UNLIMITED_WIDTH, keep_words_whole
@@ -105,7 +107,18 @@ class ReportConsole(SanitizingConsole):
         self, renderable: RenderableType, options: ConsoleOptions | None = None
     ) -> Iterable[Segment]:
         """Render an object with enough width for its longest word."""
-        return super().render(*keep_words_whole(self, renderable, options or self.options))
+        options = options or self.options
+        # The cells of a table are left unchanged, because their width is already fixed.
+        if isinstance(renderable, Text) and options.max_width == self.width:
+            renderable = _insert_program_name(renderable)
+        return super().render(*keep_words_whole(self, renderable, options))
+
+
+def _insert_program_name(text: Text) -> Text:
+    """Write `kubectl mcs` in the commands that a text suggests, if the user typed that name."""
+    prefix = get_program_name().removesuffix("mcs")
+    offsets = [match.start() for match in re.finditer("(?<=`)mcs ", text.plain)]
+    return text.blank_copy(prefix).join(text.divide(offsets)) if prefix and offsets else text
 
 
 class _TrimmedLines:
@@ -141,9 +154,6 @@ def create_console(file: IO[str] | None = None) -> ReportConsole:
     console = ReportConsole(file=file, highlight=False, emoji=False, width=width)
     console.push_render_hook(_TrimmingHook())
     return console
-
-
-create_wide_console = create_console
 
 
 def _is_terminal(file: IO[str]) -> bool:

@@ -35,7 +35,6 @@ def output_option(
     options = combine_options(
         option_with_env_var(
             "--output",
-            "-o",
             type=click.Choice(formats, case_sensitive=False),
             default=formats[0],
             envvar=envvar,

@@ -11,9 +11,9 @@ import click
 
 from mcs.app.history import connect_history
 from mcs.app.log_source import LogSource
+from mcs.commands.cli_support.messages import print_warning
 from mcs.commands.cli_support.progress import QueryProgressDisplay
 from mcs.log.points_in_time import parse_point_in_time
-from mcs.query.events import parse_namespaced_pod_name
 from mcs.query.history import History
 from mcs.text.times import parse_time_to_ns
 
@@ -31,7 +31,7 @@ def run_query(
 
     async def run(display: QueryProgressDisplay) -> T:
         async with connect_history(
-            source, name=name, on_progress=display, on_notice=_print_notice
+            source, name=name, on_progress=display, on_notice=print_warning
         ) as history:
             return await query(history)
 
@@ -45,12 +45,10 @@ def validate_point_in_time_options(*texts: str) -> None:
         parse_point_in_time(text, 0.0)
 
 
-def validate_event_filter_options(*, pod: str, since: str) -> None:
-    """Reject invalid values of `--pod` and `--since` before connecting to the log."""
-    if pod:
-        parse_namespaced_pod_name(pod)
-    if since:
-        parse_time_to_ns(since, time.time())
+def validate_time_options(*texts: str) -> None:
+    """Reject invalid values of options that accept only times, before connecting to the log."""
+    for text in filter(None, texts):
+        parse_time_to_ns(text, time.time())
 
 
 def _find_command_name() -> str:
@@ -59,7 +57,3 @@ def _find_command_name() -> str:
     while context.parent is not None and context.parent.parent is not None:
         context = context.parent
     return context.command.name or ""
-
-
-def _print_notice(text: str) -> None:
-    click.echo(text, err=True)

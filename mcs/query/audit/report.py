@@ -187,7 +187,7 @@ def format_verification(
 
 
 def _format_counts(counts: VerificationCounts, seconds: float) -> Table:
-    table = create_table("", "count", "how", right=("count",))
+    table = create_table("", "COUNT", "HOW", right=("COUNT",))
     messages = counts.observations + counts.decision_frames
     rate = f"{messages / max(seconds, 1e-9):,.0f} messages/s in {format_duration(seconds)}"
     rows: list[tuple[str, int, str]] = [
@@ -220,7 +220,7 @@ def _format_difference(difference: LogDifference, lines: Sequence[LogLine]) -> l
     parts: list[RenderableType] = [to_rich_text(build_text(bad("✗ "), difference.message))]
     fields = diff_frames(difference.expected, difference.found)
     if fields:
-        table = create_table("field", "expected", "found")
+        table = create_table("FIELD", "EXPECTED", "FOUND")
         for field in fields:
             table.add_row(field.path, Text(field.expected, "green"), Text(field.found, "red"))
         parts.append(table)

@@ -79,25 +79,14 @@ def _format_heading(history: PodHistory, number: int, count: int) -> StyledText:
 
 
 def _format_steps(history: PodHistory) -> Table:
-    """Format a pod's events as table rows, with a line between placement attempts."""
+    """Format a pod's events as table rows."""
     several = history.attempts > 1
-    headings = (
-        "time (UTC)",
-        "after",
-        "sequence",
-        "cluster",
-        *(("attempt",) if several else ()),
-        "event",
-    )
-    table = create_table(*headings, right=("after", "attempt"))
-    for column in table.columns[: len(headings) - 1]:
+    headings = ("TIME (UTC)", "AFTER", "SEQUENCE", "CLUSTER", *(("ATTEMPT",) if several else ()))
+    table = create_table(*headings, "EVENT", right=("AFTER", "ATTEMPT"))
+    for column in table.columns[:-1]:
         column.no_wrap = True
     date = len({step.time_ns // DAY_NS for step in history.steps}) > 1
-    attempt = 0
     for number, step in enumerate(history.steps):
-        if step.attempt > max(1, attempt):
-            table.add_section()
-        attempt = max(attempt, step.attempt)
         slow = "bold yellow" if step.after_s >= 1 else ""
         after = Text(f"+{format_short_duration(step.after_s)}" if number else "", slow)
         cells = _format_cells(step, date=date)

@@ -1,0 +1,85 @@
+"""The arguments and options with which `log`, `trace`, `history` and `release` select pods."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from mcs.commands.cli_support import name_completion
+from mcs.commands.cli_support.messages import print_warning
+from mcs.commands.cli_support.namespaces import (
+    all_namespaces_option,
+    namespace_option,
+    resolve_namespace,
+)
+from mcs.commands.cli_support.options import (
+    F,
+    combine_options,
+    is_on_command_line,
+    option_with_env_var,
+)
+from mcs.query.errors import NotInLog
+
+if TYPE_CHECKING:
+    from mcs.query.history import History
+    from mcs.query.pods.references import NameArgument
+
+pod_filter_options: Callable[[F], F] = combine_options(
+    click.argument("words", metavar="[POD]", nargs=-1, shell_complete=name_completion.pods),
+    option_with_env_var(
+        "--pod POD", help="Same as the argument POD.", shell_complete=name_completion.pods
+    ),
+    namespace_option(
+        "Namespace of POD. Without POD, select all elected pods of this namespace. Default: all "
+        "namespaces, or for POD that of your kubeconfig context."
+    ),
+    all_namespaces_option,
+)
+
+
+def parse_pod(words: Sequence[str], namespace: str) -> NameArgument:
+    """Parse `NAME`, `pod/NAME`, `pod NAME` or `NAMESPACE/NAME`, given the value of `-n`.
+
+    Raises:
+        BadName: The words do not name a pod.
+    """
+    from mcs.query.pods.references import parse_pod_argument
+
+    return parse_pod_argument(words, namespace, default_namespace=resolve_namespace(namespace))
+
+
+def parse_pod_filter(options: dict[str, Any]) -> tuple[NameArgument | None, str]:
+    """Return the pod or else the namespace that `pod_filter_options` select, if any.
+
+    Raises:
+        BadName: The name of the pod is invalid.
+        click.UsageError: The options contradict each other.
+    """
+    words, pod, namespace = options["words"], options["pod"], options["namespace"]
+    if words and is_on_command_line("pod"):
+        raise click.UsageError("the pod is given both as an argument and with --pod: give only one")
+    if not words and not pod:
+        return None, "" if options["all_namespaces"] else namespace
+    if options["all_namespaces"]:
+        raise click.UsageError("-A cannot be combined with the name of a pod: use -n NAMESPACE")
+    return parse_pod(words or [pod], namespace), ""
+
+
+async def find_selected_pod(history: History, pod: NameArgument | None, *, follow: bool) -> str:
+    """Return the selected pod as `NAMESPACE/NAME`, or "" if no pod is selected.
+
+    Raises:
+        NotInLog: The log has no such pod. With `follow`, this is only a warning, because the pod
+            may be created later.
+    """
+    if pod is None:
+        return ""
+    try:
+        return str(await history.find_pod(pod))
+    except NotInLog as error:
+        if not follow:
+            raise
+        print_warning(f"{error}\nWaiting for the pod to be created.")
+        return str(pod.likeliest.key)
