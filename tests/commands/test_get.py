@@ -10,15 +10,15 @@ from msgspec.structs import replace
 
 from mcs import cli
 from mcs.events.observations import Phase
-from tests import test_cli
 from tests.log_builder import World, delegate, node, pod, proxy
 from tests.stored_log import exported
+from tests.support import command_line
 
 GPU_LOG = str(Path(__file__).parents[1] / "histories/exports/459e564/gpu")
 GPU, TPU = "nvidia.com/gpu", "google.com/tpu"
 HOSTILE_NAME = "a\x1b[2J\nb: no"
 
-run = test_cli.run
+run, default_address = command_line.run, command_line.default_address
 
 
 def pod_in(namespace, uid, name, minute=0, **fields):
@@ -73,11 +73,13 @@ def test_where_does_my_pod_run(get):
     assert list(row.values()) == ["spark-exec-2jbkw", "Running", "gpu-a100", "gpu-a100-04", "4m51s"]
 
 
-def test_why_is_this_job_pending(get):
+def test_why_is_this_job_pending(get, run):
     _, *lines = get("pods -n ml-research --for job/train-llm -o wide", GPU_LOG)[1].splitlines()
 
     assert len(lines) == 44
     assert all(f"no node has enough free {GPU} in gpu-a100" in line for line in lines)
+    answer = run("why", "job/train-llm", "-n", "ml-research", "--log", GPU_LOG)[1]
+    assert f"8 {GPU} on one node" in "".join(answer.splitlines()[:5])
 
 
 def test_how_many_gpus_are_free_and_where(get):
@@ -108,10 +110,10 @@ def test_what_ran_on_this_node_ten_minutes_ago(get):
 
 
 def test_which_team_used_the_most_gpu_hours(run):
-    period = ("--since", "1h", "--until", "10m", "--log", GPU_LOG)
-    rows = json.loads(run("usage", "--by", "namespace", "-o", "json", *period)[1])["rows"]
+    text = run("usage", "--by", "namespace", "--since", "1h", "--log", GPU_LOG)[1]
 
-    assert {row["namespace"] for row in rows if row["gpu_hours"]} == {"ml-prod", "ml-research"}
+    first, *_ = parse_table(text.split("\n\n")[1])
+    assert (first["NAMESPACE"], first["GPU-HOURS"]) == ("ml-prod", "26.25")
 
 
 @pytest.mark.parametrize(
@@ -237,7 +239,8 @@ def test_a_name_cannot_add_lines_or_control_the_terminal(get, output):
 
 
 @pytest.mark.parametrize("kind", ["pods", "nodes", "clusters"])
-def test_yaml_and_json_contain_the_same_data(get, kind):
+def test_yaml_and_json_contain_the_same_data(get, kind, monkeypatch):
+    monkeypatch.setattr("mcs.commands.cli_support.listing_output._YAML_BATCH_ROWS", 3)
     data = json.loads(get(f"{kind} -A -o json")[1])
 
     assert yaml.safe_load(get(f"{kind} -A -o yaml")[1]) == data

@@ -11,8 +11,11 @@ import pytest
 
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import create_or_validate_streams
-from mcs.events.observations import Phase, ProxyGone
+from mcs.commands.cli_support.listing_output import ListingPrinter
+from mcs.events.observations import NodeGone, Phase, ProxyGone
 from mcs.ports import Stream
+from mcs.query.get.pods import list_requested_pods
+from mcs.query.get.request import ListingRequest
 from mcs.testing.nats_server import embedded_server
 from tests.log_builder import World, delegate, node, proxy
 
@@ -88,6 +91,22 @@ async def test_a_watch_prints_changed_rows_until_it_is_interrupted():
             output, errors = await mcs.communicate()
 
     assert (mcs.returncode, output, errors.strip()) == (130, b"", b"")
+
+
+def test_a_watch_of_a_node_continues_after_the_node_is_gone(capsys):
+    world = start_world()
+    request = ListingRequest(node="n1")
+    printer = ListingPrinter("pod", request, "name", has_headers=True)
+    printer.print_changes(list_requested_pods(world.state, world.now_ns, request))
+
+    world.capacity("c1", NodeGone(name="n1"))
+    printer.print_changes(list_requested_pods(world.state, world.now_ns, request))
+    world.capacity("c1", node("n1", cpu=300))
+    world.cycle()
+    world.delegates("c1", "c1", delegate("u1.1", node="n1", phase=Phase.RUNNING))
+    printer.print_changes(list_requested_pods(world.state, world.now_ns, request))
+
+    assert capsys.readouterr().out == "pod/pod-u1\n"
 
 
 async def test_a_watch_reports_an_outage_of_nats_and_resumes():

@@ -29,6 +29,7 @@ from mcs.text.reservations import shorten_iso_time
 from mcs.text.styled_text import collapse_to_one_line, replace_control_characters
 from mcs.text.tables import align_columns
 
+_YAML_BATCH_ROWS: Final = 100
 _DELETED: Final[Any] = "Deleted"
 """The status with which a watch prints a row that no longer exists."""
 
@@ -74,9 +75,7 @@ class ListingPrinter:
             # As in kubectl, one name selects the object itself instead of a list.
             echo_data(listing.rows[0], self._output)
         elif listing.rows or not listing.not_found:
-            total = {} if listing.total is None else {"total": listing.total}
-            time = format_iso_time(listing.time_ns)
-            echo_data({"time": time, "items": listing.rows, **total}, self._output)
+            _print_list(listing, self._output)
         if listing.not_found:
             raise NotInLog(listing.not_found)
 
@@ -159,6 +158,20 @@ class ListingPrinter:
             notes.append(f"This is the state at {time}.")
         for note in notes:
             print_note(_sanitize(note))
+
+
+def _print_list(listing: Listing, output: str) -> None:
+    """Print a listing as one JSON or YAML object."""
+    total = {} if listing.total is None else {"total": listing.total}
+    fields = {"time": format_iso_time(listing.time_ns), **total}
+    if output == "json" or not listing.rows:
+        echo_data({**fields, "items": listing.rows}, output)
+        return
+    # YAML is slow to generate. In batches, it needs little memory, and the output starts at once.
+    echo_data(fields, output)
+    click.echo("items:")
+    for start in range(0, len(listing.rows), _YAML_BATCH_ROWS):
+        echo_data(listing.rows[start : start + _YAML_BATCH_ROWS], output)
 
 
 def _get_key(row: ListedRow) -> tuple[str, ...]:

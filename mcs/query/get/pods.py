@@ -8,7 +8,6 @@ from functools import cache
 from msgspec.structs import replace
 
 from mcs.projections.state import State
-from mcs.query.errors import NotInLog
 from mcs.query.get.not_found import (
     describe_missing_node,
     find_similar_names,
@@ -64,7 +63,7 @@ def list_requested_pods(state: State, time_ns: int, request: ListingRequest) -> 
     """Answer a request for pods from the scheduler's state.
 
     Raises:
-        NotInLog: The request names a cluster or a node that does not exist.
+        NotInLog: The request names a cluster that does not exist.
     """
     wanted = build_pod_filter(request)
     for cluster in (request.cluster, wanted.cluster, wanted.source):
@@ -81,7 +80,7 @@ def list_requested_pods(state: State, time_ns: int, request: ListingRequest) -> 
     # A pod that has ended can name a node that no longer exists.
     missing = describe_missing_node(state, request.node, request.cluster, request.at)
     if missing and not listing.rows:
-        raise NotInLog(missing)
+        return replace(listing, not_found=missing)
     nodes = list_nodes(state, NodeFilter(cluster=wanted.cluster, names=(wanted.node,)))
     return replace(listing, notes=(*notes, *map(_describe_other_pods, nodes)))
 

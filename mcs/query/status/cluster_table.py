@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import zip_longest
 from typing import Final
 
@@ -17,15 +17,15 @@ from mcs.query.get.columns import (
 from mcs.query.listings.clusters import ClusterRow, ClusterStatus
 from mcs.query.status.model import FederationStatus
 from mcs.text.amounts import format_duration
-from mcs.text.styled_text import StyledText, bad, build_text, quiet, verb, wait
+from mcs.text.styled_text import StyledText, TextSpan, bad, build_text, quiet, verb, wait
 from mcs.text.tables import align_columns
 
-_LINE_STYLES: Final = {
+_LINE_STYLES: Final[dict[ClusterStatus, Callable[[str], TextSpan]]] = {
     ClusterStatus.LOST: bad,
     ClusterStatus.NOT_READY: bad,
     ClusterStatus.REMOVING: wait,
     ClusterStatus.CORDONED: wait,
-    ClusterStatus.READY: str,
+    ClusterStatus.READY: TextSpan,
 }
 # If the table is too wide for the terminal, these columns are left out, in this order.
 _OPTIONAL_HEADINGS: Final = ("PODS", "NODES")
@@ -110,7 +110,7 @@ def _format_table(
     status: FederationStatus, rows: Sequence[ClusterRow], columns: Sequence[ListingColumn]
 ) -> list[StyledText]:
     cells = [[column.heading for column in columns], *format_cells(columns, rows, empty="-")]
-    styles = [quiet, *(_LINE_STYLES[row.status] for row in rows)]
+    styles: list[Callable[[str], TextSpan]] = [quiet, *(_LINE_STYLES[row.status] for row in rows)]
     if len(_list_rows(status)) > 1:
         (total,) = format_cells(columns, [_sum_clusters(status)], empty="")
         # The first two columns are the name and the status.
