@@ -117,6 +117,36 @@ async def find_cut_off_content(page):
     return await page.evaluate(_FIND_CUT_OFF_CONTENT)
 
 
+def find_row(page, table, text):
+    """Return the locator of the rows of a table that contain a text."""
+    body = page.get_by_role("table", name=table, exact=True).locator("tbody")
+    return body.get_by_role("row").filter(has_text=text)
+
+
+async def read_cells(row):
+    """Wait for a row, and return the text of each of its cells on one line."""
+    await row.wait_for()
+    return [" ".join(text.split()) for text in await row.get_by_role("cell").all_inner_texts()]
+
+
+async def open_link(page, fragment):
+    """Follow a link such as `view=pods`, and wait until the view has loaded its data."""
+    await page.evaluate(
+        """(fragment) => new Promise((resolve) => {
+          if (location.hash === `#${fragment}`) resolve();
+          addEventListener("hashchange", () => resolve(), { once: true });
+          location.hash = fragment;
+        })""",
+        fragment,
+    )
+    await wait_until_loaded(page)
+
+
+async def wait_until_loaded(page):
+    """Wait until the view shows the data for the current link."""
+    await page.locator(".loading, [aria-busy=true]").first.wait_for(state="detached")
+
+
 async def exported(world, folder):
     """Export the log of a `World`, and return the folder for `--log`."""
     with open_archive(folder, SystemClock()) as archive:
