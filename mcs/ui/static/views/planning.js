@@ -2,8 +2,8 @@
 import { html, nothing } from "../lit-html.js";
 import { renderPageHeader } from "../components/page.js";
 import { linkTo, route } from "../core/router.js";
-import { renderAsk } from "./planning-ask.js";
-import { renderWhatIf } from "./planning-what-if.js";
+import { renderAsk } from "./planning/ask.js";
+import { renderWhatIf } from "./planning/what-if.js";
 
 const ASK = {
   name: "ask",

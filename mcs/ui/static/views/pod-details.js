@@ -11,7 +11,7 @@ import { explainSelectedPod, listPodEvents } from "../core/selected-pod.js";
 import { getSelectedTime, getTimeParameters, linkToTime } from "../core/selected-time.js";
 import { formatRequests } from "../format/amounts.js";
 import { formatAge, formatTime, formatTimestamp } from "../format/times.js";
-import { renderPodEvents, renderVerdicts } from "./pod-evidence.js";
+import { renderPodEvents, renderVerdicts } from "./pod-details/evidence.js";
 
 // Only valid Kubernetes names are put into a command that the user may copy to a shell.
 const VALID_NAME = /^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$/;

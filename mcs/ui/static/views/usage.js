@@ -14,8 +14,8 @@ import { navigate, route } from "../core/router.js";
 import { getRevision, getTimeParameters } from "../core/selected-time.js";
 import { formatPercent, sum } from "../format/amounts.js";
 import { formatDate, formatDuration, formatTime } from "../format/times.js";
-import { listHourMeasures, listRequestMeasures } from "./usage-measures.js";
-import { GROUPINGS, nameGroup, renderUsageTable } from "./usage-table.js";
+import { listHourMeasures, listRequestMeasures } from "./usage/measures.js";
+import { GROUPINGS, nameGroup, renderUsageTable } from "./usage/table.js";
 
 // The link parameters that limit the rows, and the fields of a row with which they are compared.
 const FILTERS = { namespace: "namespace", source: "source", cluster: "target" };

@@ -1,15 +1,15 @@
 // The result of a what-if simulation, which compares these outcomes: what the event log recorded, a
 // simulation without changes (the baseline), and the scenario, if the user has changed a setting.
-import { html, nothing } from "../lit-html.js";
-import { renderSegments } from "../components/controls.js";
-import { renderIcon } from "../components/icons.js";
-import { renderCard, renderEmpty, renderStat } from "../components/page.js";
-import { getPageOffset, renderPager } from "../components/pager.js";
-import { renderTable } from "../components/table.js";
-import { navigate, route } from "../core/router.js";
-import { formatCount, formatNumber, getResourceLabel } from "../format/amounts.js";
-import { formatTimestamp } from "../format/times.js";
-import { findAxisMaximum, renderChart, renderLegend } from "../timeline/chart.js";
+import { html, nothing } from "../../lit-html.js";
+import { renderSegments } from "../../components/controls.js";
+import { renderIcon } from "../../components/icons.js";
+import { renderCard, renderEmpty, renderStat } from "../../components/page.js";
+import { getPageOffset, renderPager } from "../../components/pager.js";
+import { renderTable } from "../../components/table.js";
+import { navigate, route } from "../../core/router.js";
+import { formatCount, formatNumber, getResourceLabel } from "../../format/amounts.js";
+import { formatTimestamp } from "../../format/times.js";
+import { findAxisMaximum, renderChart, renderLegend } from "../../timeline/chart.js";
 
 // The headings of the outcomes, in the order of the report.
 const HEADINGS = ["Recorded", "Baseline", "Scenario"];

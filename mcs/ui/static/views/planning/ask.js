@@ -1,13 +1,13 @@
 // The check of a pasted, dropped or chosen manifest, which shows the result of `mcs ask`.
-import { html, nothing } from "../lit-html.js";
-import { renderSelect } from "../components/controls.js";
-import { renderCard, renderEmpty, renderLoading } from "../components/page.js";
-import { getLogEnd } from "../core/live.js";
-import { afterRedraw, redraw } from "../core/redraw.js";
-import { followLink, linkToView, navigate, onRouteChange, route } from "../core/router.js";
-import { getSelectedTime, getTimeParameters } from "../core/selected-time.js";
-import { renderAskResult } from "./planning-ask-result.js";
-import { renderRunButton, renderRunStatus, Simulation } from "./planning-simulation.js";
+import { html, nothing } from "../../lit-html.js";
+import { renderSelect } from "../../components/controls.js";
+import { renderCard, renderEmpty, renderLoading } from "../../components/page.js";
+import { getLogEnd } from "../../core/live.js";
+import { afterRedraw, redraw } from "../../core/redraw.js";
+import { followLink, linkToView, navigate, onRouteChange, route } from "../../core/router.js";
+import { getSelectedTime, getTimeParameters } from "../../core/selected-time.js";
+import { renderAskResult } from "./ask-result.js";
+import { renderRunButton, renderRunStatus, Simulation } from "./simulation.js";
 
 // The largest request body that the server accepts.
 const MAX_BYTES = 3 * 2 ** 20;

@@ -1,10 +1,10 @@
 // The result of a manifest check, with one card for each pod template.
-import { html, nothing } from "../lit-html.js";
-import { getPageOffset, renderPager } from "../components/pager.js";
-import { renderTable } from "../components/table.js";
-import { linkToCluster, linkToPods } from "../core/router.js";
-import { formatCount, formatNumber, sortResources, sum } from "../format/amounts.js";
-import { formatAge, formatTimestamp } from "../format/times.js";
+import { html, nothing } from "../../lit-html.js";
+import { getPageOffset, renderPager } from "../../components/pager.js";
+import { renderTable } from "../../components/table.js";
+import { linkToCluster, linkToPods } from "../../core/router.js";
+import { formatCount, formatNumber, sortResources, sum } from "../../format/amounts.js";
+import { formatAge, formatTimestamp } from "../../format/times.js";
 
 // The text and the tone of each answer, from the worst to the best.
 const ANSWERS = new Map([

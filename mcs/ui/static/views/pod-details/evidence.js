@@ -1,13 +1,13 @@
 // The evidence in the pod details: each cluster's verdict, and the pod's events.
-import { html, nothing } from "../lit-html.js";
-import { renderIcon } from "../components/icons.js";
-import { getLogEnd } from "../core/live.js";
-import { redraw } from "../core/redraw.js";
-import { route } from "../core/router.js";
-import { requestEvidence } from "../core/selected-pod.js";
-import { getSelectedTime, linkToTime } from "../core/selected-time.js";
-import { formatCount, formatRequests } from "../format/amounts.js";
-import { formatDuration, formatTime } from "../format/times.js";
+import { html, nothing } from "../../lit-html.js";
+import { renderIcon } from "../../components/icons.js";
+import { getLogEnd } from "../../core/live.js";
+import { redraw } from "../../core/redraw.js";
+import { route } from "../../core/router.js";
+import { requestEvidence } from "../../core/selected-pod.js";
+import { getSelectedTime, linkToTime } from "../../core/selected-time.js";
+import { formatCount, formatRequests } from "../../format/amounts.js";
+import { formatDuration, formatTime } from "../../format/times.js";
 
 // A longer list of verdicts is shortened until the user asks for all of it.
 const MAX_VERDICTS = 6;

@@ -4,7 +4,7 @@
 // links sort the tables.
 import {
   formatAmount, formatNumber, getResourceLabel, sortResources, sum,
-} from "../format/amounts.js";
+} from "../../format/amounts.js";
 
 // The units of time, and how many of each make an hour.
 const TIME_UNITS = [["hours", 1], ["minutes", 60], ["seconds", 3600]];

@@ -1,14 +1,14 @@
 // The form of a what-if simulation. The link holds its settings.
-import { html, nothing } from "../lit-html.js";
-import { renderSelect } from "../components/controls.js";
-import { renderCard, renderEmpty } from "../components/page.js";
-import { getPeriod, renderPeriodError, renderPeriodPicker } from "../components/period-picker.js";
-import { createLookup } from "../core/api.js";
-import { getTimeline } from "../core/log-timeline.js";
-import { afterRedraw } from "../core/redraw.js";
-import { navigate, route } from "../core/router.js";
-import { renderRunButton, renderRunStatus, Simulation } from "./planning-simulation.js";
-import { nameOutcome, renderWhatIfResult } from "./planning-what-if-result.js";
+import { html, nothing } from "../../lit-html.js";
+import { renderSelect } from "../../components/controls.js";
+import { renderCard, renderEmpty } from "../../components/page.js";
+import { getPeriod, renderPeriodError, renderPeriodPicker } from "../../components/period-picker.js";
+import { createLookup } from "../../core/api.js";
+import { getTimeline } from "../../core/log-timeline.js";
+import { afterRedraw } from "../../core/redraw.js";
+import { navigate, route } from "../../core/router.js";
+import { renderRunButton, renderRunStatus, Simulation } from "./simulation.js";
+import { nameOutcome, renderWhatIfResult } from "./what-if-result.js";
 
 const SCHEDULERS = [["", "Unchanged"], ["default", "Default (spreads)"], ["packing", "Packing"]];
 

@@ -1,8 +1,8 @@
 // A simulation on the server, which reports its progress and can be cancelled.
-import { html, nothing } from "../lit-html.js";
-import { renderError, renderLoading } from "../components/page.js";
-import { postQuery } from "../core/api.js";
-import { redraw } from "../core/redraw.js";
+import { html, nothing } from "../../lit-html.js";
+import { renderError, renderLoading } from "../../components/page.js";
+import { postQuery } from "../../core/api.js";
+import { redraw } from "../../core/redraw.js";
 
 export class Simulation {
   // The answer of the last run, and the parameters of that run.

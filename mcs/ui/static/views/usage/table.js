@@ -1,10 +1,10 @@
 // A table of the Usage view, with a row for each group and a column of bars for each measure.
-import { html, nothing } from "../lit-html.js";
-import { renderMeter } from "../components/meter.js";
-import { getPageOffset, renderPager } from "../components/pager.js";
-import { renderTable, sortRows } from "../components/table.js";
-import { linkToPods, navigate, route } from "../core/router.js";
-import { formatPercent, sum } from "../format/amounts.js";
+import { html, nothing } from "../../lit-html.js";
+import { renderMeter } from "../../components/meter.js";
+import { getPageOffset, renderPager } from "../../components/pager.js";
+import { renderTable, sortRows } from "../../components/table.js";
+import { linkToPods, navigate, route } from "../../core/router.js";
+import { formatPercent, sum } from "../../format/amounts.js";
 
 const PAGE_SIZE = 25;
 const SERVICE_ACCOUNT = /^system:serviceaccount:([^:]*):/;
