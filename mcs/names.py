@@ -20,6 +20,7 @@ ProxyUid = NewType("ProxyUid", str)
 PlacementId = NewType("PlacementId", str)
 
 MAX_CLUSTER_NAME: Final = 59
+MAX_NAMESPACE_NAME: Final = 63
 MAX_POD_NAME: Final = 253
 # Reserved cluster names for observations that come from the scheduler's clock or an operator.
 CLOCK: Final = ClusterName("_clock")
@@ -333,6 +334,11 @@ def parse_cluster_name(text: str) -> ClusterName:
             f"at most {MAX_CLUSTER_NAME} characters, starting and ending with a letter or digit"
         )
     return ClusterName(text)
+
+
+def is_namespace_name(text: str) -> bool:
+    """Return whether Kubernetes accepts `text` as the name of a namespace."""
+    return len(text) <= MAX_NAMESPACE_NAME and _LABEL.match(text) is not None
 
 
 def format_placement_id(uid: str, attempt: int) -> PlacementId:

@@ -13,10 +13,11 @@ from typing import Final
 
 import msgspec
 
-from mcs.errors import BadSettings, Busy, ClusterError, NotFound, Unavailable
+from mcs.errors import BadName, BadSettings, Busy, ClusterError, NotFound, Unavailable
 from mcs.kubernetes.admission.placement_queries import PlacementQuerySpec, PlacementQueryStatus
 from mcs.kubernetes.admission.review_response import decode_review_request, encode_review_response
 from mcs.kubernetes.kinds import NAMESPACES
+from mcs.names import is_namespace_name
 from mcs.ports import Clock, Cluster, RequestReplyClient
 from mcs.runtime.control.queries import (
     QueryKind,
@@ -101,6 +102,14 @@ class QueryAdmissionHandler:
                 "or ask your administrator to run `mcs check`",
             )
         namespace = spec.pod_namespace
+        # The name becomes part of a URL that the agent requests with its own permissions, and RBAC
+        # accepts any text here from a user who may list pods in the whole cluster.
+        if namespace and not is_namespace_name(namespace):
+            return build_error_response(
+                BadName,
+                f"{namespace[:100]!r} is not a valid namespace name: use at most 63 lower-case "
+                "letters, digits and '-'",
+            )
         try:
             created_ns = await self._read_creation_time_ns(namespace) if namespace else 0
         except ClusterError as error:

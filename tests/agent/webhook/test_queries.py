@@ -101,6 +101,21 @@ async def test_an_invalid_query_is_not_forwarded(spec):
     assert agent.forwarded.empty()
 
 
+@pytest.mark.parametrize("name", ["ml/secrets/token", "../nodes/n1", "ml?watch=1", "ML", "n" * 64])
+async def test_an_invalid_namespace_never_becomes_part_of_a_request_of_the_agent(name):
+    """RBAC allows any text as the namespace to a user who may list pods in the whole cluster."""
+    agent, requests = Agent(), []
+
+    async def record(request):
+        requests.append(request)
+
+    agent.cluster.before = record
+
+    assert "not a valid namespace name" in (await agent.query(name))["message"]
+    assert not requests
+    assert agent.forwarded.empty()
+
+
 async def test_a_query_fails_if_its_namespace_cannot_be_read_or_nats_is_not_connected():
     agent = Agent()
 
