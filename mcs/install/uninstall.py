@@ -18,6 +18,7 @@ from mcs.agent.copies.namespace_access import ROLE_BINDINGS
 from mcs.deployment.kinds import get_kind_of_manifest
 from mcs.deployment.nats_accounts import NatsRole
 from mcs.deployment.nats_server import SERVER_NAMESPACE
+from mcs.deployment.placement_queries import QUERIES_ROLE
 from mcs.errors import BadSettings, NotFound
 from mcs.install.nats import find_cluster_hosting_nats
 from mcs.install.ownership import (
@@ -31,7 +32,7 @@ from mcs.install.smoke_test import NAMESPACE as TEST_NAMESPACE
 from mcs.install.waiting import InstallProgress
 from mcs.kubernetes.admission.agent_policies import COPIES_ROLE
 from mcs.kubernetes.admission.policies import ADMISSION_API
-from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import (
     CLAIMS,
     CONFIG_MAPS,
@@ -111,7 +112,7 @@ async def uninstall(
             _check_no_managed_pods(pods)
         async with asyncio.TaskGroup() as tasks:
             for site in sites:
-                tasks.create_task(_remove(site, progress))
+                tasks.create_task(remove_from_cluster(site, progress))
         if server is not None:
             await _delete_namespaces(server, [SERVER_NAMESPACE], progress)
             folder.delete()
@@ -153,12 +154,20 @@ def _check_no_managed_pods(pods: Mapping[str, Mapping[PodRole, Sequence[Pod]]]) 
         )
 
 
-async def _remove(site: InstallationSite, progress: InstallProgress) -> None:
+async def remove_from_cluster(site: InstallationSite, progress: InstallProgress) -> None:
     """Remove all components of mcs from a cluster, except for the NATS server."""
     options = InstallOptions(clusters=(), image="", relay=True)
     objects = build_cluster_manifests(site, options, url="", scheduler=True, known=())
+    # Only an admission policy keeps users from storing PlacementQueries, so their permission to
+    # create these objects must end first.
+    query_rbac = [
+        each
+        for each in objects
+        if each["kind"] == "ClusterRoleBinding"
+        and get_dict(each, "metadata")["name"] == QUERIES_ROLE
+    ]
     admission = [each for each in objects if each["apiVersion"] == ADMISSION_API]
-    await _delete_manifests(site, admission, progress)
+    await _delete_manifests(site, [*query_rbac, *admission], progress)
     await _delete_namespaces(site, [NAMESPACE, _STAND_IN_NAMESPACE], progress)
     pods = await _list_pods_by_role(site)
     await delete_and_wait(site, PODS, pods[PodRole.DELEGATE], progress)
