@@ -17,6 +17,7 @@ from mcs.commands.cli_support.namespaces import resolve_namespace
 from mcs.commands.cli_support.options import (
     at_option,
     format_help_epilog,
+    is_on_command_line,
     option_with_env_var,
     pop_log_source,
     reading_options,
@@ -152,7 +153,8 @@ def ask(
         namespace = resolve_namespace(namespace)
         report = _simulate_on_log(source, documents, namespace, cluster, **arguments)
     else:
-        refuse_log_only_options({"--cluster": cluster})
+        # The variable MCS_CLUSTER may be set for other commands, so it is ignored here.
+        refuse_log_only_options({"--cluster": is_on_command_line("cluster")})
         documents = read_manifest_files(files, recursive=recursive)
         namespace = namespace or access.namespace
         report = run_cluster_query(

@@ -8,9 +8,13 @@ import pytest
 from click.testing import CliRunner
 
 from mcs.app import log_source
+from mcs.commands.ask import ask
 from mcs.commands.cli_support import cluster_access
 from mcs.commands.cli_support.cluster_access import kubeconfig_options, pop_cluster_access
 from mcs.commands.cli_support.options import reading_options
+from mcs.commands.why import why
+from mcs.errors import BadSettings
+from tests.planning.ask.manifests import job
 from tests.support import command_line
 
 default_address = command_line.default_address
@@ -93,3 +97,13 @@ def test_a_pod_without_a_kubeconfig_uses_the_namespace_of_its_service_account(ho
 
 def test_a_group_cannot_be_impersonated_without_a_user():
     assert "add --as USER" in run("--as-group", "developers")
+
+
+@pytest.mark.parametrize(("tested", "arguments"), [(why, ["train"]), (ask, ["-f", "-"])])
+def test_the_option_for_the_source_is_refused_but_its_variable_is_ignored(tested, arguments):
+    def invoke(*more, **environment):
+        return CliRunner().invoke(tested, [*arguments, *more], json.dumps(job()), environment)
+
+    assert "--cluster needs the whole event log" in invoke("--cluster", "c1").output
+    # The command goes on to connect, and finds that the context names no cluster.
+    assert isinstance(invoke(MCS_CLUSTER="c1").exception, BadSettings)
