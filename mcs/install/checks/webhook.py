@@ -93,6 +93,12 @@ def _format_renew_command(facts: ClusterFacts) -> str:
 
 _NEEDS_REGISTRATION: Final = (*NEEDS_INSTALLATION, "webhook")
 _NEEDS_RUNNING_AGENT: Final = (*_NEEDS_REGISTRATION, *NEEDS_HEARTBEAT)
+_NEEDS_WORKING_WEBHOOK: Final = (
+    *_NEEDS_RUNNING_AGENT,
+    "webhook-authority",
+    "webhook-certificate",
+    "webhook-service",
+)
 WEBHOOK_CHECKS: Final[tuple[HealthCheckDefinition[ClusterFacts], ...]] = (
     HealthCheckDefinition(
         "webhook", "the webhook is registered", _check_registration, NEEDS_INSTALLATION
@@ -116,15 +122,15 @@ WEBHOOK_CHECKS: Final[tuple[HealthCheckDefinition[ClusterFacts], ...]] = (
         _NEEDS_RUNNING_AGENT,
     ),
     HealthCheckDefinition(
-        "webhook-queries",
-        "the webhook for queries has a secret path",
-        _check_query_secret,
-        (*_NEEDS_REGISTRATION, "webhook-authority"),
-    ),
-    HealthCheckDefinition(
         "election",
         "elected pods become proxies",
         _check_election,
-        (*_NEEDS_RUNNING_AGENT, "webhook-authority", "webhook-certificate", "webhook-service"),
+        _NEEDS_WORKING_WEBHOOK,
+    ),
+    HealthCheckDefinition(
+        "webhook-queries",
+        "the webhook for queries has a secret path",
+        _check_query_secret,
+        (*_NEEDS_WORKING_WEBHOOK, "election"),
     ),
 )
