@@ -14,18 +14,24 @@ from pathlib import Path
 
 import pytest
 
+from mcs.app.cluster_queries import open_query_sender
+from mcs.errors import NotReady, Unavailable
+from mcs.query.listings.pods import PodFilter
+from mcs.query.scoped.client import ScopedQueryClient
 from tests.control_planes.conftest import opt_in
 from tests.control_planes.invariants import check_log, check_pods
 from tests.control_planes.pod_recorder import PodRecorder
 from tests.control_planes.pods import path, pod
 from tools.cluster.api import ApiError
 from tools.federation import Federation
+from tools.polling import eventually
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak, pytest.mark.needs("git")]
 
 REPOSITORY = Path(__file__).parents[2]
 PREVIOUS = os.environ.get("MCS_PREVIOUS", "HEAD~1")
 SCHEMA_1 = "5ecdc32"
+WITHOUT_QUERIES = "459e564"
 NAMESPACE = "upgraded"
 INTERVAL_S = 0.2
 LASTING = ("home", "away")
@@ -173,6 +179,25 @@ async def test_pods_keep_running_while_a_process_is_rolled_back(previous):
         recorder.end()
         # The result is only partial if the versions have different rules or events.
         assert ": no gap up to" in await federation.mcs("verify", check=False)
+
+
+async def test_queries_work_after_an_upgrade_without_any_change_to_nats(tmp_path_factory):
+    async with run(extracted(WITHOUT_QUERIES, tmp_path_factory), "c1") as federation:
+        plane = federation.planes["c1"]
+        await plane.apply([pod("old", namespace=NAMESPACE)])
+        await plane.api.wait_pod("old", "Running", namespace=NAMESPACE)
+
+        async def list_names():
+            async with open_query_sender(str(plane.kubeconfig), "") as sender:
+                listed = await ScopedQueryClient(sender.send).pods(PodFilter(namespace=NAMESPACE))
+            return [each.name for each in listed.pods]
+
+        with pytest.raises(NotReady, match="too old"):
+            await list_names()
+        await federation.add_query_server()
+        await change_agent(federation, "c1", THIS)
+
+        assert await eventually(list_names, ignoring=(NotReady, Unavailable)) == ["old"]
 
 
 async def test_local_pods_keep_running_after_an_upgrade(schema_1):

@@ -138,6 +138,18 @@ async def test_uninstall_fails_if_the_cluster_runs_delegates_or_hosts_nats_for_o
     assert "kind-c2 still use it" in await fail(clusters, "mcs uninstall kind-c1")
 
 
+async def test_a_developer_queries_the_installed_query_server_through_either_cluster(clusters):
+    for context in "kind-c1", "kind-c2":
+        binding = "create rolebinding developer --clusterrole edit --user developer"
+        await succeed(clusters, f"kubectl --context {context} {binding}")
+
+    source, target = "--context kind-c1 --as developer", "--context kind-c2 --as developer"
+    assert await succeed(clusters, f"mcs get pods -o name {source}") == "pod/stays\n"
+    assert "kind-c2" in await succeed(clusters, f"mcs why stays {source}")
+    assert "stays" not in await succeed(clusters, f"mcs get pods {target}")
+    assert "not allowed" in await fail(clusters, f"mcs get pods -n kube-system {source}")
+
+
 async def test_the_federation_keeps_working_after_one_cluster_is_uninstalled(clusters):
     await succeed(clusters, "mcs uninstall kind-c2 --delete-pods")
 
@@ -158,3 +170,4 @@ async def test_uninstall_removes_everything_that_mcs_created(clusters):
     left = (await succeed(clusters, f"kubectl --context kind-c1 get {kinds} -A -o name")).split()
     assert "namespace/used" in left
     assert not [each for each in left if "mcs" in each or each == "namespace/ml"]
+    assert not [each for each in left if "placementqueries" in each]

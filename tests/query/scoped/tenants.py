@@ -64,7 +64,7 @@ def add_pod(world, source, in_namespace, name, **fields):
 def simulate_tenants(seed, steps=14):
     """Yield a world after each step of a random history in which the tenants compete for GPUs."""
     chance = random.Random(seed)
-    limited = ReportedSourceRule(limits={GPU: chance.choice([4, 64])})
+    limited = ReportedSourceRule(limits={GPU: 4 if seed % 2 else 64})
     world = create_world(
         NodePoolObserved(name="a100", nodes=0, limit=1, allocatable={"cpu": 8000, GPU: 8}),
         ObjectObserved(kind="TenancyPolicy", name="c1", value=_encode(limited)),
@@ -82,11 +82,27 @@ def simulate_tenants(seed, steps=14):
             add_pod(
                 world, source, in_namespace, name, requests=requests, group=group, priority=priority
             )
-        for wait_s in (chance.choice([1, 70, 700]), 1):
-            for event in world.cycle():
-                _report_outcome(world, event, chance)
-            world.tick(wait_s)
+        _run_cycles(world, chance, chance.choice([1, 70, 700]), 1)
+        if step == 1:
+            _fail_to_scale_up(world, chance)
         yield world
+
+
+def _fail_to_scale_up(world, chance):
+    """Make the node pool back off, with an error message that names a pod of another tenant."""
+    add_pod(world, "c2", f"{MARKER}-c2", f"{MARKER}-c2-huge", requests={GPU: 8})
+    _run_cycles(world, chance, 1)
+    # A pool backs off only when the pod that waits for it moves to another cluster.
+    world.capacity("c1", node("large", cpu=8000, more={GPU: 8}))
+    _run_cycles(world, chance, world.state.policy.stuck_after_s + 1, 1, 1, 1)
+
+
+def _run_cycles(world, chance, *waits_s):
+    """Run a cycle before each of the waits."""
+    for wait_s in waits_s:
+        for event in world.cycle():
+            _report_outcome(world, event, chance)
+        world.tick(wait_s)
 
 
 def _join_tenancy_target(world):
@@ -109,7 +125,7 @@ def _report_outcome(world, event, chance):
     if isinstance(event, PlacementWithdrawn):
         report = DelegateGone(**identity)
     elif event.node.startswith("+"):
-        report = delegate(event.placement, problem=f"no new node for {event.name}")
+        report = delegate(event.placement, problem=f"no new node for {event.name}", refused=True)
     elif chance.random() < 0.2:
         report = DelegateRejected(**identity, reason="Forbidden", message=f"quota of {event.name}")
     else:
