@@ -109,6 +109,7 @@ nav:
       - administration/autoscaling.md
       - administration/virtual-nodes.md
       - administration/certificates.md
+      - administration/query-server.md
       - administration/event-log.md
       - administration/backup.md
   - Observability:
