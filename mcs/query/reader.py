@@ -116,7 +116,7 @@ class StateReader(msgspec.Struct, frozen=True, kw_only=True):
             # Do not warn about less than a second, because users copy times from commands that
             # print only whole seconds.
             if since and (since_ns is None or begin.time_ns - since_ns >= SECOND_NS):
-                await self._warn_of_late_beginning(begin, f"{since}")
+                await self._warn_of_late_beginning(begin)
         # Without `until`, clock skew between hosts can put the current time before `since`, and
         # that is not the user's error.
         if until and missing_ns <= 0:
@@ -145,12 +145,12 @@ class StateReader(msgspec.Struct, frozen=True, kw_only=True):
         time_ns = min(filter(None, times_ns), default=0)
         return ResolvedPointInTime(ends=StreamPositions(0, 0), time_ns=time_ns, decided_ns=0)
 
-    async def _warn_of_late_beginning(self, begin: ResolvedPointInTime, since: str) -> None:
+    async def _warn_of_late_beginning(self, begin: ResolvedPointInTime) -> None:
         is_trimmed = (await self.log.info(Stream.OBSERVATIONS)).first > 1 and not self.export
         hint = "; to keep older events, use `mcs export` and --log FOLDER" if is_trimmed else ""
         self.on_notice(
             f"the log begins at {_format_time(begin.time_ns)}, "
-            f"so the result does not cover the whole period since {since}{hint}"
+            f"so the result leaves out the earlier part of the period{hint}"
         )
 
     async def load_initial_state(self) -> State:

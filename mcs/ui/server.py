@@ -93,9 +93,10 @@ async def serve_web_ui(
     """
     app = web.Application(middlewares=[_create_origin_guard(is_loopback=_is_loopback(host))])
     for path, file in _list_files(resources.files("mcs.ui") / "static"):
-        kind = _CONTENT_TYPES[file.name.rpartition(".")[2]]
-        route = "/" if path == "/index.html" else path
-        app.router.add_get(route, _create_file_handler(file.read_bytes(), kind))
+        # Editors and file managers can leave other files in the folder, such as `.DS_Store`.
+        if kind := _CONTENT_TYPES.get(file.name.rpartition(".")[2]):
+            route = "/" if path == "/index.html" else path
+            app.router.add_get(route, _create_file_handler(file.read_bytes(), kind))
     limit = functools.partial(limit_concurrency, headers=_HEADERS)
     for name, lookup in lookups.items():
         handler = limit(_create_json_handler(lookup), MAX_LOOKUPS, what=f"`{name}` requests")

@@ -135,7 +135,7 @@ def test_mcs_status_and_mcs_why_forecast_when_a_waiting_pod_starts(capsys, monke
     monkeypatch.setenv("COLUMNS", "160")
     for command in (["status"], ["why", "default/train-21"]):
         with pytest.raises(SystemExit):
-            cli.main([*command, "--log", busy])
+            cli.main([*command, "--log", busy, *(["-o", "wide"] if command == ["status"] else [])])
         assert "starts in about 10 min, within 10 min in nine of ten" in capsys.readouterr().out
         with pytest.raises(SystemExit):
             cli.main([*command, "--log", busy, "--json"])

@@ -1,6 +1,7 @@
 """`mcs get` lists pods, nodes and clusters with the conventions of kubectl."""
 
 import json
+import logging
 from pathlib import Path
 
 import pytest
@@ -273,10 +274,10 @@ def test_one_name_selects_an_object_instead_of_a_list(get):
 )
 def test_the_shell_completes_types_names_and_values(log, monkeypatch, words, typed, expected):
     monkeypatch.setattr("mcs.commands.cli_support.name_completion.TIMEOUT_S", 60)
-    # Completion turns off logging for the whole process.
-    monkeypatch.setattr("logging.disable", lambda: None)
     shell = ShellComplete(cli.mcs_group, {}, "mcs", "")
 
     found = shell.get_completions(["get", "--log", log, *words.split()], typed)
 
     assert [each.value for each in found] == expected.split()
+    # Completion hides log records only while it runs.
+    assert logging.getLogger("mcs").isEnabledFor(logging.CRITICAL)

@@ -40,7 +40,7 @@ def test_the_simulation_is_compared_with_the_recorded_log(what_if, log):
     assert "pods run in the same cluster; waits differ by 0 on average" in text
     assert what_if("--log", log, "--since", "30d")[2] == (
         "mcs: warning: the log begins at 2023-11-14 22:13:20 UTC, "
-        "so the result does not cover the whole period since 30d\n"
+        "so the result leaves out the earlier part of the period\n"
     )
 
 

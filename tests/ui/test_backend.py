@@ -194,6 +194,7 @@ async def test_the_tables_follow_the_selected_time_and_refuse_invalid_parameters
         assert [pod["name"] for pod in pending["pods"]] == ["pod-u2"]
         assert earlier["total"] == 0
         assert [(each["name"], each["free"]["cpu"]) for each in nodes["nodes"]] == [("n1", 500)]
-        for wrong in ({"limit": "1001"}, {"offset": "-1"}, {"status": "x"}, {"search": "a " * 9}):
+        nine_words = {"search": "a b c d e f g h i"}
+        for wrong in ({"limit": "1001"}, {"offset": "-1"}, {"status": "x"}, nine_words):
             status, answer = await ask(client, "pods", **wrong)
             assert (status, next(iter(wrong)) in answer["error"]) == (400, True)

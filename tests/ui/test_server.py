@@ -28,7 +28,7 @@ async def test_the_server_serves_static_files_json_and_events():
         page = await client.get("/")
         assert page.content_type == "text/html"
         assert "default-src 'none'" in page.headers["Content-Security-Policy"]
-        assert (await client.get("/page.js")).content_type == "text/javascript"
+        assert (await client.get("/core/api.js")).content_type == "text/javascript"
         assert await (await client.get("/api/moment?at=10m")).json() == {"at": "10m"}
         refused = await client.get("/api/moment?at=never")
         assert (refused.status, refused.content_type) == (400, "application/json")

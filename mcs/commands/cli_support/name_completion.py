@@ -36,13 +36,22 @@ def create_name_completer(names: Callable[[State], Iterable[str]]) -> _Completer
     return _create_completer(lambda state, _typed: names(state))
 
 
+@contextlib.contextmanager
+def _hide_messages() -> Iterator[None]:
+    """Hide warnings and log records, which would garble the line that the user is typing."""
+    logging.disable()
+    try:
+        with contextlib.redirect_stderr(io.StringIO()):
+            yield
+    finally:
+        logging.disable(logging.NOTSET)
+
+
 def _create_completer(names: Callable[[State, str], Iterable[str]]) -> _Completer:
     """Create a completion callback whose names also depend on what the user has typed."""
 
     def complete(context: click.Context, _parameter: click.Parameter, typed: str) -> list[str]:
-        quiet = contextlib.redirect_stderr(io.StringIO())
-        logging.disable()
-        with context.scope(cleanup=False), quiet, contextlib.suppress(Exception):
+        with context.scope(cleanup=False), _hide_messages(), contextlib.suppress(Exception):
             state = asyncio.run(_read_state(pop_log_source(dict(context.params))))
             safe_names = {name for name in names(state, typed) if _SAFE_NAME.fullmatch(name)}
             return sorted(name for name in safe_names if name.startswith(typed))
