@@ -251,9 +251,11 @@ def _measure_utilization(outcome: SchedulingOutcome) -> dict[str, float]:
         (lifetime.node.allocatable, lifetime.end_ms - lifetime.begin_ms)
         for lifetime in outcome.nodes
     )
+    # A resource is also reported if all the pods that requested it are still waiting.
+    requested = {name for pod in outcome.pods.values() for name in pod.requests}
     return {
-        name: compute_utilization(used[name], capacity[name])
-        for name in sort_resource_names(used)
+        name: compute_utilization(used.get(name, 0), capacity[name])
+        for name in sort_resource_names(requested)
         if capacity.get(name)
     }
 

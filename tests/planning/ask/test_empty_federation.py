@@ -132,7 +132,7 @@ def test_a_reason_considers_the_nodes_that_a_pool_can_add():
 
 
 @pytest.mark.parametrize(("cpu", "answer"), [(4, "waits"), (5, "never")])
-@pytest.mark.parametrize("outage", ["cluster", "node"])
+@pytest.mark.parametrize("outage", ["cluster", "lost", "node"])
 def test_an_outage_neither_hides_nor_causes_a_permanent_reason(outage, cpu, answer):
     down = {
         "ready": False,
@@ -140,6 +140,7 @@ def test_an_outage_neither_hides_nor_causes_a_permanent_reason(outage, cpu, answ
     }
     state = federation(a=[], b=[node("n", down if outage == "node" else None, cpu=4)])
     state.membership.members["b"].cordoned = outage == "cluster"
+    state.membership.members["b"].lost = outage == "lost"
     assert submit_one(state, job(cpu=cpu)).answer == answer
 
 

@@ -46,6 +46,10 @@ def test_utilization_counts_a_node_only_while_it_existed():
     assert [(each.nodes, each.unused) for each in found.clusters.values()] == [(2, 1), (1, 0)]
 
 
+def test_a_resource_that_only_waiting_pods_requested_is_reported_as_unused():
+    assert compute_statistics(outcome(waiting={"c": {}})).used == {"cpu": 0}
+
+
 def test_a_pod_that_is_still_waiting_counts_with_its_wait_so_far():
     waits = compute_statistics(outcome(A, B, waiting={"c": {}})).waits
     assert (waits.mean_s, waits.max_s, waits.no_wait) == (1800, 3600, 1 / 3)
