@@ -82,9 +82,10 @@ export function getPeriod(defaultName) {
   };
 }
 
-export function renderPeriodPicker(period) {
+// Render the fields. `onChange` receives the changed link parameters.
+export function renderPeriodPicker(period, onChange = navigate) {
   const fixedPeriod = { period: null, since: toIsoTime(period.from), page: null };
-  const selectPreset = (name) => navigate(name === "custom"
+  const selectPreset = (name) => onChange(name === "custom"
     ? { ...fixedPeriod, until: toIsoTime(period.to) }
     : { period: name, since: null, until: null, page: null });
   const renderEnd = (label, parameter, shownMs) => html`<label class="field">
@@ -92,7 +93,7 @@ export function renderPeriodPicker(period) {
     ${renderTimeField({
       label,
       text: formatFieldTime(route[parameter] ? Date.parse(route[parameter]) : shownMs),
-      onTime: (ms) => navigate({
+      onTime: (ms) => onChange({
         ...fixedPeriod, since: route.since ?? fixedPeriod.since, [parameter]: ms && toIsoTime(ms),
       }),
     })}

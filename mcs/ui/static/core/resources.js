@@ -1,5 +1,6 @@
 // The resources of the federation, and the resource that meters and node tiles show.
 import { sortResources } from "../format/amounts.js";
+import { live } from "./live.js";
 import { route } from "./router.js";
 
 export const isAccelerator = (name) => name !== "cpu" && name !== "memory";
@@ -18,10 +19,11 @@ export function getSelectedResource(snapshot) {
   const summaries = snapshot.resources;
   const exists = (name) => summaries.some((summary) => summary.name === name);
   if (exists(route.resource)) return route.resource;
-  if (!exists(defaultResource)) {
-    defaultResource = summaries.find((summary) => summary.allocatable)?.name ?? null;
-  }
-  return defaultResource ?? "cpu";
+  if (exists(defaultResource)) return defaultResource;
+  const scarcest = summaries.find((summary) => summary.allocatable)?.name ?? null;
+  // While the server is still reading the log, the snapshot may show a much earlier state.
+  if (live.fractionRead === 1) defaultResource = scarcest;
+  return scarcest ?? "cpu";
 }
 
 // Return the names of the resources that a cluster or a node has.

@@ -15,8 +15,8 @@ let linkError = "";
 const waitingForSnapshot = [];
 
 const isIsoTime = (text) => /^\d{4}-\d\d-\d\dT[\d:.]+Z$/.test(text) && !isNaN(Date.parse(text));
-const listTypedTimes = () => TIME_PARAMETERS
-  .filter((name) => route[name] && !isIsoTime(route[name]));
+const listTypedTimes = (parameters = route) => TIME_PARAMETERS
+  .filter((name) => parameters[name] && !isIsoTime(parameters[name]));
 
 // Return the Unix ms of a typed time in a link. The server parses it, so that links accept the same
 // values as the option --at. Only the selected time must lie within the event log.
@@ -36,9 +36,8 @@ async function resolveTypedTime(name) {
 }
 
 onRouteChange((previous) => {
-  // The error stays visible until the user selects another time.
-  const wasTyped = previous.at && !isIsoTime(previous.at);
-  if (route.at !== previous.at && !wasTyped) linkError = "";
+  // The error stays visible until the user navigates. The rewriting of a link does not count.
+  if (!listTypedTimes(previous).length) linkError = "";
   listTypedTimes().filter((name) => route[name] !== previous[name]).forEach(resolveTypedTime);
 });
 

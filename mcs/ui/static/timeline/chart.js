@@ -1,6 +1,6 @@
 // A chart of the numbers of running and pending pods over time, with axes and a tooltip.
 //
-// A sample is [Unix ms, pending pods, running pods by cluster], and applies until the next sample.
+// A sample is [Unix ms, pending pods, placed pods by cluster], and applies until the next sample.
 import { html, nothing, svg } from "../lit-html.js";
 import { redraw } from "../core/redraw.js";
 import { formatCount, formatNumber, sum } from "../format/amounts.js";
@@ -16,27 +16,36 @@ const WINDOW_WIDTH_PER_TICK = 100;
 const EDGE_MARGIN = 30;
 // The tooltip describes the events that are at most this many pixels from the pointer.
 const EVENT_DISTANCE = 10;
-const MAX_TOOLTIP_CLUSTERS = 5;
+const MAX_CLUSTER_ROWS = 6;
 const MAX_TOOLTIP_EVENTS = 3;
 const EMPTY_SAMPLE = [0, 0, {}];
 
 const formatAxisValue = new Intl.NumberFormat("en", { notation: "compact" }).format;
 // Adding up the clusters of every sample in every render would be slow.
-const runningTotals = new WeakMap();
+const placedTotals = new WeakMap();
 // The name of the chart under the pointer, and the pointer's position from 0 to 1.
 let pointer = null;
 
-function countRunning(sample, cluster) {
+function countPlaced(sample, cluster) {
   if (cluster) return Object.hasOwn(sample[2], cluster) ? sample[2][cluster] : 0;
-  if (!runningTotals.has(sample)) runningTotals.set(sample, sum(Object.values(sample[2])));
-  return runningTotals.get(sample);
+  if (!placedTotals.has(sample)) placedTotals.set(sample, sum(Object.values(sample[2])));
+  return placedTotals.get(sample);
 }
 
-// A pending pod has no cluster yet, so the chart of one cluster shows none.
-const countPending = (sample, cluster) => (cluster ? 0 : sample[1]);
-const countPods = (sample, cluster) => (
-  countRunning(sample, cluster) + countPending(sample, cluster)
-);
+const listLostClusters = ({ outages = [] }, ms) => outages
+  .filter(({ from, to }) => from <= ms && ms < to)
+  .map(({ cluster }) => cluster);
+
+// Count the pods of a sample by status. As in the table of pods, the status of a pod in a lost
+// cluster is Unknown. A pending pod has no cluster yet, so the chart of one cluster shows none.
+function countPods(chart, sample, ms = sample[0]) {
+  const { cluster } = chart;
+  const lost = listLostClusters(chart, ms).filter((name) => !cluster || name === cluster);
+  const unknown = sum(lost.map((name) => countPlaced(sample, name)));
+  const [placed, pending] = [countPlaced(sample, cluster), cluster ? 0 : sample[1]];
+  return { running: placed - unknown, unknown, placed, pending, total: placed + pending };
+}
+
 const nameRunningPods = (cluster) => (cluster ? `Running in ${cluster}` : "Running");
 const findSample = (samples, ms) => samples.findLast(([time]) => time <= ms) ?? EMPTY_SAMPLE;
 const toFraction = (ms, { from, to }) => Math.max(0, Math.min(1, (ms - from) / (to - from)));
@@ -47,15 +56,19 @@ const selectSamples = (samples, { from, to }) => samples
 
 // Return the top of a value axis that suits the samples within a range.
 export function findAxisMaximum(samples, range, cluster) {
-  const counts = selectSamples(samples, range).map((sample) => countPods(sample, cluster));
+  const counts = selectSamples(samples, range)
+    .map((sample) => countPods({ cluster }, sample).total);
   return roundUpAxisMaximum(Math.max(0, ...counts));
 }
 
 // Describe the pod counts at a time, for screen readers.
-export function describeCounts({ samples, cluster }, ms) {
-  const sample = findSample(samples, ms);
-  const running = `${formatCount(countRunning(sample, cluster), "pod")} running`;
-  return cluster ? `${running} in ${cluster}` : `${running}, ${formatNumber(sample[1])} pending`;
+export function describeCounts(chart, ms) {
+  const { running, unknown, pending } = countPods(chart, findSample(chart.samples, ms), ms);
+  return [
+    `${formatCount(running, "pod")} running${chart.cluster ? ` in ${chart.cluster}` : ""}`,
+    unknown && `${formatNumber(unknown)} unknown`,
+    !chart.cluster && `${formatNumber(pending)} pending`,
+  ].filter(Boolean).join(", ");
 }
 
 // Return the position of a pointer event in a chart's plot, from 0 to 1.
@@ -64,19 +77,25 @@ export function locatePointer(event) {
   return Math.max(0, Math.min(1, (event.clientX - left) / width));
 }
 
-function renderAreas({ samples, range, maximum, cluster }) {
+function renderAreas(chart) {
+  const { samples, range, maximum } = chart;
   const visible = selectSamples(samples, range);
   if (!visible.length) return nothing;
   const x = [...visible.map(([ms]) => (toFraction(ms, range) * WIDTH).toFixed(1)), WIDTH];
-  const toHeights = (count) => visible
-    .map((sample) => (HEIGHT * (1 - count(sample, cluster) / maximum)).toFixed(1));
+  const counts = visible.map((sample) => countPods(chart, sample));
+  const toHeights = (key) => counts
+    .map((count) => (HEIGHT * (1 - count[key] / maximum)).toFixed(1));
   const renderArea = (tone, lower, upper) => {
     const forward = upper.map((y, index) => `V${y}H${x[index + 1]}`).join("");
     const backward = lower.map((y, index) => `V${y}H${x[index]}`).reverse().join("");
     return svg`<path class="tone-${tone}" d="M${x[0]} ${lower[0]}${forward}${backward}Z"></path>`;
   };
-  const [zero, running, total] = [() => 0, countRunning, countPods].map(toHeights);
-  return [renderArea("good", zero, running), renderArea("pending", running, total)];
+  const [running, placed, total] = ["running", "placed", "total"].map(toHeights);
+  return [
+    renderArea("good", counts.map(() => HEIGHT), running),
+    renderArea("bad", running, placed),
+    renderArea("pending", placed, total),
+  ];
 }
 
 const renderCount = (label, count, tone) => html`<div class=${tone ? "" : "chart-tooltip-part"}>
@@ -84,23 +103,33 @@ const renderCount = (label, count, tone) => html`<div class=${tone ? "" : "chart
   <span class="numeric">${formatNumber(count)}</span>
 </div>`;
 
-function renderClusterCounts(sample) {
-  const counts = Object.entries(sample[2]).sort(([, first], [, second]) => second - first);
-  const others = counts.splice(MAX_TOOLTIP_CLUSTERS).map(([, count]) => count);
-  if (others.length) counts.push([formatCount(others.length, "other cluster"), sum(others)]);
+function renderClusterCounts(chart, sample, ms) {
+  const { maxClusterRows = MAX_CLUSTER_ROWS } = chart;
+  const lost = listLostClusters(chart, ms);
+  const counts = Object.entries(sample[2])
+    .filter(([name]) => !lost.includes(name))
+    .sort(([, first], [, second]) => second - first);
+  if (counts.length > maxClusterRows) {
+    const others = counts.splice(maxClusterRows - 1).map(([, count]) => count);
+    counts.push([formatCount(others.length, "other cluster"), sum(others)]);
+  }
   return counts.map(([name, count]) => renderCount(name, count));
 }
 
-function renderTooltip({ samples, range, cluster, events = [] }, ms) {
+function renderTooltip(chart, ms) {
+  const { samples, range, cluster, events = [] } = chart;
   const sample = findSample(samples, ms);
+  const { running, unknown, pending } = countPods(chart, sample, ms);
   const distanceMs = ((range.to - range.from) * EVENT_DISTANCE) / innerWidth;
   const nearby = events.filter((event) => Math.abs(event.ms - ms) <= distanceMs);
-  return html`<div class="chart-tooltip" role="tooltip"
-    .style=${`--position:${toFraction(ms, range) * 100}%`}>
+  const fraction = toFraction(ms, range);
+  return html`<div class="chart-tooltip ${fraction > 0.5 ? "in-right-half" : ""}" role="tooltip"
+    .style=${`--position:${fraction * 100}%`}>
     <time>${formatTimestamp(ms)}</time>
-    ${cluster ? nothing : renderCount("Pending", sample[1], "pending")}
-    ${renderCount(nameRunningPods(cluster), countRunning(sample, cluster), "good")}
-    ${cluster ? nothing : renderClusterCounts(sample)}
+    ${cluster ? nothing : renderCount("Pending", pending, "pending")}
+    ${unknown ? renderCount("Unknown (cluster lost)", unknown, "bad") : nothing}
+    ${renderCount(nameRunningPods(cluster), running, "good")}
+    ${cluster ? nothing : renderClusterCounts(chart, sample, ms)}
     ${nearby.slice(0, MAX_TOOLTIP_EVENTS).map(({ tone, text }) => html`
       <p class="tone-${tone}">${text}</p>`)}
   </div>`;
@@ -131,10 +160,12 @@ export const renderLegend = (cluster) => html`<span class="chart-legend">
 //   maximum     The top of the value axis.
 //   cluster     The only cluster to show, if any.
 //   events      The events to mark, as {ms, tone, text}.
+//   outages     The periods in which clusters were lost, as {cluster, from, to}.
 //   selectedMs  The time to mark with a cursor, if any.
 //   cursorTone  The tone of the cursor.
 //   tooltipMs   The time for which to show the tooltip while the pointer is elsewhere, if any.
 //   overlay     Further content that covers the plot.
+//   maxClusterRows  The number of rows for clusters in the tooltip, if it must be small.
 export function renderChart(chart) {
   const { name, range, maximum, events = [], selectedMs } = chart;
   const isHovered = pointer?.name === name;

@@ -4,7 +4,7 @@ import { renderSelect } from "../components/controls.js";
 import { renderIcon } from "../components/icons.js";
 import { formatFieldTime, getFieldError, renderTimeField } from "../components/time-field.js";
 import { getLogEnd, live } from "../core/live.js";
-import { getLogStart } from "../core/log-timeline.js";
+import { getLogStart, getTimeline } from "../core/log-timeline.js";
 import { redraw } from "../core/redraw.js";
 import { route } from "../core/router.js";
 import { getSelectedTime } from "../core/selected-time.js";
@@ -26,6 +26,7 @@ const RANGES = [
   [60, "1 min"], [600, "10 min"], [3600, "1 hour"], [21600, "6 hours"], [86400, "1 day"],
   [604800, "1 week"],
 ];
+const OUTAGE_CHANGES = ["is lost", "was removed"];
 // The fraction of the visible range by which each key moves the selected time.
 const KEY_STEPS = {
   ArrowLeft: -0.005, ArrowDown: -0.005, ArrowRight: 0.005, ArrowUp: 0.005,
@@ -40,7 +41,8 @@ const END_TOLERANCE_MS = 10000;
 let isUsingKeys = false;
 
 function goToTypedTime(ms) {
-  if (ms !== null && ms < getLogStart() - START_TOLERANCE_MS) {
+  const isStartKnown = getTimeline().begins_ms > 0;
+  if (ms !== null && isStartKnown && ms < getLogStart() - START_TOLERANCE_MS) {
     throw new Error(`${formatTimestamp(ms)} is before the event log begins. `
       + `Choose ${formatTimestamp(getLogStart())} or later.`);
   }
@@ -141,10 +143,24 @@ function renderSlider(chart, ms) {
   </div>`;
 }
 
+// Return the periods in which a cluster was lost or removed, as {cluster, from, to}.
+function listOutages(marks) {
+  const outages = [];
+  const ongoing = new Map();
+  for (const [ms, cluster, change] of marks) {
+    if (ongoing.has(cluster)) ongoing.get(cluster).to = ms;
+    ongoing.delete(cluster);
+    if (!OUTAGE_CHANGES.includes(change)) continue;
+    outages.push({ cluster, from: ms, to: Infinity });
+    ongoing.set(cluster, outages.at(-1));
+  }
+  return outages;
+}
+
 function renderTimelineChart(ms) {
-  const { samples } = getDetailedTimeline();
+  const { samples, marks } = getDetailedTimeline();
   const [range, cluster] = [getVisibleRange(), route.cluster];
-  const chart = { name: "timeline", samples, range, cluster };
+  const chart = { name: "timeline", samples, range, cluster, outages: listOutages(marks) };
   return renderChart({
     ...chart,
     maximum: findAxisMaximum(samples, range, cluster),
@@ -165,6 +181,9 @@ function renderMessage() {
 }
 
 export function renderTimeline() {
+  if (!getLogEnd()) {
+    return html`<p class="timeline-empty muted">The event log has no events yet.</p>`;
+  }
   const ms = getSelectedTime() ?? getLogEnd();
   return html`<section class="timeline ${isPlaying() ? "playing" : ""}" aria-label="Timeline">
     ${renderPlaybackButtons()}

@@ -19,7 +19,8 @@ import { GROUPINGS, nameGroup, renderUsageTable } from "./usage/table.js";
 
 // The link parameters that limit the rows, and the fields of a row with which they are compared.
 const FILTERS = { namespace: "namespace", source: "source", cluster: "target" };
-const MAX_STATS = 4;
+// The measures that have a total above the table, in addition to the first measure.
+const STANDARD_MEASURES = ["cpu", "memory", "pods"];
 
 const lookUpHours = createLookup("usage");
 const lookUpRequests = createLookup("requests");
@@ -78,10 +79,11 @@ function renderTotals(rows, measures) {
     const top = rows.reduce((best, row) => (read(row) > read(best) ? row : best));
     const name = nameGroup(top, GROUPINGS.get(getGroupingName()));
     const share = formatPercent(read(top) / total);
-    const detail = total > 0 && html`Most: <strong>${name}</strong> (${share})`;
+    const detail = total > 0 && html`Most: <strong class="word">${name}</strong> (${share})`;
     return renderStat({ label, value: format(total), detail });
   };
-  return html`<div class="stats">${measures.slice(0, MAX_STATS).map(renderTotal)}</div>`;
+  const main = measures.filter(({ key }, index) => !index || STANDARD_MEASURES.includes(key));
+  return html`<section class="stats" aria-label="Totals">${main.map(renderTotal)}</section>`;
 }
 
 // Return the rows of a lookup, or null while they load. The rows for another time stay visible
@@ -132,6 +134,10 @@ function renderRequests(snapshot, scarcest) {
 }
 
 export function renderUsage(snapshot) {
+  if (!getLogEnd()) {
+    return html`${renderPageHeader({ title: "Usage" })}
+      <div class="card">${renderEmpty("No usage yet", "The event log is empty.")}</div>`;
+  }
   // Older links show the usage over the range of the timeline with `held=over`.
   const period = getPeriod(route.held === "over" ? "timeline" : "24h");
   const scarcest = getSelectedResource(snapshot);

@@ -29,7 +29,7 @@ spec:
         - name: main
           image: busybox
           resources:
-            requests: {cpu: "2", memory: 4Gi}
+            requests: {cpu: 200m, memory: 128Mi}
 `;
 
 const simulation = new Simulation("ask");
@@ -122,7 +122,7 @@ function handleSubmit(event) {
 function renderForm(snapshot) {
   const sources = snapshot.clusters.filter(({ row }) => row.roles.includes("source"));
   return html`<form class="planning-form stack" @submit=${handleSubmit}>
-    <textarea aria-label="Manifest" rows="13" required spellcheck="false" autocapitalize="off"
+    <textarea aria-label="Manifest" rows="15" required spellcheck="false" autocapitalize="off"
       placeholder="Paste YAML or JSON here, or drop files on the page." .value=${form.manifest}
       @input=${({ target }) => updateForm({ manifest: target.value })}></textarea>
     <div class="planning-fields">

@@ -91,7 +91,7 @@ function renderCharts({ begin, end, outcomes }) {
   const maximum = Math.max(...shown.map(({ line }) => findAxisMaximum(line, range)));
   const renderOutcome = (outcome) => html`<div>
     <h3>${HEADINGS[outcomes.indexOf(outcome)]}</h3>
-    ${renderChart({ name: "what-if", samples: outcome.line, range, maximum })}
+    ${renderChart({ name: "what-if", samples: outcome.line, range, maximum, maxClusterRows: 3 })}
   </div>`;
   return renderCard({
     title: "Pods over time",

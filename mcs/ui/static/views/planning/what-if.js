@@ -1,9 +1,11 @@
-// The form of a what-if simulation. The link holds its settings.
+// The form of a what-if simulation. The link holds its settings. After the user has started the
+// simulation, the link also has the parameter `run`, and opening it starts the simulation again.
 import { html, nothing } from "../../lit-html.js";
 import { renderSelect } from "../../components/controls.js";
-import { renderCard, renderEmpty } from "../../components/page.js";
+import { renderCard, renderEmpty, renderLoading } from "../../components/page.js";
 import { getPeriod, renderPeriodError, renderPeriodPicker } from "../../components/period-picker.js";
 import { createLookup } from "../../core/api.js";
+import { getLogEnd, live } from "../../core/live.js";
 import { getTimeline } from "../../core/log-timeline.js";
 import { afterRedraw } from "../../core/redraw.js";
 import { navigate, route } from "../../core/router.js";
@@ -36,13 +38,15 @@ function getOptions(clusters) {
   return { policy: policy?.trim(), without, add, load, target_scheduler, reserve_after };
 }
 
-// A period that ends in the present moves all the time, but that is no change of the settings.
-function serializeSettings(period, clusters) {
-  const times = period.parameters.to ? period.parameters : [route.since, route.show];
-  return JSON.stringify([getOptions(clusters), period.presetName, times]);
+// Return the settings of the link as text. They describe a run only if the period is fixed.
+function serializeSettings(clusters) {
+  return JSON.stringify([getOptions(clusters), route.since, route.until]);
 }
 
-const setParameter = (name, value) => navigate({ [name]: value }, { replace: true });
+// The first change after a run adds an entry to the browser's history, so that the Back button
+// returns to that run.
+const changeSettings = (changes) => navigate({ ...changes, run: null }, { replace: !route.run });
+const setParameter = (name, value) => changeSettings({ [name]: value });
 
 const renderTextField = (label, name, placeholder, { inputmode, list } = {}) => html`
   <label class="field">
@@ -68,27 +72,49 @@ function reveal(selector) {
   afterRedraw(() => document.querySelector(selector)?.scrollIntoView({ block: "nearest" }));
 }
 
+function startSimulation(period, clusters) {
+  const since = new Date(period.from).toISOString();
+  // A live log keeps growing, so its current end must be named.
+  const until = period.parameters.to || (live.isLive ? new Date(period.to).toISOString() : "");
+  const run = simulation.start({ since, until, ...getOptions(clusters) });
+  reveal(".run-status");
+  run.then(() => reveal(".what-if-result .stats, .run-status .notice"));
+}
+
+// The period of a run is known only after the server has read the event log.
+const isLogRead = () => live.fractionRead === 1 && getTimeline().begins_ms > 0;
+
+// Start the run that the link describes, unless it is the last run.
+function runLinkedScenario(period, clusters) {
+  const settings = serializeSettings(clusters);
+  if (!route.run || !isLogRead() || period.problem || settings === simulatedSettings) return;
+  simulatedSettings = settings;
+  startSimulation(period, clusters);
+}
+
 function renderForm(period, clusters) {
+  // The link gets a fixed period, so that it describes the same run at any later time.
   const handleSubmit = (event) => {
     event.preventDefault();
     if (period.problem) return;
-    const since = new Date(period.from).toISOString();
-    simulatedSettings = serializeSettings(period, clusters);
-    const run = simulation.start({ since, until: period.parameters.to, ...getOptions(clusters) });
-    reveal(".run-status");
-    run.then(() => reveal(".what-if-result .stats, .run-status .notice"));
+    const [since, until] = [period.from, period.to].map((ms) => new Date(ms).toISOString());
+    // While the server is reading the log, the log's end is not known yet.
+    const isOpenEnded = live.fractionRead < 1 && !period.parameters.to;
+    simulatedSettings = "";
+    const fixedPeriod = { period: null, since, until: isOpenEnded ? null : until };
+    navigate({ ...fixedPeriod, run: 1, page: null }, { replace: true });
   };
   const clusterOptions = clusters.map((name) => [name, name]);
   return html`<form class="planning-form stack" @submit=${handleSubmit}>
     <div class="planning-fields what-if-fields">
-      ${renderPeriodPicker(period)}
+      ${renderPeriodPicker(period, changeSettings)}
       ${renderTextField("Arrival rate (× recorded)", "load", "1", { inputmode: "decimal" })}
       ${renderChoiceField("Remove cluster", "without", [["", "None"], ...clusterOptions])}
       ${renderTextField("Add nodes", "add_nodes", "0", { inputmode: "numeric" })}
       ${renderChoiceField("Add them to cluster", "add_cluster", clusterOptions)}
       ${renderTextField("Placement policy", "policy", "Unchanged", { list: "policies" })}
       ${renderChoiceField("kube-scheduler", "target_scheduler", SCHEDULERS)}
-      ${renderTextField("Reserve nodes after (such as 5m)", "reserve_after", "Unchanged")}
+      ${renderTextField("Reserve nodes after", "reserve_after", "Unchanged")}
       <div class="what-if-submit">${renderRunButton(simulation, "Simulate")}</div>
     </div>
     <datalist id="policies">
@@ -104,9 +130,15 @@ function describeProgress(progress) {
 }
 
 export function renderWhatIf(snapshot) {
+  if (!getLogEnd()) {
+    const reason = "A what-if simulation replays past pods, but the event log is empty.";
+    return html`<div class="card">${renderEmpty("Nothing to simulate yet", reason)}</div>`;
+  }
   const [period, clusters] = [getPeriod("timeline"), listClusterNames(snapshot)];
+  runLinkedScenario(period, clusters);
+  const isWaiting = route.run && live.fractionRead < 1;
   const { result, isRunning, error, wasCancelled } = simulation;
-  const isOutdated = result && simulatedSettings !== serializeSettings(period, clusters);
+  const isOutdated = result && simulatedSettings !== serializeSettings(clusters);
   const hint = "Change a setting and click Simulate. Without changes, the result shows how closely "
     + "the simulation reproduces what happened.";
   return html`
@@ -116,6 +148,7 @@ export function renderWhatIf(snapshot) {
       The result below is for other settings. Click Simulate to update it.
     </p>` : nothing}
     ${result ? renderWhatIfResult(result) : nothing}
-    ${result || isRunning || error || wasCancelled ? nothing : html`
+    ${isWaiting ? renderLoading("Reading the event log…") : nothing}
+    ${result || isWaiting || isRunning || error || wasCancelled ? nothing : html`
       <div class="card">${renderEmpty("No simulation yet", hint)}</div>`}`;
 }

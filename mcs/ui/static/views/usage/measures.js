@@ -2,26 +2,32 @@
 //
 // A measure is {key, label, read(row), format(value)}. Its key is the name of a resource, by which
 // links sort the tables.
-import {
-  formatAmount, formatNumber, getResourceLabel, sortResources, sum,
-} from "../../format/amounts.js";
+import { formatAmount, getResourceLabel, sortResources } from "../../format/amounts.js";
 
 // The units of time, and how many of each make an hour.
 const TIME_UNITS = [["hours", 1], ["minutes", 60], ["seconds", 3600]];
 
+// Hours have two decimals, as in `mcs usage`.
+const formatDecimals = new Intl.NumberFormat(
+  "en", { minimumFractionDigits: 2, maximumFractionDigits: 2 },
+).format;
+
+// Unlike a resource such as ephemeral-storage, a device has its vendor's domain in its name.
+const isDevice = (name) => name.includes("/");
 const listNames = (objects) => sortResources([...new Set(objects.flatMap(Object.keys))]);
 
-// Put the scarcest resource first, because the tables open sorted by their first measure.
+// The tables open sorted by their first measure.
 function moveToFront(measures, key) {
   return measures.sort((first, second) => (second.key === key) - (first.key === key));
 }
 
 // List the measures for rows of resource hours. A short period is shown in minutes or seconds.
+// GPUs come first, as in `mcs usage`. If no accelerator was used, the scarcest resource does.
 export function listHourMeasures(rows, scarcest) {
   const largest = rows.reduce((most, row) => Math.max(most, row.core_hours, row.pod_hours), 0);
   const [unit, perHour] = TIME_UNITS.find(([, count]) => largest * count >= 1) ?? TIME_UNITS.at(-1);
   const format = (hours) => (
-    hours > 0 && hours * perHour < 0.01 ? "< 0.01" : formatNumber(hours * perHour)
+    hours > 0 && hours * perHour < 0.01 ? "< 0.01" : formatDecimals(hours * perHour)
   );
   const create = (key, name, read) => ({ key, label: `${name} ${unit}`, read, format });
   const accelerators = listNames(rows.map((row) => row.accelerator_hours)).map((name) => (
@@ -29,25 +35,28 @@ export function listHourMeasures(rows, scarcest) {
   ));
   // The sum of all whole GPUs needs a column only if several kinds of GPU were used.
   const allGpus = create("gpus", "Total GPU", (row) => row.gpu_hours);
-  const getTotal = ({ read }) => sum(rows.map(read));
-  const hasOneKind = accelerators.some((measure) => getTotal(measure) === getTotal(allGpus));
+  const onlyKind = accelerators.find(({ key, read }) => (
+    key.endsWith("/gpu") && rows.every((row) => read(row) === row.gpu_hours)
+  ));
+  const first = rows.some(allGpus.read) ? onlyKind ?? allGpus : accelerators[0];
   return moveToFront([
-    ...(getTotal(allGpus) && !hasOneKind ? [allGpus] : []),
+    ...(first === allGpus ? [allGpus] : []),
     ...accelerators,
     create("cpu", "CPU core", (row) => row.core_hours),
     create("memory", "Memory GiB", (row) => row.memory_gib_hours),
     create("pods", "Pod", (row) => row.pod_hours),
-  ], scarcest);
+  ], first?.key ?? scarcest);
 }
 
-// List the measures for rows of requests.
+// List the measures for rows of requests. Accelerators come first, as they do for hours.
 export function listRequestMeasures(rows, scarcest) {
   const standard = new Map([["cpu", "CPU cores"], ["memory", "Memory"], ["pods", "Pods"]]);
   const others = listNames(rows.map((row) => row.requests)).filter((name) => !standard.has(name));
+  const first = others.includes(scarcest) ? scarcest : others.find(isDevice) ?? scarcest;
   return moveToFront([...others, ...standard.keys()].map((name) => ({
     key: name,
     label: standard.get(name) ?? getResourceLabel(name),
     read: (row) => row.requests[name] ?? 0,
     format: (amount) => formatAmount(name, amount),
-  })), scarcest);
+  })), first);
 }
