@@ -1,8 +1,8 @@
-"""The web UI's pod panel shows a node reservation to its holder and to other pods."""
+"""The web UI's pod details show a node reservation to its holder and to other pods."""
 
 import pytest
 
-from tests.browser.pages import exported, served, shown
+from tests.browser.pages import exported, open_link, served, shown
 from tests.query.why.test_reservations import gpu_pod, reserve
 
 pytestmark = pytest.mark.browser
@@ -13,7 +13,8 @@ async def test_the_pod_panel_shows_a_reservation_to_both_sides(tmp_path):
     sentences = {"large": "It has reserved node n1 in c1.", "small": "It is kept off the capacity"}
 
     with served("--log", str(tmp_path)) as address:
-        for name, sentence in sentences.items():
-            async with shown(f"{address}/#pod=c0/default/pod-{name}") as page:
-                panel = page.get_by_role("complementary", name="Pod")
-                await panel.get_by_text(sentence).wait_for()
+        async with shown(address) as page:
+            details = page.get_by_role("complementary", name="Pod details")
+            for name, sentence in sentences.items():
+                await open_link(page, f"pod=c0/default/pod-{name}")
+                await details.get_by_text(sentence).wait_for()

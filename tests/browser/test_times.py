@@ -6,7 +6,7 @@ import pytest
 
 from mcs.durations import parse_duration_ns
 from mcs.text.times import parse_time_to_ns
-from tests.browser.pages import exported, served, shown
+from tests.browser.pages import exported, open_link, served, shown
 from tests.support.pod_lives import whole_life
 
 pytestmark = pytest.mark.browser
@@ -14,8 +14,8 @@ pytestmark = pytest.mark.browser
 NOW_MS = 1_798_286_400_000
 FORMAT_AGES = """async ([now, ages]) => {
   const script = document.querySelector("script[type=module]").src;
-  const { formatTime, formatDuration } = await import(new URL("words.js", script));
-  return ages.map((age) => [formatTime(now - age, now), formatDuration(age)]);
+  const { formatTimestamp, formatDuration } = await import(new URL("format/times.js", script));
+  return ages.map((age) => [formatTimestamp(now - age), formatDuration(age)]);
 }"""
 
 
@@ -25,9 +25,14 @@ async def test_times_and_durations_of_the_web_ui_are_parsed_in_every_time_zone(t
     await exported(whole_life(), tmp_path)
 
     with served("--log", str(tmp_path)) as address:
-        for zone in ("UTC", "Asia/Kolkata", "America/St_Johns"):
-            async with shown(address, timezone_id=zone) as page:
-                printed = await page.evaluate(FORMAT_AGES, [NOW_MS, ages_ms])
-            for age_ms, (time, duration) in zip(ages_ms, printed, strict=True):
-                assert parse_time_to_ns(time, NOW_MS / 1000) == (NOW_MS - age_ms) * 10**6, time
-                assert parse_duration_ns(duration) / 10**6 == pytest.approx(age_ms, rel=0.25)
+        async with shown(address) as page:
+            printed_by_zone = []
+            for zone in ("UTC", "Asia/Kolkata", "America/St_Johns"):
+                await open_link(page, f"tz={zone}")
+                printed_by_zone.append(await page.evaluate(FORMAT_AGES, [NOW_MS, ages_ms]))
+
+    assert len({printed[0][0] for printed in printed_by_zone}) == 3
+    for printed in printed_by_zone:
+        for age_ms, (time, duration) in zip(ages_ms, printed, strict=True):
+            assert parse_time_to_ns(time, NOW_MS / 1000) == (NOW_MS - age_ms) * 10**6, time
+            assert parse_duration_ns(duration) / 10**6 == pytest.approx(age_ms, rel=0.25)
