@@ -10,6 +10,8 @@ const MAX_LARGE_TILES = 48;
 const MAX_MEDIUM_TILES = 300;
 // A tile shows each accelerator of its node separately if the node has at most this many.
 const MAX_UNITS = 8;
+// About this many characters fit into a large tile.
+const MAX_CAPTION_LENGTH = 13;
 
 // Return the cells of a cluster that have a resource. A cell is one node, or several nodes with
 // consecutive names if the federation has thousands of nodes.
@@ -24,14 +26,16 @@ function describeCell(cell, resource) {
   return `${name}: ${share}, ${formatCount(cell.pods, "pod")}`;
 }
 
-// Remove the common prefix of the names, up to its last "-" or ".".
+// Return captions for the tiles. If the names are too long, an ellipsis replaces their common
+// prefix, up to its last "-" or ".".
 function shortenNames(names) {
+  if (names.length === 1 || names.every((name) => name.length <= MAX_CAPTION_LENGTH)) return names;
   let prefix = names[0];
   for (const name of names) {
     while (!name.startsWith(prefix)) prefix = prefix.slice(0, -1);
   }
-  const start = names.length > 1 ? prefix.search(/[^-.]*$/) : 0;
-  return names.map((name) => name.slice(start));
+  const start = prefix.search(/[-.][^-.]*$/);
+  return start < 0 ? names : names.map((name) => `…${name.slice(start)}`);
 }
 
 function moveFocus(event) {

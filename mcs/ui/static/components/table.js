@@ -14,9 +14,9 @@
 import { html, nothing } from "../lit-html.js";
 import { renderIcon } from "./icons.js";
 
-// The layouts from the widest to the narrowest: one line for each row, wrapped names, and one card
-// for each row. A table gets the first layout that fits.
-const LAYOUTS = ["wide", "wrapped", "stacked"];
+// The layouts from the widest to the narrowest: one line for each row, smaller text, wrapped names,
+// and one card for each row. A table gets the first layout that fits.
+const LAYOUTS = ["wide", "compact", "wrapped", "stacked"];
 const collator = new Intl.Collator("en", { numeric: true });
 // The width and the text with which each table was last measured.
 const measurements = new WeakMap();

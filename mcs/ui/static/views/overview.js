@@ -1,6 +1,6 @@
 // The Overview, which shows the free capacity, the pending pods and the recent events.
-import { html } from "../lit-html.js";
-import { renderPageHeader, renderStat } from "../components/page.js";
+import { html, nothing } from "../lit-html.js";
+import { renderNotice, renderPageHeader, renderStat } from "../components/page.js";
 import { renderResourceStat } from "../components/resource-stat.js";
 import { renderStatus } from "../components/status.js";
 import { getSelectedResource, listResources } from "../core/resources.js";
@@ -21,12 +21,14 @@ function renderStatusCounts(counts, statuses) {
   </span>`;
 }
 
-function renderRunningStat({ statuses }) {
+function renderRunningStat({ statuses, clusters }) {
+  const targetCount = clusters.filter(({ row }) => row.pods).length;
+  const targets = statuses.Running ? `in ${formatCount(targetCount, "cluster")}` : "";
   return renderStat({
     label: "Running pods",
     tone: "good",
     value: formatNumber(statuses.Running ?? 0),
-    detail: renderStatusCounts(statuses, ["Starting", "Unknown", "Failed"]),
+    detail: renderStatusCounts(statuses, ["Starting", "Unknown", "Failed"]) ?? targets,
     href: linkToPods({ status: "Running" }),
   });
 }
@@ -69,11 +71,18 @@ function renderTotals(snapshot, selected) {
   </section>`;
 }
 
+// Explain why nothing is free. Every finished demo ends in this state.
+function renderOutageNotice({ clusters }) {
+  if (clusters.some(({ row }) => row.status === "Ready")) return nothing;
+  return renderNotice("neutral", "No cluster is ready at this time, so no capacity is free. "
+    + "To see an earlier state, click the timeline at the bottom.");
+}
+
 export function renderOverview(snapshot) {
   const header = renderPageHeader({ title: "Overview" });
   if (!snapshot.clusters.length) return html`${header}${renderNoClusters()}`;
   const resource = getSelectedResource(snapshot);
-  return html`${header}${renderTotals(snapshot, resource)}
+  return html`${header}${renderOutageNotice(snapshot)}${renderTotals(snapshot, resource)}
     <div class="overview-columns">
       <div class="stack">
         ${renderCapacityByCluster(snapshot, resource)}${renderClusterSummary(snapshot)}
