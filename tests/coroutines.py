@@ -7,9 +7,12 @@ has none of `REAL_TIME_MARKS`.
 
 Any other coroutine test runs on real time, and fails if it leaves a connection open. Otherwise
 Python would warn when it next collects garbage, during some other test.
+
+A test that uses a fixture named `shared_runner` runs in the `asyncio.Runner` of that fixture.
 """
 
 import asyncio
+import contextlib
 import inspect
 import selectors
 import socket
@@ -73,6 +76,8 @@ def pytest_pyfunc_call(pyfuncitem):
     test = pyfuncitem.obj(**{name: pyfuncitem.funcargs[name] for name in names})
     if uses_virtual_time(pyfuncitem):
         run_on_virtual_time(test)
+    elif "shared_runner" in pyfuncitem.funcargs:
+        pyfuncitem.funcargs["shared_runner"].run(test)
     else:
         run_on_real_time(test)
     return True
@@ -96,6 +101,13 @@ def run_on_virtual_time(test):
 
 def run_on_real_time(test):
     """Run a coroutine, and fail if it leaves a connection open."""
+    with open_real_time_runner() as runner:
+        runner.run(test)
+
+
+@contextlib.contextmanager
+def open_real_time_runner():
+    """Yield an `asyncio.Runner`, and fail afterwards if a connection is still open in its loop."""
     selector = selectors.DefaultSelector()
     with asyncio.Runner(loop_factory=lambda: asyncio.SelectorEventLoop(selector)) as runner:
         # Creating the loop registers its own wake-up pipe, which is not a leak.
@@ -105,7 +117,7 @@ def run_on_real_time(test):
         def list_open():
             return [describe_file(number) for number in set(selector.get_map()) - own]
 
-        runner.run(test)
+        yield runner
         try:
             runner.run(eventually(lambda: not list_open(), timeout_s=CLOSING_S))
         except WaitTimeout:

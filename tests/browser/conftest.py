@@ -1,11 +1,23 @@
-"""Web UI servers that several test modules share."""
+"""The browser and the web UI servers that several tests share."""
 
 import asyncio
+import contextlib
 
 import pytest
 
 from tests.browser.logs import build_gpu_world, build_hundred_clusters
-from tests.browser.pages import exported, served
+from tests.browser.pages import exported, served, share_browser
+from tests.coroutines import open_real_time_runner
+
+
+@pytest.fixture(scope="module", autouse=True)
+def shared_runner():
+    """Run all tests of a module in one Chromium, because starting it takes longer than a test."""
+    with open_real_time_runner() as runner:
+        stack = contextlib.AsyncExitStack()
+        runner.run(stack.enter_async_context(share_browser()))
+        yield runner
+        runner.run(stack.aclose())
 
 
 def serve_world(world, tmp_path_factory):

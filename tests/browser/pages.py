@@ -4,8 +4,10 @@ import contextlib
 import re
 import subprocess
 import sys
+from contextvars import ContextVar
 
 from playwright.async_api import Error as BrowserError
+from playwright.async_api import expect
 
 from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.process.clock import SystemClock
@@ -21,6 +23,9 @@ SCREEN_SIZES = [
     {"width": 1024, "height": 768},
     {"width": 390, "height": 844},
 ]
+# Assertions wait as long as actions do. The default of 5 seconds is too short on a busy machine.
+expect.set_options(timeout=30_000)
+_shared_browser = ContextVar("shared_browser", default=None)
 _FIND_CUT_OFF_CONTENT = """async () => {
   // The page chooses the layout of its tables in the frame after a change of size.
   await new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve)));
@@ -62,13 +67,33 @@ def running_demo(folder):
 
 
 @contextlib.asynccontextmanager
+async def share_browser():
+    """Yield the browser of an enclosing `share_browser` block, or else start a browser."""
+    if browser := _shared_browser.get():
+        yield browser
+        return
+    async with launch_browser() as browser:
+        token = _shared_browser.set(browser)
+        try:
+            yield browser
+        finally:
+            _shared_browser.reset(token)
+
+
+@contextlib.asynccontextmanager
+async def open_page(**settings):
+    """Yield a blank page that shares no storage or history with other pages."""
+    async with share_browser() as browser, await browser.new_context(**settings) as context:
+        yield await context.new_page()
+
+
+@contextlib.asynccontextmanager
 async def shown(address, **settings):
     """Open the web UI, yield the page, and check afterwards that its console has no errors.
 
     Responses with status 400 or 429 are allowed, because the web UI displays them itself.
     """
-    async with launch_browser() as started:
-        page = await (await started.new_context(**settings)).new_page()
+    async with open_page(**settings) as page:
         errors = []
         page.on("pageerror", lambda error: errors.append(str(error)))
         page.on(

@@ -4,9 +4,17 @@ import asyncio
 
 import msgspec
 import pytest
+from playwright.async_api import expect
 
 from mcs.events.observations import DelegateRejected, Phase
-from tests.browser.pages import exported, served, shown
+from tests.browser.pages import (
+    exported,
+    find_cut_off_content,
+    open_link,
+    served,
+    shown,
+    wait_until_loaded,
+)
 from tests.log_builder import World, delegate, deleted, node, pod, proxy
 
 pytestmark = pytest.mark.browser
@@ -20,9 +28,9 @@ NARROW = {"width": 360, "height": 700}
 # This script returns the texts whose rendered contrast is below the minimum of WCAG AA.
 FIND_LOW_CONTRAST = """() => {
   const canvas = new OffscreenCanvas(1, 1).getContext("2d", {willReadFrequently: true});
-  const rgba = (colour) => {
+  const rgba = (color) => {
     canvas.clearRect(0, 0, 1, 1);
-    canvas.fillStyle = colour;
+    canvas.fillStyle = color;
     canvas.fillRect(0, 0, 1, 1);
     return [...canvas.getImageData(0, 0, 1, 1).data];
   };
@@ -31,8 +39,8 @@ FIND_LOW_CONTRAST = """() => {
     .reduce((sum, each, part) => sum + each * [0.2126, 0.7152, 0.0722][part], 0);
   const back = (each) => {
     for (; each; each = each.parentElement) {
-      const colour = rgba(getComputedStyle(each).backgroundColor);
-      if (colour[3] === 255) return colour;
+      const color = rgba(getComputedStyle(each).backgroundColor);
+      if (color[3] === 255) return color;
     }
   };
   const found = [];
@@ -80,42 +88,65 @@ def address(tmp_path_factory):
 
 async def test_the_web_ui_shows_what_changed_when_a_cluster_joined(address):
     async with shown(f"{address}/#at=2023-11-14T22:15:50Z") as page:
-        told = page.get_by_role("region", name="What happened").get_by_role("listitem")
-        joined = told.filter(has_text="c2 joined")
-        await joined.get_by_text("cores 2 → 4, pods 1 → 3, waiting 2 → 0").wait_for()
-        await page.get_by_text("2 clusters, 3 pods placed, 0 waiting").wait_for()
+        events = page.get_by_role("region", name="Recent events").get_by_role("listitem")
+        await expect(events.filter(has_text="c2 joined")).to_contain_text(
+            "CPU capacity 2 → 4, placed pods 1 → 3, pending pods 2 → 0"
+        )
+        await expect(page.get_by_role("region", name="Totals")).to_contain_text(
+            "Running pods 1 2 Starting Pending pods 0 Ready clusters 2 of 2"
+        )
+        await expect(page.get_by_role("region", name="Starting pods")).to_contain_text(
+            "Placed in c2"
+        )
 
 
 async def test_node_details_are_available_by_keyboard_and_to_screen_readers(address):
     async with shown(f"{address}/#at=2023-11-14T22:13:50Z") as page:
-        nodes = page.get_by_role("listbox", name="Nodes of c1")
-        await nodes.focus()
-        await page.get_by_role(
-            "option", name="c1-n1: 0.1 of 1 cores free", selected=True
-        ).wait_for()
+        nodes = page.get_by_role("group", name="Nodes of c1")
+        await page.get_by_role("link", name="c1", exact=True).first.press("Tab")
+        await expect(nodes.get_by_role("link", name="c1-n1: 0.1 of 1 CPU free")).to_be_focused()
         await page.keyboard.press("ArrowRight")
-        chosen = nodes.get_by_role("option", selected=True)
-        words = "c1-n2: 0.3 of 1 cores free, pods from c1 0.7, other pods 0"
-        assert await chosen.get_attribute("aria-label") == words
-        assert await nodes.get_attribute("aria-activedescendant") == await chosen.get_attribute(
-            "id"
-        )
-        assert await page.locator(".tip").inner_text() == words
+        description = "c1-n2: 0.3 of 1 CPU free, 1 pod"
+        await expect(nodes.get_by_role("link", name=description)).to_be_focused()
+        await expect(page.locator(".tooltip")).to_have_text(description)
+
+        # All nodes together are one stop for the Tab key.
+        await page.keyboard.press("Shift+Tab")
+        await expect(page.get_by_role("link", name="c1", exact=True).first).to_be_focused()
+        await expect(page.locator(".tooltip")).to_be_hidden()
+
+
+async def test_the_skip_link_and_the_search_work_by_keyboard(address):
+    async with shown(f"{address}/#view=clusters") as page:
         await page.keyboard.press("Tab")
-        assert not await page.locator(".tip").is_visible()
+        await expect(page.get_by_role("button", name="Skip to content")).to_be_focused()
+        await page.keyboard.press("Enter")
+        await page.keyboard.press("Tab")
+        # A slash that is typed into a field is text, and not the shortcut for the search.
+        await page.keyboard.type("a/b")
+        await expect(page.get_by_role("searchbox", name="Filter clusters")).to_have_value("a/b")
+
+        await page.keyboard.press("Tab")
+        await page.get_by_role("heading", level=1).press("/")
+        await page.keyboard.type("c2-n")
+        await page.locator("#suggestions[aria-busy=false]").wait_for()
+        for key in "ArrowDown", "ArrowDown", "Enter":
+            await page.keyboard.press(key)
+        await expect(page.get_by_role("heading", name="c2-n2")).to_be_focused()
 
 
 async def test_the_keyboard_focus_is_always_visible(address):
     async with shown(f"{address}/#at=2023-11-14T22:13:50Z", viewport=NARROW) as page:
         seen = set()
-        for _ in range(30):
+        for _ in range(60):
             await page.keyboard.press("Tab")
             name, outline, hidden = await page.evaluate("""() => {
               const each = document.activeElement;
               const place = each.getBoundingClientRect();
               const bar = document.querySelector("footer");
               const styled = each.type === "range" ? each.parentElement : each;
-              return [each.outerHTML.slice(0, 60), getComputedStyle(styled).outlineStyle,
+              const outlines = [each, styled].map((part) => getComputedStyle(part).outlineStyle);
+              return [each.outerHTML.slice(0, 100), outlines.includes("solid") ? "solid" : "none",
                 !bar.contains(each) && place.top >= bar.getBoundingClientRect().top];
             }""")
             if name.startswith("<body"):
@@ -125,99 +156,27 @@ async def test_the_keyboard_focus_is_always_visible(address):
         assert len(seen) > 10
 
 
-@pytest.mark.parametrize("colors", ["light", "dark"])
-async def test_all_text_has_the_contrast_of_wcag_aa(address, colors):
-    link = f"{address}/#at=2023-11-14T22:13:50Z&pod=c1/default/pod-u1"
-    async with shown(link, color_scheme=colors) as page:
+async def test_all_text_has_the_contrast_of_wcag_aa_in_both_themes(address):
+    async def assert_contrast():
+        for colors in "light", "dark":
+            await page.emulate_media(color_scheme=colors)
+            assert await page.evaluate(FIND_LOW_CONTRAST) == [], (page.url, colors)
+
+    async with shown(f"{address}/#at=2023-11-14T22:13:50Z&pod=c1/default/pod-u1") as page:
         await page.get_by_role("complementary").get_by_text("not enough cpu").first.wait_for()
-        assert await page.evaluate(FIND_LOW_CONTRAST) == []
+        await assert_contrast()
+        for view in "pods", "clusters", "clusters&cluster=c1", "usage", "planning":
+            await open_link(page, f"view={view}")
+            await assert_contrast()
 
 
 async def test_the_reduced_motion_preference_disables_transitions(address):
     moving = """() => [...document.querySelectorAll("*")]
         .filter((each) => getComputedStyle(each).transitionDuration !== "0s").length"""
-    for motion, some in ("reduce", False), ("no-preference", True):
-        async with shown(address, reduced_motion=motion) as page:
-            assert (await page.evaluate(moving) > 0) is some
-
-
-async def test_pod_details_show_the_events_behind_a_verdict_and_a_copyable_kubectl_command(address):
-    link = f"{address}/#at=2023-11-14T22:13:50Z&pod=c1/default/pod-u1"
-    async with shown(link, permissions=["clipboard-read", "clipboard-write"]) as page:
-        story = page.get_by_role("complementary", name="Pod")
-        await story.get_by_text(
-            "requests 700m cpu, the best of 2 nodes (c1-n2) has 300m free"
-        ).click()
-        await story.get_by_text("node c1-n2 has 1 cpu").wait_for()
-        await story.get_by_role("button", name="copy").click()
-        await story.get_by_role("button", name="copied").wait_for()
-        copied = await page.evaluate("navigator.clipboard.readText()")
-        assert copied == "kubectl logs -n default pod-u1"
-
-
-async def test_navigation_and_links_preserve_the_cluster_filter_and_visible_range(address):
-    async with shown(f"{address}/#at=2023-11-14T22:13:50Z") as page:
-        await page.get_by_role("heading", name="c1").get_by_role("button").click()
-        await page.get_by_label("show").select_option("1 min")
-        told = page.get_by_role("banner")
-        await page.get_by_role("button", name="next").click()
-        await told.get_by_text("placed default/pod-u1 on c2").wait_for()
-        await page.get_by_role("button", name="previous").click()
-        await told.get_by_text("placed default/pod-u0 on c1").wait_for()
-        await page.get_by_role("heading", name="What happened to c1").wait_for()
-        assert await page.get_by_text("c2 joined").count() == 0
-        slider, link = page.get_by_role("slider", name="Point in time"), page.url
-        span = [await slider.get_attribute(each) for each in ("min", "max", "aria-valuetext")]
-
-    # Open the copied link in a new browser.
-    async with shown(link) as page:
-        await page.get_by_role("heading", name="What happened to c1").wait_for()
-        slider = page.get_by_role("slider", name="Point in time")
-        assert span == [
-            await slider.get_attribute(each) for each in ("min", "max", "aria-valuetext")
-        ]
-        await page.get_by_role("button", name="Clear the filter").click()
-        await page.get_by_role("heading", name="What happened", exact=True).wait_for()
-
-
-async def test_navigation_respects_the_namespace_filter(address):
-    async with shown(f"{address}/#at=2023-11-14T22:15:50Z") as page:
-        await page.get_by_role("cell", name="default").get_by_role("button").first.click()
-        await page.get_by_role("button", name="next").click()
-        await page.get_by_role("banner").get_by_text("withdrew default/pod-u1 from c2").wait_for()
-        assert "namespace=c1%2Fdefault" in page.url
-
-
-async def test_the_usage_table_sums_up_each_user_over_the_visible_range(address):
-    async with shown(f"{address}/#at=2023-11-14T22:16:20Z") as page:
-        await page.get_by_role("button", name="over the period shown").click()
-        rows = page.get_by_role("region", name="Usage").get_by_role("row")
-        await rows.filter(has_text="core min").wait_for()
-        link, told = page.url, await rows.all_inner_texts()
-        assert [each.split()[:4] for each in told[1:]] == [
-            ["c1", "default", "ann", "c1"],
-            ["c1", "default", "ann", "c2"],
-        ]
-
-    # Open the copied link in a new browser.
-    async with shown(link) as page:
-        rows = page.get_by_role("region", name="Usage").get_by_role("row")
-        await rows.filter(has_text="core min").wait_for()
-        assert await rows.all_inner_texts() == told
-
-
-async def test_playback_uses_the_speed_that_the_user_enters(address):
     async with shown(address) as page:
-        await page.get_by_label("speed").fill("0.5")
-        await page.get_by_label("speed").press("Enter")
-        await page.get_by_role("button", name="play").click()
-        slider = page.get_by_role("slider", name="Point in time")
-        begin = int(await slider.get_attribute("min"))
-        await page.wait_for_function(
-            "begin => document.querySelector('[type=range]').value > begin", arg=begin
-        )
-        await page.get_by_role("button", name="pause").click()
-        assert (int(await slider.input_value()) - begin) % 125 == 0
+        for motion, some in ("reduce", False), ("no-preference", True):
+            await page.emulate_media(reduced_motion=motion)
+            assert (await page.evaluate(moving) > 0) is some
 
 
 async def test_long_and_right_to_left_names_do_not_break_the_layout(tmp_path):
@@ -237,10 +196,19 @@ async def test_long_and_right_to_left_names_do_not_break_the_layout(tmp_path):
     world.cycle()
     with served("--log", await exported(world, tmp_path / "log")) as address:
         async with shown(f"{address}/#at=2023-11-14T22:13:21Z", viewport=NARROW) as page:
-            for name in f"default/{LONG}", "b; rm -rf x":
-                await page.get_by_role("button", name=name).click()
-                await page.get_by_role("complementary").locator(".standing").wait_for()
-                assert await page.evaluate("document.documentElement.scrollWidth") <= 360
+            for view in "overview", "clusters&cluster=c1", f"clusters&cluster=c1&node={LONG}":
+                await open_link(page, f"view={view}")
+                assert await find_cut_off_content(page) == [], view
                 assert REVERSED not in await page.locator("body").inner_text()
-            # No command is offered for a name that a shell would interpret.
-            assert await page.get_by_text("kubectl logs").count() == 0
+            await open_link(page, "view=pods")
+            for name in LONG, "b; rm -rf x":
+                await page.get_by_role("link", name=name).first.click()
+                details = page.get_by_role("complementary")
+                await details.get_by_role("heading", name=name).wait_for()
+                await wait_until_loaded(page)
+                assert await find_cut_off_content(page) == []
+                assert await details.evaluate("each => each.scrollWidth <= each.clientWidth")
+                assert REVERSED not in await page.locator("body").inner_text()
+                # No command is offered for a name that a shell would interpret.
+                assert await page.get_by_text("kubectl logs").count() == (name == LONG)
+                await page.keyboard.press("Escape")

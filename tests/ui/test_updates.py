@@ -12,7 +12,7 @@ STATUS = LogReadStatus(live=True, read=1.0, missing="")
 
 
 def merge_update(old, updates):
-    """Merge an update into a view, as `model.js` does."""
+    """Merge an update into a view, as `core/live.js` does."""
     known = {each["name"]: each for each in (old or {}).get("clusters", [])}
     known |= {each["name"]: each for each in updates["picture"].get("clusters", [])}
     both = {**(old or {}), **updates["picture"]}

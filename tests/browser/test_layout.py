@@ -1,0 +1,65 @@
+"""No view of the web UI cuts off a table or scrolls sideways."""
+
+import pytest
+
+from tests.browser.pages import (
+    SCREEN_SIZES,
+    find_cut_off_content,
+    find_row,
+    open_link,
+    shown,
+    wait_until_loaded,
+)
+
+pytestmark = pytest.mark.browser
+
+
+async def assert_nothing_is_cut_off(page):
+    for size in SCREEN_SIZES:
+        await page.set_viewport_size(size)
+        assert await find_cut_off_content(page) == [], (page.url, size)
+
+
+async def check_every_view(page, cluster, node):
+    for link in [
+        "view=overview",
+        "view=pods",
+        "view=clusters",
+        f"view=clusters&cluster={cluster}",
+        f"view=clusters&cluster={cluster}&node={node}",
+        "view=usage",
+        "view=usage&by=user",
+        "view=pods&group=none",
+    ]:
+        await open_link(page, link)
+        await page.get_by_role("table").first.wait_for()
+        await assert_nothing_is_cut_off(page)
+
+    await find_row(page, "Pods", "Pending").get_by_role("link").first.click()
+    await page.get_by_role("complementary").get_by_role("listitem").first.wait_for()
+    await wait_until_loaded(page)
+    await assert_nothing_is_cut_off(page)
+
+    # test_simulations.py checks the tables that appear after a simulation.
+    for link in "view=planning", "view=planning&tool=what-if":
+        await open_link(page, link)
+        await assert_nothing_is_cut_off(page)
+
+
+async def test_no_table_is_cut_off_with_gpu_clusters(gpu_ui):
+    async with shown(gpu_ui) as page:
+        await check_every_view(page, "gke-europe-west4", "gke-prod-default-pool-8f3a21bc-01")
+
+
+async def test_no_table_is_cut_off_with_a_hundred_clusters(hundred_clusters_ui):
+    async with shown(hundred_clusters_ui) as page:
+        await check_every_view(page, "prod-us-east-1-00", "prod-us-east-1-00-node-01")
+
+
+async def test_the_check_finds_a_table_that_is_cut_off(gpu_ui):
+    async with shown(f"{gpu_ui}/#view=pods", viewport=SCREEN_SIZES[-1]) as page:
+        await page.get_by_role("table").wait_for()
+        await page.locator(".table-frame").evaluate(
+            "frame => { frame.dataset.layout = 'wide'; frame.style.overflowX = 'auto'; }"
+        )
+        assert "Pods: 12 Pending" in await find_cut_off_content(page)
