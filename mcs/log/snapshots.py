@@ -150,6 +150,12 @@ class Snapshotter:
         self._position = 0
         self._interval_start_s = 0.0
         self._saving: set[asyncio.Task[None]] = set()
+        self._saving_base: asyncio.Task[None] | None = None
+
+    @property
+    def is_saving_base(self) -> bool:
+        """Whether the newest base snapshot is still being saved."""
+        return self._saving_base in self._saving
 
     def reset_snapshot_timer(self, state: State, streams: Mapping[Stream, StreamInfo]) -> None:
         """Reset the timer and the message count that determine when the next snapshot is due."""
@@ -176,6 +182,8 @@ class Snapshotter:
         name = format_snapshot_name(state.decided.sequence, base=base)
         saving = asyncio.create_task(self._save(self._snapshots, name, data))
         self._saving.add(saving)
+        if base:
+            self._saving_base = saving
         saving.add_done_callback(self._saving.discard)
 
     async def close(self) -> None:

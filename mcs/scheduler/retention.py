@@ -15,7 +15,7 @@ import logging
 import math
 from typing import Final
 
-from mcs.errors import BadSnapshot, McsError, NewerFormat
+from mcs.errors import BadSnapshot, McsError, NewerFormat, Unavailable
 from mcs.log.snapshot_format import SnapshotHeader, decode_snapshot, decode_snapshot_header
 from mcs.log.snapshots import (
     check_snapshot_matches_log,
@@ -33,8 +33,8 @@ _logger = logging.getLogger(__name__)
 
 _FULL_FRACTION: Final = 0.8
 """The fraction of the size limit above which the log is trimmed early."""
-# The interval between attempts to trim while NATS is out of storage.
-_FULL_EVERY_S: Final = 10.0
+# The interval between attempts to trim while NATS is out of storage or does not respond.
+_RETRY_EVERY_S: Final = 10.0
 
 
 class LogTrimmer:
@@ -69,6 +69,7 @@ class LogTrimmer:
         # is the sequence of the last such compaction for which a trim was attempted.
         self._erased = 0
         self._full = False
+        self._was_interrupted = False
         self._trimming: asyncio.Task[None] | None = None
 
     def trim_if_due(self, compaction: CompactionProgress, *, full: bool = False) -> None:
@@ -86,12 +87,13 @@ class LogTrimmer:
         # `mcs erase` first triggers a compaction. The old events can be deleted only after that
         # compaction has completed.
         erased = compaction.erased if compaction.erased <= compacted else 0
-        every_s = min(self._settings.trim_every_s, _FULL_EVERY_S if full else math.inf)
+        is_urgent = full or self._was_interrupted
+        every_s = min(self._settings.trim_every_s, _RETRY_EVERY_S if is_urgent else math.inf)
         is_due = now_s - self._checked_s >= every_s or erased > self._erased
         if self._trimming is not None or not is_due:
             return
         self._checked_s, self._erased = now_s, max(erased, self._erased)
-        self._full = full
+        self._full, self._was_interrupted = full, False
         self._trimming = asyncio.create_task(self._trim(storage, snapshots, fork, compacted))
 
     async def close(self) -> None:
@@ -131,6 +133,7 @@ class LogTrimmer:
                 if parse_snapshot_sequence(name) < base:
                     await snapshots.delete(name)
         except McsError as error:
+            self._was_interrupted = isinstance(error, Unavailable)
             _logger.warning("cannot trim the log: %s", error)
         except Exception:
             _logger.exception("cannot trim the log: unexpected error")

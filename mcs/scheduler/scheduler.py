@@ -203,7 +203,9 @@ class Scheduler:
         idle = not folded and not self._has_more_work
         if idle or self._clock.monotonic() - self._ticked_s >= self._interval_s():
             await self._tick()
-        self._retention.trim_if_due(self.state.compaction)
+        # An erasure triggers only one trim, which needs the base snapshot that is being saved.
+        if not self._snapshotter.is_saving_base:
+            self._retention.trim_if_due(self.state.compaction)
         self._forecaster.start_if_due(self.state)
         self._request_resyncs()
         events, complete = decide(self.state)

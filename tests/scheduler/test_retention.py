@@ -5,7 +5,7 @@ import logging
 
 import pytest
 
-from mcs.errors import NewerFormat
+from mcs.errors import NewerFormat, Unavailable
 from mcs.events.decisions import (
     CompactionCompleted,
     CompactionStarted,
@@ -157,6 +157,34 @@ async def test_an_operators_erase_command_trims_all_earlier_events_from_the_log(
         await asyncio.sleep(300)
         # An erase command triggers only one trim.
         assert first(terms, Stream.DECISIONS) == begins
+
+
+@pytest.mark.parametrize("fault", ["slow snapshot", "failed request"])
+async def test_an_erasure_does_not_wait_for_the_next_regular_trim(monkeypatch, fault):
+    save, names, failures = MemorySnapshots.save, MemorySnapshots.names, []
+
+    async def save_slowly(self, name, data):
+        await asyncio.sleep(10)
+        await save(self, name, data)
+
+    async def fail_briefly(self):
+        if not failures and any("base" in name for name in self.bucket):
+            failures.append(asyncio.get_running_loop().time())
+        if failures and asyncio.get_running_loop().time() < failures[0] + 3:
+            raise Unavailable("NATS did not respond")
+        return await names(self)
+
+    if fault == "slow snapshot":
+        monkeypatch.setattr(MemorySnapshots, "save", save_slowly)
+    else:
+        monkeypatch.setattr(MemorySnapshots, "names", fail_briefly)
+    async with Terms(keep_s=1e6, trim_every_s=1e6) as terms:
+        scheduler = terms.start("s1")
+        await eventually(lambda: scheduler.active)
+        terms.agents.join("c1", node())
+        commanded = terms.agents.command(id="1", verb=OperatorAction.ERASE, by="ann")
+
+        await eventually(lambda: first(terms, Stream.OBSERVATIONS) > commanded, timeout_s=60)
 
 
 async def verified(terms):
