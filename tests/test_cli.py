@@ -386,14 +386,24 @@ def test_commands_exit_with_code_5_and_suggest_known_names_for_an_unknown_pod_or
         (("why", "default/pod-u2", "--at", "obs:10"), "up to obs:10; the log has no elected pods"),
         (("why", "default/pod-u1", "--cluster", "c2"), "from cluster c2"),
         (("cluster", "cordon", "c9"), "c1, c2"),
-        (("log", "--cluster", "c9"), "no cluster c9"),
         (("usage", "--cluster", "c9"), "no cluster c9"),
-        (("log", "--pod", "default/pod-u3"), "default/pod-u2"),
         (("release", "pod-u3"), "default/pod-u2"),
         (("release", "c1/default/nothing"), "no pod is being deleted"),
     ):
         code, _, errors = run(*arguments, "--nats", served)
         assert code == 5, arguments
+        assert known in errors
+
+
+@pytest.mark.live
+def test_a_filter_of_mcs_log_with_an_unknown_name_succeeds_with_a_warning(run, served):
+    for arguments, known in (
+        (("--cluster", "c9"), "no cluster c9"),
+        (("--pod", "default/pod-u3"), "default/pod-u2"),
+    ):
+        code, output, errors = run("log", *arguments, "--nats", served)
+        assert (code, output) == (0, ""), arguments
+        assert errors.startswith("mcs: warning: ")
         assert known in errors
 
 

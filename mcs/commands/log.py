@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from mcs.commands.cli_support import name_completion
-from mcs.commands.cli_support.messages import print_note
+from mcs.commands.cli_support.messages import print_note, print_warning
 from mcs.commands.cli_support.options import (
     SINCE_HELP,
     format_help_epilog,
@@ -85,6 +85,7 @@ def log(
     """
     from mcs.commands.cli_support import queries
     from mcs.commands.cli_support.progress import QueryProgressDisplay
+    from mcs.query.errors import NotInLog
     from mcs.query.get.not_found import require_cluster
 
     source, (argument, namespace) = pop_log_source(options), parse_pod_filter(options)
@@ -109,7 +110,10 @@ def log(
         )
         count = await print_events(entries, output, before_output=progress.close)
         if cluster and not count:
-            require_cluster(await history.at(), cluster)
+            try:
+                require_cluster(await history.at(), cluster)
+            except NotInLog as error:
+                print_warning(str(error))
         return count
 
     if not queries.run_query(source, run, progress=progress):

@@ -55,7 +55,7 @@ def test_sending_an_exported_log_twice_uses_the_same_span_ids(folder, monkeypatc
 def test_the_pod_and_since_options_filter_spans(folder, monkeypatch):
     with collecting() as collector:
         monkeypatch.setenv(VARIABLE, collector.url)
-        assert trace("--log", folder, "--pod", "default/other") == 5
+        assert trace("--log", folder, "--pod", "default/other") == 0
         assert names(collector) == []
 
         assert trace("--log", folder, "--pod", "default/pod-u1", "--since", "65s") == 0

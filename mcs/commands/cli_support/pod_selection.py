@@ -70,16 +70,13 @@ def parse_pod_filter(options: dict[str, Any]) -> tuple[NameArgument | None, str]
 async def find_selected_pod(history: History, pod: NameArgument | None, *, follow: bool) -> str:
     """Return the selected pod as `NAMESPACE/NAME`, or "" if no pod is selected.
 
-    Raises:
-        NotInLog: The log has no such pod. With `follow`, this is only a warning, because the pod
-            may be created later.
+    If the log has no such pod, print a warning. A filter that matches nothing is not an error,
+    because the pod may be created later.
     """
     if pod is None:
         return ""
     try:
         return str(await history.find_pod(pod))
     except NotInLog as error:
-        if not follow:
-            raise
-        print_warning(f"{error}\nWaiting for the pod to be created.")
+        print_warning(f"{error}\nWaiting for the pod to be created." if follow else str(error))
         return str(pod.likeliest.key)
