@@ -17,7 +17,7 @@ Each package imports only the packages in the rows above it:
     tunnel                       encrypted connections between clusters through NATS
     scheduler agent relay        the scheduler | the agent | the relay
     planning                     forecasts and simulations
-    query                        answers from the log: status, why, usage, verify
+    query                        answers from the log: get, status, why, usage, verify
     testing                      an in-memory API server, event log and kubelet
     demo                         `mcs demo`
     app                          connects the roles to adapters

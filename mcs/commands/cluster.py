@@ -1,14 +1,13 @@
-"""`mcs cluster`: lists, cordons, uncordons or removes clusters.
+"""`mcs cluster`: cordons, uncordons or removes clusters.
 
-A subcommand that changes a cluster appends one event with the operator's name, and the active
-scheduler carries it out. If no scheduler is active, the event takes effect when a scheduler becomes
-active.
+Each subcommand appends one event with the operator's name, and the active scheduler carries it out.
+If no scheduler is active, the event takes effect when a scheduler becomes active.
 """
 
 from __future__ import annotations
 
 import asyncio
-from typing import Any, Final
+from typing import Any
 
 import click
 
@@ -19,30 +18,14 @@ from mcs.commands.cli_support.options import (
     nats_options,
     pop_log_source,
 )
-from mcs.commands.get import get
-
-_NOT_FOR_CLUSTERS: Final = frozenset(
-    {"words", "namespace", "all_namespaces", "cluster", "source", "node", "workload"}
-    | {"context", "kubeconfig", "as_user", "as_groups"}
-)
-"""The parameters of `mcs get` that do not apply to a list of clusters."""
 
 
 @click.group()
 def cluster() -> None:
-    """List, cordon, uncordon or remove clusters."""
+    """Cordon, uncordon or remove clusters.
 
-
-@cluster.command(
-    "list",
-    params=[each for each in get.params if each.name not in _NOT_FOR_CLUSTERS],
-    epilog=format_help_epilog(("mcs cluster list", ""), ("mcs cluster list -o wide --at 1h", "")),
-)
-def list_clusters(**options: Any) -> None:
-    """List the clusters. This is the same as `mcs get clusters`."""
-    assert get.callback is not None
-    defaults = get.make_context("get", ["clusters"]).params
-    get.callback(**(defaults | options))
+    To list the clusters, run `mcs get clusters`.
+    """
 
 
 @cluster.command(epilog=format_help_epilog(("mcs cluster cordon c2", "")))

@@ -21,7 +21,8 @@ async def test_an_export_is_readable_only_by_its_owner(tmp_path):
 
 
 def test_generated_deployments_authenticate_to_nats_with_a_certificate_from_a_secret():
-    for command in ("scheduler", "agent --cluster c1"):
+    # The manifests of the scheduler include the query server.
+    for command, expected in (("scheduler", 2), ("agent --cluster c1", 1)):
         printed = CliRunner().invoke(manifests, command.split(), catch_exceptions=False).output
         pods = [
             each["spec"]["template"]["spec"]
@@ -29,13 +30,14 @@ def test_generated_deployments_authenticate_to_nats_with_a_certificate_from_a_se
             if each["kind"] == "Deployment" and "MCS_NATS_DIR" in str(each)
         ]
 
-        (pod,) = pods
-        (container,) = pod["containers"]
-        environment = {each["name"]: each.get("value") for each in container["env"]}
-        (mount,) = [each for each in container["volumeMounts"] if each["name"] == "nats"]
-        assert environment["MCS_NATS"].startswith("tls://")
-        assert environment["MCS_NATS_DIR"] == mount["mountPath"]
-        assert "nats" in {each["name"] for each in pod["volumes"] if "secret" in each}
+        assert len(pods) == expected
+        for pod in pods:
+            (container,) = pod["containers"]
+            environment = {each["name"]: each.get("value") for each in container["env"]}
+            (mount,) = [each for each in container["volumeMounts"] if each["name"] == "nats"]
+            assert environment["MCS_NATS"].startswith("tls://")
+            assert environment["MCS_NATS_DIR"] == mount["mountPath"]
+            assert "nats" in {each["name"] for each in pod["volumes"] if "secret" in each}
 
 
 def test_a_generated_deployment_contains_no_password():

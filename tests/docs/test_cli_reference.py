@@ -30,6 +30,12 @@ LATER = {
     "mcs estimate --reserve-after",
     "mcs what-if --reserve-after",
 }
+# A variable that is set for a local scheduler or agent must not change an installation.
+INSTALLING = {"mcs install", "mcs manifests agent", "mcs manifests scheduler"}
+INSTALLED_SETTINGS = {
+    *("--label", "--pool", "--reservable-percent", "--score", "--reserve-after", "--lost-after"),
+    *("--stuck-after", "--grow-after", "--grow-within", "--backoff", "--backoff-max"),
+}
 
 
 def test_the_reference_matches_the_command_definitions():
@@ -80,6 +86,7 @@ def test_every_option_is_an_environment_variable_too():
         and option.name not in WITHOUT_VARIABLE
         and (option.envvar or option.name not in LIKE_KUBECTL)
         and f"{' '.join(path)} {option.opts[0]}" not in LATER
+        and not (" ".join(path) in INSTALLING and option.opts[0] in INSTALLED_SETTINGS)
         and option.envvar != "MCS_" + option.opts[0].strip("-").upper().replace("-", "_")
     ]
 

@@ -12,13 +12,14 @@ _OPTIONS_WITH_VALUE: Final = frozenset(
     | {"--nats", "--nats-dir", "--log", "--demo-dir", "--at"}
 )
 _FLAGS: Final = frozenset({"-A", "--all-namespaces", "-w", "--watch"})
+_ALIASES: Final[dict[tuple[str, ...], list[str]]] = {("cluster", "list"): ["get", "clusters"]}
 
 
 def normalize_arguments(context: click.Context, arguments: list[str]) -> list[str]:
     """Move common options behind the command, and split `-o=json` into two arguments.
 
-    For example, `-n ml get pods -o=json` becomes `get pods -n ml -o json`. Arguments that do not
-    name a complete command are left for click to report.
+    For example, `-n ml get pods -o=json` becomes `get pods -n ml -o json`. An alias is replaced by
+    its command. Arguments that do not name a complete command are left for click to report.
     """
     command: click.Command | None = context.command
     path: list[str] = []
@@ -30,6 +31,8 @@ def normalize_arguments(context: click.Context, arguments: list[str]) -> list[st
             moved += [word, rest.pop(0)]
         elif word in _FLAGS or word.partition("=")[0] in _OPTIONS_WITH_VALUE:
             moved.append(word)
+        elif alias := _ALIASES.get((*path, word)):
+            command, path, rest = context.command, [], [*alias, *rest]
         else:
             path.append(word)
             command = command.get_command(context, word)

@@ -86,7 +86,8 @@ def test_the_documented_pool_example_makes_a_gpu_pod_wait_for_a_new_node():
     world.delegates("prod-b", "onprem", delegate("train-7.1", problem="no node has a GPU"))
     world.tick(times=40)
 
-    assert f"\nNow {to_plain_text(describe_pod_state(world.state, 'train-7'))}.\n" in page
+    sentence = to_plain_text(describe_pod_state(world.state, "train-7"))
+    assert f"\n{sentence[0].upper()}{sentence[1:]}.\n" in page
 
 
 def test_a_pool_that_fits_any_pod_cannot_have_a_node_limit():

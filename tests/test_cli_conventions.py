@@ -36,7 +36,6 @@ MANIFEST = {
 }
 READING = {
     "ask": [f"-f MANIFEST -n {TEAM} --cluster {SOURCE}"],
-    "cluster list": [""],
     "get": ["pods -A", "pods -A -o wide", "nodes -o wide", "clusters -o wide"],
     "history": [f"{RUNNING} -n {TEAM}"],
     "log": ["--all"],
