@@ -72,6 +72,7 @@ async def test_the_axes_and_the_tooltip_show_times_and_numbers_of_pods(gpu_ui):
         )
         await expect(tooltip).to_contain_text("onprem-fra")
         await expect(tooltip).not_to_contain_text("gke-europe-west4")
+        await expect(timeline.locator(".chart-legend")).to_have_text("Running Unknown Pending")
 
 
 async def test_the_timeline_can_be_navigated_by_mouse_and_keyboard(address):

@@ -148,10 +148,19 @@ function movePointer(position) {
   redraw();
 }
 
-export const renderLegend = (cluster) => html`<span class="chart-legend">
-  <span><span class="dot tone-good"></span>${nameRunningPods(cluster)}</span>
-  ${cluster ? nothing : html`<span><span class="dot tone-pending"></span>Pending</span>`}
-</span>`;
+// Render the legend of a chart. Without a chart, the legend has the Running and the Pending pods.
+export function renderLegend(chart = {}) {
+  const { cluster, outages = [], samples, range } = chart;
+  const hasUnknownPods = outages.length > 0
+    && selectSamples(samples, range).some((sample) => countPods(chart, sample).unknown);
+  const renderEntry = (tone, text) => html`
+    <span class="legend-${tone}"><span class="dot tone-${tone}"></span>${text}</span>`;
+  return html`<span class="chart-legend">
+    ${renderEntry("good", nameRunningPods(cluster))}
+    ${hasUnknownPods ? renderEntry("bad", "Unknown") : nothing}
+    ${cluster ? nothing : renderEntry("pending", "Pending")}
+  </span>`;
+}
 
 // Render a chart, which has these fields:
 //   name        A name for the chart. Charts with the same name show their tooltips together.

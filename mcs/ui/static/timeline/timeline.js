@@ -157,10 +157,14 @@ function listOutages(marks) {
   return outages;
 }
 
-function renderTimelineChart(ms) {
+function getChartData() {
   const { samples, marks } = getDetailedTimeline();
   const [range, cluster] = [getVisibleRange(), route.cluster];
-  const chart = { name: "timeline", samples, range, cluster, outages: listOutages(marks) };
+  return { name: "timeline", samples, range, cluster, outages: listOutages(marks) };
+}
+
+function renderTimelineChart(chart, ms) {
+  const { samples, range, cluster } = chart;
   return renderChart({
     ...chart,
     maximum: findAxisMaximum(samples, range, cluster),
@@ -185,17 +189,18 @@ export function renderTimeline() {
     return html`<p class="timeline-empty muted">The event log has no events yet.</p>`;
   }
   const ms = getSelectedTime() ?? getLogEnd();
+  const chart = getChartData();
   return html`<section class="timeline ${isPlaying() ? "playing" : ""}" aria-label="Timeline">
     ${renderPlaybackButtons()}
     <div class="timeline-controls">
       ${renderTimeField({ label: TIME_FIELD, text: formatFieldTime(ms), onTime: goToTypedTime })}
       ${renderZonePicker(ms)}
       ${renderLiveButton()}
-      ${renderLegend(route.cluster)}
+      ${renderLegend(chart)}
       ${renderSpeedField()}
       ${renderRangeSelect()}
     </div>
-    ${renderTimelineChart(ms)}
+    ${renderTimelineChart(chart, ms)}
     ${renderMessage()}
   </section>`;
 }

@@ -74,13 +74,13 @@ const renderControls = (period) => html`<div class="card report-controls">
 
 // Render the total of each main resource, and the group with the largest share of it.
 function renderTotals(rows, measures) {
-  const renderTotal = ({ label, read, format }) => {
+  const renderTotal = ({ label, read, formatTotal }) => {
     const total = sum(rows.map(read));
     const top = rows.reduce((best, row) => (read(row) > read(best) ? row : best));
     const name = nameGroup(top, GROUPINGS.get(getGroupingName()));
     const share = formatPercent(read(top) / total);
     const detail = total > 0 && html`Most: <strong class="word">${name}</strong> (${share})`;
-    return renderStat({ label, value: format(total), detail });
+    return renderStat({ label, value: formatTotal(total), detail });
   };
   const main = measures.filter(({ key }, index) => !index || STANDARD_MEASURES.includes(key));
   return html`<section class="stats" aria-label="Totals">${main.map(renderTotal)}</section>`;

@@ -20,13 +20,10 @@ const CLUSTERS_PER_PAGE = 10;
 const VERDICT_COLUMNS = [
   {
     label: "Cluster",
-    render: ({ cluster }) => html`<a href=${linkToCluster(cluster)}>${cluster}</a>`,
+    render: ({ cluster, never }) => html`<a href=${linkToCluster(cluster)}>${cluster}</a>
+      <small class="ask-prospect muted">${never ? "Can never fit" : "Could fit later"}</small>`,
   },
   { label: "Verdict", prose: true, render: ({ text }) => text },
-  {
-    label: "If it were empty",
-    render: ({ never }) => (never ? html`<span class="muted">Would not fit</span>` : "Could fit"),
-  },
 ];
 
 // Turn a line of the command's output into a sentence. A leading name keeps its case.

@@ -114,7 +114,7 @@ function renderForm(period, clusters) {
       ${renderChoiceField("Add them to cluster", "add_cluster", clusterOptions)}
       ${renderTextField("Placement policy", "policy", "Unchanged", { list: "policies" })}
       ${renderChoiceField("kube-scheduler", "target_scheduler", SCHEDULERS)}
-      ${renderTextField("Reserve nodes after", "reserve_after", "Unchanged")}
+      ${renderTextField("Reserve nodes after", "reserve_after", "Such as 5m")}
       <div class="what-if-submit">${renderRunButton(simulation, "Simulate")}</div>
     </div>
     <datalist id="policies">

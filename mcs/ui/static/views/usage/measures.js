@@ -2,7 +2,9 @@
 //
 // A measure is {key, label, read(row), format(value)}. Its key is the name of a resource, by which
 // links sort the tables.
-import { formatAmount, getResourceLabel, sortResources } from "../../format/amounts.js";
+import {
+  formatAmount, formatNumber, getResourceLabel, sortResources,
+} from "../../format/amounts.js";
 
 // The units of time, and how many of each make an hour.
 const TIME_UNITS = [["hours", 1], ["minutes", 60], ["seconds", 3600]];
@@ -29,7 +31,13 @@ export function listHourMeasures(rows, scarcest) {
   const format = (hours) => (
     hours > 0 && hours * perHour < 0.01 ? "< 0.01" : formatDecimals(hours * perHour)
   );
-  const create = (key, name, read) => ({ key, label: `${name} ${unit}`, read, format });
+  // A large total would not fit into its card with decimals.
+  const formatTotal = (hours) => (
+    hours * perHour < 1000 ? format(hours) : formatNumber(hours * perHour)
+  );
+  const create = (key, name, read) => (
+    { key, label: `${name} ${unit}`, read, format, formatTotal }
+  );
   const accelerators = listNames(rows.map((row) => row.accelerator_hours)).map((name) => (
     create(name, getResourceLabel(name), (row) => row.accelerator_hours[name] ?? 0)
   ));

@@ -1,0 +1,34 @@
+"""The web UI opens with the scarcest resource."""
+
+import json
+
+import pytest
+from playwright.async_api import expect
+
+from tests.browser.pages import shown
+
+pytestmark = pytest.mark.browser
+
+
+def encode_update(snapshot, fraction_read):
+    """Encode a snapshot as an event of the stream `api/live`."""
+    names = [cluster["name"] for cluster in snapshot["clusters"]]
+    picture = {**snapshot, "names": names}
+    update = {"picture": picture, "read": fraction_read, "live": False, "missing": "", "reader": ""}
+    return f"event: now\ndata: {json.dumps(update)}\n\n"
+
+
+async def test_a_page_that_opens_while_the_log_is_read_ends_up_with_the_scarcest_resource(gpu_ui):
+    async with shown(gpu_ui) as page:
+        final = await (await page.request.get(f"{gpu_ui}/api/moment")).json()
+        early = {**final, "resources": final["resources"][::-1]}
+        stream = encode_update(early, 0.1) + encode_update(final, 1)
+        await page.route(
+            "**/api/live",
+            lambda route: route.fulfill(body=stream, content_type="text/event-stream"),
+        )
+
+        await page.reload()
+
+        selected = page.get_by_role("region", name="Totals").get_by_role("button", pressed=True)
+        await expect(selected).to_contain_text("NVIDIA GPU")
