@@ -38,7 +38,10 @@ function renderChangesSince(event, snapshot) {
     .filter(([label, text]) => text !== before.get(label))
     .map(([label, text]) => `${label} ${before.get(label)} → ${text}`);
   if (!changes.length) return nothing;
-  return html`<p class="muted small">Since then: ${changes.join(", ")}</p>`;
+  // A line may break between two changes, but not within a change.
+  const parts = changes.map((text, index) => html`${index ? ", " : ""}<span
+    class="word">${text}</span>`);
+  return html`<p class="muted small">Since then: ${parts}</p>`;
 }
 
 // Render the events of the federation, or only those of `cluster`.
