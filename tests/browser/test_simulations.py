@@ -12,6 +12,7 @@ from tests.browser.pages import (
     exported,
     find_cut_off_content,
     find_row,
+    open_page,
     read_cells,
     served,
     shown,
@@ -19,7 +20,6 @@ from tests.browser.pages import (
 from tests.browser.test_usability import FIND_LOW_CONTRAST, NARROW
 from tests.log_builder import node
 from tests.planning.histories import RunningPodsWorld, generate_busy_log
-from tools.installation.browser import launch_browser
 
 pytestmark = pytest.mark.browser
 HOSTILE = "<img src=x onerror=document.title='owned'>"
@@ -182,8 +182,7 @@ async def test_a_waiting_pod_shows_its_forecast_start_time(tmp_path):
 async def test_a_page_of_another_origin_cannot_call_the_api(address):
     """`localhost` and 127.0.0.1 are different origins, although they are the same machine."""
     ask = "address => { location = `${address}/api/policies`; }"
-    async with launch_browser() as started:
-        page = await (await started.new_context()).new_page()
+    async with open_page() as page:
         other = address.replace("127.0.0.1", "localhost")
         await page.route("**/blank", lambda route: route.fulfill(body="<title>other</title>"))
         await page.goto(f"{other}/blank")

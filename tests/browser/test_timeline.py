@@ -180,10 +180,10 @@ async def test_the_time_zone_applies_to_shown_and_typed_times_and_is_part_of_the
         await expect(page.locator(".chart-time-axis span").first).to_have_text("07:15")
         await type_time(page, "07:40")
         await page.wait_for_url("**/#at=2023-11-14T22%3A40%3A00.000Z&tz=Asia%2FTokyo")
+        link = page.url
 
-        other = await page.context.browser.new_page(timezone_id="UTC")
-        await other.goto(page.url)
-        await expect(other.get_by_role("banner")).to_contain_text("2023-11-15 07:40:00+09:00")
+    async with shown(link, timezone_id="UTC") as page:
+        await expect(page.get_by_role("banner")).to_contain_text("2023-11-15 07:40:00+09:00")
 
 
 async def test_times_are_right_when_daylight_saving_time_changes(tmp_path):
