@@ -129,7 +129,7 @@ async def test_the_web_ui_reports_a_nats_outage_and_shows_the_last_known_state(t
                 for view, text in [
                     ("pods", "There are no pods"),
                     ("clusters", "No cluster has joined yet"),
-                    ("usage", "No pods are running"),
+                    ("usage", "No usage yet"),
                     ("planning", "No manifest checked yet"),
                     ("overview", "No cluster has joined yet"),
                 ]:

@@ -115,5 +115,5 @@ async def test_which_team_used_the_most_gpu_hours_in_a_period(tmp_path):
                 await field.press("Enter")
 
             hours = find_row(page, table, "").locator("[data-label='NVIDIA GPU hours']")
-            await expect(hours).to_have_text(["0.5", "0.33"])
+            await expect(hours).to_have_text(["0.50", "0.33"])
             await expect(teams).to_have_text(["ml-research", "ml-prod"])
