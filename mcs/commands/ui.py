@@ -44,7 +44,7 @@ from mcs.ui import backend
 )
 @process_options
 def ui(*, listen: str, **options: Any) -> None:
-    """Serve the web UI, which shows clusters, nodes, waiting pods and a timeline.
+    """Serve the web UI, which shows pods, clusters, nodes and usage, now or at any past time.
 
     The web UI reads the event log with your credentials and never writes to it. To share a past
     point in time, copy the URL from your browser.
