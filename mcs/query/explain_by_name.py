@@ -1,4 +1,4 @@
-"""Finds out whether a name means a pod or a workload, and explains that object."""
+"""Explains the pod or the workload that the argument of `mcs why` refers to."""
 
 from __future__ import annotations
 
@@ -29,13 +29,17 @@ _MAX_NAMESPACES: Final = 5
 async def explain_by_name(
     history: History, name: NameArgument, *, cluster: str = "", at: str = "", compare: str = ""
 ) -> list[PodExplanation] | WhyAnswer:
-    """Explain the first meaning of a name that exists. `History.explain` describes the options.
+    """Explain the pod or the workload that a command-line argument refers to.
+
+    An argument such as `job/a` can be the pod `a` in the namespace `job`, or the Job `a`. If both
+    exist, the pod is explained. `History.explain` describes the other arguments.
 
     Returns:
-        The pods that have had the name, oldest first, or the answer about a workload.
+        An explanation of each pod that has had this name, oldest first, or the answer about a
+        workload.
 
     Raises:
-        NotInLog: No meaning exists.
+        NotInLog: The argument matches neither a pod nor a workload.
         BadSettings: `compare` is given for a workload.
     """
     missing_pod = None
@@ -48,8 +52,10 @@ async def explain_by_name(
     state = await history.at(moment)
     for reference in (each for each in name.meanings if each.kind):
         rows = find_pods(state, reference, cluster)
-        # Without a recorded kind, any word matches. The namespace of a mistyped `NAMESPACE/NAME`
-        # must not be taken for a kind.
+        # If the log does not record a workload's kind, the workload matches any `KIND/`. So
+        # `ml/train`, which probably refers to a missing pod in the namespace `ml`, would match the
+        # workload `train`. Unless the prefix looks like a kind, keep only the pods whose workload
+        # has a recorded kind, as in `Job/train`.
         rows = [row for row in rows if reference == name.likeliest or "/" in row.workload]
         if rows and compare:
             raise BadSettings(f"--compare needs a pod: name one, such as {rows[0].name}")
@@ -61,14 +67,15 @@ async def explain_by_name(
 async def explain_through_cluster(
     client: ScopedQueryClient, name: NameArgument, at: str = ""
 ) -> WhyAnswer:
-    """Explain the first meaning of a name that exists, for a user who has only a kubeconfig.
+    """Explain a pod or a workload through the API server, for a user who has only a kubeconfig.
 
-    The likeliest meaning is tried first, because the user is rarely allowed to query the namespace
-    of the other meaning, and each denied query appears in the cluster's audit log.
+    An argument such as `job/a` can be `KIND/NAME` or `NAMESPACE/NAME`. The more likely
+    interpretation is queried first. The user is rarely allowed to query the namespace of the less
+    likely interpretation, and each denied query appears in the cluster's audit log.
 
     Raises:
-        NotInLog: No meaning exists.
-        Forbidden: The user may not list the pods in the namespace of the likeliest meaning.
+        NotInLog: The argument matches neither a pod nor a workload.
+        Forbidden: The user may not list pods in the namespace that was queried first.
     """
     try:
         return await client.why(name.likeliest, at)
@@ -76,8 +83,9 @@ async def explain_through_cluster(
         for reference in (each for each in name.meanings if each != name.likeliest):
             with contextlib.suppress(NotInLog, Forbidden):
                 answer = await client.why(reference, at)
-                # The answer repeats the user's words if the log does not record the kind. In that
-                # case, the supposed kind is more likely the namespace of a mistyped pod.
+                # If the log does not record a workload's kind, any prefix matches, and the answer
+                # repeats the argument, such as `ml/train`. Ignore such an answer, because `ml` is
+                # more likely a namespace than a kind. The first query's error is raised instead.
                 typed = f"{reference.kind}/{reference.name}"
                 if answer.workload is None or answer.workload.workload != typed:
                     return answer

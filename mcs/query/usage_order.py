@@ -31,7 +31,7 @@ def validate_sort_column(column: str) -> None:
 
 
 def sort_usage(report: UsageReport, column: str, by: Sequence[str]) -> UsageReport:
-    """Return a report whose rows start with the highest usage. Equal rows keep their order.
+    """Return the report with its rows sorted by descending usage. Equal rows keep their order.
 
     Args:
         report: The report to sort.
@@ -50,7 +50,8 @@ def sort_usage(report: UsageReport, column: str, by: Sequence[str]) -> UsageRepo
 def _choose_default_column(rows: Sequence[UsageHours]) -> str:
     if any(row.gpu_hours for row in rows):
         return "gpu"
-    # Accelerators have different units, so their hours cannot be compared with each other.
+    # The hours of different accelerators cannot be compared, because their units differ. Choose the
+    # accelerator that appears in the most rows instead.
     accelerators = Counter(name for row in rows for name in row.accelerator_hours)
     return max(sorted(accelerators), key=accelerators.__getitem__, default="cpu")
 

@@ -18,7 +18,8 @@ class SchedulerVersion(msgspec.Struct, frozen=True, kw_only=True):
     """The version of the scheduler that became active last.
 
     Attributes:
-        version: The version of mcs, or "" if the scheduler's claim was trimmed from the log.
+        version: The version of mcs, or "" if the scheduler's `SchedulerClaimed` event is no longer
+            in the log.
         schema: The activated event schema.
         rules: The activated version of the scheduling rules.
     """
@@ -32,7 +33,8 @@ class AgentVersion(msgspec.Struct, frozen=True, kw_only=True):
     """The version of the agent that joined last for a cluster.
 
     Attributes:
-        version: The version of mcs, or "" if the agent's join was trimmed from the log.
+        version: The version of mcs, or "" if the agent's `ClusterJoined` event is no longer in the
+            log.
         schema: The event schema of the agent's newest frame, or None if the log has no such frame.
         kubernetes: The version of the cluster's API server.
     """
@@ -62,8 +64,8 @@ async def read_versions(log: EventLog, state: State) -> FederationVersions:
 
 
 async def _read_scheduler_version(log: EventLog, state: State) -> str:
-    # The claim is in the first frame of the current term. Terms never decrease, so a binary search
-    # finds that frame.
+    # The scheduler records its version in the `SchedulerClaimed` event, which is in the first frame
+    # of its term. Term numbers never decrease along the log, so a binary search finds that frame.
     low, high = (await log.info(Stream.DECISIONS)).first, state.decided.sequence
     while low < high:
         middle = (low + high) // 2
@@ -82,7 +84,8 @@ async def _read_scheduler_version(log: EventLog, state: State) -> str:
 async def _read_agent_version(log: EventLog, member: ClusterMember) -> AgentVersion:
     subject = subjects.observation(member.name, subjects.CLUSTER)
     newest = _decode_observation_frame(await log.last(Stream.OBSERVATIONS, subject))
-    # The number of an epoch is the sequence of the join that began it.
+    # `member.epoch` is the sequence number of the message with the agent's `ClusterJoined` event,
+    # which contains the agent's version.
     join = _decode_observation_frame(await log.get(Stream.OBSERVATIONS, member.epoch))
     events = join.events if join else ()
     return AgentVersion(

@@ -57,11 +57,12 @@ def shorten_resource_names(resources: Iterable[str]) -> dict[str, str]:
     return {resource: name if counts[name] == 1 else resource for resource, name in names.items()}
 
 
-def names_resource(word: str, resource: str) -> bool:
-    """Return whether a word that a user has typed means a resource.
+def matches_resource_name(word: str, resource: str) -> bool:
+    """Return whether the user's input, such as `gpu`, matches a resource, such as `nvidia.com/gpu`.
 
-    The word is a full name such as `nvidia.com/gpu`, or a name without the vendor such as `tpu`.
-    The word `gpu` means the whole GPUs of any vendor. Case and a plural `s` are ignored.
+    The input `word` is a full resource name, or a name without the vendor such as `tpu`. The input
+    `gpu` matches the whole GPUs of any vendor, but not fractions of a GPU. Case and a plural `s`
+    are ignored.
     """
     words = {word.lower(), word.lower().removesuffix("s")}
     if "gpu" in words and is_whole_gpu(resource):

@@ -1,4 +1,4 @@
-"""The form of a verdict that a reader with access to only the pod's namespace may see."""
+"""Removes information about other tenants from verdicts, for users limited to one namespace."""
 
 from __future__ import annotations
 
@@ -27,13 +27,14 @@ _REASONS_WITH_SAFE_DETAIL: Final = frozenset(
         Exclusion.TARGET_NOT_ALLOWED,
     }
 )
-"""The reasons whose detail is always about the pod itself, its namespace, or nodes."""
+"""The exclusion reasons whose detail text is safe to show, because it names no other tenant."""
 
 
 def restrict_verdict_to_namespace(verdict: Verdict) -> Verdict:
     """Return a verdict without any detail that comes from another namespace or another source.
 
-    The detail of a reason that this module does not list is dropped.
+    To be safe, the detail text is removed for every exclusion reason that this module does not
+    list.
     """
     if not isinstance(verdict, Excluded) or verdict.reason in _REASONS_WITH_SAFE_DETAIL:
         return verdict
@@ -41,18 +42,22 @@ def restrict_verdict_to_namespace(verdict: Verdict) -> Verdict:
 
 
 def _choose_detail(verdict: Excluded) -> str:
-    # The formats of details are stored in decisions, so they never change.
+    # It is safe to parse the detail text here. The text is stored in the scheduler's decisions in
+    # the event log, so its format never changes.
     subject, _, _ = verdict.detail.partition(": ")
     match verdict.reason, subject.split(" "):
         case Exclusion.BACKOFF, ["pool", *_]:
-            # A node pool backs off for all namespaces. Its stored reason is the scheduling error of
-            # whichever pod it failed for, and that error can name the pod.
+            # The detail of a node pool's back-off quotes the scheduling error of the pod for which
+            # the scale-up failed. That pod can belong to another tenant, so replace the error with
+            # a generic text.
             return f"{subject}: it recently failed to add a node"
         case Exclusion.SOURCE_NOT_ACCEPTED, ["namespace", name, "was" | "already", *_]:
-            # The stored text says which other source uses a namespace with this name.
+            # The original detail names the other source cluster that uses a namespace with this
+            # name. Replace the detail with a text that does not reveal that cluster.
             return f"the name {name} is not available for a namespace there: use another name"
         case Exclusion.BACKOFF | Exclusion.SOURCE_NOT_ACCEPTED, _:
-            # All other back-offs belong to this pod, or to its namespace in its own source.
+            # The two cases above handle the details that can mention another tenant. Any remaining
+            # detail is about the user's own pod or namespace, so return it unchanged.
             return verdict.detail
         case _:
             return ""

@@ -29,11 +29,13 @@ def keep_words_whole(
     """
     if isinstance(renderable, Table):
         return _fit_table(console, renderable, options)
-    # The members of a group are rendered one by one, so a long word affects only its own member.
+    # Leave a group unchanged. Its members are rendered one by one, so a long word needs to widen
+    # only the member that contains it.
     if isinstance(renderable, Group):
         return renderable, options
     size = _measure(console, renderable)
-    # A padded block fills all available width with spaces, which is wasteful in a pipe.
+    # rich fills a padded block with spaces up to the available width, which is huge when the output
+    # goes to a pipe. Limit the width to that of the content.
     if isinstance(renderable, Padding) and options.max_width == UNLIMITED_WIDTH:
         return renderable, options.update_width(max(size.maximum, 1))
     return renderable, options.update_width(max(options.max_width, size.minimum))
@@ -46,7 +48,8 @@ def _fit_table(
     sizes = [_measure_column(console, column) for column in table.columns]
     widths = [size.maximum for size in sizes]
     available = options.max_width - _measure_gaps(table)
-    # If even the narrowest layout is too wide, wrapping would only make the table harder to read.
+    # Narrow the widest columns one character at a time until the table fits. Skip this step if the
+    # table cannot fit at all, because wrapping would then only make it harder to read.
     if sum(size.minimum for size in sizes) <= available:
         for _ in range(sum(widths) - available):
             wrappable = (index for index, size in enumerate(sizes) if widths[index] > size.minimum)
@@ -60,7 +63,7 @@ def _fit_table(
 
 
 def _measure(console: Console, renderable: RenderableType) -> Measurement:
-    """Return the width of a renderable when it is wrapped at every space, and when it is not."""
+    """Return the minimum width (wrapped at every space) and the maximum width (not wrapped)."""
     if isinstance(renderable, Table):
         sizes = [_measure_column(console, column) for column in renderable.columns]
         gaps = _measure_gaps(renderable)

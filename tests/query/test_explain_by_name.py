@@ -1,4 +1,4 @@
-"""How `mcs why` chooses among the meanings of a name for a user who has only a kubeconfig."""
+"""Tests for how `kubectl mcs why` decides whether `X/NAME` is `KIND/NAME` or `NAMESPACE/NAME`."""
 
 import pytest
 
@@ -13,7 +13,10 @@ from tests.query.why.worlds import GpuWorld
 
 
 async def explain(word, *allowed):
-    """Return the answer for a user who may list the pods of these namespaces, and the queries."""
+    """Explain `word` to a user with access to the `allowed` namespaces.
+
+    Return the answer, and the namespaces to which queries were sent.
+    """
     world, queried = GpuWorld(c1=[8]), []
     world.create("train-0", gpus=1, workload="Job/train")
     world.create("head", gpus=1, workload="RayCluster/ray")
@@ -31,11 +34,11 @@ async def explain(word, *allowed):
 
 
 @pytest.mark.parametrize("word", ["job/train", "pod/head", "default/head", "head"])
-async def test_a_usual_name_takes_one_query_in_the_users_namespace(word):
+async def test_a_common_form_of_name_needs_only_one_query_in_the_users_namespace(word):
     assert (await explain(word, "default"))[1] == ["default"]
 
 
-async def test_the_other_meaning_is_used_if_the_likeliest_is_missing_or_forbidden():
+async def test_a_prefix_is_tried_as_both_kind_and_namespace_if_the_first_query_fails():
     assert (await explain("job/a", "default", "job"))[0].pod.namespace == "job"
     assert (await explain("raycluster/ray", "default"))[0].workload.workload == "RayCluster/ray"
 
@@ -47,6 +50,6 @@ async def test_the_other_meaning_is_used_if_the_likeliest_is_missing_or_forbidde
         ("ml/guess", Forbidden, "not allowed in ml"),
     ],
 )
-async def test_the_error_is_about_the_likeliest_meaning(word, error, message):
+async def test_the_first_querys_error_is_raised_if_both_queries_fail(word, error, message):
     with pytest.raises(error, match=message):
         await explain(word, "default")

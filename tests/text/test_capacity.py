@@ -5,7 +5,7 @@ import pytest
 from mcs.text.capacity import (
     format_age,
     format_rounded_amount,
-    names_resource,
+    matches_resource_name,
     shorten_resource_names,
 )
 
@@ -51,4 +51,4 @@ def test_resources_keep_their_vendor_only_if_their_names_would_collide():
     ],
 )
 def test_a_resource_can_be_named_without_its_vendor(word, resource, expected):
-    assert names_resource(word, resource) is expected
+    assert matches_resource_name(word, resource) is expected

@@ -22,18 +22,18 @@ from mcs.text.amounts import format_amount
 from mcs.text.capacity import format_age, format_free_of_total, shorten_resource_names
 
 MAX_ACCELERATOR_COLUMNS: Final = 2
-"""The number of accelerator types that get a column each. More types share one column."""
+"""The most accelerator types that get separate columns. With more, all share one column."""
 
 
 class ListingColumn(NamedTuple):
-    """A column of a table, with the function that returns the text of its cell in a row."""
+    """A table column, which has a heading and a function that formats the cell for a given row."""
 
     heading: str
     format_cell: Callable[[Any], str]
 
 
 def find_accelerators(rows: Iterable[ListedRow]) -> set[str]:
-    """Return the accelerators that pods request, or that nodes or clusters have."""
+    """Return the accelerators that the listed pods request, or that the nodes or clusters have."""
     names = {name for row in rows for name, amount in _get_amounts(row).items() if amount}
     return set(filter(is_accelerator, names))
 
@@ -46,7 +46,7 @@ def build_pod_columns(
     with_namespace: bool,
     with_source: bool,
 ) -> list[ListingColumn]:
-    """Return the columns for pods whose ages refer to the Unix time `time_ns`."""
+    """Return the columns of `mcs get pods`. AGE is the pod's age at the Unix time `time_ns`."""
 
     @cache
     def format_creation_time(created: str) -> str:

@@ -25,11 +25,11 @@ from mcs.query.get.request import (
 from mcs.query.get.sorting import sort_rows
 from mcs.query.listings.clusters import ClusterRow, ClusterStatus, list_clusters
 from mcs.query.listings.nodes import NodeFilter, NodeRow, NodeStatus, build_node_rows, select_nodes
-from mcs.text.capacity import names_resource
+from mcs.text.capacity import matches_resource_name
 
 
 def list_requested_nodes(state: State, time_ns: int, request: ListingRequest) -> Listing:
-    """Answer a request for nodes.
+    """Return the rows that `mcs get nodes` lists, and their total capacity.
 
     Raises:
         NotInLog: The request names a cluster that does not exist.
@@ -39,7 +39,9 @@ def list_requested_nodes(state: State, time_ns: int, request: ListingRequest) ->
     if names := set(map(split_node_name, request.names)):
         nodes = [each for each in nodes if names & {("", each.name), (each.cluster, each.name)}]
     candidates = build_node_rows(state, nodes)
-    offering = {(each.cluster, each.name) for each in _select_offering(nodes, request.resource)}
+    offering = {
+        (each.cluster, each.name) for each in _select_nodes_with_resource(nodes, request.resource)
+    }
     statuses = parse_statuses(request.statuses, NodeStatus) or tuple(NodeStatus)
     rows = [
         row for row in candidates if row.status in statuses and (row.cluster, row.name) in offering
@@ -58,14 +60,17 @@ def list_requested_nodes(state: State, time_ns: int, request: ListingRequest) ->
 
 
 def list_requested_clusters(state: State, time_ns: int, request: ListingRequest) -> Listing:
-    """Answer a request for clusters. The option `--cluster` counts as another name."""
+    """Return the rows that `mcs get clusters` lists, and their total capacity.
+
+    The option `--cluster c1` has the same effect as the argument `c1`.
+    """
     clusters = {row.name: row for row in list_clusters(state)}
     names = dict.fromkeys(filter(None, (*request.names, request.cluster))) or clusters
     candidates = [clusters[name] for name in names if name in clusters]
     statuses = parse_statuses(request.statuses, ClusterStatus) or tuple(ClusterStatus)
     rows = [row for row in candidates if row.status in statuses]
     if request.resource:
-        nodes = _select_offering(select_nodes(state, NodeFilter()), request.resource)
+        nodes = _select_nodes_with_resource(select_nodes(state, NodeFilter()), request.resource)
         offering = {node.cluster for node in nodes}
         rows = [row for row in rows if row.name in offering]
     missing = (
@@ -83,18 +88,21 @@ def list_requested_clusters(state: State, time_ns: int, request: ListingRequest)
     )
 
 
-def _select_offering(nodes: list[NodeState], word: str) -> list[NodeState]:
-    """Return the nodes that have the resource that a word names, or all nodes for an empty word."""
+def _select_nodes_with_resource(nodes: list[NodeState], word: str) -> list[NodeState]:
+    """Return the nodes that have the resource in `word`, such as `gpu` or `nvidia.com/gpu`.
+
+    If `word` is empty, the user has not filtered by resource, so all nodes are returned.
+    """
     if not word:
         return nodes
     offered = {name for node in nodes for name in node.allocatable}
-    names = [name for name in offered if names_resource(word, name)]
+    names = [name for name in offered if matches_resource_name(word, name)]
     return [node for node in nodes if any(map(node.allocatable.get, names))]
 
 
 def _explain_unknown_resource(state: State, word: str) -> tuple[str, ...]:
     nodes = select_nodes(state, NodeFilter())
-    if not word or _select_offering(nodes, word):
+    if not word or _select_nodes_with_resource(nodes, word):
         return ()
     accelerators = sorted({name for node in nodes for name in list_accelerators(node.allocatable)})
     offer = f" The nodes have these accelerators: {', '.join(accelerators)}." * bool(accelerators)

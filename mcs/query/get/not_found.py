@@ -11,7 +11,8 @@ from mcs.query.errors import NotInLog
 from mcs.query.get.request import split_node_name
 
 _MAX_SUGGESTIONS: Final = 3
-# difflib takes several seconds for 100,000 names.
+# Limit the input of the search for similar names, because difflib takes several seconds to compare
+# 100,000 names.
 _MAX_COMPARED_NAMES: Final = 2000
 _MAX_COMPARED_LENGTH: Final = 253
 
@@ -22,7 +23,8 @@ def find_similar_names(name: str, known: Iterable[str]) -> list[str]:
     if containing := [each for each in names if name in each]:
         return containing[:_MAX_SUGGESTIONS]
     if len(names) > _MAX_COMPARED_NAMES:
-        # A name with one typing error still shares one of its halves with the intended name.
+        # There are too many names to compare. If `name` has one typing error, either its first or
+        # its second half is correct, so compare only the names that share one of the halves.
         start, end = name[: len(name) // 2], name[len(name) // 2 :]
         names = [each for each in names if each.endswith(end)] + [
             each for each in names if each.startswith(start) and not each.endswith(end)
@@ -33,7 +35,7 @@ def find_similar_names(name: str, known: Iterable[str]) -> list[str]:
 
 
 def suggest_names(names: Sequence[str]) -> str:
-    """Ask whether the user meant one of some names."""
+    """Format a suggestion for an error message, such as `did you mean a, b or c?`."""
     choices = " or ".join(filter(None, (", ".join(names[:-1]), names[-1])))
     return f"did you mean {choices}?"
 
@@ -45,14 +47,14 @@ def join_first_names(names: Sequence[str]) -> str:
 
 
 def describe_missing_name(kind: str, name: str, known: Iterable[str], where: str) -> str:
-    """Say that there is no node or cluster with a name, and suggest similar names."""
+    """Return the error message for an unknown node or cluster, which suggests similar names."""
     similar = find_similar_names(name, known)
     remedy = suggest_names(similar) if similar else f"see `mcs get {kind}s`"
     return f"there is no {kind} {name}{where}: {remedy}"
 
 
 def format_time_phrase(at: str) -> str:
-    """Return the words that add the value of `--at` to an error message, if there is a value."""
+    """Return the phrase that mentions `--at` in an error message, or "" if `at` is empty."""
     return f" at the time that --at {at} selects" if at else ""
 
 
@@ -68,7 +70,7 @@ def require_cluster(state: State, name: str, at: str = "") -> None:
 
 
 def describe_missing_node(state: State, text: str, cluster: str, at: str) -> str:
-    """Say that a node does not exist, or return an empty string if the node exists.
+    """Return the error message for an unknown node, or an empty string if the node exists.
 
     Args:
         state: The state in which to look for the node.

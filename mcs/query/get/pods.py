@@ -21,11 +21,13 @@ from mcs.query.get.sorting import sort_rows
 from mcs.query.listings.nodes import NodeFilter, NodeRow, list_nodes
 from mcs.query.listings.pods import PodFilter, PodRow, PodStatus, list_pods, select_pods
 from mcs.query.pods.references import NameArgument, parse_pod_argument
-from mcs.text.capacity import format_rounded_amount, names_resource
+from mcs.text.capacity import format_rounded_amount, matches_resource_name
 
 
 def parse_pod_names(request: ListingRequest) -> list[NameArgument]:
-    """Parse the requested names of pods. With `--all-namespaces`, a bare name has no namespace.
+    """Parse the pod names that were passed to `mcs get pods`.
+
+    With `--all-namespaces`, a name without a `NAMESPACE/` prefix matches pods in every namespace.
 
     Raises:
         BadName: A name is invalid.
@@ -38,7 +40,9 @@ def parse_pod_names(request: ListingRequest) -> list[NameArgument]:
 
 
 def build_pod_filter(request: ListingRequest) -> PodFilter:
-    """Return the filter for the options of a request, except for its names and its resource.
+    """Convert the options of `mcs get pods` to a `PodFilter`.
+
+    The filter does not cover the pod names and the resource, which are matched separately.
 
     Raises:
         BadSettings: A status is invalid.
@@ -55,12 +59,16 @@ def build_pod_filter(request: ListingRequest) -> PodFilter:
 
 
 def build_candidate_filter(request: ListingRequest) -> PodFilter:
-    """Return the filter for those options of a request whose result never changes for a pod."""
+    """Return a filter for only the requested source cluster, namespace and workload.
+
+    These properties of a pod never change, unlike its cluster, node and status. A watch uses the
+    wider selection to report the new status of a pod that no longer matches all options.
+    """
     return replace(build_pod_filter(request), cluster="", node="", statuses=())
 
 
 def list_requested_pods(state: State, time_ns: int, request: ListingRequest) -> Listing:
-    """Answer a request for pods from the scheduler's state.
+    """Return the rows that `mcs get pods` lists, based on the scheduler's state.
 
     Raises:
         NotInLog: The request names a cluster that does not exist.
@@ -77,7 +85,8 @@ def list_requested_pods(state: State, time_ns: int, request: ListingRequest) -> 
     notes = [] if listing.rows or names else _suggest_other_namespaces(state, request)
     if not request.node:
         return replace(listing, notes=tuple(notes))
-    # A pod that has ended can name a node that no longer exists.
+    # A finished pod can still refer to a node that has been deleted. An unknown node is therefore
+    # an error only if no pod matches.
     missing = describe_missing_node(state, request.node, request.cluster, request.at)
     if missing and not listing.rows:
         return replace(listing, not_found=missing)
@@ -91,13 +100,13 @@ def select_requested_pods(
     request: ListingRequest,
     list_known_pods: Callable[[], Sequence[PodRow]],
 ) -> Listing:
-    """Answer a request for pods from a list of pods.
+    """Filter and sort a list of pods as the options and arguments of `mcs get pods` specify.
 
     Args:
         candidates: The pods that match `build_candidate_filter`. If the request has names, these
             are instead the pods with those names.
         time_ns: The Unix time that the pods describe.
-        request: The request.
+        request: The options and arguments of the command.
         list_known_pods: A function that returns the pods to suggest if a name does not exist.
     """
     problems = []
@@ -122,12 +131,16 @@ def _apply_filters(rows: list[PodRow], request: ListingRequest) -> list[PodRow]:
     if not request.resource:
         return rows
     requested = {name for row in rows for name in row.requests}
-    names = [name for name in requested if names_resource(request.resource, name)]
+    names = [name for name in requested if matches_resource_name(request.resource, name)]
     return [row for row in rows if any(map(row.requests.get, names))]
 
 
 def _find_named_pods(rows: Sequence[PodRow], argument: NameArgument) -> list[PodRow]:
-    """Return the pods of the first meaning of an argument that any pod has."""
+    """Return the pods that a command-line argument refers to.
+
+    The argument `pod/a` can be the pod `a` in the namespace `pod`, or in the current namespace. The
+    first of these interpretations that matches any row is used.
+    """
     for namespace, name in ((each.namespace, each.name) for each in argument.meanings):
         if found := [row for row in rows if row.name == name and namespace in {"", row.namespace}]:
             return found
@@ -157,7 +170,7 @@ def _describe_missing_pod(
 
 
 def _suggest_other_namespaces(state: State, request: ListingRequest) -> list[str]:
-    """Say how many pods match the request in other namespaces, if there are any."""
+    """Return a hint to use `-A` if pods in other namespaces match the request."""
     if not request.default_namespace:
         return []
     everywhere = replace(build_candidate_filter(request), namespace="")
@@ -169,7 +182,7 @@ def _suggest_other_namespaces(state: State, request: ListingRequest) -> list[str
 
 
 def _describe_other_pods(node: NodeRow) -> str:
-    """Say which share of a node is used by pods that the listing cannot contain."""
+    """Describe the pods on a node that mcs did not place, which `mcs get pods` does not list."""
     name = f"Node {node.name} in {node.cluster}"
     if not node.other_pods:
         return f"{name} has no pods besides those that mcs placed."

@@ -1,4 +1,4 @@
-"""The rows that a command line of `mcs get` requests, and the answer to that request."""
+"""The input of `mcs get` (`ListingRequest`) and its output (`Listing`)."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from mcs.query.listings.pods import PodRow
 ListedRow = PodRow | NodeRow | ClusterRow
 _Status = TypeVar("_Status", bound=StrEnum)
 
-# kubectl shows the status `Completed` for a pod in the phase Succeeded.
+# kubectl shows the status `Completed` for a pod in the phase Succeeded, so accept both words.
 _STATUS_SYNONYMS: Final = {"completed": "succeeded"}
 
 
 class ListingRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """The arguments and options of `mcs get`, as the user wrote them. An empty field is no filter.
+    """The arguments and options of `mcs get`, unparsed. An empty field does not filter the rows.
 
     Attributes:
         namespace: The value of `--namespace`.
@@ -30,9 +30,10 @@ class ListingRequest(msgspec.Struct, frozen=True, kw_only=True):
         cluster: The cluster of the nodes, or the cluster in which the pods run.
         source: The cluster in which the pods were created.
         node: The node on which the pods run, as `NAME` or `CLUSTER/NAME`.
-        statuses: Statuses in any case. Each item can contain several, separated by commas.
-        resource: A word that `names_resource` accepts.
-        at: The point in time.
+        statuses: The values of `--state`, in uppercase or lowercase. Each value can contain several
+            statuses, separated by commas.
+        resource: The full or short name of a resource, such as `nvidia.com/gpu` or `gpu`.
+        at: The value of `--at`, which selects a time in the past.
     """
 
     names: tuple[str, ...] = ()
@@ -49,7 +50,10 @@ class ListingRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class CapacityTotal(msgspec.Struct, frozen=True, kw_only=True):
-    """The sums over listed nodes or clusters, without lost clusters. The fields are JSON keys."""
+    """The total capacity of the listed nodes or clusters, excluding lost clusters.
+
+    The field names are keys in the JSON output.
+    """
 
     allocatable: Resources
     used: Resources
@@ -57,13 +61,13 @@ class CapacityTotal(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Listing(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer to a `ListingRequest`.
+    """The rows and messages that `mcs get` prints for a `ListingRequest`.
 
     Attributes:
         time_ns: The Unix time that the rows describe.
         rows: The requested rows, in the requested order.
-        candidates: The rows before the filters whose result can change over time, such as the
-            filter by status. A watch finds the new status of a row here after it has left `rows`.
+        candidates: The rows before filtering by properties that can change, such as the status.
+            When a row no longer matches the filters, a watch reads its new status from this list.
         notes: Sentences that help to interpret the rows.
         not_found: The error message for the requested names that do not exist, if there are any.
     """

@@ -1,4 +1,4 @@
-"""The orders of rows that `mcs get --sort-by` offers."""
+"""Sorts the rows of `mcs get` as the option `--sort-by` specifies."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from mcs.errors import BadSettings
 from mcs.quantities import Resources
 from mcs.query.get.request import ListedRow
 from mcs.query.listings.pods import PodRow
-from mcs.text.capacity import names_resource
+from mcs.text.capacity import matches_resource_name
 
 _Row = TypeVar("_Row", bound=ListedRow)
 
@@ -40,9 +40,10 @@ def list_sort_keys(kind: str) -> tuple[str, ...]:
 
 
 def sort_rows(kind: str, rows: Sequence[_Row], sort_by: str) -> Sequence[_Row]:
-    """Sort rows in ascending order of a column, or in descending order if it starts with `-`.
+    """Sort rows by the column `sort_by`. A leading `-`, as in `-age`, reverses the order.
 
-    A resource sorts pods by their requests, and nodes and clusters by their free amount.
+    If `sort_by` is a resource such as `cpu`, pods are sorted by their request for the resource, and
+    nodes and clusters are sorted by their free amount of it.
 
     Raises:
         BadSettings: The rows have no such column or resource.
@@ -62,7 +63,7 @@ def sort_rows(kind: str, rows: Sequence[_Row], sort_by: str) -> Sequence[_Row]:
 def _create_resource_key(kind: str, rows: Sequence[ListedRow], word: str) -> Callable[[Any], int]:
     name = word.removeprefix("free-")
     present = {resource for row in rows for resource in _get_amounts(row)}
-    resources = [resource for resource in present if names_resource(name, resource)]
+    resources = [resource for resource in present if matches_resource_name(name, resource)]
     if not resources and "/" not in name and name not in _COMMON_RESOURCES:
         raise BadSettings(
             f"cannot sort by {word!r}: use one of {', '.join(list_sort_keys(kind))}, "

@@ -21,7 +21,8 @@ from mcs.query.listings.node_capacity import (
 
 REMOVED_STATES: Final = ("removed",)
 _OK_STATES: Final = ("ok",)
-# Every kubelet sets these labels, so they say little about a cluster.
+# A cluster's row omits labels with these prefixes. They are set automatically on every node, so
+# they say little about a cluster.
 _OMITTED_LABELS: Final = ("kubernetes.io/", "beta.kubernetes.io/", CLUSTER_NAME_LABEL)
 
 
@@ -83,7 +84,10 @@ class ResourceSummary(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def scarcity(self) -> float:
-        """The amount that is unavailable or that Pending pods request, relative to the total."""
+        """The demand as a fraction of the allocatable amount, which can exceed 1.
+
+        The demand is the amount that is not free, plus the requests of the Pending pods.
+        """
         return (self.allocatable - self.free + self.pending) / max(self.allocatable, 1)
 
 

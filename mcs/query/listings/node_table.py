@@ -1,4 +1,4 @@
-"""One sorted page of the nodes that match a filter."""
+"""Filters, sorts and paginates the nodes for the web UI."""
 
 from __future__ import annotations
 
@@ -36,7 +36,9 @@ class NodePage(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def read_node_page(state: State, time_ms: int, wanted: NodeFilter, page: PageRequest) -> NodePage:
-    """Return a page of the nodes that match a filter. A resource sorts them by its free amount.
+    """Return one page of the nodes that match a filter.
+
+    If `page.sort` is a resource such as `cpu`, the nodes are sorted by their free amount of it.
 
     Raises:
         BadSettings: The rows cannot be sorted by the requested field.

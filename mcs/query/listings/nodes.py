@@ -1,4 +1,4 @@
-"""The list of the real nodes of all clusters, with their capacity and their pods."""
+"""Lists the nodes of all clusters with their capacity and their pods, excluding virtual nodes."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class NodeStatus(StrEnum):
 
 
 class NodeRow(msgspec.Struct, frozen=True, kw_only=True):
-    """A real node. The amounts cover CPU, memory and the node's accelerators.
+    """One row in the list of nodes. The amounts cover CPU, memory and the node's accelerators.
 
     Attributes:
         pool: The node pool.
@@ -33,7 +33,7 @@ class NodeRow(msgspec.Struct, frozen=True, kw_only=True):
             accepts no pods.
         pods: The number of elected pods, including booked pods.
         other_pods: The number of pods that mcs does not manage.
-        other_requests: The requests of those pods.
+        other_requests: The total requests of the pods that mcs does not manage.
         reserved_for: The Pending pods that have reserved the node, as `NAMESPACE/NAME`.
     """
 
@@ -98,7 +98,7 @@ def get_node_status(state: State, node: NodeState) -> NodeStatus:
 
 
 def build_node_rows(state: State, nodes: Sequence[NodeState]) -> list[NodeRow]:
-    """Return the rows of some nodes of the state, in the same order."""
+    """Build a `NodeRow` for each of the given nodes, in the same order."""
     elected = _sum_elected_requests(state, nodes)
     holders = _find_reservation_holders(state)
     capacities = {name: read_available_nodes(state, name) for name in {n.cluster for n in nodes}}
@@ -132,7 +132,7 @@ def build_node_rows(state: State, nodes: Sequence[NodeState]) -> list[NodeRow]:
 def _sum_elected_requests(
     state: State, nodes: Sequence[NodeState]
 ) -> dict[tuple[str, str], Resources]:
-    """Sum the requests of the elected pods on each of the nodes, with their number as `pods`."""
+    """Sum the requests of the elected pods on each node. The resource `pods` counts these pods."""
     sums: dict[tuple[str, str], Resources] = {(node.cluster, node.name): {} for node in nodes}
     for allocation in state.inventory.placed.values():
         key = allocation.cluster, allocation.node

@@ -1,4 +1,4 @@
-"""The reasons why pods are Pending, each in one line, and the pods that share a reason.
+"""Summarizes in one line why a pod is Pending, and groups the pods that have the same reason.
 
 The texts use only what a pod's owner can also read in the pod's `PodScheduled` condition.
 """
@@ -28,7 +28,8 @@ _UNAVAILABLE: Final = {
     Exclusion.CAPACITY_UNKNOWN: "the capacity of {clusters} is not known yet",
 }
 _NOT_CHOSEN: Final = {Exclusion.PINNED_ELSEWHERE, Exclusion.GROUP_ELSEWHERE}
-# The details of these exclusions are commands or error messages, which are too long for one line.
+# A summary omits the details of these exclusion reasons, because the details are commands or error
+# messages that are too long for one line.
 _LONG_DETAILS: Final = {
     Exclusion.BACKOFF,
     Exclusion.SOURCE_NOT_ACCEPTED,
@@ -37,7 +38,10 @@ _LONG_DETAILS: Final = {
 
 
 class _Relevance(IntEnum):
-    """The kinds of obstacles, with the one that is the most useful to the pod's owner first."""
+    """The categories of reasons why a cluster does not run a pod.
+
+    A lower value is more useful to the pod's owner, and comes first in the summary.
+    """
 
     BUSY = 0
     EXCLUDED = 1
@@ -69,7 +73,7 @@ class PendingGroup(NamedTuple):
 
 
 _summaries: Final[WeakKeyDictionary[State, dict[str, tuple[object, str]]]] = WeakKeyDictionary()
-"""The last verdicts of each pod and their summary, which is slow to build for many clusters."""
+"""A cache of each pod's latest verdicts and their summary, which is slow to build."""
 
 
 def list_waiting_proxies(state: State) -> list[Proxy]:
@@ -94,8 +98,8 @@ def create_pending_summarizer(state: State) -> Callable[[Proxy], str]:
     by_pod = _summaries.setdefault(state, {})
     if len(by_pod) > 2 * len(state.backlog.proxies):
         by_pod.clear()
-    # Correcting the verdicts of an older log reads every node, so pods with the same requests and
-    # verdicts share one summary.
+    # `correct_older_verdicts` can read every node, which is slow. Cache the summary, so that it is
+    # built only once for all pods that have the same requests and verdicts.
     by_class: dict[object, str] = {}
 
     def summarize(proxy: Proxy) -> str:
@@ -118,10 +122,10 @@ def create_pending_summarizer(state: State) -> Callable[[Proxy], str]:
 
 
 def summarize_verdicts(verdicts: Mapping[str, Verdict]) -> str:
-    """Summarize the verdicts of all clusters by naming the obstacles that matter most.
+    """Summarize the verdicts of all clusters in one line, with the most relevant reasons first.
 
-    If some cluster is only busy, the pod can start there later. The summary then leaves out the
-    clusters that could never run the pod.
+    If a cluster only lacks free capacity, the pod can start in that cluster later. The summary then
+    leaves out the clusters that reject the pod for other reasons.
     """
     if not verdicts:
         return NO_CLUSTER

@@ -21,7 +21,7 @@ _STATUS_RANKS: Final = {status: rank for rank, status in enumerate(PodStatus)}
 
 
 class CodedColumn(NamedTuple):
-    """The values of one field.
+    """One field of all pods, stored as a list of distinct values and an index for each pod.
 
     Attributes:
         values: The distinct values, in the order in which the field is sorted.
@@ -32,7 +32,7 @@ class CodedColumn(NamedTuple):
     codes: npt.NDArray[np.int32]
 
     def evaluate(self, function: Callable[[Any], Any], dtype: type) -> npt.NDArray[Any]:
-        """Return the result of a function of the field's value, for each pod."""
+        """Call `function` once for each distinct value, and return the result for each pod."""
         return np.fromiter(map(function, self.values), dtype, len(self.values))[self.codes]
 
 
@@ -41,8 +41,9 @@ class PodColumns:
 
     Attributes:
         fields: The columns, by field name.
-        workloads: For each pod, the number of its workload. A pod without a workload has a number
-            of its own. The numbers follow the order in which the workloads first occur.
+        workloads: For each pod, an integer that identifies its workload. Each pod without a
+            workload gets a unique integer. The integers are assigned in the order in which the
+            workloads first occur.
     """
 
     def __init__(self, rows: Sequence[PodRow]) -> None:
@@ -71,7 +72,7 @@ class PodColumns:
         return matches
 
     def count_values(self, field: str, pods: Indexes) -> list[tuple[Any, int]]:
-        """Return the values that a field has among some pods, in order, each with its count."""
+        """Count how many of the given pods have each value of a field, sorted by value."""
         values, codes = self.fields[field]
         present, counts = np.unique(codes[pods], return_counts=True)
         return [(values[code], count) for code, count in zip(present, counts.tolist(), strict=True)]
@@ -79,7 +80,8 @@ class PodColumns:
 
 def _encode_column(field: str, values: list[Any]) -> CodedColumn:
     if field == "requests":
-        # A dictionary can be neither hashed nor sorted, but its items can.
+        # Encoding hashes and sorts the values, which is impossible for dictionaries. Convert each
+        # dictionary to a tuple of its items, and convert it back afterwards.
         distinct, codes = _encode_column("", [tuple(each.items()) for each in values])
         return CodedColumn(list(map(dict, distinct)), codes)
     distinct = sorted(set(values), key=_STATUS_RANKS.__getitem__ if field == "status" else None)

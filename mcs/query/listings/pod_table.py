@@ -44,8 +44,12 @@ class PageRequest(msgspec.Struct, frozen=True, kw_only=True):
         """Whether `sort` is the name of a resource."""
         return self.sort in {CPU, MEMORY} or "/" in self.sort
 
-    def select_positions(self, keys: npt.NDArray[Any]) -> Indexes:
-        """Sort rows by their keys, and return the positions of the rows on this page."""
+    def sort_and_paginate(self, keys: npt.NDArray[Any]) -> Indexes:
+        """Return the indexes of the rows that belong on this page, in the order of display.
+
+        `keys` contains one numeric sort key for each row of the whole table. The rows are sorted by
+        these keys, and `offset` and `limit` then select the page.
+        """
         return np.argsort(-keys if self.is_descending else keys, kind="stable")[self.rows]
 
 
@@ -81,7 +85,8 @@ class PodPage(msgspec.Struct, frozen=True, kw_only=True):
         time_ms: The Unix time that the table shows.
         total: The number of pods that match the filter.
         count: The number of rows on all pages.
-        statuses: The number of pods with each status that match the other parts of the filter.
+        statuses: The number of matching pods with each status. The filter by status is ignored for
+            these counts.
         namespaces: The namespaces that have elected pods, regardless of the filter.
     """
 
@@ -97,7 +102,8 @@ class PodPage(msgspec.Struct, frozen=True, kw_only=True):
 class PodTable:
     """The rows of all elected pods at one point in time.
 
-    A table does not change. It does not refer to the state either, so the state can move on.
+    A table is immutable, and keeps no reference to the `State` from which it was built. It
+    therefore remains valid when later events modify that state.
     """
 
     def __init__(self, state: State) -> None:
@@ -105,7 +111,8 @@ class PodTable:
         self._time_ms = state.now_ns // 1_000_000
         self._columns = PodColumns(rows)
         self._has_not_ended = self._columns.match(_NOT_ENDED)
-        # A table of workloads shows the workload's name, or the name of a pod without a workload.
+        # When pods are grouped by workload, a row's title is the workload's name, or the pod's name
+        # if the pod has no workload. Precompute the alphabetical rank of each title for sorting.
         titles = [row.workload.rpartition("/")[2] or row.name for row in rows]
         ranks = {title: rank for rank, title in enumerate(sorted(set(titles)))}
         self._title_ranks = np.array([ranks[title] for title in titles], np.int32)
@@ -132,11 +139,11 @@ class PodTable:
         if by_workload:
             count, workloads = self._read_workloads(pods, page)
             return msgspec.structs.replace(result, count=count, workloads=workloads)
-        shown = pods[page.select_positions(self._get_sort_keys(page)[pods])]
+        shown = pods[page.sort_and_paginate(self._get_sort_keys(page)[pods])]
         return msgspec.structs.replace(result, pods=list(map(columns.get_row, shown.tolist())))
 
     def _read_workloads(self, pods: Indexes, page: PageRequest) -> tuple[int, list[WorkloadRow]]:
-        """Return the number of workloads to which some pods belong, and a page of them."""
+        """Group pods by workload, and return the number of workloads and one page of rows."""
         # After this sort, the pods of each workload are next to each other.
         pods = pods[np.argsort(self._columns.workloads[pods], kind="stable")]
         _, starts, sizes = np.unique(
@@ -151,7 +158,7 @@ class PodTable:
             keys = np.add.reduceat((self._get_sort_keys(page) * self._has_not_ended)[pods], starts)
         else:
             keys = np.minimum.reduceat(self._get_sort_keys(page)[pods], starts)
-        shown = page.select_positions(keys)
+        shown = page.sort_and_paginate(keys)
         groups = (
             pods[start : start + size]
             for start, size in zip(starts[shown], sizes[shown], strict=True)
@@ -159,7 +166,7 @@ class PodTable:
         return len(starts), list(map(self._summarize_workload, groups))
 
     def _get_sort_keys(self, page: PageRequest) -> npt.NDArray[Any]:
-        """Return a number for each pod, by which the pods are sorted."""
+        """Return a numeric sort key for each pod, for the field or resource in `page.sort`."""
         if not page.sort:
             return np.arange(len(self))
         if page.sorts_by_resource:

@@ -171,7 +171,7 @@ def select_pods(rows: list[PodRow], wanted: PodFilter) -> list[PodRow]:
 
 
 def build_pod_rows(state: State, proxies: Iterable[Proxy]) -> list[PodRow]:
-    """Return the rows of some pods of the state, except for pods that no longer exist anywhere."""
+    """Build a `PodRow` for each of the given pods, skipping pods that no longer exist anywhere."""
     summarize = create_pending_summarizer(state)
     rows = []
     for proxy in proxies:
@@ -231,7 +231,8 @@ def _build_row(
     if placement is None:
         cluster, node = proxy.source if proxy.local_node else "", proxy.local_node
     else:
-        # `placement.node` is only the booking. The target's kube-scheduler can choose another node.
+        # Show the node that the target cluster has reported, and not `placement.node`, which is the
+        # node that mcs booked. The target's kube-scheduler can choose a different node.
         cluster, node = placement.target, placement.seen.node if placement.seen else ""
     if status in _NOT_PLACED:
         reason = summarize(proxy)

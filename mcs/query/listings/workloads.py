@@ -51,27 +51,32 @@ def belongs_to_workload(state: State, proxy: Proxy, reference: str) -> bool:
     resource, _, name = reference.rpartition("/")
     workload = get_workload(state, proxy)
     kind, _, own_name = workload.rpartition("/")
-    if name and name == own_name and (not kind or _names_kind(resource, kind)):
+    if name and name == own_name and (not kind or _refers_to_kind(resource, kind)):
         return True
-    # A controller such as JobSet creates its pods through Jobs. Its name is then only in the group.
+    # A controller such as JobSet creates its pods through Jobs, so the recorded workload is a Job.
+    # To match `jobset/NAME`, compare the name of the pod's inferred group instead.
     if proxy.group is not None and proxy.group.inferred:
         group_kind, _, path = proxy.group.name.partition("/")
-        if path.partition("/")[0] == name and _names_kind(resource, group_kind):
+        if path.partition("/")[0] == name and _refers_to_kind(resource, group_kind):
             return True
     if not resource or not proxy.name.startswith(f"{name}-"):
         return False
-    if _names_kind(resource, "ReplicaSet"):
+    if _refers_to_kind(resource, "ReplicaSet"):
         return kind in {"", "Deployment"} and "-" not in proxy.name[len(name) + 1 :]
     # A CronJob appends the scheduled time to the names of its Jobs, and an indexed Job appends the
-    # index to the names of its pods.
+    # index to the names of its pods. So `cronjob/night` must match the Job `night-29000000`, and
+    # `job/train` must match the pod `train-2-x2x4z` if the log records no workload.
     is_numbered = own_name.removeprefix(f"{name}-").isdecimal()
-    if _names_kind(resource, "CronJob"):
+    if _refers_to_kind(resource, "CronJob"):
         return kind in {"", "Job"} and (is_numbered or (not kind and own_name == name))
-    return not kind and is_numbered and _names_kind(resource, "Job")
+    return not kind and is_numbered and _refers_to_kind(resource, "Job")
 
 
-def _names_kind(resource: str, kind: str) -> bool:
-    """Return whether a resource name of kubectl, such as `jobs.batch` or `sts`, means a kind."""
+def _refers_to_kind(resource: str, kind: str) -> bool:
+    """Return whether a kubectl resource type refers to a kind, as `sts` refers to StatefulSet.
+
+    An empty resource type matches every kind.
+    """
     word, singular = resource.partition(".")[0].lower(), kind.lower()
     plurals = f"{singular}s", f"{singular}es", f"{singular.removesuffix('y')}ies"
     return not word or _SHORT_NAMES.get(word, word) in {singular, *plurals}

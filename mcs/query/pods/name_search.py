@@ -15,14 +15,18 @@ from mcs.text.pod_names import PodNameIndex
 
 
 async def search_pod(reader: StateReader, pod: NameArgument, cluster: str, at: str) -> PodKey:
-    """Return the first meaning of `pod` that the log mentions up to the time `at`.
+    """Return the namespace and the name of the pod that a command-line argument refers to.
+
+    The argument `pod/a` can be the pod `a` in the namespace `pod`, or in the current namespace. The
+    first of these pods that appears in the log up to the time `at` is returned.
 
     Raises:
         NotInLog: There is no such pod. The message suggests similar names.
     """
     names = PodNameIndex()
     names.record_state(await reader.load_initial_state())
-    # Every pod appears on the proxy channel of its source, so other messages need no decoding.
+    # A source cluster reports all its elected pods in messages with the proxy subject. To save
+    # time, the loop below decodes only those messages.
     ends = StreamPositions(0, (await reader.locate_point_in_time(at)).ends.observations)
     async with aclosing(read_chronologically(reader.log, ends)) as messages:
         async for stored in messages:

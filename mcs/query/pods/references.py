@@ -1,8 +1,9 @@
 """Parses the pod or workload that a user names on the command line.
 
-The forms are those of kubectl (`NAME`, `KIND/NAME` and `KIND NAME`), and `NAMESPACE/NAME`. Only the
-event log can tell whether the first word of `job/train` is a kind or a namespace, so the parser
-returns every possible meaning.
+The parser accepts the forms of kubectl (`NAME`, `KIND/NAME` and `KIND NAME`), and also
+`NAMESPACE/NAME`. An argument with a slash is therefore ambiguous: `job/train` can be the Job
+`train`, or the pod `train` in the namespace `job`. The parser returns both interpretations, and the
+caller looks up which of the objects exists.
 """
 
 from __future__ import annotations
@@ -16,7 +17,8 @@ from mcs.errors import BadName
 from mcs.names import PodKey
 
 _POD_KINDS: Final = frozenset({"po", "pod", "pods"})
-# These kinds only decide which meaning an error message reports. Every other kind works too.
+# If `X/NAME` matches no object, the error message treats X as a kind if X is in this set, and as a
+# namespace otherwise. Workloads of other kinds can still be looked up.
 _COMMON_KINDS: Final = frozenset(
     {"cj", "cronjob", "daemonset", "deploy", "deployment", "ds", "job", "jobset", "rc"}
     | {"replicaset", "replicationcontroller", "rs", "statefulset", "sts", "wf", "workflow"}
@@ -41,11 +43,14 @@ class PodOrWorkload(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class NameArgument(msgspec.Struct, frozen=True, kw_only=True):
-    """The possible meanings of a name on the command line.
+    """A parsed command-line argument, with each pod or workload that it could refer to.
+
+    For example, `job/a` can be the pod `a` in the namespace `job`, or the Job `a`.
 
     Attributes:
         meanings: The objects that the user may have meant. The first object that exists is used.
-        likeliest: The meaning to report if none of the objects exists.
+        likeliest: The object that the user most likely meant. If none of the objects exists, the
+            error message names this object.
     """
 
     meanings: tuple[PodOrWorkload, ...]
@@ -53,12 +58,12 @@ class NameArgument(msgspec.Struct, frozen=True, kw_only=True):
 
     @classmethod
     def from_reference(cls, reference: PodOrWorkload) -> NameArgument:
-        """Create an argument that has only one meaning."""
+        """Create an unambiguous argument, which refers to exactly one pod or workload."""
         return cls(meanings=(reference,), likeliest=reference)
 
     @property
     def pods(self) -> tuple[PodKey, ...]:
-        """The meanings that are pods."""
+        """The pods that the argument could refer to, leaving out the workloads."""
         return tuple(each.key for each in self.meanings if not each.kind)
 
 
@@ -88,7 +93,8 @@ def parse_name_argument(
     by_namespace = PodOrWorkload(namespace=prefix, name=name)
     if not may_start_with_namespace or by_namespace == by_kind:
         return NameArgument.from_reference(by_kind)
-    # `NAMESPACE/NAME` comes first, so that it also works for a namespace called `pod` or `job`.
+    # `job/a` can be `NAMESPACE/NAME` or `KIND/NAME`. List the namespace interpretation first in
+    # `meanings`, so that users can also refer to the pods of a namespace called `job` or `pod`.
     likeliest = by_kind if is_common_kind(prefix) else by_namespace
     return NameArgument(meanings=(by_namespace, by_kind), likeliest=likeliest)
 
@@ -113,7 +119,11 @@ def parse_pod_argument(
 
 
 def is_common_kind(word: str) -> bool:
-    """Return whether a word names a well-known kind, or cannot be the name of a namespace."""
+    """Return whether the prefix X of `X/NAME` is more likely a kind than a namespace.
+
+    This is true for well-known kinds such as `job`. It is also true for a prefix with a dot or an
+    uppercase letter, which the name of a namespace cannot contain.
+    """
     cannot_be_namespace = "." in word or word != word.lower()
     known = _POD_KINDS | _COMMON_KINDS
     return cannot_be_namespace or word in known or word.removesuffix("s") in known

@@ -46,8 +46,9 @@ _USER_ERRORS: Final = (
     *(BadGroup, BadManifest, BadName, BadQuantity, BadSettings),
     *(NoSuchMoment, NotInLog),
 )
-"""The errors whose messages describe only the query itself, and what the user may see."""
-# Different API servers of one cluster can set the creation times of a namespace and of its pods.
+"""The errors whose messages are safe to show, because they reveal no other namespace."""
+# A namespace and its pods can get their creation times from different API server replicas, whose
+# clocks can differ. A pod may therefore appear to be this much older than its own namespace.
 _API_SERVER_CLOCK_SKEW_NS: Final = 5 * SECOND_NS
 _MAX_ERROR_LENGTH: Final = 4000
 _SEE_SERVER_LOG: Final = "ask your administrator to read the log of the Deployment mcs-query-server"
@@ -70,9 +71,10 @@ class QueryScope(NamedTuple):
 
     @property
     def oldest_pod_ns(self) -> int:
-        """The Unix time before which pods belonged to a deleted namespace with the same name.
+        """The earliest creation time, as Unix time, of the pods that the user may see.
 
-        The state keeps such a pod until its target has confirmed that the pod is gone.
+        An older pod belonged to a deleted namespace with the same name, and must be hidden. The
+        state keeps such a pod until its target cluster has confirmed that the pod is gone.
         """
         return max(0, self.created_ns - _API_SERVER_CLOCK_SKEW_NS)
 
@@ -106,7 +108,8 @@ def describe_failure(error: Exception) -> QueryResponse:
     """Convert an exception to a response that reveals nothing about other namespaces."""
     if isinstance(error, _USER_ERRORS):
         return build_error_response(type(error), str(error)[:_MAX_ERROR_LENGTH])
-    # Any other message can name anything in the event log, so only administrators may read it.
+    # The message of an unexpected error could mention objects of any namespace. Write the message
+    # to the server's log, and send the user only the type of the error.
     _logger.error("cannot answer a query", exc_info=error)
     kind = type(error) if isinstance(error, McsError) else McsError
     return build_error_response(
@@ -117,7 +120,8 @@ def describe_failure(error: Exception) -> QueryResponse:
 def _compute_answer(
     state: State, time_ns: int, scope: QueryScope, query: ScopedQuery
 ) -> ScopedPodList | WhyAnswer | AskReport:
-    # The listings treat an empty source or namespace as a wildcard.
+    # `PodFilter` treats an empty source or namespace as a wildcard, which would reveal the pods of
+    # other tenants. Make sure that neither is empty.
     assert scope.source
     assert scope.namespace != ""
     if isinstance(query, PodsQuery):

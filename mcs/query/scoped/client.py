@@ -31,7 +31,7 @@ _T = TypeVar("_T")
 
 
 class ScopedQueryClient:
-    """Queries about the pods that were created in one cluster.
+    """A client that sends queries through one cluster's API server, about that cluster's pods.
 
     Every method raises the error that the query server reports, with its original class. The
     argument `at` is a point in time as the option `--at` accepts it.
@@ -41,7 +41,10 @@ class ScopedQueryClient:
         self._send = send
 
     async def pods(self, selected: PodFilter, at: str = "") -> ScopedPodList:
-        """List pods (`mcs get pods`). A filter without a namespace needs access to all of them."""
+        """List pods (`mcs get pods`).
+
+        If the filter has no namespace, the user needs permission to list pods in all namespaces.
+        """
         query = PodsQuery(filter=selected, at=at)
         return await self._request(QueryKind.PODS, selected.namespace, query, ScopedPodList)
 

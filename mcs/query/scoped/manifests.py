@@ -1,4 +1,4 @@
-"""Limits on what the manifest of a scoped `mcs ask` may contain, in the command and the server."""
+"""Packs the manifest that `mcs ask` sends to the query server, and validates it on arrival."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from mcs.kubernetes.workloads.manifest_objects import ManifestObject
 from mcs.query.scoped.messages import MAX_MANIFEST_BYTES, decode_compressed_json
 from mcs.runtime.control.queries import MAX_BODY_BYTES
 
-# The rest of a query's body holds the other arguments.
+# Leave 100 KiB of the query's body for the arguments other than the manifest.
 _MAX_COMPRESSED_BYTES: Final = MAX_BODY_BYTES - 100 * 1024
 _ARGO_GROUP: Final = "argoproj.io"
 
@@ -31,7 +31,8 @@ def pack_manifest(documents: Sequence[object], default_namespace: str) -> bytes:
         BadManifest: A document is not a Kubernetes object, or the manifest is too large.
     """
     objects = parse_objects(documents, default_namespace)
-    # Only Argo Workflows can take values that affect scheduling from a ConfigMap.
+    # Only Argo Workflows can read values that affect scheduling from a ConfigMap, so keep only the
+    # ConfigMap keys that a workflow refers to.
     workflows = [each.data for each in objects if each.group == _ARGO_GROUP]
     used_keys = set(_find_config_map_keys(workflows))
     encoded = msgspec.json.encode([_remove_private_data(each, used_keys) for each in objects])
@@ -81,7 +82,8 @@ def _find_config_map_keys(value: object) -> Iterator[tuple[str, str]]:
 def _remove_private_data(item: ManifestObject, used_keys: Container[tuple[str, str]]) -> Json:
     if item.kind not in {"Secret", "ConfigMap"}:
         return item.data
-    # Annotations are dropped too, because `kubectl apply` copies the whole object into one.
+    # Drop the annotations as well as the data, because `kubectl apply` copies the whole object into
+    # the annotation `last-applied-configuration`.
     names = ("name", "generateName", "namespace")
     metadata = {key: item.metadata.get_text(key) for key in names if item.metadata.has(key)}
     reduced: Json = {"apiVersion": item.api_version, "kind": item.kind, "metadata": metadata}

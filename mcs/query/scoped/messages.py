@@ -1,4 +1,4 @@
-"""The bodies of scoped queries and answers, their encoding, and the errors that they can report.
+"""The messages that `kubectl mcs` and the query server exchange, and their encoding.
 
 Commands and query servers of different versions exchange these messages, so field names must not
 change.
@@ -25,7 +25,8 @@ MAX_ANSWER_BYTES: Final = 64 << 20
 _ERROR_KINDS: Final[dict[str, type[McsError]]] = {
     each.__name__: each
     for each in (NotInLog, *vars(errors).values())
-    # `AppendRejected` cannot be created from a message, and queries never append to the log.
+    # Leave out `AppendRejected`, because its constructor needs more than a message. Queries never
+    # append to the event log, so they never raise that error.
     if isinstance(each, type) and issubclass(each, McsError) and each is not errors.AppendRejected
 }
 
@@ -35,7 +36,7 @@ _T = TypeVar("_T")
 class ScopedQuery(
     msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, forbid_unknown_fields=True
 ):
-    """The arguments that all queries share.
+    """The base class of the queries to the query server, with the arguments that they all share.
 
     An older server refuses an argument that it does not know, because ignoring the argument would
     give a wrong answer.
@@ -48,7 +49,10 @@ class ScopedQuery(
 
 
 class PodsQuery(ScopedQuery, frozen=True, kw_only=True):
-    """The arguments of `mcs get pods`. The server replaces the filter's source and namespace."""
+    """The arguments of `mcs get pods`.
+
+    The server overrides the filter's source and namespace with those that the user may access.
+    """
 
     filter: PodFilter
 
@@ -64,8 +68,8 @@ class AskQuery(ScopedQuery, frozen=True, kw_only=True):
     """The arguments of `mcs ask`.
 
     Attributes:
-        manifest: The objects, as a compressed JSON list. Only a child process of the server expands
-            them.
+        manifest: The Kubernetes objects, as a compressed JSON list. The server decompresses the
+            list only in a child process, whose memory is limited.
         default_namespace: The namespace of the objects that do not specify one.
         assume_elected: Whether pods count as elected even without the `elect` annotation.
         podless_kinds: Kinds that mcs does not know, and that count as creating no pods.
@@ -114,7 +118,7 @@ def decode_compressed_json(data: bytes, expected: type[_T], max_bytes: int) -> _
 
 
 def decode_answer(response: QueryResponse, expected: type[_T]) -> _T:
-    """Return the answer in a response.
+    """Decode the query server's response into the type `expected`, or raise the reported error.
 
     Raises:
         McsError: The response reports an error. The exception has the class of the original error.

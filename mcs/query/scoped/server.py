@@ -1,4 +1,4 @@
-"""The query server, which answers the scoped queries that agents forward through NATS.
+"""The query server, which answers the `kubectl mcs` queries that agents forward through NATS.
 
 The server is a separate process from the scheduler, so a query can neither delay a scheduling cycle
 nor use the scheduler's memory. The server follows the log with the same cache as the web UI, and
@@ -35,7 +35,11 @@ from mcs.text.amounts import format_iso_time
 MAX_QUERY_MEMORY_BYTES: Final = 256 << 20
 """The memory that the child process for one query may allocate."""
 MAX_RUNNING_TIME_S: Final = 10
-"""How long one query may hold a slot. The next query in the queue then still has time to run."""
+"""How long one query may run.
+
+Only a few queries run at once. This limit is shorter than the overall timeout of a query, so that a
+query that has waited behind a slow query still has time to run.
+"""
 _MAX_TIME_LENGTH: Final = 100
 _RETRY_S: Final = 1.0
 
@@ -43,7 +47,7 @@ _logger = logging.getLogger(__name__)
 
 
 class QueryServer:
-    """A responder for the scoped queries of all clusters.
+    """A server that answers the `kubectl mcs` queries of the users of all clusters.
 
     Args:
         history: The event log.
@@ -81,7 +85,8 @@ class QueryServer:
             await asyncio.sleep(_RETRY_S)
 
     async def _serve(self) -> None:
-        # Subscribe only when the state is current. In a rollout, the old pod answers until then.
+        # Subscribe to queries only after the cache has caught up with the event log. During a
+        # rolling update, the previous server pod keeps answering until then.
         await self._cached.current_state()
         _logger.info("answering queries")
         await serve_requests(self._requests, subjects.SCHEDULER, QUERIES, self.respond)
@@ -95,7 +100,8 @@ class QueryServer:
         """
         try:
             scope, query = _decode_request(sender, data)
-            # The user's input determines the cost of a dry run, and a past state must be folded.
+            # Two kinds of queries can be slow. `mcs ask` simulates a manifest of any size, and
+            # `--at` replays events to rebuild a past state.
             is_slow = isinstance(query, AskQuery) or bool(query.at)
             async with (
                 asyncio.timeout(QUERY_TIME_LIMIT_S),
@@ -123,7 +129,8 @@ class QueryServer:
                     )
                 cache = self._cached.cache
                 state = await cache.at(moment.ends) if query.at else cache.state
-                # The cache keeps changing both states, so nothing may be awaited before the fork.
+                # The cache modifies `state` in place whenever other tasks run. Do not await
+                # anything before the fork, or the child could get the state of a different time.
                 return await self._fork.start(
                     lambda: msgspec.msgpack.encode(
                         compute_response(state, moment.time_ns, scope, query)
@@ -144,7 +151,7 @@ class QueryServer:
 
 
 def _decode_request(sender: str, data: bytes) -> tuple[QueryScope, ScopedQuery]:
-    """Return the scope and the arguments of a request.
+    """Decode a request into the source and namespace that it may access, and its arguments.
 
     Raises:
         BadName: The sender is not a cluster.

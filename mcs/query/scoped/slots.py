@@ -25,7 +25,8 @@ class TooManyQueries(Unavailable):
 class QuerySlots:
     """A queue in which namespaces take turns, and in which slow queries never block fast ones.
 
-    One slow query runs at a time. The other slots remain free for fast queries.
+    A slot is the permission to run one query. One of the `MAX_RUNNING_QUERIES` slots is for slow
+    queries, and the remaining slots are for fast queries.
     """
 
     def __init__(self) -> None:
@@ -36,15 +37,16 @@ class QuerySlots:
 
     @contextlib.asynccontextmanager
     async def acquire(self, scope: QueryScope, *, is_slow: bool) -> AsyncGenerator[None, None]:
-        """Wait until a query may run, and hold its slot while the context is open.
+        """Wait until a query may run, and count it as running until the `async with` block ends.
 
         Raises:
             TooManyQueries: The queue has no room for the query.
         """
         self._check_limits(scope)
         self._unanswered.append(scope)
-        # Only the first query of a namespace competes for a slot. Its later queries therefore go
-        # behind the queries that other namespaces have sent in the meantime.
+        # This lock makes namespaces take turns. Only the query that holds its namespace's lock
+        # waits for the semaphore, so a namespace with many queries cannot fill the semaphore's
+        # queue ahead of other namespaces.
         turn = self._turns.setdefault((scope, is_slow), asyncio.Lock())
         try:
             async with turn, self._slow_slot if is_slow else self._fast_slots:

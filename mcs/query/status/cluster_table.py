@@ -52,7 +52,8 @@ def format_short_cluster_table(
     """Format a table with the most relevant clusters, and with the columns that fit in a width.
 
     Returns:
-        The lines of the table, and a phrase for each kind of content that the table omits.
+        The lines of the table, and phrases that describe what was left out, such as `3 more
+        clusters (3 Ready)`.
     """
     accelerators = _list_accelerators(status)
     ranked = _rank_clusters(_list_rows(status), accelerators)
@@ -96,7 +97,11 @@ def _rank_clusters(rows: Sequence[ClusterRow], accelerators: Sequence[str]) -> l
 
 
 def _list_layouts(accelerators: Sequence[str]) -> Iterator[tuple[int, list[ListingColumn]]]:
-    """Yield ever narrower sets of columns, each with the number of accelerators that it shows."""
+    """Yield the possible layouts of the table, starting with the widest.
+
+    A layout is a pair of the number of accelerator types that it shows, and its columns. The caller
+    uses the first layout that fits in the terminal.
+    """
     total = len(accelerators)
     for count in dict.fromkeys((total, min(total, MAX_ACCELERATOR_COLUMNS), min(total, 1))):
         columns = build_cluster_columns(accelerators[:count], is_wide=False)
@@ -113,7 +118,7 @@ def _format_table(
     styles: list[Callable[[str], TextSpan]] = [quiet, *(_LINE_STYLES[row.status] for row in rows)]
     if len(_list_rows(status)) > 1:
         (total,) = format_cells(columns, [_sum_clusters(status)], empty="")
-        # The first two columns are the name and the status.
+        # The row of totals has no cluster name and no status, so replace its first two cells.
         cells.append(["TOTAL", "", *total[2:]])
         styles.append(verb)
     lines = align_columns(cells)

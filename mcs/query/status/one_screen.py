@@ -1,7 +1,8 @@
 """Formats the output of `mcs status` so that it fits on one screen.
 
-At first, each section only counts its entries. The sections then take turns to show another entry
-for as long as the output fits. A section that omits entries names the command that lists them.
+The output has sections, such as the clusters and the Pending pods. Each section starts with only a
+count of its entries. Entries are then added to the sections in turn, for as long as the output
+fits. A section that omits entries names the command that lists them.
 """
 
 from __future__ import annotations
@@ -31,13 +32,16 @@ from mcs.text.reservations import describe_holder, describe_nodes, join_first
 from mcs.text.rich_text import to_rich_text
 from mcs.text.styled_text import StyledText, TextPiece, bad, build_text, cluster, quiet, wait
 
-# A pipe has no width, so one line can name enough pods for `grep` to find most Pending pods.
+# When the output goes to a pipe, the line width is unlimited, so this number limits the pod names
+# on one line. It is high so that `grep` can find most Pending pods.
 _MAX_NAMES_IN_A_LINE: Final = 100
-# A reason or an error can contain a long message from Kubernetes.
+# Truncate each text after this many lines, because a reason or an error can contain a long message
+# from Kubernetes.
 _MAX_LINES_OF_A_TEXT: Final = 3
 _INDENT: Final = "  "
 
-# The sections add entries in this order. Clusters get more turns, because a row takes one line.
+# Entries are added to the sections in this repeating order. `clusters` occurs three times, because
+# a cluster takes only one line, while other entries often take several.
 _TURNS: Final = ("pending", "clusters", "clusters", "stuck", "problems", "clusters", "reservations")
 
 _Section = Callable[[int], list[Text]]
@@ -67,7 +71,7 @@ def format_status_summary(
         name = turns.pop(0)
         before = sections[name](limits[name])
         limits[name] += 1
-        # The terminal itself continues a line that is too long on the next line.
+        # The terminal wraps a line that is wider than the screen, so count such a line as several.
         used = sum(max(1, math.ceil(line.cell_len / width)) for line in format_lines())
         if used > height or sections[name](limits[name]) == before:
             limits[name] -= 1
@@ -143,7 +147,7 @@ class _StatusSections:
         return lines
 
     def _name_pods(self, pods: Sequence[WaitingPod]) -> Text:
-        """Name as many pods as fit in one line, and at least one pod."""
+        """Format a line with as many pod names as fit in the width, but with at least one name."""
         names = [f"{pod.namespace}/{pod.name}" for pod in pods[:_MAX_NAMES_IN_A_LINE]]
         for count in range(len(names), 0, -1):
             more = f" and {len(pods) - count:,} more" if count < len(pods) else ""

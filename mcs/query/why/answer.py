@@ -1,4 +1,4 @@
-"""The answer of `mcs why`, which comes before the evidence.
+"""The data types for the answer of `mcs why`, which is printed before the supporting details.
 
 The structs contain only text and numbers, so that they can be sent to a user who may not read the
 event log. The field names are JSON keys.
@@ -16,14 +16,15 @@ DELETED: Final = "Deleted"
 
 
 class ClusterResult(StrEnum):
-    """The kind of a cluster's verdict on a Pending pod. The most promising kind comes first.
+    """The category of a cluster's verdict on a Pending pod, from most to least likely to run it.
 
     Attributes:
         FITS: The pod fits now.
         RESERVED: A node has room, but is reserved for a pod that is ahead in the queue.
         FULL: The pod or its gang would fit if other pods ended.
         OVER_LIMIT: The pod's source has reached the limit that the cluster sets for it.
-        UNAVAILABLE: The cluster or its suitable nodes are out of service for now.
+        UNAVAILABLE: The cluster, or each of its nodes that could run the pod, is temporarily
+            unavailable.
         EXCLUDED: A rule of the pod or of the cluster keeps the pod out.
         TOO_SMALL: The pod or its gang would not fit even if the cluster were empty.
     """
@@ -54,7 +55,7 @@ class PodAnswer(msgspec.Struct, frozen=True, kw_only=True):
         cluster: The cluster in which the pod runs or ran, if any.
         node: The node on which the pod runs or ran, if any.
         created: The pod's creationTimestamp, if it is known.
-        summary: The pod's place, or the main obstacle.
+        summary: A sentence that says where the pod runs, or the main reason why it does not run.
         details: Further sentences, for example about reservations.
         advice: What the user can do, with one option in each item.
         expected_start: A sentence that says when a Pending pod is expected to start, if it can.
@@ -79,7 +80,7 @@ class PodAnswer(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PodGroupAnswer(msgspec.Struct, frozen=True, kw_only=True):
-    """The number of a workload's pods that do not run for the same reason, and one such pod."""
+    """The pods of a workload that do not run for the same reason, as a count and one example."""
 
     pods: int
     example: PodAnswer
@@ -93,7 +94,7 @@ class WorkloadAnswer(msgspec.Struct, frozen=True, kw_only=True):
         pods: The number of elected pods.
         sources: The number of pods from each cluster that has a workload of this name.
         statuses: The number of pods with each status.
-        clusters: The same numbers for each cluster in which pods run or ran.
+        clusters: The number of pods with each status, for each cluster in which pods run or ran.
         groups: The reasons why pods do not run.
         unexplained: The number of pods that do not run for reasons beyond those in `groups`.
     """
@@ -116,7 +117,7 @@ class WhyAnswer(msgspec.Struct, frozen=True, kw_only=True):
     workload: WorkloadAnswer | None = None
 
     def to_json(self) -> dict[str, object]:
-        """Return the data that `mcs why --output json` prints if there is no evidence."""
+        """Return the data for `mcs why --output json`, without the details from the event log."""
         if self.pod is not None:
             pod = self.pod
             identity = {"cluster": pod.source, "namespace": pod.namespace, "name": pod.name}

@@ -57,7 +57,8 @@ _RESULT_STYLES: Final = {
     ClusterResult.EXCLUDED: bad,
     ClusterResult.TOO_SMALL: bad,
 }
-# For these statuses, the first line names the pod's place, which is all that the summary says.
+# The verb for each status whose headline says where the pod runs or ran, as in "Pod a is Running in
+# c1". The summary would only repeat that headline, so it is not printed for these statuses.
 _VERBS: Final = {
     PodStatus.RUNNING.value: " is ",
     PodStatus.SUCCEEDED.value: " has ",

@@ -33,7 +33,7 @@ def answer_in_namespace(
     created_since_ns: int = 0,
     with_forecast: bool = True,
 ) -> WhyAnswer:
-    """Explain a pod or a workload to a user who may see only its namespace in its source.
+    """Explain a pod or a workload to a user who may see only one namespace of one source cluster.
 
     Neither the answer nor an error names or counts the pods of another namespace, or of the same
     namespace in another source. The state is not modified.
@@ -50,7 +50,8 @@ def answer_in_namespace(
     Raises:
         NotInLog: The namespace has no such pod or workload.
     """
-    # An empty field of a `PodFilter` matches everything.
+    # Reject empty values, because `PodFilter` would treat them as wildcards and reveal the pods of
+    # other tenants.
     if not (source and reference.namespace and reference.name):
         raise NotInLog("the source cluster, the namespace or the name is empty")
     since_s = created_since_ns // _NS_PER_S
@@ -73,7 +74,7 @@ def answer_in_namespace(
     if reference.kind:
         name = _format_workload(reference, rows)
         return WhyAnswer(time=time, workload=answer_for_workload(state, name, rows, explain))
-    # A pod that is being deleted can still share its name with the pod that replaces it.
+    # A pod that is being deleted can have the same name as its replacement. Explain the newest pod.
     newest = max(rows, key=lambda row: row.created)
     return WhyAnswer(time=time, pod=explain([newest.uid])[0])
 
@@ -91,7 +92,10 @@ def answer_for_log_reader(
 
 
 def find_pods(state: State, reference: PodOrWorkload, source: str) -> list[PodRow]:
-    """Return the pods that a reference names. An empty `source` means any cluster."""
+    """Return the named pod, or the pods of the named workload.
+
+    If `source` is empty, pods from all source clusters match.
+    """
     wanted = PodFilter(
         source=source,
         namespace=reference.namespace,
@@ -104,7 +108,7 @@ def find_pods(state: State, reference: PodOrWorkload, source: str) -> list[PodRo
 def describe_missing_workload(
     state: State, reference: PodOrWorkload, source: str, visible: Sequence[PodRow], since_s: int = 0
 ) -> str:
-    """Say why a workload may have no pods.
+    """Return the error message for a workload that has no elected pods, with the likely causes.
 
     Args:
         state: The state to read.
@@ -137,7 +141,7 @@ def describe_missing_workload(
 
 
 def suggest_workload(name: str, visible: Sequence[PodRow]) -> str:
-    """Return a clause for a user who has given the name of a workload as a pod's name, or ""."""
+    """Return a hint to use `KIND/NAME` if `name` is a workload and not a pod, or else ""."""
     for row in visible:
         if row.workload.rpartition("/")[2] == name:
             return f", but a workload has that name: use {_format_as_argument(row.workload)}"
@@ -157,7 +161,10 @@ def _describe_missing_pod(reference: PodOrWorkload, visible: Sequence[PodRow]) -
 
 
 def _format_as_argument(workload: str) -> str:
-    """Format a workload as users type it. If the log does not record the kind, any kind matches."""
+    """Format a workload as a command-line argument, such as `job/train`.
+
+    If the log does not record the workload's kind, any kind matches, so `job` is used.
+    """
     return workload.lower() if "/" in workload else f"job/{workload}"
 
 

@@ -1,4 +1,4 @@
-"""Classifies the clusters' verdicts on a Pending pod, and sorts them by how promising they are."""
+"""Classifies each cluster's verdict on a Pending pod, and ranks the clusters for `mcs why`."""
 
 from __future__ import annotations
 
@@ -24,10 +24,11 @@ _RANKS: Final = {result: rank for rank, result in enumerate(ClusterResult)}
 
 
 class ClassifiedCluster(NamedTuple):
-    """A cluster's verdict on a pod, with its kind.
+    """A cluster's verdict on a pod, together with its category, such as Full or TooSmall.
 
     Attributes:
-        nodes: The nodes that could run the pod, if the cluster is full or its room is reserved.
+        nodes: The nodes on which the pod would fit if they were empty. They are listed only for the
+            categories Full and Reserved.
     """
 
     row: ClusterVerdict
@@ -46,20 +47,25 @@ class ClassifiedCluster(NamedTuple):
         return isinstance(self.row.verdict, Excluded) and self.row.verdict.reason in _ELSEWHERE
 
     def to_answer(self) -> ClusterAnswer:
-        """Return the part that users see."""
+        """Convert the verdict to a row of the cluster table that `mcs why` prints."""
         return ClusterAnswer(cluster=self.name, result=self.result, text=self.text)
 
 
 def classify_clusters(
     state: State, proxy: Proxy, rows: Sequence[ClusterVerdict]
 ) -> list[ClassifiedCluster]:
-    """Classify the verdicts on a waiting pod, and return the most promising cluster first."""
+    """Classify each cluster's verdict on a waiting pod, in the order of `sort_clusters`."""
     verdicts = correct_older_verdicts(state, proxy, {row.cluster: row.verdict for row in rows})
     return sort_clusters([_classify(state, proxy, row, verdicts[row.cluster]) for row in rows])
 
 
 def sort_clusters(clusters: Sequence[ClassifiedCluster]) -> list[ClassifiedCluster]:
-    """Sort clusters by their result, and then by how close the pod is to fitting."""
+    """Sort clusters so that the cluster that is closest to running the pod comes first.
+
+    The clusters are sorted by category (Fits, Reserved, Full and so on), then by the scheduler's
+    preference, and then by how little capacity is missing on their best node. Clusters that the
+    pod's pin or group rules out come last.
+    """
     return sorted(
         clusters,
         key=lambda each: (
@@ -74,7 +80,7 @@ def sort_clusters(clusters: Sequence[ClassifiedCluster]) -> list[ClassifiedClust
 
 
 def _compute_lacking_share(node: SuitableNode) -> float:
-    """Return the largest fraction of a request that is not free on a node."""
+    """Return the fraction of the pod's request that a node lacks, for the scarcest resource."""
     shares = (amount / (amount + node.free[name]) for name, amount in node.lacking.items())
     return max(shares, default=0.0)
 
@@ -100,7 +106,8 @@ def _classify(
         case _:
             nodes = list_suitable_nodes(state, proxy, row.cluster)
             reserved = {(each.cluster, each.name) for event in row.blocking for each in event.nodes}
-            # A reservation is the obstacle only if the pod would otherwise fit on a reserved node.
+            # Report the cluster as Reserved only if a reserved node has enough free capacity for
+            # the pod. Otherwise, the pod would wait even without the reservation, so report Full.
             if isinstance(verdict, Insufficient) and any(
                 not node.lacking and (node.cluster, node.name) in reserved for node in nodes
             ):

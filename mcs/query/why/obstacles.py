@@ -1,4 +1,4 @@
-"""Finds the main obstacle of a Pending pod, and what its owner can do about it.
+"""Finds the main reason why a pod is Pending (its obstacle), and what its owner can do about it.
 
 The texts describe only the pod, its gang, clusters and nodes. They never name or count other pods.
 """
@@ -57,12 +57,18 @@ _ADVICE: Final = {
     Exclusion.NODE_NOT_READY: _REPAIR_NODES,
     Exclusion.BACKOFF: "Fix the cause of the last failure, if it lies in the pod.",
 }
-"""Advice for the exclusions whose own text has no remedy."""
-_HAS_SUITABLE_NODES: Final = (ClusterResult.FITS, ClusterResult.RESERVED, ClusterResult.FULL)
+"""Advice for each exclusion reason whose message does not already say what to do."""
+_RESULTS_WITH_MATCHING_NODES: Final = (
+    ClusterResult.FITS,
+    ClusterResult.RESERVED,
+    ClusterResult.FULL,
+)
 
 
 class Obstacle(NamedTuple):
-    """The main reason why a pod is Pending. `PodAnswer` describes the fields.
+    """The main reason why a pod is Pending.
+
+    The fields `summary`, `advice` and `details` are copied to the `PodAnswer`.
 
     Attributes:
         ends_by_waiting: Whether the pod can start once other pods have ended.
@@ -90,22 +96,27 @@ class PendingPodDiagnosis:
         self._gang_size = self._members.size if self._members else 1
         self._clusters = classify_clusters(state, proxy, rows)
         self._permanent = PermanentObstacles({}, could_ever_run=True)
-        # Copying the federation is slow, and is needless if a single pod has suitable nodes.
-        if rows and (self._gang_size > 1 or self._clusters[0].result not in _HAS_SUITABLE_NODES):
+        # Check whether the pod could run if all clusters were empty. This check copies the state,
+        # which is slow. Skip it for a pod without a gang if some cluster is already known to have a
+        # node on which the pod would fit.
+        if rows and (
+            self._gang_size > 1 or self._clusters[0].result not in _RESULTS_WITH_MATCHING_NODES
+        ):
             empty = EmptyFederation(
                 state, proxy.source, self._gang_size, own_namespace_only=own_namespace_only
             )
-            # The pods of an inferred group can start one by one, so they need not fit together.
+            # A group of size 1, such as an inferred group, lets its pods start one by one. Remove
+            # the group, so that the check does not require all its pods to fit at once.
             pod = msgspec.structs.replace(proxy, group=None) if self._gang_size == 1 else proxy
             self._permanent = empty.find_obstacles(pod)
             self._clusters = sort_clusters([self._refine(each) for each in self._clusters])
 
     def list_clusters(self) -> tuple[ClusterAnswer, ...]:
-        """Return the verdict of each cluster, with the most promising cluster first."""
+        """Return each cluster's verdict, starting with the cluster closest to running the pod."""
         return tuple(each.to_answer() for each in self._clusters)
 
     def find_obstacle(self) -> Obstacle:
-        """Return the obstacle that matters most to the pod's owner."""
+        """Return the main reason why the pod is Pending, with advice for the pod's owner."""
         obstacle = self._check_pod_and_source()
         if obstacle is None and not self._permanent.could_ever_run:
             obstacle = self._explain_permanent_obstacle()
@@ -117,7 +128,11 @@ class PendingPodDiagnosis:
         return obstacle
 
     def _refine(self, cluster: ClassifiedCluster) -> ClassifiedCluster:
-        """Replace a shortage with the reason why the cluster could never run the pod, if any."""
+        """Reclassify a cluster as Excluded or TooSmall if it could not run the pod even when empty.
+
+        Reporting a lack of free capacity for such a cluster would wrongly suggest that waiting
+        helps.
+        """
         permanent = self._permanent.verdicts.get(cluster.name)
         if permanent is None or isinstance(cluster.row.verdict, Excluded):
             return cluster
@@ -221,8 +236,9 @@ class PendingPodDiagnosis:
             summary = "The pod alone would fit, but there is no room for its whole gang."
         else:
             summary = describe_shortage(nodes)
-            # Reservations, pods ahead in the queue, gangs and topology rules could all keep a
-            # smaller pod from using the capacity that appears to be free.
+            # Suggest a smaller request only if the smaller pod would really start. That is
+            # uncertain for a pod with a group or with topology rules, and in clusters whose free
+            # capacity is reserved or goes to pods that are ahead in the queue.
             if proxy.group is None and not proxy.constraints.topology:
                 uncontested = [each for each in full if not _is_contested(each.row)]
                 usable = [node for each in uncontested for node in each.nodes]
@@ -256,7 +272,7 @@ class PendingPodDiagnosis:
         return [*inventory.nodes.get(cluster, {}).values(), *new_nodes]
 
     def _list_large_nodes(self, cluster: ClassifiedCluster) -> list[NodeState]:
-        """Return the nodes that are large enough for the pod, even if they exclude the pod."""
+        """Return the nodes that are large enough for the pod, ignoring taints and selectors."""
         requests = resolve_runtime_class(self._state, self._proxy, cluster.name).requests
         nodes = self._list_nodes(cluster.name)
         return [node for node in nodes if count_replicas(requests, node, {})[0]]

@@ -119,7 +119,7 @@ def format_place(cluster: str, node: str) -> str:
 
 
 def _describe_wait(state: State, proxy: Proxy) -> list[str]:
-    """Describe the inferred group of a waiting pod, and the node that its source adds for it."""
+    """Return sentences about a waiting pod's inferred group, and about a scale-up in its source."""
     group = describe_inferred_group(state, proxy)
     details = [to_plain_text(build_text("It waits to be placed", *group, "."))] if group else []
     if proxy.awaits_node:

@@ -13,7 +13,9 @@ from mcs.projections.state import State
 from mcs.quantities import CPU, EPHEMERAL_STORAGE, MEMORY, PODS, Resources, render
 from mcs.text.amounts import format_amount
 
-# A suggested request is rounded down to the largest of these steps that leaves something.
+# A suggested request is rounded down to a multiple of one of these steps, so that it is easy to
+# read. The largest step that does not round the request to zero is used: 2.5Gi becomes 2Gi, while
+# 700.5Mi becomes 700Mi.
 _BYTE_STEPS: Final = (2**30, 2**20)
 _STEPS: Final = {CPU: (100,), MEMORY: _BYTE_STEPS, EPHEMERAL_STORAGE: _BYTE_STEPS}
 
@@ -23,7 +25,7 @@ class SuitableNode(NamedTuple):
 
     Attributes:
         free: The free amount of each resource that the pod requests.
-        lacking: By how much the pod's request exceeds the free amount, for the resources that lack.
+        lacking: The missing amount of each resource for which the pod requests more than is free.
     """
 
     cluster: str
@@ -52,7 +54,7 @@ def list_suitable_nodes(state: State, proxy: Proxy, cluster: str) -> list[Suitab
 
 
 def describe_shortage(nodes: Sequence[SuitableNode]) -> str:
-    """Name the resource that keeps a pod off these nodes, of which there must be at least one."""
+    """Return a sentence that says which resource these nodes lack. `nodes` must not be empty."""
     if not all(node.lacking for node in nodes):
         return "The capacity that is free goes to pods that are ahead in the queue."
     lacking = sorted({name for node in nodes for name in node.lacking}, key=rank_resource)
@@ -105,7 +107,7 @@ def suggest_smaller_request(proxy: Proxy, nodes: Sequence[SuitableNode]) -> str:
 def is_passed_by_smaller_pods(
     state: State, proxy: Proxy, nodes: Sequence[SuitableNode], gang_size: int
 ) -> bool:
-    """Return whether newer and smaller pods use what a pod or its gang lacks on these nodes."""
+    """Return whether newer, smaller pods use the resources that a pod or its gang waits for."""
     lacking = {(node.cluster, node.name): node.lacking for node in nodes}
     for id, allocation in state.inventory.placed.items():
         resources = lacking.get((allocation.cluster, allocation.node))

@@ -1,4 +1,4 @@
-"""Builds the answer about a workload, which explains one pod for each reason not to run."""
+"""Builds the answer of `mcs why` for a workload, with an example pod for each kind of problem."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from mcs.query.listings.pods import PodRow, PodStatus
 from mcs.query.why.answer import PodAnswer, PodGroupAnswer, WorkloadAnswer
 
 MAX_EXPLAINED_PODS: Final = 5
-"""The most pods that are explained, because each Pending pod needs a trial scheduling cycle."""
+"""The limit on example pods, because explaining a Pending pod simulates a scheduling cycle."""
 
 
 def answer_for_workload(
@@ -31,7 +31,8 @@ def answer_for_workload(
     groups = _group_by_reason(state, rows)
     explained = groups[:MAX_EXPLAINED_PODS]
     proxies = state.backlog.proxies
-    # The pod that is first in the queue starts first, so its answer is the most useful.
+    # Use the pod that is first in the queue as the example of each group, because it will be the
+    # first to start.
     uids = [min(group, key=lambda uid: proxies[uid].queue_sort_key) for group in explained]
     counts = Counter[str]()
     examples: dict[str, PodAnswer] = {}
@@ -64,21 +65,24 @@ def _count_statuses(rows: Iterable[PodRow]) -> dict[str, int]:
 
 
 def _group_by_reason(state: State, rows: Sequence[PodRow]) -> list[list[str]]:
-    """Return the UIDs of the pods that need an explanation, with the most important group first."""
+    """Group the UIDs of the pods that have a problem by its reason, most important group first."""
     groups = defaultdict[tuple[PodStatus, str, bytes], list[str]](list)
     for row in rows:
         if row.status is PodStatus.PENDING:
-            # Pods with different requests can have the same verdicts but different obstacles.
+            # Also group Pending pods by their requests and constraints (their shape). Two pods can
+            # both lack GPUs, but need different explanations if one requests 1 GPU and one 8.
             pods = state.backlog.queue.get_equivalence_class(row.uid)
             groups[row.status, row.reason, pods.key.shape if pods else b""].append(row.uid)
         elif row.status is PodStatus.FAILED:
             groups[row.status, "", b""].append(row.uid)
         elif row.reason and row.status is not PodStatus.SUCCEEDED:
-            # An error message can contain the name of the pod or of its delegate.
+            # Remove the names of the pod and of its delegate from the error message, so that pods
+            # with the same error end up in the same group.
             placement = state.ledger.get_live_placement(row.uid)
             reason = row.reason.replace(placement.delegate, "") if placement else row.reason
             groups[row.status, reason.replace(row.name, ""), b""].append(row.uid)
-    # Every reason gets one example before any reason gets a second example with other requests.
+    # Only the first few groups are explained. Put the largest group of each reason first, so that
+    # many groups with the same reason but different requests cannot crowd out a rare reason.
     seen, ranks = Counter[tuple[PodStatus, str]](), {}
     statuses = list(PodStatus)
     for key in sorted(groups, key=lambda each: -len(groups[each])):

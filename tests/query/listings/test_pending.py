@@ -27,7 +27,7 @@ BUSY, TOO_SMALL = Insufficient(resource=GPU), Insufficient(resource=GPU, exceeds
         ([], "no cluster has joined the federation"),
     ],
 )
-def test_the_summary_names_the_obstacle_that_matters(verdicts, summary):
+def test_the_summary_of_a_pending_pod_gives_the_most_relevant_reasons(verdicts, summary):
     by_cluster = {f"c{number}": each for number, each in enumerate(verdicts, 1)}
 
     assert summarize_verdicts(by_cluster) == summary

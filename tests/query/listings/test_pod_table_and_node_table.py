@@ -52,7 +52,7 @@ def test_pods_are_sorted_before_a_page_is_selected(state, page, names):
     assert ([pod.name for pod in result.pods], result.count) == (names, 4)
 
 
-def test_a_workload_adds_up_its_pods_and_shows_the_pod_that_needs_attention(state):
+def test_a_workload_row_sums_its_pods_and_shows_the_reason_of_its_pending_pod(state):
     result = read(state, by_workload=True, sort=GPU, is_descending=True)
 
     train, alone, web = result.workloads
@@ -72,7 +72,7 @@ def test_a_table_without_matching_pods_is_empty(state, sort):
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_the_table_and_the_list_contain_the_same_pods(seed):
+def test_pod_table_and_list_pods_return_the_same_pods(seed):
     state = RandomWorld(seed).run(150).state
     table = PodTable(state)
 
@@ -82,7 +82,7 @@ def test_the_table_and_the_list_contain_the_same_pods(seed):
     assert len(table) > 0
 
 
-def test_the_counts_of_the_statuses_ignore_the_selected_status(state):
+def test_the_pod_counts_by_status_ignore_the_status_filter(state):
     result = read(state, statuses=(PodStatus.PENDING,))
 
     assert (result.total, result.statuses) == (2, {"Pending": 2, "Starting": 2})

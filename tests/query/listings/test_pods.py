@@ -68,7 +68,7 @@ def test_a_pod_that_a_kubelet_rejected_is_pending_because_it_will_be_placed_agai
     assert [(row.status, row.node) for row in list_pods(world.state)] == [("Pending", "")]
 
 
-def test_a_gated_pod_names_its_gate():
+def test_the_reason_of_a_gated_pod_names_its_scheduling_gate():
     world = place_pod()
     world.proxies("c1", proxy("u2", gates=("example.com/wait",)))
 
@@ -115,7 +115,7 @@ def test_filters_select_pods(wanted, names):
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_the_counts_agree_with_the_list_and_every_queued_pod_is_pending(seed):
+def test_status_counts_match_the_listed_pods_and_every_queued_pod_is_pending(seed):
     state = RandomWorld(seed).run(150).state
 
     rows = list_pods(state)

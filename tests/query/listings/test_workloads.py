@@ -24,7 +24,7 @@ def observe(name, **fields):
         ("nginx", ""),
     ],
 )
-def test_without_a_recorded_workload_the_generated_suffix_of_the_name_is_removed(name, workload):
+def test_an_unrecorded_workload_is_the_pod_name_without_its_generated_suffix(name, workload):
     assert get_workload(*observe(name)) == workload
 
 
@@ -49,11 +49,11 @@ def test_without_a_recorded_workload_the_generated_suffix_of_the_name_is_removed
         ("nginx", "", "job/", False),
     ],
 )
-def test_a_pod_belongs_to_the_workload_that_kubectl_would_find(name, recorded, reference, expected):
+def test_kubectl_style_workload_names_match_their_own_pods(name, recorded, reference, expected):
     assert belongs_to_workload(*observe(name, workload=recorded), reference) is expected
 
 
-def test_a_pod_belongs_to_the_workload_that_created_its_job():
+def test_a_pod_of_a_job_that_a_jobset_created_belongs_to_the_jobset():
     group = Group(name="JobSet/tune", size=1, inferred=True)
     state, pod = observe("tune-workers-0-0-x2x4z", workload="Job/tune-workers-0", group=group)
 
@@ -61,7 +61,7 @@ def test_a_pod_belongs_to_the_workload_that_created_its_job():
     assert not belongs_to_workload(state, pod, "job/tune")
 
 
-def test_the_workload_survives_a_snapshot():
+def test_a_pods_workload_is_kept_when_the_state_is_saved_and_restored():
     state, pod = observe("other-name", workload="Job/train")
 
     assert get_workload(deserialize_state(serialize_state(state)), pod) == "Job/train"

@@ -29,12 +29,14 @@ def list_meanings(text, namespace=""):
         ("job/a", "", [("job", "", "a"), ("mine", "job", "a")]),
     ],
 )
-def test_a_namespace_is_tried_before_a_kind_of_the_same_name(text, namespace, meanings):
+def test_a_prefix_before_a_slash_is_read_as_a_namespace_and_then_as_a_kind(
+    text, namespace, meanings
+):
     assert list_meanings(text, namespace) == meanings
 
 
 @pytest.mark.parametrize("word", ["pod", "job", "jobs", "sts", "RayJob", "rayjobs.ray.io"])
-def test_errors_treat_a_well_known_kind_as_a_kind(word):
+def test_a_prefix_such_as_job_is_more_likely_a_kind_than_a_namespace(word):
     assert parse_name_argument([f"{word}/a"]).likeliest.namespace == "default"
     assert parse_name_argument(["ml/a"]).likeliest.namespace == "ml"
 
@@ -42,12 +44,12 @@ def test_errors_treat_a_well_known_kind_as_a_kind(word):
 @pytest.mark.parametrize(
     "words", [[], [""], ["/a"], ["a/"], ["a/b/c"], ["pod", "a/b"], ["pod", "a", "b"], ["pod", ""]]
 )
-def test_other_forms_are_rejected(words):
+def test_a_name_with_an_empty_part_or_too_many_parts_is_rejected(words):
     with pytest.raises(BadName, match="use NAME -n NAMESPACE"):
         parse_name_argument(words)
 
 
-def test_a_command_for_pods_rejects_a_workload_but_accepts_a_namespace_called_job():
+def test_a_pod_only_command_reads_the_prefix_job_as_a_namespace_and_never_as_a_kind():
     assert parse_pod_argument(["job/a"]).pods == (PodKey("job", "a"),)
     with pytest.raises(BadName, match="is not a pod in namespace ml"):
         parse_pod_argument(["job/a"], "ml")

@@ -1,4 +1,4 @@
-"""What the command sends through the API server, and how it reads the reply."""
+"""Tests for the queries that `kubectl mcs` sends, and for how it decodes the replies."""
 
 import random
 import zlib
@@ -27,7 +27,7 @@ def job_in(namespace):
     return {**job(), "metadata": {"name": "x", "namespace": namespace}}
 
 
-async def test_the_report_equals_that_of_a_user_who_can_read_the_log():
+async def test_ask_gives_the_same_report_through_the_query_server_as_from_the_log():
     world, documents = create_world(), [job(5, gpu=4), manifest("v1", "Service")]
 
     report = await RecordingClient(world).ask(documents, namespace="default")
@@ -92,16 +92,16 @@ async def test_a_manifest_above_the_size_limit_is_refused(create_text):
         await capture_request(job(), manifest("v1", "Service", spec={"x": create_text()}))
 
 
-def test_the_server_stops_expanding_a_manifest_at_the_size_limit():
+def test_the_server_stops_decompressing_a_manifest_at_the_size_limit():
     with pytest.raises(BadManifest, match="larger than 8 MiB"):
         unpack_manifest(zlib.compress(b" " * MAX_MANIFEST_BYTES + b"[]"))
 
 
-def test_an_error_class_of_a_newer_server_keeps_its_message():
+def test_an_unknown_error_class_from_a_newer_server_is_raised_with_its_message():
     with pytest.raises(McsError, match="try later"):
         decode_answer(QueryResponse(error_kind="FutureError", error="try later"), dict)
 
 
-def test_an_unreadable_answer_suggests_another_version():
+def test_the_error_for_an_undecodable_answer_suggests_installing_the_servers_version():
     with pytest.raises(BadSettings, match="install the version"):
         decode_answer(QueryResponse(body=b"not compressed"), dict)

@@ -26,7 +26,7 @@ DEFAULT = PodFilter(namespace="default")
 
 
 class SlowFork:
-    """A fork whose work takes `duration_s`, and which counts the children that are running."""
+    """A fake process runner that delays each query by `duration_s`, and counts running queries."""
 
     def __init__(self):
         self.duration_s = 0
@@ -43,7 +43,10 @@ class SlowFork:
 
 
 class Installation:
-    """A query server whose log has the pod `first`, and since ten minutes later also `second`."""
+    """The event log and the broker for a query server under test.
+
+    The log has the pod `first`, and the pod `second`, which was created ten minutes later.
+    """
 
     def __init__(self):
         self.world = create_world()
@@ -55,7 +58,10 @@ class Installation:
         self.connection = self.broker.connect()
 
     def connect(self, cluster="c1", **changes):
-        """Return a client whose requests the agent of a cluster forwards with these changes."""
+        """Return a client that sends its queries through the agent of a cluster.
+
+        The keyword arguments override fields of each request.
+        """
         forward = partial(forward_query, self.broker.connect(), cluster)
         return ScopedQueryClient(lambda sent: forward(msgspec.structs.replace(sent, **changes)))
 
@@ -85,7 +91,7 @@ async def test_the_sender_of_a_request_determines_the_source_cluster():
             await list_names(site.connect("_standby"))
 
 
-async def test_a_query_about_the_past_and_its_errors():
+async def test_a_query_with_at_sees_the_past_state_and_rejects_invalid_times():
     async with run_server() as site:
         client, second = site.connect(), PodOrWorkload(namespace="default", name="second")
 
@@ -158,7 +164,7 @@ async def test_queries_above_a_concurrency_limit_are_refused(limit, choose_tenan
         assert await count_refusals([list_names(clients[0])]) == 0
 
 
-async def test_a_namespace_with_many_slow_queries_does_not_lock_out_the_others():
+async def test_many_slow_queries_from_one_namespace_do_not_starve_other_queries():
     async with run_server() as site:
         site.fork.duration_s = 9
         greedy = [site.connect().ask([job()], namespace="default") for _ in range(5)]

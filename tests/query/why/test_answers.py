@@ -1,4 +1,4 @@
-"""A developer's answer reveals nothing about other namespaces, and summarizes workloads."""
+"""Tests that `mcs why` hides other tenants from a namespace's users, and summarizes workloads."""
 
 import io
 
@@ -42,7 +42,11 @@ def render(answer, **options):
 
 
 def ask_privately(world, name):
-    """Return a developer's answer, after checking that only a log reader would see the marker."""
+    """Return the answer about a pod for a user who may see only the pod's namespace.
+
+    The names of other tenants contain `MARKER`. Check that the unrestricted answer contains the
+    marker, and that the restricted answer does not.
+    """
     uid = f"{name}-c0-default"
     unrestricted = answer_for_pod(
         world.state, uid, explain_verdicts_in_queue_order(world.state, uid)
@@ -58,7 +62,7 @@ def ask_privately(world, name):
 
 @OTHER_TENANTS
 @pytest.mark.parametrize("group", [None, Group(name=f"{MARKER}-gang", size=1)])
-def test_the_holder_of_a_reservation_is_not_named(other, group):
+def test_another_tenants_pod_that_holds_a_reservation_is_not_named(other, group):
     world = build_shared_world([4])
     world.create(f"{MARKER}-busy", gpus=3, user=MARKER, **other)
     world.create(f"{MARKER}-large", gpus=4, user=MARKER, group=group, **other)
@@ -86,7 +90,7 @@ def test_only_the_users_own_pods_on_a_reserved_node_are_named_or_counted(other):
     assert answer.details[1].endswith("in use by pods of other namespaces, default/own.")
 
 
-def test_the_error_of_a_node_pool_is_not_shown_because_it_is_about_another_pod():
+def test_a_node_pools_scale_up_error_is_hidden_because_it_names_another_tenants_pod():
     world = build_shared_world([0])
     world.capacity("c1", NodePoolObserved(name="a100", nodes=0, limit=2, allocatable={GPU: 8}))
     world.state.back_off(NodePoolBackoffKey("c1", "a100"), f"no node for {MARKER}-team/pod")
@@ -97,7 +101,7 @@ def test_the_error_of_a_node_pool_is_not_shown_because_it_is_about_another_pod()
 
 @OTHER_TENANTS
 @pytest.mark.parametrize("name", ["train-0", "train", "job/train", "job/trains", "train-1"])
-def test_an_error_does_not_depend_on_the_pods_of_others(other, name):
+def test_a_not_found_error_does_not_reveal_the_pods_of_other_tenants(other, name):
     world = build_shared_world([8])
     world.create("train-9", gpus=1, workload="Job/own")
     with pytest.raises(NotInLog) as before:
@@ -111,7 +115,7 @@ def test_an_error_does_not_depend_on_the_pods_of_others(other, name):
 
 
 @OTHER_TENANTS
-def test_a_workload_counts_only_the_users_own_pods(other):
+def test_a_workload_excludes_another_tenants_workload_with_the_same_name(other):
     world = build_shared_world([8])
     world.create("train-0", gpus=1, workload="Job/train")
     before = world.answer("job/train").workload
@@ -129,7 +133,7 @@ def test_an_empty_source_or_namespace_does_not_match_everything(source, name):
         answer_in_namespace(world.state, source, PodOrWorkload(namespace=name, name="p"))
 
 
-def test_a_finished_workload_is_mentioned_only_to_its_own_namespace():
+def test_only_users_of_its_own_namespace_are_told_that_a_workload_has_finished():
     world = RunningPodsWorld()
     world.join("c0", gpu_node("n1", 0))
     world.submit("c0", ("1", 10, 100))
@@ -153,7 +157,7 @@ def test_pods_of_an_earlier_namespace_with_the_same_name_are_ignored():
     assert "old-1" not in str(error.value)
 
 
-def test_a_large_workload_gets_one_example_for_each_reason():
+def test_the_answer_for_a_large_workload_shows_one_example_pod_for_each_reason_to_wait():
     world, job = GpuWorld(c1=[8], c2=[4]), {"workload": "Job/train"}
     world.create(*(f"a-{number:04}" for number in range(2000)), gpus=1, **job)
     world.create("huge-0", "huge-1", gpus=16, **job)
@@ -177,7 +181,7 @@ def test_a_large_workload_gets_one_example_for_each_reason():
     assert world.state.digest() == digest
 
 
-def test_many_sizes_of_pods_do_not_crowd_out_a_rare_reason():
+def test_a_rare_pending_reason_is_shown_even_if_other_pods_have_many_different_requests():
     world, job = GpuWorld(c1=[20]), {"workload": "Job/train"}
     world.create("busy", gpus=20)
     for gpus in range(1, 11):

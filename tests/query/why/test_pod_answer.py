@@ -1,4 +1,4 @@
-"""The answer about a pod names its real obstacle first, and gives advice that works."""
+"""Tests that `mcs why` gives the main reason why a pod does not run, and advice that works."""
 
 import pytest
 
@@ -30,7 +30,7 @@ def lose(world, cluster):
     assert world.state.membership.members[cluster].lost
 
 
-def test_fragmented_gpus_are_named_and_the_suggested_request_starts():
+def test_gpu_fragmentation_is_reported_and_a_pod_with_the_suggested_request_starts():
     world = GpuWorld(cpu=[0], gpu=[8, 8, 8], small=[2])
     world.create("a", "b", "c", gpus=5)
     world.create("p", gpus=8)
@@ -47,7 +47,7 @@ def test_fragmented_gpus_are_named_and_the_suggested_request_starts():
     assert ask(world, "smaller").status == "Running"
 
 
-def test_gpus_that_are_too_few_in_total_are_not_called_fragmented():
+def test_fragmentation_is_not_reported_if_too_few_gpus_are_free_in_total():
     world = GpuWorld(c1=[8, 8])
     world.create("a", "b", gpus=7)
     world.create("p", gpus=8)
@@ -55,7 +55,7 @@ def test_gpus_that_are_too_few_in_total_are_not_called_fragmented():
     assert "none of the 2 nodes that could run it has more than 1 free" in ask(world).summary
 
 
-def test_nodes_without_gpus_do_not_hide_that_the_gpu_node_lacks_memory():
+def test_a_memory_shortage_on_the_gpu_node_is_reported_although_other_nodes_lack_gpus():
     world = GpuWorld(c1=[8, 0, 0])
     world.create("a", requests={GPU: 1, "memory": 13 * GIB + 1})
     world.create("p", requests={GPU: 1, "memory": 8 * GIB})
@@ -66,7 +66,7 @@ def test_nodes_without_gpus_do_not_hide_that_the_gpu_node_lacks_memory():
     assert answer.advice[0].startswith("Request at most 2Gi memory")
 
 
-def test_resources_that_are_free_on_different_nodes_are_both_named():
+def test_both_gpu_and_cpu_are_reported_if_each_is_free_only_on_a_different_node():
     world = GpuWorld(c1=[4, 4])
     world.create("a", gpus=4)
     world.capacity("c1", pod("busy", "n2", 1000))
@@ -83,7 +83,7 @@ def test_resources_that_are_free_on_different_nodes_are_both_named():
         ({GPU: 8, "cpu": 4000}, "is large enough for all its requests together."),
     ],
 )
-def test_a_request_that_can_never_be_met_comes_before_a_lost_cluster(requests, obstacle):
+def test_an_impossible_request_is_reported_instead_of_a_lost_cluster(requests, obstacle):
     world = GpuWorld(c1=[8], lost=[0])
     world.capacity("c1", node("large", cpu=8000))
     lose(world, "lost")
@@ -96,7 +96,7 @@ def test_a_request_that_can_never_be_met_comes_before_a_lost_cluster(requests, o
     assert answer.expected_start == ""
 
 
-def test_a_lost_cluster_is_the_obstacle_if_only_that_cluster_is_large_enough():
+def test_a_lost_cluster_is_reported_if_no_other_cluster_is_large_enough_for_the_pod():
     world = GpuWorld(c1=[4], lost=[8])
     world.create("running", gpus=8)
     lose(world, "lost")
@@ -106,7 +106,7 @@ def test_a_lost_cluster_is_the_obstacle_if_only_that_cluster_is_large_enough():
     assert ask(world, "running").summary == "Its status is unknown, because cluster lost is lost."
 
 
-def test_cordoned_nodes_and_node_pools_do_not_make_a_request_impossible():
+def test_a_pod_that_fits_only_on_cordoned_capacity_is_not_reported_as_impossible():
     cordoned = GpuWorld(c1=[0])
     cordoned.capacity("c1", gpu_node("gpu", 8, cordoned=True))
     cordoned.create("p", gpus=8)
@@ -120,7 +120,7 @@ def test_cordoned_nodes_and_node_pools_do_not_make_a_request_impossible():
 
 
 @pytest.mark.parametrize("other_nodes", [[], [node("cpu")]])
-def test_a_taint_on_the_gpu_nodes_comes_before_clusters_without_gpus(other_nodes):
+def test_a_taint_on_the_gpu_nodes_is_reported_instead_of_a_lack_of_gpus_elsewhere(other_nodes):
     world = GpuWorld(c1=[0])
     taint = Taint(key="dedicated", effect="NoSchedule")
     world.join("c2", gpu_node("gpu", 8, taints=(taint,)), *other_nodes)
@@ -134,7 +134,7 @@ def test_a_taint_on_the_gpu_nodes_comes_before_clusters_without_gpus(other_nodes
     assert list_results(answer) == [("c2", "Excluded"), ("c1", "TooSmall")]
 
 
-def test_a_pinned_pod_is_explained_by_its_own_cluster():
+def test_the_summary_for_a_pinned_pod_describes_only_the_cluster_it_is_pinned_to():
     world = GpuWorld(a=[8], b=[4])
     world.create("p", gpus=8, pinned_to="b")
     world.create("typo", gpus=1, pinned_to="c")
@@ -144,7 +144,7 @@ def test_a_pinned_pod_is_explained_by_its_own_cluster():
     assert "In c: no such target cluster" in ask(world, "typo").summary
 
 
-def test_a_node_selector_that_matches_nothing_is_named():
+def test_a_node_selector_that_matches_no_node_is_reported():
     world = GpuWorld(c1=[8])
     world.create("p", gpus=1, constraints=Constraints(selector={"zone": "x"}))
 
@@ -159,7 +159,7 @@ def test_a_node_selector_that_matches_nothing_is_named():
         (3, 3, "It can never start as requested: its group of 3 pods would not fit"),
     ],
 )
-def test_the_obstacle_of_a_gang_is_named(pods, size, obstacle):
+def test_the_summary_says_why_a_gang_cannot_start(pods, size, obstacle):
     world = GpuWorld(c1=[8, 8])
     world.create("busy", gpus=1)
     world.create(*["p", "q", "r"][:pods], gpus=8, group=Group(name="g", size=size))
@@ -171,7 +171,7 @@ def test_the_obstacle_of_a_gang_is_named(pods, size, obstacle):
     ("gate", "advice"),
     [("kueue.x-k8s.io/admission", "kubectl get workloads -n default"), ("a/b", "the controller")],
 )
-def test_a_gate_is_the_obstacle_even_if_the_pod_would_fit(gate, advice):
+def test_a_scheduling_gate_is_reported_even_if_the_pod_would_fit(gate, advice):
     world = GpuWorld(c1=[8])
     world.create("p", gpus=1, gates=(gate,))
 
@@ -182,7 +182,7 @@ def test_a_gate_is_the_obstacle_even_if_the_pod_would_fit(gate, advice):
     assert advice in answer.advice[0]
 
 
-def test_only_newer_pods_count_as_passing_a_large_pod():
+def test_starvation_of_a_large_pod_is_reported_only_if_the_smaller_pods_are_newer():
     world = GpuWorld(c1=[8])
     world.create("older", gpus=1)
     world.create("p", gpus=8)
@@ -194,7 +194,7 @@ def test_only_newer_pods_count_as_passing_a_large_pod():
     assert "--reserve-after" in ask(world).advice[-1]
 
 
-def test_a_reservation_is_the_obstacle_only_if_the_pod_would_fit_without_it():
+def test_a_reservation_is_the_reported_reason_only_if_the_pod_would_fit_without_it():
     world = GpuWorld(c1=[8], reserve_after_s=20)
     world.create("older", gpus=4)
     world.create("large", gpus=8)
@@ -213,7 +213,7 @@ def test_a_reservation_is_the_obstacle_only_if_the_pod_would_fit_without_it():
     assert ask(world, "large").details[0] == "It has reserved node n1 in c1."
 
 
-def test_a_placed_pod_shows_its_place_or_why_it_cannot_start():
+def test_the_answer_for_a_running_or_failed_pod_names_its_cluster_and_node():
     world = GpuWorld(c1=[8])
     world.create("p", gpus=1)
     running = ask(world)

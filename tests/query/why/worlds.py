@@ -17,7 +17,10 @@ def gpu_node(name, gpus, **fields):
 
 
 class GpuWorld(World):
-    """A federation with the source `c0`, and with targets whose nodes have these many GPUs."""
+    """A simulated federation with the source cluster `c0`, and with targets that have GPU nodes.
+
+    For example, `GpuWorld(c1=[8, 4])` has a target `c1` with an 8-GPU node and a 4-GPU node.
+    """
 
     def __init__(self, *, reserve_after_s=0, **nodes):
         super().__init__(Policy(score="auto", reserve_after_s=reserve_after_s, lost_after_s=10_000))
@@ -26,7 +29,7 @@ class GpuWorld(World):
             self.join(cluster, *(gpu_node(f"n{n}", size) for n, size in enumerate(sizes, 1)))
 
     def create(self, *names, gpus=0, source="c0", namespace="default", **fields):
-        """Create pods one second later, schedule them, and report the placed pods as running."""
+        """Advance the clock, create and schedule pods, and report the placed pods as running."""
         self.tick(1)
         fields.setdefault("requests", {GPU: gpus})
         created = format_metav1_time(self.now_ns / 1e9)
@@ -46,6 +49,6 @@ class GpuWorld(World):
                 self.delegates(each.target, each.source, event)
 
     def answer(self, name, **options):
-        """Return the answer that a developer of the namespace `default` in `c0` gets."""
+        """Return the answer of `mcs why` for a user limited to the namespace `default` of c0."""
         reference = parse_name_argument([name], "default").likeliest
         return answer_in_namespace(self.state, "c0", reference, **options)
