@@ -3,6 +3,7 @@
 import pytest
 
 from mcs.errors import Forbidden
+from mcs.events.groups import Group
 from mcs.query.errors import NotInLog
 from mcs.query.explain_by_name import explain_through_cluster
 from mcs.query.pods.references import parse_name_argument
@@ -22,6 +23,8 @@ async def explain(word, *allowed):
     world.create("head", gpus=1, workload="RayCluster/ray")
     world.create("guess-x7k2p", gpus=1)
     world.create("a", gpus=1, namespace="job")
+    replica = Group(name="LeaderWorkerSet/llm/0", size=1, inferred=True)
+    world.create("llm-0-1", gpus=1, workload="StatefulSet/llm-0", group=replica)
 
     async def send(request):
         queried.append(request.namespace)
@@ -33,7 +36,9 @@ async def explain(word, *allowed):
     return answer, queried
 
 
-@pytest.mark.parametrize("word", ["job/train", "pod/head", "default/head", "head"])
+@pytest.mark.parametrize(
+    "word", ["job/train", "lws/llm", "leaderworkersets/llm", "pod/head", "default/head", "head"]
+)
 async def test_a_common_form_of_name_needs_only_one_query_in_the_users_namespace(word):
     assert (await explain(word, "default"))[1] == ["default"]
 

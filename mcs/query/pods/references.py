@@ -22,6 +22,7 @@ _POD_KINDS: Final = frozenset({"po", "pod", "pods"})
 _COMMON_KINDS: Final = frozenset(
     {"cj", "cronjob", "daemonset", "deploy", "deployment", "ds", "job", "jobset", "rc"}
     | {"replicaset", "replicationcontroller", "rs", "statefulset", "sts", "wf", "workflow"}
+    | {"leaderworkerset", "lws"}
 )
 
 
