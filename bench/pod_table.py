@@ -1,7 +1,7 @@
 """The part of `bench.page` that measures the web UI's table of pods.
 
 The real scheduler code places the pods in 20 clusters. Half of the pods belong to Jobs of 100 pods,
-and every other pod is a workload of its own. One pod in 20 stays Pending. A browser stays connected
+and each remaining pod is its own workload. One pod in 20 stays Pending. A browser stays connected
 and the log changes ten times a second, so the server keeps rebuilding its table.
 
 Searches and pages are timed as HTTP requests, and in Chromium from the input to the drawn rows. The
@@ -57,7 +57,8 @@ _TOO_LARGE: Final = PodShape({"cpu": 1000, "nvidia.com/gpu": 16}, Constraints())
 _SORT_FIELDS: Final = ("name", "-created", "status", "-cpu", "node")
 
 _CURRENT_RESULTS: Final = '[data-results="pods"][aria-busy="false"]'
-# This script runs in the page, so that the result does not include the delays of Playwright.
+# This script measures the time inside the browser page, so that the measurement does not include
+# the delays of Playwright.
 _TIME_INPUT: Final = """async (element, [text, selector]) => {
   const began = performance.now();
   if (text === null) {
@@ -94,7 +95,7 @@ _QUERIES: Final[dict[str, _QueryBuilder]] = {
 
 
 class _Federation:
-    """Simulated agents and a scheduler, whose messages are collected until they are stored."""
+    """Simulated agents and a scheduler, which buffer their messages for the event log."""
 
     def __init__(self, pods: int) -> None:
         self._scheduler = InMemoryScheduler()
@@ -110,7 +111,7 @@ class _Federation:
             self._feed.resync(cluster, subjects.CAPACITY, nodes)
 
     async def add_pods(self, log: JetStream, count: int) -> None:
-        """Create pods, place and start those that fit, and store all messages in the log."""
+        """Create pods, start the pods that fit, and store all buffered messages in the log."""
         source = _CLUSTERS[0]
         self._feed.observe(source, subjects.PROXY, *(self._build_pod() for _ in range(count)))
         placed: dict[str, list[DelegateObserved]] = {}
@@ -151,7 +152,7 @@ def _build_running_delegate(placed: PodPlaced) -> DelegateObserved:
 
 
 async def measure_pod_table(report: Report, pods: int, rounds: int) -> None:
-    """Measure searches and pages in a table of `pods` pods, while the log keeps changing."""
+    """Time searching and paging in a table of `pods` pods, while the event log keeps growing."""
     print_progress(f"placing {pods:,} pods")
     federation = _Federation(pods)
     async with embedded_server() as server:
@@ -188,7 +189,8 @@ async def _measure_requests(report: Report, page: WebClient, pods: int, rounds: 
     for name, build_query in _QUERIES.items():
         latencies_ms = []
         for _ in range(rounds):
-            # Random pauses let the requests arrive in every phase of the server's work.
+            # The server rebuilds its table periodically. Random pauses make the requests arrive
+            # both during and between those rebuilds.
             await asyncio.sleep(rng.uniform(0, 0.4))
             latencies_ms.append((await measure_ms(get(page, "pods", **build_query(rng, pods))))[0])
         case = f"pod table, {pods:,} pods, {name}"

@@ -32,7 +32,7 @@ async def store(log: JetStream, messages: list[StoredMessage]) -> None:
 
 @contextlib.asynccontextmanager
 async def start_web_ui(url: str) -> AsyncGenerator[tuple[WebClient, int], None]:
-    """Start `mcs ui`, and yield an HTTP client for it and its process id."""
+    """Start `mcs ui`, and yield an HTTP client for the server and the server's process ID."""
     command = ["-m", "mcs", "ui", "--nats", url, "--listen", "127.0.0.1:0"]
     process = await asyncio.create_subprocess_exec(
         sys.executable, *command, stdout=asyncio.subprocess.PIPE
@@ -72,7 +72,7 @@ async def get(page: WebClient, route: str, **parameters: str) -> Any:
 
 
 async def discard_updates(page: WebClient) -> None:
-    """Receive the live updates as a browser does, until cancelled."""
+    """Receive and discard the web UI's live updates until cancelled, to imitate an open browser."""
     async with page.get("/api/live", timeout=aiohttp.ClientTimeout(total=None)) as response:
         async for _ in response.content.iter_any():
             pass

@@ -1,4 +1,4 @@
-"""The commands that read the log share kubectl's options, and never wrap a name."""
+"""The commands that read the event log accept kubectl's options, and keep names on one line."""
 
 import asyncio
 import json
@@ -22,7 +22,8 @@ from tests.support import command_line
 
 run, default_address, served = command_line.run, command_line.default_address, test_cli.served
 
-# All long names start with `long-` and end with `-end`, so a fragment of a name is recognizable.
+# All long names start with `long-` and end with `-end`, so that tests can detect a name that was
+# truncated or split across lines.
 SOURCE, TARGET, TEAM, NODE, RUNNING, PENDING = (
     f"long-{kind}-{'ab-' * count}end"
     for kind, count in {"s": 12, "t": 16, "team": 16, "n": 20, "r": 30, "p": 40}.items()
@@ -48,11 +49,11 @@ READING = {
     "why": [f"{TEAM}/{RUNNING}", f"{TEAM}/{PENDING}", f"{TEAM}/{PENDING} --compare obs:8"],
 }
 LINES = [f"{command} {options}" for command, each in READING.items() for options in each]
-# These commands read the log, but print no report.
+# These commands read the event log but print no table or report, so the output tests skip them.
 WITHOUT_REPORT = {"export", "manifests kueue", "trace", "ui"}
 
 
-def name_test(line):
+def format_test_id(line):
     return NAME.sub("NAME", line).strip()
 
 
@@ -90,7 +91,7 @@ def read(run, long_names):
 
 
 def remove_durations(text):
-    """Remove the speed of `mcs verify`, which differs between runs."""
+    """Remove the throughput from the output of `mcs verify`, because it differs between runs."""
     return re.sub(r"[\d,]+ messages/s in .*", "", text)
 
 
@@ -104,8 +105,10 @@ def test_this_module_covers_every_command_that_reads_the_log():
     assert reading == READING.keys() | WITHOUT_REPORT
 
 
-@pytest.mark.parametrize("line", LINES, ids=name_test)
-def test_a_terminal_wraps_no_name_and_a_pipe_wraps_nothing(read, monkeypatch, line):
+@pytest.mark.parametrize("line", LINES, ids=format_test_id)
+def test_names_are_never_split_across_lines_and_piped_output_is_never_wrapped(
+    read, monkeypatch, line
+):
     monkeypatch.setenv("COLUMNS", "80")
     piped = read(line)
     monkeypatch.setenv("TTY_COMPATIBLE", "1")
@@ -121,7 +124,7 @@ def test_a_terminal_wraps_no_name_and_a_pipe_wraps_nothing(read, monkeypatch, li
 
 
 @pytest.mark.parametrize(
-    "line", [f"{name} {each[0]}" for name, each in READING.items()], ids=name_test
+    "line", [f"{name} {each[0]}" for name, each in READING.items()], ids=format_test_id
 )
 def test_json_and_yaml_contain_the_same_data(read, monkeypatch, line):
     def drop_speed(documents):
@@ -165,16 +168,17 @@ def test_the_kubectl_plugin_shows_its_own_name_in_the_hints_of_a_report(read, mo
     assert read("status") == expected
 
 
-def test_the_examples_of_the_main_help_run(run, long_names):
+def test_the_examples_in_mcs_help_are_valid_commands(run, long_names):
     examples = re.findall(r"^    mcs ((?:get|why|usage) .*?)  ", run("--help")[1], re.MULTILINE)
 
     assert len(examples) == 5
     for example in examples:
-        # The log does not contain the names and times of the examples, which is exit code 5.
+        # Exit code 5 means not found. It is acceptable here, because the test's event log does not
+        # contain the names and times that the examples use.
         assert run(*example.split(), "--log", long_names[0])[0] in {0, 5}
 
 
-def test_the_log_shows_all_namespaces_unless_one_is_selected(read):
+def test_mcs_log_shows_all_namespaces_unless_a_namespace_is_selected(read):
     selected = read(f"log -n {TEAM}").splitlines()
 
     assert selected == [line for line in read("log").splitlines() if f"{TEAM}/" in line]
@@ -191,7 +195,7 @@ def test_release_finds_the_source_cluster_of_a_pod(run, served):
 
 
 @pytest.mark.live
-async def test_release_refuses_a_name_that_several_clusters_have(run, tmp_path):
+async def test_release_refuses_a_pod_name_that_exists_in_several_clusters(run, tmp_path):
     world = World()
     world.join("c1", proxies=[proxy("u1", name="a")])
     world.join("c2", proxies=[proxy("u2", name="a")])

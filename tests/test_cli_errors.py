@@ -1,4 +1,4 @@
-"""All commands report errors in one format, suggest corrections, and say how to start."""
+"""All commands report errors in one format, suggest corrections, and explain how to set up mcs."""
 
 import logging
 import subprocess
@@ -30,7 +30,8 @@ ARGUMENTS = {
     "why": "default/a",
 }
 POD = "{apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, image: a}]}}"
-# These commands wait for NATS, or have something to report without it.
+# These commands do not report a missing installation as an error. They either wait for NATS to
+# start, or print a useful result without NATS.
 WITHOUT_INSTALLATION = {"agent", "relay", "scheduler", "query-server", "streams apply"}
 WITHOUT_INSTALLATION |= {"check", "version"}
 USING_THE_LOG = [
@@ -41,7 +42,7 @@ USING_THE_LOG = [
 ]
 
 
-def complete(name, folder):
+def build_command_line(name, folder):
     """Return the words of a command with its required arguments."""
     (folder / "pod.yaml").write_text(POD)
     return f"{name} {ARGUMENTS.get(name, '')}".format(folder=folder).split()
@@ -57,10 +58,10 @@ def test_every_command_reports_an_unknown_option_in_the_same_format(run):
         assert last == f"Run `{' '.join(['mcs', *name.split()])} --help` for usage."
 
 
-def test_every_command_says_how_to_start_if_there_is_no_installation(run, tmp_path):
+def test_every_command_prints_setup_instructions_if_mcs_is_not_installed(run, tmp_path):
     assert len(USING_THE_LOG) > 12
     for name in USING_THE_LOG:
-        code, text, errors = run(*complete(name, tmp_path))
+        code, text, errors = run(*build_command_line(name, tmp_path))
 
         assert (code, text) == (3, ""), name
         assert errors.startswith("mcs: no installation found: "), name
@@ -69,7 +70,9 @@ def test_every_command_says_how_to_start_if_there_is_no_installation(run, tmp_pa
 
 
 @pytest.mark.parametrize("line", ["status", "get nodes", "get clusters", "cluster list", "usage"])
-def test_a_kubeconfig_is_not_an_installation_for_commands_that_need_the_log(run, tmp_path, line):
+def test_commands_that_need_the_event_log_fail_with_a_hint_if_there_is_only_a_kubeconfig(
+    run, tmp_path, line
+):
     (tmp_path / "kubeconfig").write_text("current-context: a")
 
     code, _, errors = run(*line.split())
@@ -80,14 +83,16 @@ def test_a_kubeconfig_is_not_an_installation_for_commands_that_need_the_log(run,
 
 def test_every_command_reports_missing_credentials_in_one_line(run, tmp_path):
     for name in USING_THE_LOG:
-        code, _, errors = run(*complete(name, tmp_path), "--nats-dir", tmp_path / "missing")
+        code, _, errors = run(
+            *build_command_line(name, tmp_path), "--nats-dir", tmp_path / "missing"
+        )
 
         assert code == 2, name
         assert errors.startswith("mcs: "), name
         assert errors.count("\n") == 1, name
 
 
-def test_only_the_shared_functions_print_on_standard_error():
+def test_only_the_modules_for_messages_and_progress_print_on_standard_error():
     folder = Path(cli.__file__).parent / "commands"
     printing = {file.name for file in folder.rglob("*.py") if "err=True" in file.read_text()}
 
@@ -95,7 +100,9 @@ def test_only_the_shared_functions_print_on_standard_error():
 
 
 @pytest.mark.live
-def test_a_server_on_the_default_address_needs_no_configuration(run, served, monkeypatch):
+def test_commands_use_a_nats_server_on_the_default_address_without_any_option(
+    run, served, monkeypatch
+):
     monkeypatch.setattr(log_source, "DEFAULT_URL", served)
 
     assert run("log") == run("log", "--nats", served)
@@ -128,7 +135,7 @@ def test_a_server_on_the_default_address_needs_no_configuration(run, served, mon
         ("usage --sort-by size", "use gpu, cpu, memory, pods, name"),
     ],
 )
-def test_a_mistake_gets_a_suggestion_on_the_first_line(run, line, hint):
+def test_a_usage_error_suggests_a_correction_on_its_first_line(run, line, hint):
     code, _, errors = run(*line.split())
 
     assert code == 2
@@ -142,11 +149,11 @@ def test_a_hidden_option_is_never_suggested(run):
             assert f"`{flag}`" not in run(*name.split(), flag + "x")[2]
 
 
-def test_control_characters_in_a_mistake_do_not_reach_the_terminal(run):
+def test_error_messages_do_not_echo_control_characters_from_arguments(run):
     assert "\x07" not in run("log", "--tail", "1", "--", "a/b/\x07")[2] + run("verify", "\x07")[2]
 
 
-def test_a_logged_warning_has_the_shared_prefix(run, capsys, monkeypatch):
+def test_a_logged_warning_is_printed_with_the_prefix_mcs_warning(run, capsys, monkeypatch):
     run("--version")
     monkeypatch.setattr(logging.root, "handlers", [])
 

@@ -88,16 +88,21 @@ class PlacementQuerySender:
         for delay_s in BUSY_RETRY_DELAYS_S:
             with contextlib.suppress(Busy):
                 return await self._create_in_any_group(spec)
-            # The jitter keeps commands that started together from retrying together.
+            # Randomize the delay, so that commands that were refused at the same time do not all
+            # retry at the same time.
             await asyncio.sleep(delay_s * random.uniform(0.5, 1.5))  # noqa: S311 (not a secret)
         return await self._create_in_any_group(spec)
 
     async def _create_in_any_group(self, spec: PlacementQuerySpec) -> PlacementQueryStatus:
-        """Create the PlacementQuery, and look up its API group if mcs uses another domain."""
+        """Create a PlacementQuery, first in the default API group and then in the discovered group.
+
+        The API group differs from the default if mcs was installed with a custom `--domain`.
+        """
         try:
             return await self._create(spec)
-        # The API server authorizes a request before it looks for the resource. Most users therefore
-        # get Forbidden instead of NotFound if the resource does not exist.
+        # Both errors can mean that the API group is wrong. The API server authorizes a request
+        # before it looks up the resource type, so most users get Forbidden instead of NotFound for
+        # a resource type that does not exist.
         except (Forbidden, NotFound) as error:
             if NOT_AUTHORIZED_MESSAGE in error.message:
                 raise _build_permission_error(spec.pod_namespace) from error
@@ -128,12 +133,13 @@ class PlacementQuerySender:
         """Return the API group of PlacementQueries.
 
         Raises:
-            NotReady: The cluster has no such resource.
+            NotReady: The PlacementQuery CRD is not installed in the cluster.
         """
         try:
             body = await self._cluster.fetch("/apis", accept=_AGGREGATED_DISCOVERY)
         except Forbidden:
-            # An anonymous user may not use discovery, so the caller reports its first error.
+            # Anonymous users may not use API discovery. Return the API group that was already
+            # tried, so that the caller reports why the API server refused the query.
             return self._keys.domain
         groups = {
             resource.resource: group.metadata.name
@@ -160,7 +166,9 @@ class PlacementQuerySender:
 async def open_query_sender(
     kubeconfig: str, context: str, *, as_user: str = "", as_groups: tuple[str, ...] = ()
 ) -> AsyncGenerator[PlacementQuerySender, None]:
-    """Yield a sender for the cluster of a kubeconfig context, optionally impersonating a user.
+    """Connect to the cluster of a kubeconfig context, and yield a client for sending queries.
+
+    If `as_user` is set, the client impersonates that user and the groups `as_groups`.
 
     Raises:
         BadSettings: The kubeconfig or the context is missing or invalid.

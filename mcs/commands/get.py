@@ -57,7 +57,8 @@ _POD_OPTIONS: Final = {"source": "--source", "node": "--node", "workload": "--fo
 @at_option
 @option_with_env_var(
     "--cluster NAME",
-    # For other commands, MCS_CLUSTER names the cluster in which pods are created.
+    # Ignore MCS_CLUSTER. For other commands, that variable names the source cluster of pods,
+    # whereas this option selects the cluster in which pods run.
     envvar=None,
     help="List only the pods that run in this cluster, or the nodes of this cluster.",
     shell_complete=name_completion.clusters,
@@ -138,7 +139,7 @@ def get(
 def _build_request(
     kind: str, names: tuple[str, ...], access: ClusterAccess | None, options: dict[str, Any]
 ) -> ListingRequest:
-    """Build the request from the remaining options, and reject invalid values before connecting."""
+    """Build the request from the filter options, and reject invalid values before connecting."""
     from mcs.commands.cli_support.queries import validate_point_in_time_options
     from mcs.query.get.pods import parse_pod_names
     from mcs.query.get.request import ListingRequest, parse_statuses

@@ -14,7 +14,8 @@ def help(names: tuple[str, ...]) -> None:
     context = click.get_current_context().find_root()
     for name in names:
         group = context.command
-        # As in `mcs why NAME --help`, the arguments of a command do not affect its help.
+        # Once a command has no subcommands, ignore the remaining words. For example, `mcs help why
+        # train-0` prints the help of `mcs why`.
         if not isinstance(group, click.Group):
             break
         command = group.get_command(context, name)

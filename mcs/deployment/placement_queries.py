@@ -21,7 +21,8 @@ QUERIES_ROLE: Final = "mcs-queries"
 def build_placement_query_objects(keys: Keys) -> list[Json]:
     """Build the PlacementQuery CRD, its admission policy, and the role that lets users query.
 
-    The role comes last, so that the policy exists before any user can create a PlacementQuery.
+    The role comes last in the list, so that the admission policy is applied before any user is
+    allowed to create a PlacementQuery.
     """
     rule: Json = {"apiGroups": [keys.domain], "resources": [QUERY_PLURAL], "verbs": ["create"]}
     everyone: Json = {"apiGroup": RBAC_GROUP, "kind": "Group", "name": "system:authenticated"}

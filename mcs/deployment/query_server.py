@@ -16,7 +16,8 @@ QUERY_SERVER_APP: Final = "mcs-query-server"
 def build_query_server_objects(scheduler: DeploymentSettings) -> list[Json]:
     """Build the objects that run the query server, with the NATS credentials of the scheduler.
 
-    There is one replica, because NATS would deliver every query to every replica.
+    The Deployment always has one replica. With more replicas, NATS would deliver every query to all
+    of them, and each replica would compute the same answer.
     """
     settings = msgspec.structs.replace(scheduler, replicas=1)
     return [

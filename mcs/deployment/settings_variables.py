@@ -13,7 +13,7 @@ LABEL_VARIABLE: Final = "MCS_LABEL"
 POOL_VARIABLE: Final = "MCS_POOL"
 RESERVABLE_PERCENT_VARIABLE: Final = "MCS_RESERVABLE_PERCENT"
 ENTRY_NOUNS: Final = {LABEL_VARIABLE: "label", POOL_VARIABLE: "node pool"}
-"""The variables that hold a list of `KEY=VALUE` entries, with the word for one entry."""
+"""The environment variables that hold `KEY=VALUE` lists, and what messages call one entry."""
 POLICY_VARIABLES: Final = {
     "score": "MCS_SCORE",
     "reserve_after_s": "MCS_RESERVE_AFTER",
@@ -24,10 +24,10 @@ POLICY_VARIABLES: Final = {
     "backoff_s": "MCS_BACKOFF",
     "backoff_max_s": "MCS_BACKOFF_MAX",
 }
-"""The scheduler's variable for each field of `Policy` that an operator can set."""
+"""The scheduler's environment variable for each field of `Policy` that users can configure."""
 
 PolicyValues = Mapping[str, str | int]
-"""The values of some fields of `Policy`, by field name."""
+"""Policy settings, as a mapping from the name of a field of `Policy` to its value."""
 
 
 class EntryEdit(NamedTuple):
@@ -47,16 +47,17 @@ class EntryEdit(NamedTuple):
 
 
 def parse_entries(text: str) -> dict[str, str]:
-    """Split the value of a list variable into its entries, without validating them.
+    """Parse the value of MCS_LABEL or MCS_POOL, such as `a=1 b=2`, into a dictionary.
 
-    An operator must be able to replace or remove an invalid entry that `kubectl set env` has set.
+    The entries are not validated. If someone has set an invalid entry with `kubectl set env`, `mcs
+    install` must still be able to parse the variable in order to replace or remove that entry.
     """
     parts = (entry.partition("=") for entry in text.split())
     return {key: value for key, _, value in parts}
 
 
 def apply_entry_edits(variables: Mapping[str, str], edits: Iterable[EntryEdit]) -> dict[str, str]:
-    """Return the new value of each list variable that the edits change.
+    """Apply the edits to MCS_LABEL and MCS_POOL, and return only the variables that change.
 
     Args:
         variables: The current variables of the agent.
@@ -78,10 +79,10 @@ def apply_entry_edits(variables: Mapping[str, str], edits: Iterable[EntryEdit]) 
 
 
 def format_policy_variables(policy: PolicyValues) -> dict[str, str]:
-    """Return the variables that make a scheduler use these policy values."""
+    """Return the environment variables that make a scheduler use these policy values."""
     return {POLICY_VARIABLES[field]: str(value) for field, value in policy.items()}
 
 
 def format_option_name(variable: str) -> str:
-    """Return the option that a variable sets, such as `--lost-after` for `MCS_LOST_AFTER`."""
+    """Return the option of an environment variable, such as `--lost-after` for `MCS_LOST_AFTER`."""
     return "--" + variable.removeprefix("MCS_").lower().replace("_", "-")

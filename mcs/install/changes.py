@@ -27,7 +27,7 @@ class SettingComparison(NamedTuple):
 
     Attributes:
         cluster: The name of the cluster.
-        setting: The name of the setting for users, such as `label price`.
+        setting: The name that `mcs install` prints for the setting, such as `label price`.
         before: The installed value, or None if the setting is not set.
         after: The new value, or None if the setting is removed.
     """
@@ -50,7 +50,7 @@ class SettingComparison(NamedTuple):
 
 
 def compare_settings(site: InstallationSite, objects: Iterable[Json]) -> list[SettingComparison]:
-    """Compare the Deployments among `objects` with the Deployments that a cluster has.
+    """Compare the Deployments in the manifests `objects` with those installed in the cluster.
 
     The result has every label, node pool and policy setting. The image and the replicas of a
     Deployment are included only if they change.
@@ -73,7 +73,11 @@ def compare_settings(site: InstallationSite, objects: Iterable[Json]) -> list[Se
 
 
 def _list_settings(name: str, deployment: ReplicatedWorkload | None) -> dict[str, str]:
-    """Return the labels, node pools and policy of a Deployment, by their names for users."""
+    """Return the cluster labels, node pools and policy settings that a Deployment configures.
+
+    Each key is the name that `mcs install` prints for the setting, such as `label price` or `policy
+    --score`.
+    """
     variables = read_literal_variables(deployment)
     if name == SCHEDULER_APP:
         return {

@@ -1,7 +1,8 @@
-"""Carries the settings of an installation over to the Deployments that `mcs install` applies.
+"""Copies the settings of the installed Deployments into the manifests that `mcs install` applies.
 
-Server-side apply removes or resets whatever an earlier run has applied and the next run omits. Each
-run therefore starts from the installed Deployments, and changes only what its options name.
+`mcs install` uses server-side apply, which removes or resets every field that an earlier run set
+and the current run omits. Each run therefore starts from the installed Deployments, and changes
+only the settings that the user passes as options.
 """
 
 from __future__ import annotations
@@ -24,10 +25,13 @@ from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.status.rollout import ReplicatedWorkload
 
 DEFAULT_IMAGE_ANNOTATION: Final = "multicluster-scheduler/default-image"
-"""The annotation of a Deployment that holds the default image of the version that installed it."""
-# Only this version installed Deployments without the annotation.
+"""The annotation that records the default image of the mcs version that installed a Deployment."""
+# mcs 0.1.0 did not write `DEFAULT_IMAGE_ANNOTATION`, so assume this default image for a Deployment
+# that lacks the annotation.
 _FIRST_DEFAULT_IMAGE: Final = "mcs:0.1.0"
-# Other variables that an operator has added need no care, because `mcs install` never applies them.
+# `mcs install` can set these environment variables, so it must copy their installed values into the
+# new manifest to keep them. Variables that `mcs install` never sets need no copy, because
+# server-side apply leaves them unchanged.
 _KEPT_VARIABLES: Final = {
     *ENTRY_NOUNS,
     *POLICY_VARIABLES.values(),
@@ -37,14 +41,14 @@ _KEPT_VARIABLES: Final = {
 
 
 def get_main_container(deployment: ReplicatedWorkload) -> Json:
-    """Return the container that runs mcs, even if an operator has added a sidecar."""
+    """Return the container that runs mcs, even if an administrator has added a sidecar."""
     containers = get_list(deployment.spec.template.spec, "containers")
     name = deployment.metadata.name.removeprefix("mcs-")
     return next((each for each in containers if each["name"] == name), containers[0])
 
 
 def read_literal_variables(deployment: ReplicatedWorkload | None) -> dict[str, str]:
-    """Return the variables of a Deployment, except those that refer to another object."""
+    """Return the environment variables of a Deployment, except those that use `valueFrom`."""
     entries = get_list(get_main_container(deployment), "env") if deployment else ()
     return {
         str(each["name"]): str(each.get("value", "")) for each in entries if "valueFrom" not in each
@@ -54,10 +58,11 @@ def read_literal_variables(deployment: ReplicatedWorkload | None) -> dict[str, s
 def choose_image(site: InstallationSite, sites: Sequence[InstallationSite]) -> str:
     """Return the image for a cluster if `--image` is omitted.
 
-    An installed cluster keeps its image. A new cluster gets the image of the other `sites`.
+    A cluster that already runs mcs keeps its image. A new cluster gets the image that the other
+    clusters in `sites` run.
 
     Raises:
-        BadSettings: The right image cannot be determined.
+        BadSettings: The clusters run different images, or a custom image of another mcs version.
     """
     relevant = [site] if AGENT_APP in site.deployments else sites
     images = {
@@ -75,17 +80,21 @@ def choose_image(site: InstallationSite, sites: Sequence[InstallationSite]) -> s
 
 
 def _get_kept_image(site: InstallationSite, deployment: ReplicatedWorkload) -> str:
-    """Return the installed image, or this version's default in place of an earlier default.
+    """Return the image that an installed Deployment gets if `--image` is omitted.
+
+    A custom image is kept. The default image of an earlier mcs version is replaced by the default
+    image of this version.
 
     Raises:
-        BadSettings: The operator chose the image for another version of mcs.
+        BadSettings: The Deployment has a custom image, and another version of mcs installed it.
     """
     image = str(get_main_container(deployment)["image"])
     annotations = deployment.metadata.annotations or {}
     earlier_default = annotations.get(DEFAULT_IMAGE_ANNOTATION, _FIRST_DEFAULT_IMAGE)
     if image == earlier_default:
         return mcs.IMAGE
-    # The webhooks and RBAC rules of one version do not always work with the image of another.
+    # Refuse to keep a custom image across mcs versions, because the webhooks and RBAC rules of this
+    # version may not work with the image of another version.
     if earlier_default != mcs.IMAGE:
         raise BadSettings(
             f"{site.name} runs the image {image}, which another version of mcs installed: pass "
@@ -97,7 +106,7 @@ def _get_kept_image(site: InstallationSite, deployment: ReplicatedWorkload) -> s
 def keep_installed_settings(
     site: InstallationSite, manifest: Json, *, keeps_image: bool, keeps_replicas: bool
 ) -> None:
-    """Copy the operator's settings from the installed Deployment into its new manifest.
+    """Copy the administrator's settings from the installed Deployment into its new manifest.
 
     Raises:
         BadSettings: The image cannot be kept.
@@ -113,21 +122,24 @@ def keep_installed_settings(
     container |= {field: current[field] for field in ("args", "resources") if current.get(field)}
     if keeps_image:
         container["image"] = _get_kept_image(site, installed)
-    # Zero replicas turn the query server off. Any other Deployment is scaled to zero only during
-    # maintenance, and `mcs install` must start it again.
+    # Keep a replica count of zero only for the query server, which administrators turn off in this
+    # way. Any other Deployment is scaled to zero only during maintenance, so `mcs install` starts
+    # it again.
     if keeps_replicas and (installed.spec.replicas or metadata["name"] == QUERY_SERVER_APP):
         get_dict(manifest, "spec")["replicas"] = installed.spec.replicas
-    # The variables stay in their installed order, because another order would restart the pods.
+    # Keep the environment variables in their installed order. A different order would change the
+    # pod template and restart the pods.
     _merge_variables(
         container, (each for each in get_list(current, "env") if each["name"] in _KEPT_VARIABLES)
     )
 
 
 def change_variables(site: InstallationSite, manifest: Json, variables: Mapping[str, str]) -> None:
-    """Set variables in the new manifest of a Deployment.
+    """Set environment variables in the new manifest of a Deployment.
 
-    A variable without entries stays in the manifest with an empty value, which mcs treats as unset.
-    Omitting the variable would not remove it if `kubectl set env` has written it before.
+    If the last label or pool is removed, its variable stays in the manifest with an empty value,
+    which mcs treats as unset. Server-side apply would not remove an omitted variable that `kubectl
+    set env` has written.
     """
     name = str(get_dict(manifest, "metadata")["name"])
     for variable in variables:
@@ -137,7 +149,7 @@ def change_variables(site: InstallationSite, manifest: Json, variables: Mapping[
 
 
 def check_variable_is_editable(site: InstallationSite, name: str, variable: str) -> None:
-    """Check that the installed Deployment `name` takes a setting from the variable's own value.
+    """Check that setting `variable` in the installed Deployment `name` is safe and takes effect.
 
     Raises:
         BadSettings: The setting comes from a container argument, a ConfigMap or a Secret.
@@ -158,7 +170,7 @@ def check_variable_is_editable(site: InstallationSite, name: str, variable: str)
 
 
 def _merge_variables(container: Json, entries: Iterable[Json]) -> None:
-    """Replace the container's variables that have the names of `entries`, and append the rest."""
+    """Add `entries` to the container's `env`, replacing any variables with the same names."""
     by_name = {each["name"]: each for each in (*get_list(container, "env"), *entries)}
     container["env"] = list(by_name.values())
 

@@ -21,9 +21,9 @@ class InstallLayout(NamedTuple):
     """The clusters in which NATS, the scheduler and the web UI are installed.
 
     Attributes:
-        server: The cluster that runs NATS, or None if NATS runs outside the given clusters.
-        schedulers: The given clusters that run a scheduler.
-        ui_sites: The given clusters that run the web UI.
+        server: The cluster that runs NATS, or None if no cluster on the command line runs NATS.
+        schedulers: The clusters on the command line that run a scheduler.
+        ui_sites: The clusters on the command line that run the web UI.
         recorded_policy: The policy in the event log, with which a new scheduler starts.
     """
 
@@ -34,7 +34,10 @@ class InstallLayout(NamedTuple):
 
 
 class _RecordedScheduler(NamedTuple):
-    """Whether a scheduler is active, and the values of its policy that are not defaults."""
+    """The scheduler's status according to the event log.
+
+    `policy` contains only the policy settings that differ from their defaults.
+    """
 
     is_active: bool = False
     policy: PolicyValues = {}
@@ -45,11 +48,13 @@ async def choose_layout(
 ) -> InstallLayout:
     """Choose the clusters for NATS, the scheduler and the web UI.
 
-    Existing components stay where they are. New components go to the first cluster, but NATS is not
-    installed if the credentials folder belongs to another server.
+    A component that is already installed stays in its cluster, and a missing component goes to the
+    first cluster on the command line. If the folder with the NATS credentials already exists, the
+    federation has a NATS server elsewhere, so no new NATS server is installed.
 
     Raises:
-        BadSettings: The options change the policy, but the scheduler runs in another cluster.
+        BadSettings: The options change the policy, but the command line does not name the cluster
+            that runs the scheduler.
     """
     server = await find_cluster_hosting_nats(sites)
     if server is None and not folder.exists():
@@ -60,9 +65,10 @@ async def choose_layout(
         recorded = await _read_recorded_scheduler(folder)
         schedulers.insert(0, server)
     elif not schedulers and not folder.server_kube_context:
-        # The operator runs NATS, so only the event log shows whether another cluster has a
-        # scheduler. A second scheduler would miss later changes of the policy, and would activate
-        # its outdated policy when it takes over.
+        # The administrator runs their own NATS server, so only the event log shows whether a
+        # cluster that is not on the command line has a scheduler. If so, do not install a second
+        # scheduler. It would miss later policy changes, and would activate its outdated policy
+        # after a failover.
         recorded = await _read_recorded_scheduler(folder)
         schedulers = [] if recorded.is_active else [sites[0]]
     if options.policy and not schedulers:
@@ -85,7 +91,8 @@ async def _read_recorded_scheduler(folder: CredentialsFolder) -> _RecordedSchedu
         async with connect_history(source, name="mcs install") as history:
             scheduler = (await history.status()).scheduler
     except (BadSettings, LogError, NoSuchMoment):
-        # `mcs install` chooses the layout again after it has set up NATS.
+        # The event log is not readable yet, so report that there is no scheduler. `mcs install`
+        # calls `choose_layout` again after it has set up NATS.
         return _RecordedScheduler()
     if scheduler.silent_s is None:
         return _RecordedScheduler()

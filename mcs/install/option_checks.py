@@ -1,4 +1,4 @@
-"""Checks the policy, label and pool options of `mcs install` against the named clusters."""
+"""Checks the policy, label and pool options of `mcs install` against the clusters to install."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from mcs.install.sites import InstallationSite
 def resolve_edited_clusters(
     edits: Sequence[EntryEdit], sites: Sequence[InstallationSite]
 ) -> list[EntryEdit]:
-    """Return the edits with cluster names in place of kubeconfig contexts.
+    """Return the label and pool edits, with each kubeconfig context replaced by its cluster's name.
 
     Raises:
         BadSettings: An edit is for a cluster that is not among `sites`.
@@ -41,8 +41,8 @@ def list_option_warnings(
     """Yield a warning for each option that is valid, but is probably a mistake.
 
     Args:
-        options: The options, with resolved cluster names.
-        sites: The named clusters.
+        options: The options, whose edits must come from `resolve_edited_clusters`.
+        sites: The clusters on the command line.
         known: The names of all clusters of the federation.
     """
     for edit in options.edits:

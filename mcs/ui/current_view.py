@@ -1,7 +1,8 @@
-"""Builds the web UI's view and its table of pods from the current state.
+"""Builds the federation summary and the table of pods that the web UI shows for the present.
 
-With 100,000 pods, building them takes seconds, and the state changes all the time. A forked child
-process then does the work, so that the server keeps answering searches from the previous table.
+With 100,000 pods, building the summary and the table takes seconds, and the state changes all the
+time. For a large state, a forked child process therefore does the work, while the web server keeps
+answering searches from the previous table.
 """
 
 from __future__ import annotations
@@ -19,7 +20,10 @@ from mcs.query.listings.pod_table import PodTable
 from mcs.query.status.web_view import WebUiFederationView, build_web_view
 
 MAX_PODS_WITHOUT_FORK: Final = 3000
-"""The number of pods up to which the server itself builds the view, which takes about 50 ms."""
+"""The number of pods above which a child process builds the summary and the table of pods.
+
+Up to this number, the work takes at most about 50 ms, so the web server does it without forking.
+"""
 
 _logger = logging.getLogger(__name__)
 
@@ -33,17 +37,27 @@ class _BuiltTable(NamedTuple):
 
 
 class CurrentViewBuilder:
-    """The builder of the live view, which also keeps the newest table of pods."""
+    """Builds the federation summary for live updates, and caches the newest table of pods."""
 
     def __init__(self, fork: ChildProcessRunner, is_watched: asyncio.Event) -> None:
-        """Create a builder. While `is_watched` is set, the caller keeps calling `build_view`."""
+        """Create a builder.
+
+        Args:
+            fork: The runner of the child processes that do the work for a large state.
+            is_watched: An event that is set while a browser receives live updates. During that
+                time, the caller must call `build_view` regularly to refresh the table of pods.
+        """
         self._fork = fork
         self._is_watched = is_watched
         self._built: _BuiltTable | None = None
         self._forking = asyncio.Lock()
 
     async def build_view(self, state: State) -> WebUiFederationView:
-        """Build the view of the state. For a large state, also build a new table of pods."""
+        """Build the summary of the federation that the web UI sends to browsers as a live update.
+
+        For a state with more than `MAX_PODS_WITHOUT_FORK` pods, also refresh the cached table of
+        pods.
+        """
         if not _is_large(state):
             return build_web_view(state, state.now_ns)
         async with self._forking:
@@ -52,7 +66,9 @@ class CurrentViewBuilder:
     async def get_pod_table(self, state: State) -> PodTable:
         """Return the table of the current pods.
 
-        While a browser watches a large state, the result is the table of the last live update.
+        If the state is large and a browser receives live updates, return the table that was built
+        for the last live update. That table can be slightly out of date, but the request does not
+        wait.
         """
         if not _is_large(state):
             if not self._is_usable(state, state.position):
@@ -74,7 +90,9 @@ class CurrentViewBuilder:
         def build() -> tuple[WebUiFederationView, PodTable]:
             return build_web_view(state, state.now_ns), PodTable(state)
 
-        # This call updates the cached arrays of the nodes. The child would lose its own updates.
+        # `list_clusters` refreshes cached arrays of node data as a side effect. Call it before
+        # forking, because a refresh in the child process is lost when the child exits, and every
+        # child would have to repeat the work.
         list_clusters(state)
         position = state.position
         try:

@@ -37,7 +37,8 @@ class TableHandlers:
     ) -> None:
         self._get_history = get_history
         self._current = current
-        # Building a table takes much longer than searching it, so the last past table is kept.
+        # Building a table of pods takes much longer than searching it, so cache the table for the
+        # past point in time that was requested most recently.
         self._past: tuple[object, PodTable] | None = None
 
     async def list_pods(self, query: Mapping[str, str]) -> bytes:

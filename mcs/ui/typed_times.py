@@ -17,9 +17,10 @@ from mcs.query.cached_history import CachedHistory
 async def resolve_typed_time(
     get_history: Callable[[], Awaitable[CachedHistory]], query: Mapping[str, str]
 ) -> bytes:
-    """Return the Unix time that a text stands for, as JSON with `time_ms` and `is_now`.
+    """Convert a time that the user typed to Unix time, and return JSON with `time_ms` and `is_now`.
 
-    The time may lie outside the log, because that is no error for the beginning of a period.
+    A time outside the range of the event log is accepted, because a usage period may begin before
+    the log does.
 
     Args:
         get_history: A function that returns the history of the log.

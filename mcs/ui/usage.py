@@ -1,4 +1,4 @@
-"""The handlers for the web UI's Usage view: resource hours in a period, and current requests."""
+"""The handlers for the web UI's Usage page, which shows resource hours and resource requests."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class UsageHandlers:
     """The handlers for the web UI's usage requests.
 
     In every request, `by` lists the fields of `UsageKey` to group by, separated by commas. The
-    default is all fields. Every handler raises `BadSettings` if `by` has another name.
+    default is all fields. Every handler raises `BadSettings` if `by` names an unknown field.
 
     Args:
         get_history: A function that returns the history of the log.
@@ -32,7 +32,7 @@ class UsageHandlers:
         return msgspec.json.encode(await self._read_hours(query))
 
     async def export_hours(self, query: Mapping[str, str]) -> bytes:
-        """Return the same report as `mcs usage --output csv` prints it, under the key `csv`."""
+        """Return a JSON object whose key `csv` holds the output of `mcs usage --output csv`."""
         usage = await self._read_hours(query)
         report = UsageReport(
             begin_ns=usage.from_ms * 1_000_000,

@@ -56,7 +56,7 @@ async def test_a_query_is_retried_a_limited_number_of_times(tmp_path, monkeypatc
     assert responses == []
 
 
-async def test_an_expired_login_is_reported_with_its_remedy(tmp_path):
+async def test_the_error_for_an_expired_login_tells_the_user_to_log_in_again(tmp_path):
     async with connect_to_server(tmp_path, [(401, {})] * 2) as (sender, _):
         with pytest.raises(Unavailable, match="log in again"):
             await sender.send(REQUEST)

@@ -32,7 +32,10 @@ REQUEST = QueryRequest(
 
 @contextlib.asynccontextmanager
 async def run_with_query_server(folder):
-    """Yield a federation with a query server, and the clients of two clusters with one pod each."""
+    """Yield a federation with a query server, and a query client for each of two clusters.
+
+    Each of the two clusters has one pod.
+    """
     world = World()
     for name in "cluster1", "cluster2":
         world.join(name, node(), proxies=[proxy(name)])
@@ -87,9 +90,11 @@ async def test_another_member_cannot_send_receive_or_answer_the_queries_of_a_clu
         await other.client.subscribe(">", cb=receive)
         await other.client.flush()
         assert await list_names(first) == ["pod-cluster1"]
-        # The server delivers in order, so this message arrives after any copy of the query.
+        # NATS delivers messages in order. If the query had leaked to this subscriber, it would
+        # arrive before the marker message `last`.
         await other.client.publish("last")
         await eventually(lambda: received)
 
-        # A member can answer only if it receives the request, which has the subject for the reply.
+        # The subscriber did not receive the query, so it does not know the reply subject and cannot
+        # forge an answer.
         assert received == ["last"]

@@ -29,7 +29,10 @@ def pod_in(namespace, uid, name, minute=0, **fields):
 
 @pytest.fixture(scope="module")
 def log(tmp_path_factory):
-    """Both clusters have a node `n1` and a pod `default/twin`, and one training pod is Pending."""
+    """Export an event log of two clusters, and return its folder.
+
+    Both clusters have a node `n1` and a pod `default/twin`. One pod of the Job `train` is Pending.
+    """
     world = World()
     world.join("c1", node("n1", cpu=1000), node("idle", cpu=100, ready=False))
     world.join("c2", node("n1", cpu=100, more={GPU: 4}), node("n2", cpu=100, more={TPU: 8}))
@@ -68,13 +71,13 @@ def parse_table(text):
     return [dict(zip(headings, row, strict=True)) for row in rows]
 
 
-def test_where_does_my_pod_run(get):
+def test_get_pod_shows_the_cluster_and_the_node_of_a_pod(get):
     (row,) = parse_table(get("pod spark-exec-2jbkw -n analytics", GPU_LOG)[1])
 
     assert list(row.values()) == ["spark-exec-2jbkw", "Running", "gpu-a100", "gpu-a100-04", "4m51s"]
 
 
-def test_why_is_this_job_pending(get, run):
+def test_get_pods_and_why_both_explain_why_a_job_is_pending(get, run):
     _, *lines = get("pods -n ml-research --for job/train-llm -o wide", GPU_LOG)[1].splitlines()
 
     assert len(lines) == 44
@@ -83,7 +86,7 @@ def test_why_is_this_job_pending(get, run):
     assert f"8 {GPU} on one node" in "".join(answer.splitlines()[:5])
 
 
-def test_how_many_gpus_are_free_and_where(get):
+def test_get_clusters_and_get_nodes_show_the_free_gpus_and_their_total(get):
     _, clusters, total = get("clusters", GPU_LOG)
     _, nodes, node_total = get("nodes --resource gpu --sort-by=-gpu", GPU_LOG)
 
@@ -99,7 +102,7 @@ def test_how_many_gpus_are_free_and_where(get):
     assert f"22/80 {GPU}" in node_total
 
 
-def test_what_ran_on_this_node_ten_minutes_ago(get):
+def test_get_pods_lists_the_pods_that_ran_on_a_node_ten_minutes_ago(get):
     _, text, notes = get("pods --node gpu-a100-04 --at 10m", GPU_LOG)
 
     rows = parse_table(text)
@@ -110,7 +113,7 @@ def test_what_ran_on_this_node_ten_minutes_ago(get):
     assert "2026-12-26 01:53:35 UTC" in notes
 
 
-def test_which_team_used_the_most_gpu_hours(run):
+def test_usage_lists_the_namespace_with_the_most_gpu_hours_first(run):
     text = run("usage", "--by", "namespace", "--since", "1h", "--log", GPU_LOG)[1]
 
     first, *_ = parse_table(text.split("\n\n")[1])
@@ -147,7 +150,9 @@ def test_which_team_used_the_most_gpu_hours(run):
         ("clusters --sort-by FREE-TPU", "c1 c2"),
     ],
 )
-def test_names_filters_and_orders_select_the_rows(get, line, names):
+def test_get_prints_the_rows_that_match_the_names_and_filters_in_the_requested_order(
+    get, line, names
+):
     code, text, _ = get(f"{line} -o name")
 
     assert (code, [each.partition("/")[2] for each in text.split()]) == (0, names.split())
@@ -196,7 +201,9 @@ def test_the_default_namespace_is_that_of_the_kubeconfig_context(get, kubeconfig
         ("pods --watch --at 1s", 2, "mcs replay --follow"),
     ],
 )
-def test_an_error_has_an_exit_code_and_a_remedy(get, line, code, message):
+def test_invalid_arguments_fail_with_the_right_exit_code_and_a_helpful_message(
+    get, line, code, message
+):
     found, text, error = get(line)
 
     assert (found, text) == (code, "")
@@ -211,12 +218,12 @@ def test_a_named_pod_that_a_filter_excludes_is_not_an_error(get):
     assert get("pods web --state Pending") == (0, "", "No resources found.\n")
 
 
-def test_pods_with_the_same_name_are_shown_with_their_source(get):
+def test_pods_with_the_same_name_are_shown_with_their_source_cluster(get):
     assert [row["SOURCE"] for row in parse_table(get("pods twin")[1])] == ["c1", "c2"]
     assert "SOURCE" not in get("pods web")[1]
 
 
-def test_without_headers_there_are_only_rows(get):
+def test_the_no_headers_option_omits_the_headings_and_the_total(get):
     _, text, notes = get("clusters --no-headers")
 
     assert ([line.split()[0] for line in text.splitlines()], notes) == (["c1", "c2"], "")
@@ -232,7 +239,7 @@ def test_many_accelerator_types_share_one_column(get, tmp_path):
 
 
 @pytest.mark.parametrize("output", ["table", "wide", "name"])
-def test_a_name_cannot_add_lines_or_control_the_terminal(get, output):
+def test_line_breaks_and_escape_codes_in_a_pod_name_are_not_printed(get, output):
     text = get(f"pods -n other --no-headers -o {output}")[1]
 
     assert len(text.splitlines()) == 2
@@ -251,7 +258,7 @@ def test_yaml_and_json_contain_the_same_data(get, kind, monkeypatch):
         assert data["total"]["free"][GPU] == 1
 
 
-def test_one_name_selects_an_object_instead_of_a_list(get):
+def test_json_output_for_one_named_pod_is_an_object_instead_of_a_list(get):
     assert json.loads(get("pod web -o json")[1])["node"] == "n1"
 
 
@@ -279,5 +286,5 @@ def test_the_shell_completes_types_names_and_values(log, monkeypatch, words, typ
     found = shell.get_completions(["get", "--log", log, *words.split()], typed)
 
     assert [each.value for each in found] == expected.split()
-    # Completion hides log records only while it runs.
+    # Shell completion disables logging while it runs, and must enable logging again afterwards.
     assert logging.getLogger("mcs").isEnabledFor(logging.CRITICAL)

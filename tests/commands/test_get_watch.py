@@ -29,7 +29,7 @@ def start_world():
 
 
 async def publish(world, url):
-    """Append the messages of a world that the server does not have yet."""
+    """Append the simulated federation's new messages to the event log on the NATS server."""
     log = await connect(url)
     await create_or_validate_streams(log)
     for _, subject, _, data in world.observations[(await log.info(Stream.OBSERVATIONS)).last :]:
@@ -45,7 +45,8 @@ async def start_process(*command):
         *command,
         stdout=PIPE,
         stderr=PIPE,
-        # A test run in the background inherits a SIGINT that is ignored.
+        # If pytest runs as a background job, its children inherit an ignored SIGINT. Restore the
+        # default handler, so that tests can interrupt the command.
         preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
     )
     try:
@@ -79,7 +80,8 @@ async def test_a_watch_prints_changed_rows_until_it_is_interrupted():
                 ["pod-u2", "Pending"],
             ]
 
-            # The pod leaves the filter, and the other pod is not repeated.
+            # pod-u1 becomes Running and no longer matches `--state`, so the watch prints it one
+            # last time. The unchanged pod-u2 is not printed again.
             world.delegates("c1", "c1", delegate("u1.1", node="n1", phase=Phase.RUNNING))
             await publish(world, server.url)
             assert await read_words(mcs.stdout, 4) == ["pod-u1", "Running", "c1", "n1"]
@@ -93,7 +95,7 @@ async def test_a_watch_prints_changed_rows_until_it_is_interrupted():
     assert (mcs.returncode, output, errors.strip()) == (130, b"", b"")
 
 
-def test_a_watch_of_a_node_continues_after_the_node_is_gone(capsys):
+def test_watching_the_pods_of_a_node_continues_after_the_node_is_deleted(capsys):
     world = start_world()
     request = ListingRequest(node="n1")
     printer = ListingPrinter("pod", request, "name", has_headers=True)
@@ -127,7 +129,7 @@ async def test_a_watch_reports_an_outage_of_nats_and_resumes():
 
 
 @pytest.mark.soak
-async def test_a_watch_ends_when_its_reader_exits_although_no_row_changes():
+async def test_a_watch_piped_into_head_exits_even_if_no_row_changes():
     async with embedded_server() as server:
         await publish(start_world(), server.url)
         script = 'set -o pipefail; timeout 100 "$0" -m mcs get clusters -w --nats "$1" | head -n 1'
@@ -138,7 +140,7 @@ async def test_a_watch_ends_when_its_reader_exits_although_no_row_changes():
 
 
 @pytest.mark.soak
-async def test_a_watch_of_the_status_prints_it_again_after_a_change():
+async def test_status_with_watch_prints_the_status_again_after_a_change():
     world = start_world()
     async with embedded_server() as server:
         await publish(world, server.url)

@@ -16,7 +16,7 @@ SCHEDULER = ("manifests", "scheduler")
 
 
 def parse_as_deployed(command, monkeypatch, *arguments):
-    """Return the options that a process has in the Deployment that `mcs manifests` prints."""
+    """Run `mcs manifests`, and parse the Deployment's environment as the options of `command`."""
     text = CliRunner().invoke(manifests, [command.name, *arguments], catch_exceptions=False).output
     documents = (yaml.safe_load(each) for each in text.split("\n---") if "kind: Deployment" in each)
     (deployment,) = (
@@ -54,7 +54,7 @@ def test_the_deployed_agent_gets_the_labels_and_pools(monkeypatch):
     assert options["pools"] == ("a=8cpu,max=2,gpu:NoSchedule", "b=any")
 
 
-def test_variables_for_a_local_scheduler_do_not_reach_the_manifests():
+def test_mcs_manifests_ignores_policy_variables_in_the_environment_of_the_user():
     result = CliRunner().invoke(manifests, ["scheduler"], env={"MCS_SCORE": "spread"})
 
     assert result.exit_code == 0

@@ -85,7 +85,7 @@ def test_the_status_of_the_gpu_log_fits_on_one_screen(on_terminal):
         assert line in normalize(lines), "\n".join(lines)
 
 
-def test_grep_finds_each_pending_pod_in_a_pipe(run, monkeypatch):
+def test_piped_status_output_names_every_pending_pod_without_wrapping(run, monkeypatch):
     monkeypatch.setenv("COLUMNS", "40")
     status = json.loads(run("status", "--json", "--log", GPU_LOG)[1])
     short = run("status", "--log", GPU_LOG)[1]
@@ -110,7 +110,7 @@ def test_grep_finds_each_pending_pod_in_a_pipe(run, monkeypatch):
     assert [each["row"]["free"].get(GPU) for each in status["clusters"][2:4]] == [10, 12]
 
 
-def test_the_status_of_a_large_federation_fits_and_names_commands_for_the_rest(
+def test_the_status_of_a_large_federation_fits_on_one_screen_and_says_what_it_omits(
     on_terminal, large_log
 ):
     lines = on_terminal("status", "--log", large_log)

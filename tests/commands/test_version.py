@@ -16,7 +16,7 @@ run, default_address = command_line.run, command_line.default_address
 EXPORTS = Path(__file__).parents[1] / "histories/exports/5ecdc32"
 
 
-def test_without_an_installation_only_the_client_is_printed(run):
+def test_without_an_installation_only_the_client_version_is_printed(run):
     code, text, note = run("version")
 
     assert code == 0
@@ -25,7 +25,7 @@ def test_without_an_installation_only_the_client_is_printed(run):
     assert run("version", "--client", "--log", "/nonexistent") == (0, text, "")
 
 
-def test_the_client_is_printed_even_if_the_log_cannot_be_read(run):
+def test_the_client_version_is_printed_even_if_the_log_cannot_be_read(run):
     code, text, error = run("version", "-o", "json", "--log", "/nonexistent")
 
     assert (code, error[:5]) == (2, "mcs: ")
@@ -34,7 +34,7 @@ def test_the_client_is_printed_even_if_the_log_cannot_be_read(run):
 
 
 @pytest.mark.parametrize("later_frames", [0, 1, 6])
-def test_the_scheduler_is_the_one_that_became_active_last(run, tmp_path, later_frames):
+def test_the_version_of_the_most_recently_active_scheduler_is_printed(run, tmp_path, later_frames):
     world = World()
     for term in (2, 3):
         world.mark()
@@ -47,7 +47,7 @@ def test_the_scheduler_is_the_one_that_became_active_last(run, tmp_path, later_f
     assert f"Scheduler:  0.3.0 (schema {SCHEMA}, rules 1)" in text
 
 
-def test_each_agent_has_the_version_with_which_it_joined_last(run, tmp_path):
+def test_the_version_of_each_agent_comes_from_its_latest_join_event(run, tmp_path):
     world = World()
     world.join("c2", version="0.1.0")
     world.join("c1", version="0.1.0")

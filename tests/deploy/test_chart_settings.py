@@ -31,12 +31,12 @@ def render_values(tmp_path, text, *options):
         "+".join(["auto"] * 17),
     ],
 )
-def test_the_schema_accepts_the_same_policies_as_the_scheduler(score):
+def test_the_helm_values_schema_accepts_the_same_placement_policies_as_the_scheduler(score):
     assert bool(re.search(SCORE_PATTERN, score)) == is_known_scoring_policy(score)
 
 
 @pytest.mark.needs("helm")
-def test_the_values_render_the_same_objects_as_the_options_of_mcs_manifests(tmp_path):
+def test_helm_values_render_the_same_objects_as_the_equivalent_mcs_manifests_options(tmp_path):
     values = """
       scheduler:
         policy: {score: "2*prefer:a,b + spread", reserveAfter: 0, growWithin: 2000000}
@@ -62,7 +62,7 @@ def test_the_values_render_the_same_objects_as_the_options_of_mcs_manifests(tmp_
 
 
 @pytest.mark.needs("helm")
-def test_set_adds_and_removes_single_labels_pools_and_policy_values(tmp_path):
+def test_helm_set_adds_and_removes_individual_labels_pools_and_policy_values(tmp_path):
     values = {
         "scheduler": {"policy": {"score": "spread", "lostAfter": "2m"}},
         "agent": {"clusterLabels": {"a": "x", "b": "z"}, "nodePools": {"old": "any"}},
@@ -79,7 +79,7 @@ def test_set_adds_and_removes_single_labels_pools_and_policy_values(tmp_path):
 
 
 @pytest.mark.needs("helm")
-def test_the_values_under_options_keep_working_and_are_overridden(tmp_path):
+def test_policy_label_and_pool_values_are_merged_with_and_override_the_options_values(tmp_path):
     values = """
       scheduler:
         options: {score: binpack, reserveAfter: 60}
@@ -97,8 +97,8 @@ def test_the_values_under_options_keep_working_and_are_overridden(tmp_path):
 
 
 @pytest.mark.needs("helm")
-def test_the_chart_accepts_the_values_of_a_release_that_had_none_of_these_values():
-    """`helm upgrade --reuse-values` does not add the defaults of new values."""
+def test_the_chart_renders_if_the_policy_label_and_pool_values_are_missing():
+    """The values are missing when an older release is upgraded with `--reuse-values`."""
     missing = "agent.clusterLabels=null,agent.nodePools=null,scheduler.policy=null"
 
     assert rendered(BASE, missing) == rendered(BASE)
@@ -123,6 +123,6 @@ def test_the_chart_accepts_the_values_of_a_release_that_had_none_of_these_values
         ("agent.nodePools.a={any,max=2}", "cannot have a node limit"),
     ],
 )
-def test_an_invalid_value_is_rejected_with_an_error_that_names_it(value, named):
+def test_an_invalid_helm_value_is_rejected_with_an_error_that_names_the_value(value, named):
     with pytest.raises(AssertionError, match=named):
         rendered(BASE, value)

@@ -13,7 +13,11 @@ LABEL_KEYS = ("country", "price", "spot", "tier")
 
 
 class RecordedSettings(NamedTuple):
-    """The policy, the labels in `LABEL_KEYS` by cluster, and the node limit of each pool."""
+    """The settings of an installation according to its event log.
+
+    `labels` maps each cluster to its labels with a key in `LABEL_KEYS`. `pools` maps each node pool
+    to its maximum number of nodes.
+    """
 
     policy: Policy
     labels: dict
@@ -40,7 +44,7 @@ async def read_recorded_settings(clusters):
 
 
 async def run_pod(clusters, name, source, node_selector):
-    """Run an elected pod in the namespace `ml` to its end, and return the name of its node."""
+    """Run an elected pod in the namespace `ml` to completion, and return the name of its node."""
     kubectl = f"kubectl --context {source} --namespace ml"
     overrides = json.dumps({"spec": {"nodeSelector": node_selector}})
     await succeed(

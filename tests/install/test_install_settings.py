@@ -1,7 +1,7 @@
 """`mcs install` sets and changes the policy, labels and node pools on clusters with real kubelets.
 
-The tests build on each other. They read the event log once after each command, because the command
-must not end before its changes are in effect.
+The tests build on each other. After each command, they read the event log without polling, because
+`mcs install` must not exit before its changes are in effect.
 """
 
 import asyncio
@@ -64,7 +64,7 @@ async def test_a_dry_run_and_refused_commands_change_nothing(clusters):
     assert await read_generations(clusters) == before
 
 
-async def test_a_later_run_changes_what_it_names_and_keeps_the_rest(clusters):
+async def test_a_second_install_changes_the_given_settings_and_keeps_all_others(clusters):
     c1, c2 = clusters.planes.values()
     set_env = ("--namespace=mcs-system", "set", "env")
     await c1.kubectl(*set_env, "deployment/mcs-scheduler", "MCS_LOST_AFTER=2m")
@@ -87,7 +87,7 @@ async def test_a_later_run_changes_what_it_names_and_keeps_the_rest(clusters):
     assert await run_pod(clusters, "second", "kind-c2", {"country": "de"}) == "mcs-c1"
 
 
-async def test_a_run_without_options_restarts_nothing_even_if_a_cluster_is_cordoned(clusters):
+async def test_an_install_without_options_restarts_nothing_even_if_a_cluster_is_cordoned(clusters):
     await succeed(clusters, "mcs cluster cordon c2")
     before = await read_generations(clusters)
 

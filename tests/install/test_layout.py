@@ -1,4 +1,4 @@
-"""With a NATS server that the operator runs, `mcs install` never resets the federation's policy."""
+"""With an external NATS server, `mcs install` never resets the federation's policy."""
 
 import datetime as dt
 
@@ -28,7 +28,7 @@ def build_site(name, *deployments):
 
 
 async def choose(tmp_path, monkeypatch, sites, *, silent_s=0, policy=None):
-    """Choose a layout for a federation whose last decision is `silent_s` seconds old."""
+    """Call `choose_layout` with an event log whose last decision is `silent_s` seconds old."""
     world = World(policy=Policy(score="binpack", reserve_after_s=1800, lost_after_s=120))
     world.join("a", node())
     world.cycle()
@@ -45,17 +45,23 @@ async def choose(tmp_path, monkeypatch, sites, *, silent_s=0, policy=None):
     )
 
 
-async def test_installed_schedulers_stay_in_their_clusters_in_any_order(tmp_path, monkeypatch):
+async def test_installed_schedulers_stay_in_their_clusters_even_if_another_is_named_first(
+    tmp_path, monkeypatch
+):
     sites = [build_site("b"), build_site("a", "mcs-scheduler"), build_site("c", "mcs-scheduler")]
 
     assert (await choose(tmp_path, monkeypatch, sites, silent_s=60)).schedulers == sites[1:]
 
 
-async def test_no_scheduler_is_added_while_one_is_active_elsewhere(tmp_path, monkeypatch):
+async def test_no_scheduler_is_installed_while_another_cluster_has_an_active_scheduler(
+    tmp_path, monkeypatch
+):
     assert (await choose(tmp_path, monkeypatch, [build_site("b")])).schedulers == []
 
 
-async def test_a_policy_for_a_scheduler_in_another_cluster_is_refused(tmp_path, monkeypatch):
+async def test_a_policy_change_is_refused_if_no_named_cluster_runs_the_scheduler(
+    tmp_path, monkeypatch
+):
     with pytest.raises(BadSettings, match="none of the named clusters runs the scheduler"):
         await choose(tmp_path, monkeypatch, [build_site("b")], policy={"score": "spread"})
 

@@ -1,4 +1,4 @@
-"""A later run of `mcs install` changes the settings that it names, and keeps all others."""
+"""Running `mcs install` again changes the settings given as options, and keeps all others."""
 
 import msgspec
 import pytest
@@ -55,7 +55,7 @@ def list_changes(site, **options):
     return [each.describe() for each in comparisons if each.is_change]
 
 
-def test_a_run_without_options_applies_the_installed_deployments_again():
+def test_an_install_without_options_leaves_the_installed_deployments_unchanged():
     installed = plan(
         image="example.com/mcs:1",
         replicas=3,
@@ -89,7 +89,7 @@ def test_a_deployment_that_was_scaled_to_zero_is_started_again():
     assert list_changes(to_site(installed)) == ["c1: replicas of mcs-scheduler: 0 -> 3"]
 
 
-def test_a_query_server_that_was_turned_off_stays_off_even_with_other_replicas():
+def test_a_query_server_that_was_scaled_to_zero_stays_off_despite_the_replicas_option():
     installed = plan()
     installed["mcs-query-server"]["spec"]["replicas"] = 0
 
@@ -138,7 +138,7 @@ def test_removing_the_last_label_applies_an_empty_variable():
     assert get_variables(changed[AGENT])["MCS_LABEL"] == ""
 
 
-def test_a_setting_that_the_variable_does_not_control_is_not_changed():
+def test_changing_a_setting_from_a_container_argument_or_a_config_map_is_refused():
     installed = plan()
     get_container(installed[SCHEDULER])["args"].append("--score=spread")
     get_container(installed[AGENT])["env"].append({"name": "MCS_LABEL", "valueFrom": {}})
@@ -149,7 +149,7 @@ def test_a_setting_that_the_variable_does_not_control_is_not_changed():
         plan(to_site(installed), labels=["price-"])
 
 
-def test_a_new_version_replaces_the_default_image_but_not_a_chosen_image(monkeypatch):
+def test_an_upgrade_replaces_the_default_image_but_refuses_to_replace_a_custom_image(monkeypatch):
     default, chosen = to_site(plan()), to_site(plan(image="example.com/mcs:1"))
     monkeypatch.setattr(mcs, "IMAGE", "example.org/mcs:9.0.0")
 
@@ -186,7 +186,7 @@ def test_options_that_have_no_effect_cause_warnings():
     ]
 
 
-def test_the_id_of_a_local_image_does_not_replace_other_pod_annotations():
+def test_adding_the_image_id_annotation_keeps_the_other_pod_annotations():
     (agent,) = annotate_image_id([plan()[AGENT]], "sha256:1")
 
     annotations = agent["spec"]["template"]["metadata"]["annotations"]

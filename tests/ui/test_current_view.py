@@ -1,4 +1,4 @@
-"""The live view and the table of pods of a large state, which a child process builds."""
+"""For a large state, a child process builds the web UI's live summary and its table of pods."""
 
 import asyncio
 

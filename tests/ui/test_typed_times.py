@@ -13,7 +13,7 @@ from mcs.ui.typed_times import resolve_typed_time
 from tests.log_builder import World, node
 from tests.support.logs import WorldLog
 
-# Berlin changed from UTC+1 to UTC+2 at 01:00 UTC on this day.
+# On this day, Berlin changed from UTC+1 to UTC+2 at 01:00 UTC, so the tests cover both offsets.
 END = "2024-03-31T10:00:00Z"
 
 
@@ -22,11 +22,11 @@ def to_ms(text):
 
 
 async def resolve(text, **zone):
-    """Resolve a text on an exported log that ends at `END`."""
+    """Resolve a typed time against an exported event log that ends at `END`."""
     world = World()
     world.join("c1", node())
     world.mark()
-    # Storing a message advances the clock by a millisecond.
+    # Storing a message advances the clock by a millisecond, so start one millisecond before `END`.
     world.now_ns = (to_ms(END) - 1) * 10**6
     world.tick(0)
     export = LogExportInfo(folder="log")
@@ -45,7 +45,8 @@ async def resolve(text, **zone):
         ("10m ago", "2024-03-31T09:50:00Z"),
         ("11:53", "2024-03-31T09:53:00Z"),
         ("01:53", "2024-03-31T00:53:00Z"),
-        # This time has not come yet on the last day, and the previous day has another offset.
+        # The log ends at 12:00 in Berlin, so 13:00 refers to the previous day, when Berlin was
+        # still at UTC+1.
         ("13:00", "2024-03-30T12:00:00Z"),
         ("today", "2024-03-30T23:00:00Z"),
         ("2023-12-26 01:53", "2023-12-26T00:53:00Z"),

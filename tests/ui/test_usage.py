@@ -18,7 +18,10 @@ GPU = "nvidia.com/gpu"
 
 
 async def open_history():
-    """Return the history and the handlers for a log in which a second team starts after an hour."""
+    """Return a `History` and the usage handlers for an event log of two teams.
+
+    The team `speech` starts its pod one hour after the team `vision`.
+    """
     world = World()
     world.join("c1", node(cpu=8000, more={GPU: 8}), namespace("vision"), namespace("speech"))
     for team, users in (("vision", ["ann", "=cmd()"]), ("speech", ["bo"])):
@@ -54,7 +57,7 @@ async def test_hours_are_grouped_by_the_requested_fields():
         await handlers.report_hours({"by": "team"})
 
 
-async def test_the_csv_export_equals_the_output_of_the_command():
+async def test_the_csv_export_equals_the_output_of_mcs_usage():
     history, handlers = await open_history()
     period = {"from": "2023-11-14 22:30", "to": "2023-11-14 23:30"}
     text = json.loads(await handlers.export_hours({"by": "user", **period}))["csv"]

@@ -49,7 +49,8 @@ def find_context_namespace(kubeconfig: str = "", context: str = "") -> str:
             config = msgspec.convert(read_kubeconfig_file(file), _Contexts)
         except (BadSettings, msgspec.ValidationError):
             continue
-        # As in kubectl, the first file that sets a value wins.
+        # If several kubeconfig files set the current context or define a context with the same
+        # name, use the value from the first file, as kubectl does.
         context = context or config.current_context or ""
         for entry in config.contexts or ():
             namespaces.setdefault(entry.name, entry.context.namespace if entry.context else None)
@@ -57,12 +58,17 @@ def find_context_namespace(kubeconfig: str = "", context: str = "") -> str:
 
 
 def list_kubeconfig_files(kubeconfig: str = "") -> list[Path]:
-    """Return the existing files among `kubeconfig`, or else `KUBECONFIG` or `~/.kube/config`."""
+    """Return the kubeconfig files that exist.
+
+    The paths come from the argument `kubeconfig`. If the argument is empty, they come from the
+    variable `KUBECONFIG`, and the last resort is `~/.kube/config`.
+    """
     paths = kubeconfig or os.environ.get("KUBECONFIG") or "~/.kube/config"
-    # The name of a single file may contain the character that separates the files of a list. The
-    # functions of `os.path` are used because those of `Path` fail without a home folder or without
-    # the permission to list a folder.
+    # A colon separates the paths in a list, but a file name can also contain a colon. Therefore,
+    # try the whole text as one path before splitting it into a list.
     for names in ([paths], paths.split(os.pathsep)):
+        # Use `os.path`, because `Path.expanduser` raises an error if the user has no home folder,
+        # and `Path.exists` raises an error if the user may not access a parent folder.
         expanded = (os.path.expanduser(name) for name in names)  # noqa: PTH111
         if files := [Path(name) for name in expanded if os.path.exists(name)]:  # noqa: PTH110
             return files
@@ -70,7 +76,10 @@ def list_kubeconfig_files(kubeconfig: str = "") -> list[Path]:
 
 
 class _Loader(ManifestYamlLoader):
-    """A YAML loader that keeps numbers and dates as strings, for names and passwords."""
+    """A YAML loader that reads numbers and dates as strings.
+
+    In a kubeconfig, a name or a password such as `0123` must not be converted to a number.
+    """
 
     yaml_implicit_resolvers = {
         first: [resolver for resolver in resolvers if resolver[0] in _RESOLVED_TAGS]

@@ -1,4 +1,4 @@
-"""The choice between the event log and the kubeconfig, for the commands that support both.
+"""Chooses whether a command reads the event log or sends a query through an API server.
 
 Administrators read the event log from NATS. Application developers have only a kubeconfig, so their
 commands send a query through the API server of their cluster.
@@ -91,7 +91,8 @@ def pop_cluster_access(options: dict[str, Any], *, by_default: bool = True) -> C
 
     Args:
         options: The parsed options of the command, which are modified in place.
-        by_default: Whether the kubeconfig may be used without an option that selects it.
+        by_default: Whether the command may fall back to the kubeconfig if the user has not passed
+            an option such as `--context`.
 
     Returns:
         The cluster, if an option such as `--context` is on the command line, or if the user has a
@@ -106,7 +107,9 @@ def pop_cluster_access(options: dict[str, Any], *, by_default: bool = True) -> C
     access = ClusterAccess(**{name: options.pop(name) for name in _KUBECONFIG_FLAGS})
     if access.as_groups and not access.as_user:
         raise click.UsageError("--as-group needs a user to impersonate: add --as USER")
-    # Variables such as MCS_CONTEXT do not count, because they may be set for `mcs agent`.
+    # Only an option on the command line forces the command to use the kubeconfig. An environment
+    # variable such as MCS_CONTEXT does not, because the user may have set the variable for `mcs
+    # agent`.
     if flag := _find_flag_on_command_line(_KUBECONFIG_FLAGS):
         if log_flag := _find_flag_on_command_line(_LOG_FLAGS):
             raise click.UsageError(
@@ -120,7 +123,9 @@ def pop_cluster_access(options: dict[str, Any], *, by_default: bool = True) -> C
 
 
 def refuse_log_only_options(values: Mapping[str, object]) -> None:
-    """Refuse the options that need the whole event log. `values` maps each flag to its value.
+    """Reject the options that cannot work with only a kubeconfig, because they need the event log.
+
+    `values` maps the name of each such option, such as `--source`, to the value that the user gave.
 
     Raises:
         click.UsageError: One of the options has a value.

@@ -47,7 +47,9 @@ def parse_get_arguments(words: Sequence[str]) -> tuple[str, tuple[str, ...]]:
                 f"{word!r} does not have the form {kind}/NAME: list one type at a time, as in "
                 f"`mcs get {kind}s NAME...`"
             )
-        # In `mcs get pods pod/NAME`, the prefix stays, because it could also be a namespace.
+        # Remove the `TYPE/` prefix from the name, except in `mcs get pods pod/NAME`. In that form,
+        # `pod/NAME` can mean either TYPE/NAME or NAMESPACE/NAME with a namespace called `pod`, so
+        # keep the whole word for the pod lookup to interpret.
         names.append(name if has_type and (slash or kind != "pod") else word)
     if not all(names):
         raise click.UsageError("a name is empty: leave it out to list all objects")
@@ -55,7 +57,7 @@ def parse_get_arguments(words: Sequence[str]) -> tuple[str, tuple[str, ...]]:
 
 
 def get_status_type(kind: str) -> type[StrEnum]:
-    """Return the statuses that a pod, a node or a cluster can have."""
+    """Return the enum of the statuses for `kind`, which is `pod`, `node` or `cluster`."""
     from mcs.query.listings.clusters import ClusterStatus
     from mcs.query.listings.nodes import NodeStatus
     from mcs.query.listings.pods import PodStatus
@@ -64,7 +66,7 @@ def get_status_type(kind: str) -> type[StrEnum]:
 
 
 def complete_argument(context: click.Context, parameter: click.Parameter, typed: str) -> list[str]:
-    """Complete the type, and after it the names of that type."""
+    """Return shell completions for `mcs get`: first the object type, and then object names."""
     words = context.params.get("words") or ()
     type_word, slash, _ = typed.partition("/")
     if not words and not slash:
@@ -84,13 +86,13 @@ def complete_argument(context: click.Context, parameter: click.Parameter, typed:
 
 
 def complete_status(context: click.Context, _parameter: click.Parameter, typed: str) -> list[str]:
-    """Complete the value of `--state`."""
+    """Return shell completions for the value of `--state`."""
     statuses = get_status_type(_find_typed_kind(context))
     return [str(each) for each in statuses if each.lower().startswith(typed.lower())]
 
 
 def complete_sort_key(context: click.Context, _parameter: click.Parameter, typed: str) -> list[str]:
-    """Complete the value of `--sort-by`."""
+    """Return shell completions for the value of `--sort-by`."""
     from mcs.query.get.sorting import list_sort_keys
 
     return [each for each in list_sort_keys(_find_typed_kind(context)) if each.startswith(typed)]
@@ -123,8 +125,9 @@ def _list_pod_names(state: State, context: click.Context, *, with_namespace: boo
 
 
 def _find_typed_kind(context: click.Context) -> str:
-    """Return the type on a command line that is being completed. The default is `pod`."""
-    # If the last option lacks its value, click leaves the arguments unparsed in `context.args`.
+    """Return the object type that the user has typed so far, or `pod` if there is none yet."""
+    # Also search `context.args`. While the user is completing the value of an option, click leaves
+    # the positional arguments there instead of parsing them.
     words = (*(context.params.get("words") or ()), *context.args)
     return next((_KINDS[word] for word in words if word in _KINDS), "pod")
 

@@ -16,10 +16,11 @@ _ALIASES: Final[dict[tuple[str, ...], list[str]]] = {("cluster", "list"): ["get"
 
 
 def normalize_arguments(context: click.Context, arguments: list[str]) -> list[str]:
-    """Move common options behind the command, and split `-o=json` into two arguments.
+    """Move options such as `-n` after the subcommand, and split `-o=json` into two arguments.
 
-    For example, `-n ml get pods -o=json` becomes `get pods -n ml -o json`. An alias is replaced by
-    its command. Arguments that do not name a complete command are left for click to report.
+    For example, `-n ml get pods -o=json` becomes `get pods -n ml -o json`. An alias such as
+    `cluster list` is replaced by the command that it stands for. If the arguments do not name a
+    valid command, click reports the error later.
     """
     command: click.Command | None = context.command
     path: list[str] = []

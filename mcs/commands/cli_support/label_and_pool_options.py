@@ -1,7 +1,7 @@
 """Parses `--label` and `--pool` for `mcs install` and `mcs manifests agent`.
 
-Both options take the value that `mcs agent` takes. The prefix `CLUSTER:` limits a value to one
-cluster, and `KEY-` removes a label or a pool, as in `kubectl label`.
+The values have the same format as for `mcs agent`. In addition, the prefix `CLUSTER:` limits a
+value to one cluster, and `KEY-` removes a label or a pool, as in `kubectl label`.
 """
 
 from __future__ import annotations
@@ -63,7 +63,8 @@ def _parse_pool(text: str) -> EntryEdit:
     cluster, entry = _split_cluster(text)
     if name := _find_removed_key(entry):
         return EntryEdit(POOL_VARIABLE, cluster, name, None)
-    # The agent splits its variable at whitespace, so a pool must not contain any.
+    # The variable MCS_POOL separates pools with whitespace, so the description of one pool must not
+    # contain whitespace. Remove the spaces around commas, and reject any other space.
     entry = ",".join(part.strip() for part in entry.split(","))
     if re.search(r"\s", entry):
         raise BadSettings(
@@ -77,13 +78,18 @@ def _parse_pool(text: str) -> EntryEdit:
 def _split_cluster(text: str) -> tuple[str, str]:
     """Split `[CLUSTER:]KEY=VALUE` into the cluster, which may be empty, and the rest.
 
-    A key has no colon. A kubeconfig context before the key and a taint after the key can have one.
+    The separator is the last colon before the first equals sign. Other colons can be part of a
+    kubeconfig context name, such as an EKS ARN, or part of a taint in the value.
     """
     head, equals, value = text.partition("=")
     cluster, colon, key = head.rpartition(":")
-    # An unset shell variable in `"$CLUSTER:price=3"` must not change all clusters.
+    # Reject an empty cluster name. Otherwise, `--label "$CLUSTER:price=3"` would change all
+    # clusters if the shell variable is unset by mistake.
     if colon and not cluster:
-        raise BadSettings(f"{text!r} has no cluster before the colon: use CLUSTER{text}")
+        raise BadSettings(
+            f"{text!r} has no cluster before the colon: start the value with the name of a "
+            "cluster, or remove the colon to apply the value to all clusters of the command"
+        )
     return cluster, key + equals + value
 
 

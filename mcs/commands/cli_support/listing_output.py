@@ -35,14 +35,14 @@ _DELETED: Final[Any] = "Deleted"
 
 
 class ListingPrinter:
-    """A printer for the listings of one command.
+    """Prints the results of one `mcs get` command as a table, as names, or as JSON or YAML.
 
     Standard output gets only the rows, so that other programs can read them. Totals and hints go to
     standard error.
 
     Args:
         kind: `pod`, `node` or `cluster`.
-        request: The request that the listings answer.
+        request: The names and filters that the user gave to `mcs get`.
         output: The value of `--output`.
         has_headers: Whether tables start with the headings of their columns.
     """
@@ -54,7 +54,8 @@ class ListingPrinter:
         self._request = request
         self._output = output
         self._has_headers = has_headers
-        # A watch keeps the columns and their widths, so that later rows line up with earlier rows.
+        # With `--watch`, these attributes remember the columns and their widths between updates, so
+        # that later rows line up with earlier rows.
         self._accelerators: set[str] = set()
         self._with_namespace = not request.default_namespace
         self._with_source = False
@@ -72,7 +73,8 @@ class ListingPrinter:
             self._print_rows(listing.rows, listing.time_ns)
             self._print_notes(listing, with_total=self._has_headers and self._output != "name")
         elif len(self._request.names) == len(listing.rows) == 1:
-            # As in kubectl, one name selects the object itself instead of a list.
+            # As in kubectl, if the user names exactly one object, print that object by itself
+            # instead of a list with one item.
             echo_data(listing.rows[0], self._output)
         elif listing.rows or not listing.not_found:
             _print_list(listing, self._output)
@@ -122,7 +124,8 @@ class ListingPrinter:
             return build(self._accelerators, is_wide=is_wide)
         pods = {(row.source, row.namespace, row.name) for row in rows if isinstance(row, PodRow)}
         self._with_namespace |= any(pod[1] != self._request.default_namespace for pod in pods)
-        # Only the source tells apart pods that have the same namespace and name.
+        # Add the SOURCE column if two pods have the same namespace and name, because only their
+        # source clusters distinguish such pods.
         self._with_source |= len({pod[1:] for pod in pods}) < len(pods)
         return build_pod_columns(
             self._accelerators,
@@ -138,7 +141,8 @@ class ListingPrinter:
             self._headings, self._widest_cells = headings, [""] * len(headings)
             if self._has_headers:
                 cells.insert(0, headings)
-        # The widest cells of earlier updates form an extra row, which only sets the column widths.
+        # To keep columns from shrinking during a watch, align the rows together with an extra row
+        # that holds the widest cells printed so far. The extra row is not printed.
         table = [self._widest_cells, *cells]
         self._widest_cells = [max(column, key=len) for column in zip(*table, strict=True)]
         _, *lines = align_columns(table)
@@ -167,7 +171,8 @@ def _print_list(listing: Listing, output: str) -> None:
     if output == "json" or not listing.rows:
         echo_data({**fields, "items": listing.rows}, output)
         return
-    # YAML is slow to generate. In batches, it needs little memory, and the output starts at once.
+    # Generating YAML is slow, so print the rows in batches. The output then starts immediately, and
+    # a long list needs little memory.
     echo_data(fields, output)
     click.echo("items:")
     for start in range(0, len(listing.rows), _YAML_BATCH_ROWS):

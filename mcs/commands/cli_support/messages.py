@@ -24,7 +24,7 @@ def get_program_name() -> str:
 
 
 def use_program_name(text: str) -> str:
-    """Replace `mcs` with the name that the user typed, in the commands that a text suggests.
+    """Rewrite the commands that a message suggests to `kubectl mcs` if mcs runs as that plugin.
 
     A suggested command follows a backtick or `run: `, or is indented on a line of its own.
     """
@@ -32,7 +32,10 @@ def use_program_name(text: str) -> str:
 
 
 def print_error(text: str) -> None:
-    """Print why a command failed. Commands raise an exception instead of calling this function."""
+    """Print why a command failed.
+
+    Commands do not call this function. They raise an exception, which the main function prints.
+    """
     _print(click.style("mcs: ", fg="red", bold=True), text)
 
 
@@ -42,7 +45,7 @@ def print_warning(text: str) -> None:
 
 
 def print_note(text: str) -> None:
-    """Print a remark that is not a part of the result, such as that a list is empty."""
+    """Print an informational message on standard error, for example that a list is empty."""
     _print("", text)
 
 

@@ -11,8 +11,13 @@ from mcs.commands.cli_support.options import F, combine_options, option_with_env
 def namespace_option(
     help_text: str = "Namespace. Default: that of your kubeconfig context, or else `default`.",
 ) -> Callable[[F], F]:
-    """Add `-n/--namespace` to a command, which receives "" if the option is not given."""
-    # `MCS_NAMESPACE` names the namespace in which mcs is installed, so it must not apply here.
+    """Return a decorator that adds the option `-n/--namespace` to a command.
+
+    If the user omits the option, the command receives an empty string, which `resolve_namespace`
+    turns into the default namespace.
+    """
+    # This option reads no environment variable. Its variable would be `MCS_NAMESPACE`, which
+    # already names the namespace in which mcs itself is installed.
     return option_with_env_var(
         "--namespace NAME",
         envvar=None,

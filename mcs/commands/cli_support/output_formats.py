@@ -22,7 +22,7 @@ DATA_FORMATS: Final = ("json", "yaml")
 def output_option(
     *formats: str, flags: tuple[str, ...] = ("json",), envvar: str | None = None
 ) -> Callable[[F], F]:
-    """Add `-o/--output` to a command, which receives the chosen format as `output`.
+    """Return a decorator that adds `-o/--output` to a command, as the parameter `output`.
 
     Args:
         *formats: The formats that the command supports, starting with the default. Without any,
@@ -59,7 +59,9 @@ def output_option(
 
 
 def _choose_format(formats: dict[str, str]) -> str:
-    """Return the format to print, given the format that each parameter selects.
+    """Return the output format that `--output` or a flag such as `--json` selects.
+
+    `formats` maps the name of each of these click parameters to the format that it selects.
 
     Raises:
         click.UsageError: The command line selects several formats.

@@ -51,7 +51,10 @@ def parse_pod(words: Sequence[str], namespace: str) -> NameArgument:
 
 
 def parse_pod_filter(options: dict[str, Any]) -> tuple[NameArgument | None, str]:
-    """Return the pod or else the namespace that `pod_filter_options` select, if any.
+    """Return the pod and the namespace that the user selected with `pod_filter_options`.
+
+    At most one of the two is set. The pod is None if the user named no pod, and the namespace is ""
+    unless the user selected a whole namespace.
 
     Raises:
         BadName: The name of the pod is invalid.

@@ -22,7 +22,8 @@ from mcs.query.listings.pods import PodFilter, PodRow
 if TYPE_CHECKING:
     from mcs.query.scoped.client import ScopedQueryClient
 
-# Each update is a request to the API server, so this interval is longer than that for the log.
+# With only a kubeconfig, `--watch` sends a request to the API server for every update. To limit
+# that load, it polls less often than a watch that reads the event log from NATS.
 _WATCH_INTERVAL_S: Final = 2.0
 
 
@@ -48,14 +49,16 @@ async def _fetch_listing(
 ) -> Listing:
     references = [argument.likeliest for argument in parse_pod_names(request)]
     if not references:
-        # The size of an answer is limited, so let the server apply as many filters as possible.
+        # The size of an answer is limited, so let the query server apply as many filters as
+        # possible before it sends the pods.
         wanted = build_candidate_filter(request) if is_watch else build_pod_filter(request)
         answer = await client.pods(wanted, request.at)
         return _add_node_note(
             select_requested_pods(answer.pods, answer.time_ns, request, list), request
         )
 
-    # The cluster authorizes one namespace for each query.
+    # The API server authorizes each query for a single namespace, so send a separate query for each
+    # namespace.
     namespaces = sorted({each.namespace for each in references})
     names = tuple(each.name for each in references)
     named: list[PodRow] = []
@@ -65,13 +68,14 @@ async def _fetch_listing(
     listing = select_requested_pods(named, answer.time_ns, request, list)
     if not listing.not_found or is_watch:
         return listing
-    # Fetch the other pods too, so that the error message can suggest similar names.
+    # A requested pod does not exist. Fetch all pods of the namespace, so that the error message can
+    # suggest similar names.
     known = (await client.pods(PodFilter(namespace=namespaces[0]), request.at)).pods
     return select_requested_pods(named, answer.time_ns, request, lambda: known)
 
 
 def _add_node_note(listing: Listing, request: ListingRequest) -> Listing:
-    """Warn that a node can have more pods than the user is allowed to see."""
+    """If the user passed `--node`, add a note that the node can have pods that are not listed."""
     if not request.node:
         return listing
     note = (

@@ -14,7 +14,10 @@ from mcs.commands.cli_support.options import F, combine_options, option_with_env
 
 
 class _PolicyOption(NamedTuple):
-    """One option of the policy. Only a duration has a `minimum`."""
+    """The definition of the command-line option for one field of the scheduling policy.
+
+    `minimum` is the smallest allowed number of seconds, or None if the option is not a duration.
+    """
 
     flag: str
     field: str
@@ -97,10 +100,11 @@ def _build_option(option: _PolicyOption, **settings: Any) -> Callable[[F], F]:
 scheduler_policy_options = combine_options(
     *(_build_option(each, default=each.default, help=f"{each.help} (policy).") for each in _OPTIONS)
 )
-"""The options of `mcs scheduler`."""
+"""A decorator that adds the policy options, with their defaults, to `mcs scheduler`."""
 
-# These options read no environment variables. A variable that is left over from a local `mcs
-# scheduler` must not change the policy of an installation.
+# These options ignore environment variables such as MCS_SCORE. A user may have set such a variable
+# to run `mcs scheduler` locally, and the variable must not change the policy of the scheduler that
+# is deployed in a cluster.
 deployed_policy_options = combine_options(
     *(
         _build_option(
@@ -112,7 +116,10 @@ deployed_policy_options = combine_options(
         for each in _OPTIONS
     )
 )
-"""The options of `mcs install` and `mcs manifests scheduler`, which are None unless given."""
+"""A decorator that adds the policy options to `mcs install` and `mcs manifests scheduler`.
+
+An option that the user omits has the value None, so that the command can leave that setting alone.
+"""
 
 
 def pop_policy_values(options: dict[str, Any]) -> dict[str, str | int]:

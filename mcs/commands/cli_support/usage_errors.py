@@ -28,7 +28,7 @@ _COMMAND_HINTS: Final = {
         "use kubectl, which also works for pods that run in another cluster"
     ),
 }
-"""Advice for the commands of kubectl and similar tools that mcs does not have."""
+"""The hint to print if a user types a command that kubectl or a similar tool has, but mcs lacks."""
 
 _KUBECONFIG_OPTIONS: Final = {"--context", "--kubeconfig", "--as", "--as-group"}
 _NAMESPACE_OPTIONS: Final = {"-n", "--namespace", "-A", "--all-namespaces"}
@@ -55,7 +55,7 @@ def _join(cause: str, remedy: str) -> str:
 
 
 def _reword_click_message(message: str) -> str:
-    """Start a message of click in lowercase and keep it on one line, like the messages of mcs."""
+    """Reformat an error message from click like those of mcs: in lowercase and on one line."""
     if message.startswith(("Argument ", "Got ", "Invalid ", "Missing ", "Option ")):
         return message[0].lower() + message[1:].replace("\n\t", " ")
     return message
@@ -69,7 +69,7 @@ def _suggest_command(context: click.Context, name: str) -> str:
                 return hint
     known = context.command.list_commands(context)
     if similar := _find_similar(name, known):
-        return _ask_whether_meant(f"{context.command_path} {each}" for each in similar)
+        return _format_did_you_mean(f"{context.command_path} {each}" for each in similar)
     return f"use one of {', '.join(known)}" if context.parent else ""
 
 
@@ -99,12 +99,13 @@ def _suggest_option(context: click.Context, name: str) -> str:
     if name == "--at" and "--until" in known:
         return "select a period with --since and --until"
     similar = _find_similar(name, [flag for flag in known if flag.startswith("--")])
-    return _ask_whether_meant(similar) if similar and name.startswith("--") else ""
+    return _format_did_you_mean(similar) if similar and name.startswith("--") else ""
 
 
 def _find_similar(typed: str, known: Iterable[str]) -> list[str]:
     """Return the names that start with the typed word, or else the most similar name."""
-    # All long options start with two dashes, which would make any two short names look similar.
+    # Compare the names without their leading dashes. The shared `--` would make any two short
+    # option names look similar.
     names = {name.lstrip("-"): name for name in known}
     word = typed.lstrip("-").lower()
     completed = [name for name in names if len(word) > 1 and name.startswith(word)]
@@ -112,5 +113,5 @@ def _find_similar(typed: str, known: Iterable[str]) -> list[str]:
     return [names[name] for name in similar]
 
 
-def _ask_whether_meant(candidates: Iterable[str]) -> str:
+def _format_did_you_mean(candidates: Iterable[str]) -> str:
     return f"did you mean {' or '.join(f'`{each}`' for each in candidates)}?"

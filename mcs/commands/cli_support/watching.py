@@ -24,14 +24,16 @@ from mcs.projections.state import State
 
 _INTERVAL_S: Final = 0.5
 _RETRY_S: Final = 2.0
-# If NATS stops in the middle of an update, the reader of the log waits instead of failing.
+# If NATS stops in the middle of an update, reading the event log hangs instead of failing. This
+# timeout ends the update, so that the watch can reconnect.
 _UPDATE_TIMEOUT_S: Final = 30.0
-# A large federation is refreshed less often, so that a watch uses at most this share of a core.
+# A watch uses at most this fraction of a CPU core to print updates. If an update is expensive, as
+# in a large federation, the watch waits longer before the next update.
 _MAX_CPU_SHARE: Final = 0.25
 
 
 class WatchSession:
-    """The pauses between the updates of a watch, and its notices about outages."""
+    """Paces the updates of a `--watch` command, and reports outages to the user."""
 
     def __init__(self, interval_s: float = _INTERVAL_S) -> None:
         self.has_started = False
@@ -97,12 +99,14 @@ def watch_log(
         raise BadSettings(
             f"{source.folder} is an exported log, which gets no new events: leave out --watch"
         )
-    # The NATS client would log every attempt to reconnect, but one notice is enough.
+    # Silence the warnings that the NATS client logs for every attempt to reconnect. `WatchSession`
+    # prints a single warning for the whole outage instead.
     logging.getLogger("mcs.adapters.nats").setLevel(logging.ERROR)
     session = WatchSession(interval_s)
 
     async def follow() -> None:
-        # A new connection also restores the port forward through which NATS may be reached.
+        # Open a new connection after each outage. If mcs reaches NATS through a Kubernetes port
+        # forward, connecting again also restarts that port forward.
         async with connect_history(source, name="mcs watch", on_progress=progress) as history:
             state = await history.at()
             while True:
@@ -118,16 +122,18 @@ def watch_log(
 
 
 async def _sleep_while_output_is_read(seconds: float) -> None:
-    """Sleep, and then end the command if its reader has exited, as in `mcs get pods -w | head`.
+    """Sleep, and then end the command if the program that reads its output has exited.
 
-    Without this check, the command would notice the closed pipe only when a row changes.
+    Otherwise, `mcs get pods -w | head` would keep running until a row changes, because only a write
+    would reveal the closed pipe.
 
     Raises:
         BrokenPipeError: Standard output is a pipe without a reader.
     """
     await asyncio.sleep(seconds)
     is_closed = False
-    # Windows has no `poll`, and a replaced standard output can lack a file descriptor.
+    # Assume that the output is still open if it cannot be polled. Windows has no `select.poll`, and
+    # a replacement for `sys.stdout`, as in tests, may have no file descriptor.
     with contextlib.suppress(AttributeError, OSError):
         output = select.poll()
         output.register(sys.stdout.fileno(), select.POLLERR | select.POLLHUP)

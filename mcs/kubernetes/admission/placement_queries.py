@@ -1,13 +1,16 @@
 """PlacementQueries, which let users query mcs with only their kubeconfig.
 
 A command such as `kubectl mcs why` creates a PlacementQuery as a dry run. A mutating webhook of the
-agent writes the answer into its status, and the API server returns the object without storing it.
+agent writes the answer into the object's status, and the API server returns the object without
+storing it.
 
 Every authenticated user may create a PlacementQuery, as with a SelfSubjectAccessReview. The API
-server then checks twice that the user may list the pods that the query is about. A match condition
-keeps other queries away from the agent, and an admission policy refuses them.
+server then checks in two places that the user may list the pods that the query is about. The
+webhook's match condition keeps unauthorized queries from reaching the agent, and an admission
+policy rejects those queries with an error.
 
-The kind is not namespaced. The API server would otherwise tell every user which namespaces exist.
+The kind is cluster-scoped. For a namespaced kind, the API server's errors would reveal to every
+user which namespaces exist.
 """
 
 from __future__ import annotations
@@ -29,7 +32,7 @@ QUERY_PLURAL: Final = "placementqueries"
 NOT_AUTHORIZED_MESSAGE: Final = (
     "a PlacementQuery needs permission to list the pods that it is about"
 )
-"""The message of the policy, by which commands recognize that the user lacks that permission."""
+"""The admission policy's error for a user who may not list pods. Commands look for this text."""
 
 # With an empty namespace, the authorizer checks the permission for all namespaces.
 _MAY_LIST_PODS: Final = (
@@ -38,7 +41,10 @@ _MAY_LIST_PODS: Final = (
 )
 _IS_DRY_RUN: Final = "request.?dryRun.orValue(false)"
 QUERY_CONDITIONS: Final = {"dry-run": _IS_DRY_RUN, "may-list-pods": _MAY_LIST_PODS}
-"""The match conditions of the webhook. The agent relies on them to authorize a query."""
+"""The match conditions of the webhook.
+
+The agent does not authorize queries itself, so these conditions must filter out unauthorized ones.
+"""
 
 
 class PlacementQuerySpec(CamelCaseStruct, frozen=True, kw_only=True):
@@ -87,7 +93,10 @@ def build_query_rule(keys: Keys) -> Json:
 
 
 def build_query_policy(keys: Keys) -> list[Json]:
-    """Build the policy that refuses stored and unauthorized PlacementQueries, and its binding."""
+    """Build the admission policy for PlacementQueries, and its binding.
+
+    The policy rejects a query that is not a dry run, or whose user may not list the queried pods.
+    """
     policy = build_admission_policy(
         QUERIES_POLICY,
         rules=[build_query_rule(keys)],

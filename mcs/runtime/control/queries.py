@@ -1,8 +1,8 @@
 """Queries of application developers, which an agent forwards to the query server.
 
 An agent may read only the events that concern its own cluster, so it cannot answer a query itself.
-The agent checks the user's permissions, and the query server limits the answer to the namespace of
-the request and to the cluster in the NATS subject.
+The agent's API server checks the user's permissions. The query server then limits the answer to the
+namespace of the request and to the cluster in the NATS subject.
 
 The agent never decodes the body of a request or of a response. `mcs.query.scoped.messages` defines
 those bodies. Processes of different versions exchange these messages, so field names must not
@@ -22,13 +22,16 @@ from mcs.events import subjects
 from mcs.ports import RequestReplyClient
 
 QUERIES: Final = "queries"
-"""The topic in the NATS subject of a query."""
+"""The last token of the NATS subject on which an agent sends queries."""
 MAX_BODY_BYTES: Final = 1000 * 1024
-"""The size limit of a body. It leaves room for the other fields in a 1 MiB message."""
+"""The size limit of an encoded query or answer, so that its NATS message stays below 1 MiB."""
 QUERY_TIME_LIMIT_S: Final = 20
 """The time after which the query server abandons a query, including the time in its queue."""
 FORWARD_TIMEOUT_S: Final = QUERY_TIME_LIMIT_S + 4
-"""How long an agent waits for a response. The API server waits at most 30 seconds for the agent."""
+"""How long an agent waits for the query server.
+
+This timeout must stay below 30 seconds, after which the API server stops waiting for the agent.
+"""
 
 _CHECK_SERVER: Final = "ask your administrator to check the Deployment mcs-query-server"
 _logger = logging.getLogger(__name__)
@@ -113,7 +116,8 @@ async def forward_query(
         _logger.warning("the query server failed to answer a query: %s", error)
         return build_error_response(Unavailable, f"the mcs query server failed: {_CHECK_SERVER}")
     except Unavailable as error:
-        # The exception can contain the address of NATS, which only administrators need to know.
+        # Log the exception instead of returning it to the user, because its text can contain the
+        # address of NATS, which only administrators need to know.
         _logger.warning("cannot forward a query: %s", error)
         return build_error_response(
             Unavailable,

@@ -16,13 +16,14 @@ _WEIGHT: Final = r"([1-9][0-9]{0,2}|1000)\s*\*\s*"
 _POLICY: Final = rf"\s*({_WEIGHT})?({'|'.join(PLAIN)}|prefer:{_CLUSTER}(,{_CLUSTER})*)\s*"
 
 SCORE_PATTERN: Final = rf"^{_POLICY}(\+{_POLICY}){{0,{MAX_PARTS - 1}}}$"
-"""The pattern of a placement policy or a blend of policies."""
+"""The regular expression for a placement policy or a weighted sum, such as `2*binpack+spread`."""
 
 CLUSTER_LABELS_SCHEMA: Final[dict[str, Any]] = {
     "type": ["object", "null"],
     "propertyNames": {"pattern": f"^{LABEL_KEY_PATTERN}$", "not": {"const": CLUSTER_NAME_LABEL}},
-    # Helm parses `true` and `1` as a boolean and a number. A label has no sign, so the limits
-    # exclude negative numbers, and large numbers that would be rendered like 1e+21.
+    # Helm parses `true` as a boolean and `1` as a number, so a label value may have those types.
+    # `minimum` excludes negative numbers, because a label value cannot start with a minus sign.
+    # `maximum` excludes numbers that Helm would render with an exponent, such as 1e+21.
     "additionalProperties": {
         "type": ["string", "number", "boolean", "null"],
         "pattern": f"^{LABEL_VALUE_PATTERN}$",
