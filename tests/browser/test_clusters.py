@@ -45,6 +45,7 @@ async def test_a_lost_or_cordoned_cluster_shows_no_free_capacity(hundred_cluster
         await expect(page.get_by_role("button", name="Running 0")).to_be_visible()
 
 
+@pytest.mark.soak
 async def test_rounding_does_not_show_a_used_cluster_as_empty(hundred_clusters_ui):
     async with shown(f"{hundred_clusters_ui}/#view=clusters") as page:
         # Four pods that mcs did not place request 4 GiB of the 2 TiB.

@@ -51,11 +51,13 @@ async def test_no_table_is_cut_off_with_gpu_clusters(gpu_ui):
         await check_every_view(page, "gke-europe-west4", "gke-prod-default-pool-8f3a21bc-01")
 
 
+@pytest.mark.soak
 async def test_no_table_is_cut_off_with_a_hundred_clusters(hundred_clusters_ui):
     async with shown(hundred_clusters_ui) as page:
         await check_every_view(page, "prod-us-east-1-00", "prod-us-east-1-00-node-01")
 
 
+@pytest.mark.soak
 async def test_the_check_finds_a_table_that_is_cut_off(gpu_ui):
     async with shown(f"{gpu_ui}/#view=pods", viewport=SCREEN_SIZES[-1]) as page:
         await page.get_by_role("table").wait_for()

@@ -26,6 +26,7 @@ async def test_filters_combine_and_can_be_cleared(gpu_ui):
         await expect(main).to_contain_text("1–50 of 133")  # noqa: RUF001
 
 
+@pytest.mark.soak
 async def test_sorting_and_paging_cover_all_pods(gpu_ui):
     async with shown(f"{gpu_ui}/#view=pods&group=none") as page:
         rows = find_row(page, "Pods", "")
@@ -48,6 +49,7 @@ async def test_sorting_and_paging_cover_all_pods(gpu_ui):
             await expect(rows.first.locator("[data-label=Age]")).to_have_text(age)
 
 
+@pytest.mark.soak
 async def test_a_workload_expands_to_its_pods(gpu_ui):
     async with shown(f"{gpu_ui}/#view=pods") as page:
         pods = find_row(page, "Pods", "notebook-")
@@ -65,6 +67,7 @@ async def test_a_workload_expands_to_its_pods(gpu_ui):
         )
 
 
+@pytest.mark.soak
 async def test_each_kind_of_accelerator_is_named(hundred_clusters_ui):
     async with shown(f"{hundred_clusters_ui}/#view=pods&group=none") as page:
         for workload, requests in [
@@ -76,6 +79,7 @@ async def test_each_kind_of_accelerator_is_named(hundred_clusters_ui):
             assert requests in await read_cells(find_row(page, "Pods", workload).first)
 
 
+@pytest.mark.soak
 async def test_a_link_with_invalid_parameters_says_what_is_wrong(gpu_ui):
     async with shown(gpu_ui) as page:
         for link, message in [
