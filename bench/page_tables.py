@@ -22,6 +22,7 @@ class PageRow(NamedTuple):
 _SMALL: Final = "5 clusters of 100 nodes, 10,000 pods in total"
 _MEDIUM: Final = "20 clusters of 1,000 nodes, 200,000 pods in total"
 _LARGE: Final = "100 clusters of 5,000 nodes, 2,000,000 pods in total"
+_POD_TABLE: Final = "pod table, 100,000 pods"
 
 TABLES: Final = {
     "startup": (
@@ -111,5 +112,12 @@ TABLES: Final = {
             "live, 100 clusters of 5,000 nodes: p99",
         ),
         PageRow("Memory of `mcs ui`", "page", "memory"),
+    ),
+    "pods": (
+        PageRow("A search, median", "page", f"{_POD_TABLE}, search in Chromium: p50"),
+        PageRow("A search, p99", "page", f"{_POD_TABLE}, search in Chromium: p99"),
+        PageRow("The next page, median", "page", f"{_POD_TABLE}, next page in Chromium: p50"),
+        PageRow("The next page, p99", "page", f"{_POD_TABLE}, next page in Chromium: p99"),
+        PageRow("Any page in any order, without a browser, p99", "page", f"{_POD_TABLE}, page: p99"),
     ),
 }
