@@ -43,7 +43,7 @@ RENDERING = Workload("analytics", "Job/render", 8, 32, {AMD_GPU: 2})
 
 
 class Federation:
-    """A `World` with agents that start every placed pod, and end it when its time is over."""
+    """A simulated federation whose agents start every placed pod, and end it after its duration."""
 
     def __init__(self):
         self.world = World()
@@ -54,7 +54,7 @@ class Federation:
         self._running = []
 
     def join(self, cluster, prefix, count, cores, memory_gib, accelerators=None, region="eu-west"):
-        """Add a cluster of equal nodes, each of which runs one pod that mcs did not place."""
+        """Add a cluster of identical nodes, each of which runs one pod that mcs did not place."""
         events = [namespace(name) for name in NAMESPACES]
         labels = {"topology.kubernetes.io/region": region}
         for number in range(1, count + 1):
@@ -95,7 +95,7 @@ class Federation:
         self.world.proxies(source, *proxies)
 
     def run(self, minutes=1):
-        """Let time pass, and schedule the pods once a minute."""
+        """Advance the simulated clock by `minutes`, and run the scheduler once a minute."""
         for _ in range(minutes):
             self._end_finished_pods()
             for cluster in self.reporting:
@@ -137,7 +137,10 @@ class Federation:
 
 
 def build_gpu_world():
-    """Build 40 minutes of five clusters. A Job is pending for GPUs, and a cluster gets lost."""
+    """Build a 40-minute event log of five clusters.
+
+    At the end, a Job is Pending for lack of GPUs, and one cluster is lost.
+    """
     federation = Federation()
     federation.join("eks-us-east-1", "ip-10-0-12", 12, 32, 128, region="us-east")
     federation.join("gke-europe-west4", "gke-prod-default-pool-8f3a21bc", 10, 32, 128)
@@ -160,7 +163,7 @@ def build_gpu_world():
 
 
 def build_hundred_clusters():
-    """Build a few minutes of 100 clusters of different sizes, with three kinds of accelerators."""
+    """Build a short event log of 100 clusters of different sizes, with three accelerator types."""
     federation = Federation()
     regions = ("us-east-1", "europe-west4", "ap-southeast-2", "germanywestcentral")
     accelerators = {0: {GPU: 8}, 3: {MIG: 7}, 7: {AMD_GPU: 4}}

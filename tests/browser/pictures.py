@@ -22,7 +22,7 @@ WINDOW = {"width": 1440, "height": 940}
 
 
 def list_links(world):
-    """Return the link that each picture shows, by the name of its file."""
+    """Return the URL fragment of the page for each screenshot, by the screenshot's file name."""
     pod = list_pods(world.state, PodFilter(search="train-llm"))[0]
     return {
         "web-ui.png": "view=overview",

@@ -1,4 +1,4 @@
-"""The Overview and the Clusters view show true figures, and lead from a cluster to its pods."""
+"""The web UI's Overview and Clusters pages show correct figures, and link to nodes and pods."""
 
 import pytest
 from playwright.async_api import expect
@@ -9,7 +9,7 @@ from tests.browser.pages import exported, find_row, open_link, read_cells, serve
 pytestmark = pytest.mark.browser
 
 
-async def test_links_lead_from_the_clusters_to_a_node_and_its_pods(hundred_clusters_ui):
+async def test_clicking_a_cluster_and_then_a_node_shows_the_pods_of_that_node(hundred_clusters_ui):
     cluster = "prod-europe-west4-01"
     async with shown(f"{hundred_clusters_ui}/#view=clusters") as page:
         await page.get_by_role("searchbox", name="Filter clusters").fill("west4-01")
@@ -46,14 +46,17 @@ async def test_a_lost_or_cordoned_cluster_shows_no_free_capacity(hundred_cluster
 
 
 @pytest.mark.soak
-async def test_rounding_does_not_show_a_used_cluster_as_empty(hundred_clusters_ui):
+async def test_free_memory_is_not_rounded_up_to_the_total_if_some_memory_is_used(
+    hundred_clusters_ui,
+):
     async with shown(f"{hundred_clusters_ui}/#view=clusters") as page:
-        # Four pods that mcs did not place request 4 GiB of the 2 TiB.
+        # In this cluster, four pods that mcs did not place request 4 GiB of the 2 TiB of memory, so
+        # the free memory must not be shown as 2 TiB.
         cells = await read_cells(find_row(page, "Clusters", "prod-ap-southeast-2-26"))
         assert "1.99 of 2 TiB" in cells
 
 
-async def test_recent_events_show_each_number_with_the_time_at_which_it_was_true(tmp_path):
+async def test_recent_events_show_when_pods_became_pending_and_when_their_number_peaked(tmp_path):
     federation = Federation()
     federation.join("small", "node", 1, 1, 1)
     for count in 1, 0, 44, 0:
@@ -67,6 +70,6 @@ async def test_recent_events_show_each_number_with_the_time_at_which_it_was_true
                 ["22:15:20 Peak of 45 pending pods", "22:13:20 1 pod pending"]
             )
 
-            # At an earlier time, the peak has not happened yet.
+            # When the user selects a time before the peak, the list must not mention the peak.
             await open_link(page, "at=2023-11-14T22:14:00Z")
             await expect(pending).to_have_text(["22:13:20 1 pod pending"])

@@ -1,4 +1,4 @@
-"""No view of the web UI cuts off a table or scrolls sideways."""
+"""No page of the web UI cuts off a table or scrolls sideways."""
 
 import pytest
 
@@ -20,7 +20,7 @@ async def assert_nothing_is_cut_off(page):
         assert await find_cut_off_content(page) == [], (page.url, size)
 
 
-async def check_every_view(page, cluster, node):
+async def assert_no_page_is_cut_off(page, cluster, node):
     for link in [
         "view=overview",
         "view=pods",
@@ -40,25 +40,28 @@ async def check_every_view(page, cluster, node):
     await wait_until_loaded(page)
     await assert_nothing_is_cut_off(page)
 
-    # test_simulations.py checks the tables that appear after a simulation.
+    # Check only the empty forms of the Planning page here. test_simulations.py checks the tables
+    # that appear after a simulation.
     for link in "view=planning", "view=planning&tool=what-if":
         await open_link(page, link)
         await assert_nothing_is_cut_off(page)
 
 
-async def test_no_table_is_cut_off_with_gpu_clusters(gpu_ui):
+async def test_no_page_cuts_off_a_table_in_a_federation_with_gpu_clusters(gpu_ui):
     async with shown(gpu_ui) as page:
-        await check_every_view(page, "gke-europe-west4", "gke-prod-default-pool-8f3a21bc-01")
+        await assert_no_page_is_cut_off(
+            page, "gke-europe-west4", "gke-prod-default-pool-8f3a21bc-01"
+        )
 
 
 @pytest.mark.soak
-async def test_no_table_is_cut_off_with_a_hundred_clusters(hundred_clusters_ui):
+async def test_no_page_cuts_off_a_table_in_a_federation_of_a_hundred_clusters(hundred_clusters_ui):
     async with shown(hundred_clusters_ui) as page:
-        await check_every_view(page, "prod-us-east-1-00", "prod-us-east-1-00-node-01")
+        await assert_no_page_is_cut_off(page, "prod-us-east-1-00", "prod-us-east-1-00-node-01")
 
 
 @pytest.mark.soak
-async def test_the_check_finds_a_table_that_is_cut_off(gpu_ui):
+async def test_find_cut_off_content_reports_a_table_that_is_wider_than_the_screen(gpu_ui):
     async with shown(f"{gpu_ui}/#view=pods", viewport=SCREEN_SIZES[-1]) as page:
         await page.get_by_role("table").wait_for()
         await page.locator(".table-frame").evaluate(

@@ -1,4 +1,4 @@
-"""The pod details give the answer of `mcs why`, followed by its evidence."""
+"""The web UI's pod details show the answer of `mcs why`, and the verdicts and events behind it."""
 
 import asyncio
 
@@ -26,7 +26,7 @@ def find_details(page):
     return page.get_by_role("complementary", name="Pod details")
 
 
-async def test_a_pending_job_is_explained_from_its_row_and_from_the_search(gpu_ui):
+async def test_the_details_of_a_pending_pod_open_from_the_table_and_from_the_search(gpu_ui):
     answer = "It needs 8 nvidia.com/gpu on one node, but the free capacity is fragmented"
     async with shown(f"{gpu_ui}/#view=pods") as page:
         details = find_details(page)
@@ -40,7 +40,8 @@ async def test_a_pending_job_is_explained_from_its_row_and_from_the_search(gpu_u
         await expect(advice).to_contain_text("Request at most 5 nvidia.com/gpu")
         verdicts = details.get_by_role("region", name="Verdicts").locator("summary")
         await expect(verdicts.first).to_contain_text("gpu-a100 Full")
-        # The obstacle of a cluster without GPUs is not its memory.
+        # For a cluster without GPUs, the verdict must name the missing GPUs, although the cluster's
+        # nodes also have too little memory.
         without_gpus = verdicts.filter(has_text="eks-us-east-1")
         await expect(without_gpus).to_contain_text("Too small no node has any nvidia.com/gpu")
 
@@ -50,7 +51,9 @@ async def test_a_pending_job_is_explained_from_its_row_and_from_the_search(gpu_u
         await expect(details.locator(".answer")).to_contain_text(answer)
 
 
-async def test_a_long_list_of_verdicts_starts_with_the_promising_clusters(hundred_clusters_ui):
+async def test_a_long_list_of_verdicts_first_shows_only_clusters_that_are_large_enough(
+    hundred_clusters_ui,
+):
     link = f"{hundred_clusters_ui}/#view=pods&group=none&status=Pending&search=batch-infer"
     async with shown(link) as page:
         await page.get_by_role("link", name="batch-infer-").first.click()
@@ -79,7 +82,7 @@ async def test_pod_details_show_the_events_behind_a_verdict_and_a_copyable_kubec
         assert copied == "kubectl logs -n default pod-u1"
 
 
-async def test_a_selected_pod_can_be_followed_over_time_by_keyboard(address):
+async def test_the_keyboard_steps_through_the_events_of_the_selected_pod(address):
     async with shown(f"{address}/#at=2023-11-14T22:13:30Z&pod=c1/default/pod-u1") as page:
         details = find_details(page)
         status = details.locator(".pod-heading .badge")
@@ -100,7 +103,7 @@ async def test_a_selected_pod_can_be_followed_over_time_by_keyboard(address):
         await expect(details).to_have_count(0)
 
 
-async def test_a_pod_that_does_not_exist_yet_links_to_its_creation(gpu_ui):
+async def test_the_details_of_a_pod_that_is_created_later_link_to_its_creation_time(gpu_ui):
     link = f"{gpu_ui}/#at=2023-11-14T22:20:00Z&pod=onprem-fra/ml-research/train-llm-2zhps"
     async with shown(link) as page:
         details = find_details(page)
@@ -111,7 +114,7 @@ async def test_a_pod_that_does_not_exist_yet_links_to_its_creation(gpu_ui):
         await expect(details.locator(".pod-heading .badge")).to_have_text("Pending")
 
 
-async def test_untrusted_text_becomes_neither_markup_nor_part_of_a_command(tmp_path):
+async def test_untrusted_text_is_not_rendered_as_html_or_put_into_a_kubectl_command(tmp_path):
     world = World()
     world.join("c1", node("n1"))
     unsafe_pods = [

@@ -43,14 +43,15 @@ async def test_sorting_and_paging_cover_all_pods(gpu_ui):
             await page.get_by_role("button", name="Next page").click(force=True)
         assert len(set(names)) == 133
 
-        # A new order starts on the first page, and an ascending age starts with the newest pod.
+        # Sorting by another column returns to the first page. The first click on Age shows the
+        # oldest pod first, and the second click shows the newest pod first.
         for age in "40 min", "60 s":
             await page.get_by_role("button", name="Age", exact=True).click()
             await expect(rows.first.locator("[data-label=Age]")).to_have_text(age)
 
 
 @pytest.mark.soak
-async def test_a_workload_expands_to_its_pods(gpu_ui):
+async def test_clicking_a_workload_shows_its_pods(gpu_ui):
     async with shown(f"{gpu_ui}/#view=pods") as page:
         pods = find_row(page, "Pods", "notebook-")
         await page.get_by_role("button", name="notebook StatefulSet · 14 pods").click()
@@ -60,7 +61,8 @@ async def test_a_workload_expands_to_its_pods(gpu_ui):
         await expect(pods).to_have_count(14)
         await expect(find_row(page, "Pods", "")).to_have_count(14)
 
-        # A search that finds few pods shows their nodes without a click.
+        # If a search finds only a few pods, their workload expands automatically, so that their
+        # nodes are visible without a click.
         await open_link(page, "view=pods&search=notebook-6")
         await expect(pods.locator("[data-label=Placement]")).to_have_text(
             ["gpu-a100 a100-02", "gpu-a100 a100-03"]
@@ -68,7 +70,7 @@ async def test_a_workload_expands_to_its_pods(gpu_ui):
 
 
 @pytest.mark.soak
-async def test_each_kind_of_accelerator_is_named(hundred_clusters_ui):
+async def test_the_requests_of_a_pod_name_the_type_of_its_accelerator(hundred_clusters_ui):
     async with shown(f"{hundred_clusters_ui}/#view=pods&group=none") as page:
         for workload, requests in [
             ("render", "2 AMD GPUs"),
@@ -80,7 +82,7 @@ async def test_each_kind_of_accelerator_is_named(hundred_clusters_ui):
 
 
 @pytest.mark.soak
-async def test_a_link_with_invalid_parameters_says_what_is_wrong(gpu_ui):
+async def test_a_link_with_invalid_parameters_shows_an_error_that_names_the_problem(gpu_ui):
     async with shown(gpu_ui) as page:
         for link, message in [
             ("view=pods&sort=color", "cannot sort pods by 'color'"),

@@ -16,7 +16,7 @@ async def search_for(page, text):
     await page.keyboard.press("Enter")
 
 
-async def test_where_does_my_pod_run(gpu_ui):
+async def test_searching_for_a_pod_shows_its_cluster_and_node(gpu_ui):
     running = PodFilter(search="batch-infer", statuses=(PodStatus.RUNNING,))
     pod = list_pods(build_gpu_world().state, running)[0]
     async with shown(gpu_ui) as page:
@@ -38,7 +38,7 @@ async def test_where_does_my_pod_run(gpu_ui):
         ]
 
 
-async def test_why_is_this_job_pending(gpu_ui):
+async def test_the_overview_and_the_search_show_why_a_job_is_pending(gpu_ui):
     reason = "No node has enough free nvidia.com/gpu in gpu-a100"
     async with shown(gpu_ui) as page:
         await expect(page.get_by_role("region", name="Pending pods")).to_contain_text(reason)
@@ -53,7 +53,7 @@ async def test_why_is_this_job_pending(gpu_ui):
         ]
 
 
-async def test_how_many_gpus_are_free_and_where(gpu_ui):
+async def test_the_overview_shows_the_free_gpus_of_each_cluster_and_node(gpu_ui):
     async with shown(gpu_ui) as page:
         total = page.get_by_role("region", name="Totals").get_by_role("button", pressed=True)
         await expect(total).to_contain_text("NVIDIA GPU free 38 of 80")
@@ -72,7 +72,7 @@ async def test_how_many_gpus_are_free_and_where(gpu_ui):
         await expect(clusters.first).to_contain_text("onprem-fra 332 of 512 free")
 
 
-async def test_what_ran_on_this_node_ten_minutes_ago(tmp_path):
+async def test_the_page_of_a_node_can_show_the_pods_that_ran_ten_minutes_ago(tmp_path):
     federation = Federation()
     federation.join("gpu-l4", "l4", 1, 24, 96, {"nvidia.com/gpu": 4})
     federation.submit("gpu-l4", INFERENCE._replace(minutes=8), name="earlier")
@@ -94,7 +94,7 @@ async def test_what_ran_on_this_node_ten_minutes_ago(tmp_path):
             await expect(page.get_by_role("banner")).to_contain_text("Past")
 
 
-async def test_which_team_used_the_most_gpu_hours_in_a_period(tmp_path):
+async def test_the_usage_page_sorts_namespaces_by_their_gpu_hours_in_the_chosen_period(tmp_path):
     # One team uses 2 GPUs from 22:13:20, and another team uses 3 GPUs from 22:33:20.
     federation = Federation()
     federation.join("gpu-a100", "a100", 1, 96, 1024, {"nvidia.com/gpu": 8})

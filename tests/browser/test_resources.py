@@ -1,4 +1,4 @@
-"""The web UI opens with the scarcest resource."""
+"""When the web UI opens, it selects the scarcest resource, such as GPUs, for the Overview."""
 
 import json
 
@@ -11,14 +11,14 @@ pytestmark = pytest.mark.browser
 
 
 def encode_update(snapshot, fraction_read):
-    """Encode a snapshot as an event of the stream `api/live`."""
+    """Encode a summary of the federation as a server-sent event of the route `api/live`."""
     names = [cluster["name"] for cluster in snapshot["clusters"]]
     picture = {**snapshot, "names": names}
     update = {"picture": picture, "read": fraction_read, "live": False, "missing": "", "reader": ""}
     return f"event: now\ndata: {json.dumps(update)}\n\n"
 
 
-async def test_a_page_that_opens_while_the_log_is_read_ends_up_with_the_scarcest_resource(gpu_ui):
+async def test_the_overview_selects_the_scarcest_resource_once_the_log_is_fully_read(gpu_ui):
     async with shown(gpu_ui) as page:
         final = await (await page.request.get(f"{gpu_ui}/api/moment")).json()
         early = {**final, "resources": final["resources"][::-1]}

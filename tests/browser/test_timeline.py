@@ -1,4 +1,4 @@
-"""The timeline shows the pods over time, and selects the time that every view shows."""
+"""The timeline charts the number of pods over time, and selects the time for every page."""
 
 import asyncio
 from datetime import UTC, datetime
@@ -105,7 +105,7 @@ async def test_the_timeline_can_be_navigated_by_mouse_and_keyboard(address):
         await expect(header).to_contain_text("Past 2023-11-14 22:16:00")
 
 
-async def test_a_typed_time_applies_to_every_view(gpu_ui):
+async def test_a_time_typed_into_the_timeline_applies_to_every_page(gpu_ui):
     async with shown(gpu_ui, timezone_id="UTC") as page:
 
         async def open_view(name):
@@ -115,7 +115,7 @@ async def test_a_typed_time_applies_to_every_view(gpu_ui):
         main = page.get_by_role("main")
         await expect(main).to_contain_text("train-llm")
 
-        # At this time, the Job does not exist yet, and no cluster is lost.
+        # At 22:20, the Job train-llm does not exist yet, and no cluster is lost.
         await type_time(page, "22:20")
 
         await expect(page.get_by_role("banner")).to_contain_text("Past 2023-11-14 22:20:00 UTC")
@@ -161,7 +161,7 @@ async def test_a_time_that_is_invalid_or_outside_the_log_is_rejected_with_the_re
         await expect(field).to_have_value("2023-11-14 22:30:00")
         await expect(message).to_be_empty()
 
-        # The error about a time in a link lasts only until the user goes on.
+        # If a link contains an invalid time, the error disappears when the user opens another page.
         await open_link(page, "at=2h")
         await expect(header).to_contain_text("is before the log begins")
         await page.get_by_role("navigation", name="Main").get_by_role("link", name="Usage").click()
@@ -238,7 +238,7 @@ async def test_navigation_and_links_preserve_the_cluster_filter_and_visible_rang
         assert await read_range(other) == [start_ms, end_ms, description]
 
 
-async def test_navigation_respects_the_namespace_filter(address):
+async def test_stepping_to_the_next_decision_keeps_the_namespace_filter(address):
     async with shown(f"{address}/#at=2023-11-14T22:15:50Z&namespace=c1%2Fdefault") as page:
         await page.get_by_role("button", name="Next decision about this namespace").click()
 
@@ -261,13 +261,14 @@ async def test_playback_uses_the_speed_that_the_user_enters(address):
         )
         await page.get_by_role("button", name="Pause").click()
 
-        # A step lasts 250 ms. At the default speed, it would advance the time by 2 seconds.
+        # Playback takes a step every 250 ms, so at the speed 0.5 each step advances the time by 125
+        # ms. At the default speed, a single step would advance the time by 2 seconds.
         played_ms = int(await slider.input_value()) - start_ms
         assert played_ms % 125 == 0
         assert 0 < played_ms < 2000
 
 
-async def test_an_empty_log_has_no_timeline_and_no_periods(tmp_path):
+async def test_the_web_ui_offers_no_time_fields_if_the_event_log_is_empty(tmp_path):
     expected_texts = {
         "view=usage": "No usage yet",
         "view=planning&tool=what-if": "Nothing to simulate yet",

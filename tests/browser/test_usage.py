@@ -1,4 +1,4 @@
-"""The Usage view shows who used which resources, with the same figures as `mcs usage`."""
+"""The Usage page shows who used which resources, with the same figures as `mcs usage`."""
 
 import asyncio
 import subprocess
@@ -42,7 +42,9 @@ async def type_period(page, **times):
             await field.press("Enter")
 
 
-async def test_which_team_used_the_most_gpu_hours_in_a_given_period(gpu_ui, gpu_log, tmp_path):
+async def test_the_usage_table_and_its_csv_download_equal_the_output_of_mcs_usage(
+    gpu_ui, gpu_log, tmp_path
+):
     period = ["--since", "2023-11-14 22:35", "--until", "2023-11-14 22:50"]
     async with shown(gpu_ui, timezone_id="UTC") as page:
         await page.get_by_role("navigation", name="Main").get_by_role("link", name="Usage").click()
@@ -64,7 +66,7 @@ async def test_which_team_used_the_most_gpu_hours_in_a_given_period(gpu_ui, gpu_
         csv = (tmp_path / "usage.csv").read_text()
         assert csv == run_usage(gpu_log, *period, "--by=namespace", "--output=csv")
 
-        # In the first minutes, the other team used more.
+        # In the first minutes of the log, ml-research used more GPU hours than ml-prod.
         await type_period(page, From="22:14", To="22:18")
         await expect(totals.first).to_contain_text("Most: ml-research")
         await page.go_back()
@@ -72,7 +74,7 @@ async def test_which_team_used_the_most_gpu_hours_in_a_given_period(gpu_ui, gpu_
         await expect(find_row(page, HOURS, "ml-research")).to_contain_text("3.50")
 
 
-async def test_gpu_hours_come_first_even_if_another_resource_is_selected(gpu_ui):
+async def test_usage_is_sorted_by_gpu_hours_even_if_the_link_selects_another_resource(gpu_ui):
     async with shown(f"{gpu_ui}/#view=usage&resource=cpu") as page:
         assert [row[0] for row in await read_table(page, HOURS)][:2] == ["ml-prod", "ml-research"]
         requests = await read_table(page, "Requests at the selected time")
@@ -83,7 +85,7 @@ async def test_gpu_hours_come_first_even_if_another_resource_is_selected(gpu_ui)
         await expect(find_row(page, HOURS, "").first).to_contain_text("analytics")
 
 
-async def test_a_period_without_data_is_explained(gpu_ui):
+async def test_an_invalid_period_or_a_period_outside_the_log_shows_an_error(gpu_ui):
     async with shown(f"{gpu_ui}/#view=usage", timezone_id="UTC") as page:
         problem = page.get_by_role("main").get_by_role("alert")
         await expect(page.get_by_role("main")).to_contain_text(

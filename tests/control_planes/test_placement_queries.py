@@ -41,7 +41,7 @@ QUERIES = f"/apis/{DOMAIN}/v1/placementqueries"
 WEBHOOKS = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations/mcs-elected-pods"
 RBAC = "rbac.authorization.k8s.io"
 HIDDEN_WORDS = ("payroll", "salaries")
-"""The namespace of another team, and the name of its pods."""
+"""The names of another team's namespace and pod, which must not appear in answers about `ml`."""
 
 
 class Result(NamedTuple):
@@ -92,8 +92,9 @@ def build_job(name, **pod_fields):
     }
 
 
-# A NATS server on the default address would be preferred to the kubeconfig. This version of the
-# plugin therefore uses port 0 as the default, on which no server can listen.
+# If a NATS server happened to run on the default address of the test machine, the plugin would use
+# that server instead of the kubeconfig. This wrapper script therefore changes the default to port
+# 0, on which no server can listen.
 PLUGIN_WITHOUT_DEFAULT_SERVER = f"""#!{sys.executable}
 from mcs.__main__ import main
 from mcs.app import log_source
@@ -194,7 +195,7 @@ async def test_users_see_the_pods_that_they_may_list(federation, user, namespace
     assert names == {"train", "large"} | (set() if namespace else {"salaries"})
 
 
-async def test_the_commands_work_with_only_a_kubeconfig(federation):
+async def test_get_pods_why_and_ask_work_with_only_a_kubeconfig(federation):
     manifest = json.dumps(pod("new", namespace="ml", cluster="c2", cpu="2"))
 
     pods, why, ask, forbidden = await asyncio.gather(
@@ -239,7 +240,7 @@ async def test_the_installed_plugin_accepts_the_flags_of_kubectl(federation):
 
 
 @pytest.mark.soak
-async def test_a_developer_follows_a_pending_job_and_looks_at_it_after_its_deletion(federation):
+async def test_a_pending_job_can_be_watched_and_can_be_queried_after_its_deletion(federation):
     source = federation.planes["c1"]
     watch = await start_plugin(federation, "get", "pods", "--watch")
 
@@ -273,7 +274,7 @@ async def test_a_developer_follows_a_pending_job_and_looks_at_it_after_its_delet
     assert not [word for word in HIDDEN_WORDS if word in why.output + why_then.output]
 
 
-async def test_complete_answers_do_not_name_another_namespace_or_its_pods(federation):
+async def test_no_field_of_an_answer_names_another_namespace_or_its_pods(federation):
     async with connect(federation.planes["c1"].kubeconfig_for_user("viewer")) as client:
         answers = [
             await client.pods(PodFilter(namespace="ml")),
@@ -297,7 +298,7 @@ async def test_an_administrator_can_query_as_another_user(federation):
             await list_names(client, "")
 
 
-async def test_answers_start_at_the_creation_of_the_namespace(federation):
+async def test_a_query_for_a_time_before_the_namespace_was_created_is_refused(federation):
     source = federation.planes["c1"]
     earlier = (await source.api.get("/api/v1/namespaces/ml/pods/train"))["metadata"]
     await source.apply([{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "new"}}])
@@ -309,7 +310,7 @@ async def test_answers_start_at_the_creation_of_the_namespace(federation):
             await list_names(client, "new", at=earlier["creationTimestamp"])
 
 
-async def test_the_agent_answers_no_request_that_lacks_the_secret_for_queries(federation):
+async def test_the_query_webhook_returns_404_unless_the_url_has_its_secret_path(federation):
     configuration = await federation.planes["c1"].api.get(WEBHOOKS)
     for_pods, *_, for_queries = (each["clientConfig"] for each in configuration["webhooks"])
     tls = ssl.create_default_context(cadata=base64.b64decode(for_queries["caBundle"]).decode())
@@ -326,7 +327,7 @@ async def test_the_agent_answers_no_request_that_lacks_the_secret_for_queries(fe
     assert statuses == [404, 404, 200]
 
 
-async def test_a_target_refers_users_to_the_source_and_another_domain_is_discovered(federation):
+async def test_queries_fail_in_a_target_only_cluster_and_discover_a_custom_api_group(federation):
     target = federation.planes["c2"]
     for kubeconfig in (target.kubeconfig, target.kubeconfig_for_user("viewer")):
         async with connect(kubeconfig) as client:
@@ -337,7 +338,8 @@ async def test_a_target_refers_users_to_the_source_and_another_domain_is_discove
 
     async def reaches_the_resource():
         async with connect(target.kubeconfig) as client:
-            # No webhook serves this domain, so a query that arrives gets no status.
+            # No webhook handles the custom API group. The error about the missing agent therefore
+            # proves that the client found the group and created the query.
             with pytest.raises(Unavailable, match="no mcs agent responded"):
                 await list_names(client, "ml")
         return True
@@ -356,7 +358,9 @@ async def test_a_target_refers_users_to_the_source_and_another_domain_is_discove
         ("stranger", "ml"),
     ],
 )
-async def test_the_api_server_refuses_all_other_queries_alike(federation, user, namespace):
+async def test_the_api_server_refuses_every_unauthorized_query_with_the_same_error(
+    federation, user, namespace
+):
     api = federation.planes["c1"].api_for_user(user)
 
     with pytest.raises(ApiError, match=NOT_AUTHORIZED_MESSAGE) as raised:
@@ -364,7 +368,7 @@ async def test_the_api_server_refuses_all_other_queries_alike(federation, user, 
     assert raised.value.status == 403
 
 
-async def test_the_expressions_of_the_policy_match_the_schema(federation):
+async def test_the_cel_expressions_of_the_admission_policy_pass_type_checking(federation):
     path = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies/mcs-queries"
 
     policy = await federation.planes["c1"].api.wait(path, lambda it: "typeChecking" in it["status"])
@@ -396,7 +400,9 @@ async def check_that_the_cluster_works(federation, namespace):
         ("agent", "no mcs agent responded"),
     ],
 )
-async def test_an_outage_affects_only_queries(federation, component, message):
+async def test_an_outage_of_mcs_fails_queries_but_leaves_the_cluster_working(
+    federation, component, message
+):
     source = federation.planes["c1"]
     processes = federation.extra | {"nats": federation.nats, "agent": federation.agents["c1"]}
 

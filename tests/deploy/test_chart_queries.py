@@ -1,4 +1,4 @@
-"""With cert-manager, the command from the manual enables the queries of users permanently."""
+"""With cert-manager, the documented command enables `kubectl mcs`, and upgrades do not undo it."""
 
 import asyncio
 import os
@@ -25,7 +25,9 @@ async def run_documented_command(plane):
     assert await shell.wait() == 0
 
 
-async def test_the_secret_path_for_queries_survives_upgrades(tmp_path):
+async def test_the_secret_path_of_the_query_webhook_survives_helm_upgrade_and_kubectl_apply(
+    tmp_path,
+):
     values = "--set=agent.cluster=c1,agent.foreignCertificate=true"
     chart = ("mcs", str(CHART), "--namespace=mcs-system", values)
     manifest = tmp_path / "mcs.yaml"

@@ -27,8 +27,9 @@ from mcs.runtime.control.queries import (
     forward_query,
 )
 
-# An open query holds a connection and a few megabytes in the process that also admits pods. Further
-# queries are refused at once instead of waiting, and commands retry them.
+# Each query in progress uses a connection and a few megabytes in the agent, which must also keep
+# admitting pods. The agent refuses queries beyond this limit instead of queueing them, and `kubectl
+# mcs` retries a refused query.
 MAX_OPEN_QUERIES: Final = 12
 # This limit is per namespace and not per user, because a team can create many ServiceAccounts.
 MAX_OPEN_QUERIES_PER_NAMESPACE: Final = 4
@@ -50,7 +51,8 @@ class QueryAdmissionHandler:
         self._name = name
         self._cluster = cluster
         self._clock = clock
-        # This list has one entry for each open query, which is the namespace of that query.
+        # This list holds the namespace of each query in progress, so a namespace can appear several
+        # times.
         self._open: list[str] = []
 
     async def review(self, body: bytes) -> tuple[int, bytes]:
@@ -62,7 +64,8 @@ class QueryAdmissionHandler:
                 {"message": f"not an AdmissionReview: {error}"}
             )
         try:
-            # The API server validates an object only after the mutating webhooks have seen it.
+            # The API server checks the CRD's schema only after it has called the mutating webhooks,
+            # so the spec can still be invalid here.
             spec = msgspec.convert((request.object or {}).get("spec"), PlacementQuerySpec)
         except msgspec.ValidationError as error:
             response = build_error_response(BadSettings, f"invalid PlacementQuery: {error}")
@@ -102,8 +105,9 @@ class QueryAdmissionHandler:
                 "or ask your administrator to run `mcs check`",
             )
         namespace = spec.pod_namespace
-        # The name becomes part of a URL that the agent requests with its own permissions, and RBAC
-        # accepts any text here from a user who may list pods in the whole cluster.
+        # Validate the namespace name, because the agent puts the name into a URL that it requests
+        # with its own permissions. RBAC does not validate the name: for a user who may list pods in
+        # the whole cluster, RBAC authorizes any text as the namespace.
         if namespace and not is_namespace_name(namespace):
             return build_error_response(
                 BadName,
@@ -131,8 +135,8 @@ class QueryAdmissionHandler:
     async def _read_creation_time_ns(self, name: str) -> int:
         """Return when a namespace was created, or the current time if it does not exist.
 
-        An earlier namespace with the same name may have belonged to another team, so answers must
-        not reach back before this time.
+        A deleted namespace with the same name may have belonged to another team, so an answer must
+        not include anything from before the returned time.
         """
         try:
             created = (await self._cluster.get(NAMESPACES, name)).metadata.creation_timestamp

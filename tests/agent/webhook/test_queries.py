@@ -1,4 +1,4 @@
-"""The webhook that answers PlacementQueries, with a stand-in for the query server."""
+"""The webhook that answers PlacementQueries, tested with a fake query server."""
 
 import asyncio
 import base64
@@ -19,7 +19,7 @@ from mcs.testing.api_server.cluster import MemoryCluster
 
 
 class Agent:
-    """A handler together with its clock, its cluster and the queries that it forwarded."""
+    """The webhook handler under test, with a fake clock, cluster and connection to NATS."""
 
     def __init__(self):
         self.now_s = 1_800_000_000
@@ -49,7 +49,7 @@ class Agent:
         return operation["value"]
 
     async def open_queries(self, namespaces):
-        """Start queries that stay open, and return their tasks."""
+        """Start one query for each namespace, withhold the answers, and return the tasks."""
         self.may_answer.clear()
         tasks = [asyncio.create_task(self.query(each)) for each in namespaces]
         for _ in tasks:
@@ -72,7 +72,7 @@ async def test_a_query_is_limited_to_the_namespace_that_the_api_server_authorize
     assert request.body == b"x"
 
 
-async def test_a_query_does_not_reach_back_before_the_creation_of_its_namespace():
+async def test_a_forwarded_query_carries_the_creation_time_of_its_namespace():
     agent = Agent()
     await agent.cluster.create(NAMESPACES, {"metadata": {"name": "ml"}})
     agent.now_s += 100
@@ -102,8 +102,8 @@ async def test_an_invalid_query_is_not_forwarded(spec):
 
 
 @pytest.mark.parametrize("name", ["ml/secrets/token", "../nodes/n1", "ml?watch=1", "ML", "n" * 64])
-async def test_an_invalid_namespace_never_becomes_part_of_a_request_of_the_agent(name):
-    """RBAC allows any text as the namespace to a user who may list pods in the whole cluster."""
+async def test_the_agent_sends_no_request_for_an_invalid_namespace_name(name):
+    """For a user who may list pods in the whole cluster, RBAC authorizes any namespace name."""
     agent, requests = Agent(), []
 
     async def record(request):
@@ -129,7 +129,7 @@ async def test_a_query_fails_if_its_namespace_cannot_be_read_or_nats_is_not_conn
     assert agent.forwarded.empty()
 
 
-async def test_one_namespace_cannot_occupy_the_agent():
+async def test_a_namespace_at_its_query_limit_does_not_block_other_namespaces():
     agent = Agent()
     tasks = await agent.open_queries(["ml"] * MAX_OPEN_QUERIES_PER_NAMESPACE)
 
@@ -140,7 +140,7 @@ async def test_one_namespace_cannot_occupy_the_agent():
     assert await asyncio.gather(*tasks) == [ANSWERED] * len(tasks)
 
 
-async def test_queries_beyond_the_limit_are_refused_until_an_open_query_is_abandoned():
+async def test_queries_beyond_the_limit_are_refused_until_a_running_query_is_cancelled():
     agent = Agent()
     first, *others = await agent.open_queries(f"team-{n}" for n in range(MAX_OPEN_QUERIES))
 

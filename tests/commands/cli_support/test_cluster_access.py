@@ -70,7 +70,7 @@ def test_without_a_kubeconfig_the_log_is_used(home):
 
 
 @pytest.mark.parametrize("flag", ["--nats", "--nats-dir", "--nats-creds", "--log", "--demo-dir"])
-def test_any_option_or_variable_for_the_log_selects_the_log(flag):
+def test_a_nats_or_log_option_makes_a_command_read_the_log_instead_of_the_kubeconfig(flag):
     variable = {"MCS_" + flag[2:].upper().replace("-", "_"): "x"}
 
     assert run(flag, "x") == run(**variable) == "log"
@@ -100,10 +100,13 @@ def test_a_group_cannot_be_impersonated_without_a_user():
 
 
 @pytest.mark.parametrize(("tested", "arguments"), [(why, ["train"]), (ask, ["-f", "-"])])
-def test_the_option_for_the_source_is_refused_but_its_variable_is_ignored(tested, arguments):
+def test_with_a_kubeconfig_the_cluster_option_is_refused_and_its_variable_is_ignored(
+    tested, arguments
+):
     def invoke(*more, **environment):
         return CliRunner().invoke(tested, [*arguments, *more], json.dumps(job()), environment)
 
     assert "--cluster needs the whole event log" in invoke("--cluster", "c1").output
-    # The command goes on to connect, and finds that the context names no cluster.
+    # MCS_CLUSTER causes no usage error. The command fails only later, when it tries to connect,
+    # because the context in this test's kubeconfig names no cluster.
     assert isinstance(invoke(MCS_CLUSTER="c1").exception, BadSettings)
