@@ -1,9 +1,12 @@
 """The web UI's Overview and Clusters pages show correct figures, and link to nodes and pods."""
 
+import json
+
+import aiohttp
 import pytest
 from playwright.async_api import expect
 
-from tests.browser.logs import CI_RUNNER, Federation
+from tests.browser.logs import CI_RUNNER, GPU, Federation
 from tests.browser.pages import exported, find_row, open_link, read_cells, served, shown
 
 pytestmark = pytest.mark.browser
@@ -54,6 +57,50 @@ async def test_free_memory_is_not_rounded_up_to_the_total_if_some_memory_is_used
         # the free memory must not be shown as 2 TiB.
         cells = await read_cells(find_row(page, "Clusters", "prod-ap-southeast-2-26"))
         assert "1.99 of 2 TiB" in cells
+
+
+async def read_first_update(address):
+    """Return the update that a browser receives first, after the server has read the log."""
+    async with aiohttp.ClientSession(read_bufsize=2**20) as client:
+        async with client.get(f"{address}/api/live") as response:
+            async for line in response.content:
+                if line.startswith(b"data:") and json.loads(line[5:])["read"] == 1:
+                    break
+        # The first update of a connection is complete, but later updates contain only changes.
+        async with client.get(f"{address}/api/live") as response:
+            async for line in response.content:
+                if line.startswith(b"data:"):
+                    return json.loads(line[5:])
+    raise AssertionError("the server sent no update")
+
+
+async def test_the_scarcest_resource_is_chosen_from_the_whole_log_and_all_clusters(gpu_ui):
+    update = await read_first_update(gpu_ui)
+    resources = {summary["name"]: summary for summary in update["picture"]["resources"]}
+
+    def format_update(names, fraction_read=1):
+        picture = {**update["picture"], "resources": [resources[name] for name in names]}
+        data = json.dumps({**update, "picture": picture, "read": fraction_read})
+        return f"event: now\ndata: {data}\n\n"
+
+    async def send_updates(route):
+        # The last update makes the page show that all earlier updates have arrived.
+        stream = "".join(updates) + f"retry: 600000\nevent: now\ndata: {last}\n\n"
+        await route.fulfill(body=stream, content_type="text/event-stream")
+
+    last = json.dumps({**update, "picture": {"statuses": {"Running": 7777}}})
+    gpu_first, cpu_first = [GPU, "cpu", "memory"], ["cpu", GPU, "memory"]
+    async with shown(gpu_ui) as page:
+        await page.route("**/api/live", send_updates)
+        totals = page.get_by_role("region", name="Totals")
+        for case, updates in {  # noqa: B007
+            "the log is being read": [format_update(cpu_first, 0.1), format_update(gpu_first)],
+            "a GPU cluster joins": [format_update(["cpu", "memory"]), format_update(gpu_first)],
+            "the load changes": [format_update(gpu_first), format_update(cpu_first)],
+        }.items():
+            await page.reload()
+            await expect(totals).to_contain_text("7,777")
+            assert "GPU" in await totals.get_by_role("button", pressed=True).inner_text(), case
 
 
 async def test_recent_events_show_when_pods_became_pending_and_when_their_number_peaked(tmp_path):

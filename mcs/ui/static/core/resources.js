@@ -10,20 +10,25 @@ export function listResources(snapshot) {
   return sortResources(snapshot.resources.map((summary) => summary.name));
 }
 
-// The scarcest resource when the user opened the page. It is remembered, because the meters would
-// otherwise switch between resources during live updates and playback.
-let defaultResource = null;
+// The scarcest resource is remembered, because the meters would otherwise switch between resources
+// during live updates and playback. `choices` lists the resources from which it was chosen.
+let remembered = { choices: null, name: "cpu" };
+
+function getScarcestResource(snapshot) {
+  // The server sorts the resources by scarcity.
+  const names = snapshot.resources.filter(({ allocatable }) => allocatable).map(({ name }) => name);
+  const name = names[0] ?? "cpu";
+  // While the server reads the log, the snapshot may still show the first events.
+  if (live.fractionRead < 1) return name;
+  const choices = sortResources(names).join();
+  if (remembered.choices !== choices) remembered = { choices, name };
+  return remembered.name;
+}
 
 // Return the resource that the user has selected, or else the scarcest resource.
 export function getSelectedResource(snapshot) {
-  const summaries = snapshot.resources;
-  const exists = (name) => summaries.some((summary) => summary.name === name);
-  if (exists(route.resource)) return route.resource;
-  if (exists(defaultResource)) return defaultResource;
-  const scarcest = summaries.find((summary) => summary.allocatable)?.name ?? null;
-  // While the server is still reading the log, the snapshot may show a much earlier state.
-  if (live.fractionRead === 1) defaultResource = scarcest;
-  return scarcest ?? "cpu";
+  const exists = listResources(snapshot).includes(route.resource);
+  return exists ? route.resource : getScarcestResource(snapshot);
 }
 
 // Return the names of the resources that a cluster or a node has.
