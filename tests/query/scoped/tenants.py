@@ -92,13 +92,14 @@ def _fail_to_scale_up(world, chance):
     """Make the node pool back off, with an error message that names a pod of another tenant."""
     add_pod(world, "c2", f"{MARKER}-c2", f"{MARKER}-c2-huge", requests={GPU: 8})
     _run_cycles(world, chance, 1)
-    # A pool backs off only when the pod that waits for it moves to another cluster.
+    # A node pool backs off only when the pod that waits for it moves to another cluster, so add a
+    # node to c1 on which the pod fits.
     world.capacity("c1", node("large", cpu=8000, more={GPU: 8}))
     _run_cycles(world, chance, world.state.policy.stuck_after_s + 1, 1, 1, 1)
 
 
 def _run_cycles(world, chance, *waits_s):
-    """Run a cycle before each of the waits."""
+    """For each duration in `waits_s`, run a scheduling cycle and then advance the clock."""
     for wait_s in waits_s:
         for event in world.cycle():
             _report_outcome(world, event, chance)
@@ -118,7 +119,7 @@ def _join_tenancy_target(world):
 
 
 def _report_outcome(world, event, chance):
-    """Report what the target's agent would, with error messages that name the pod."""
+    """Simulate the target agent's response to a decision. Its error messages name the pod."""
     if not isinstance(event, PodPlaced | PlacementWithdrawn):
         return
     identity = {"placement": event.placement, "namespace": event.namespace, "name": event.name}

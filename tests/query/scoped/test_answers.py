@@ -1,4 +1,4 @@
-"""A scoped answer reveals nothing about other namespaces, or about other source clusters."""
+"""Tests that the query server reveals nothing about other namespaces or other source clusters."""
 
 from collections import Counter
 
@@ -34,7 +34,11 @@ MANIFEST = [
     job(1, "urgent", spec={"priorityClassName": "urgent"}, gpu=4),
 ]
 SITUATIONS = ["is reserved for", "would preempt", "pool a100: ", "limit for", "for cluster c2"]
-"""Parts of an unrestricted answer which show that a history has reached a risky situation."""
+"""Phrases that mark situations in which an answer could leak data about another tenant.
+
+The test checks that each phrase occurs in some unrestricted answer, which proves that the random
+histories cover these situations.
+"""
 
 
 def pod_named(name):
@@ -64,9 +68,10 @@ async def send_all_queries(client, state):
     [((0, 3), False), pytest.param(range(12), True, marks=pytest.mark.soak)],
     ids=["few", "many"],
 )
-async def test_no_reply_contains_a_text_of_another_tenant(monkeypatch, seeds, with_forecasts):
+async def test_no_reply_mentions_anything_of_another_tenant(monkeypatch, seeds, with_forecasts):
     if not with_forecasts:
-        # Forecasts take most of the time, and consist only of numbers.
+        # Turn off forecasts, which take most of the time. They consist only of numbers, so they
+        # cannot leak a name.
         monkeypatch.setattr("mcs.planning.forecast.MAX_PLACEMENTS_FOR_QUICK_FORECAST", -1)
     reached = Counter()
     for seed in seeds:
@@ -106,7 +111,7 @@ async def list_names(client, **fields):
     return [row.name for row in (await client.pods(PodFilter(**fields))).pods]
 
 
-async def test_a_filter_cannot_widen_the_scope(world):
+async def test_a_pod_filter_cannot_select_pods_of_another_namespace_or_source(world):
     client = RecordingClient(world)
 
     assert await list_names(client) == ["web"]
