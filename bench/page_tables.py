@@ -118,6 +118,8 @@ TABLES: Final = {
         PageRow("A search, p99", "page", f"{_POD_TABLE}, search in Chromium: p99"),
         PageRow("The next page, median", "page", f"{_POD_TABLE}, next page in Chromium: p50"),
         PageRow("The next page, p99", "page", f"{_POD_TABLE}, next page in Chromium: p99"),
-        PageRow("Any page in any order, without a browser, p99", "page", f"{_POD_TABLE}, page: p99"),
+        PageRow(
+            "Any page in any order, without a browser, p99", "page", f"{_POD_TABLE}, page: p99"
+        ),
     ),
 }

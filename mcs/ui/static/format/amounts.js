@@ -28,8 +28,9 @@ export function formatNumber(value) {
 }
 
 function formatRoundedDown(value) {
-  const factor = (value < 10 && 100) || (value < 100 && 10) || 1;
-  return formatNumber(Math.floor(value * factor) / factor);
+  const factor = (value < 0.1 && 1000) || (value < 10 && 100) || (value < 100 && 10) || 1;
+  // The small addition keeps a value such as 0.29, which is stored as 0.28999..., from becoming 0.28.
+  return formatNumber(Math.floor(value * factor + 1e-9) / factor);
 }
 
 // Format a count with its noun, such as "1 pod" or "1,200 pods".
@@ -77,7 +78,9 @@ export function formatShareParts(name, part, whole) {
   const partText = hasSameUnit ? formatNumber(part / unit.size) : formatAmount(name, part);
   // Rounding must not show a node as empty when it is not, as in "2 of 2 TiB free".
   const looksEqual = hasSameUnit && part < whole && partText === formatNumber(whole / unit.size);
-  return [looksEqual ? formatRoundedDown(part / unit.size) : partText, formatAmount(name, whole)];
+  // CPU is always rounded down, so that the page shows the same figures as `mcs get`.
+  const roundsDown = looksEqual || (name === "cpu" && part < whole);
+  return [roundsDown ? formatRoundedDown(part / unit.size) : partText, formatAmount(name, whole)];
 }
 
 // Format a part of a total: "3 of 80", "12 of 60 GiB" or "512 GiB of 2 TiB".
