@@ -187,7 +187,7 @@ def test_mcs_log_shows_all_namespaces_unless_a_namespace_is_selected(read):
 
 
 @pytest.mark.live
-def test_release_finds_the_source_cluster_of_a_pod(run, served):
+def test_mcs_release_finds_the_source_cluster_of_a_pod(run, served):
     for words in (["pod-u1"], ["pod/pod-u1", "-n", "default"], ["pod-u1", "--cluster", "c1"]):
         assert "the pod in cluster c1" in run("release", *words, "--nats", served)[1]
     assert run("release", "pod-u1", "--cluster", "c2", "--nats", served)[0] == 5

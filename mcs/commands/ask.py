@@ -9,7 +9,7 @@ import click
 from mcs.commands.cli_support.cluster_access import (
     kubeconfig_options,
     pop_cluster_access,
-    refuse_log_only_options,
+    refuse_options_that_need_the_log,
     run_cluster_query,
 )
 from mcs.commands.cli_support.name_completion import source_option
@@ -154,7 +154,7 @@ def ask(
         report = _simulate_on_log(source, documents, namespace, cluster, **arguments)
     else:
         # The variable MCS_CLUSTER may be set for other commands, so it is ignored here.
-        refuse_log_only_options({"--cluster": is_on_command_line("cluster")})
+        refuse_options_that_need_the_log({"--cluster": is_on_command_line("cluster")})
         documents = read_manifest_files(files, recursive=recursive)
         namespace = namespace or access.namespace
         report = run_cluster_query(

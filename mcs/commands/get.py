@@ -10,7 +10,7 @@ from mcs.commands.cli_support import get_arguments, name_completion
 from mcs.commands.cli_support.cluster_access import (
     kubeconfig_options,
     pop_cluster_access,
-    refuse_log_only_options,
+    refuse_options_that_need_the_log,
 )
 from mcs.commands.cli_support.namespaces import namespace_options, resolve_namespace
 from mcs.commands.cli_support.options import (
@@ -132,7 +132,7 @@ def get(
                 f"`mcs get {kind}s` needs NATS credentials instead of a kubeconfig: leave out "
                 "--context, --kubeconfig and --as, and select the credentials with --nats-dir"
             )
-        refuse_log_only_options({"--source": request.source})
+        refuse_options_that_need_the_log({"--source": request.source})
         print_pods_through_cluster(access, request, printer, watch=watch)
 
 

@@ -15,7 +15,7 @@ from mcs.commands.cli_support.install_options import (
     nats_dir_option,
     relay_option,
 )
-from mcs.commands.cli_support.label_and_pool_options import pop_entry_edits
+from mcs.commands.cli_support.label_and_pool_options import pop_label_and_pool_edits
 from mcs.commands.cli_support.nats_members import resolve_credentials_folder
 from mcs.commands.cli_support.option_types import NAMESPACE
 from mcs.commands.cli_support.options import format_help_epilog, option_with_env_var
@@ -146,7 +146,7 @@ def install(
         ui=ui,
         target_only=target_only,
         policy=pop_policy_values(settings),
-        edits=pop_entry_edits(settings),
+        edits=pop_label_and_pool_edits(settings),
         reservable_percent=reservable_percent,
     )
     folder = resolve_credentials_folder(nats_dir)

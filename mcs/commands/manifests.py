@@ -8,7 +8,7 @@ import click
 import msgspec
 
 from mcs.commands.cli_support.install_options import image_option, relay_option, replicas_option
-from mcs.commands.cli_support.label_and_pool_options import pop_entry_edits
+from mcs.commands.cli_support.label_and_pool_options import pop_label_and_pool_edits
 from mcs.commands.cli_support.option_types import DOMAIN, NAMESPACE, NETWORK, SECRET
 from mcs.commands.cli_support.options import (
     combine_options,
@@ -287,10 +287,10 @@ def _pop_agent_variables(options: dict[str, Any]) -> dict[str, str]:
     Raises:
         BadSettings: A value is invalid, is for another cluster, or is a removal.
     """
-    from mcs.deployment.settings_variables import ENTRY_NOUNS, apply_entry_edits
+    from mcs.deployment.settings_variables import ENTRY_NOUNS, apply_label_and_pool_edits
     from mcs.errors import BadSettings
 
-    edits = pop_entry_edits(options)
+    edits = pop_label_and_pool_edits(options)
     for edit in edits:
         entry = f"the {ENTRY_NOUNS[edit.variable]} {edit.key}"
         if edit.cluster not in {"", options["cluster"]}:
@@ -303,7 +303,7 @@ def _pop_agent_variables(options: dict[str, Any]) -> dict[str, str]:
                 f"cannot remove {entry}, because `mcs manifests` does not read the cluster: pass "
                 "only the values that the cluster should keep, and apply the manifests again"
             )
-    return apply_entry_edits({}, edits)
+    return apply_label_and_pool_edits({}, edits)
 
 
 def _to_deployment_settings(options: dict[str, Any], process: str) -> Any:

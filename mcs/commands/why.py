@@ -10,7 +10,7 @@ from mcs.commands.cli_support import name_completion
 from mcs.commands.cli_support.cluster_access import (
     kubeconfig_options,
     pop_cluster_access,
-    refuse_log_only_options,
+    refuse_options_that_need_the_log,
     run_cluster_query,
 )
 from mcs.commands.cli_support.name_completion import source_option
@@ -91,7 +91,9 @@ def why(
     result: list[PodExplanation] | WhyAnswer
     if access is not None:
         # The variable MCS_CLUSTER may be set for other commands, so it is ignored here.
-        refuse_log_only_options({"--cluster": is_on_command_line("cluster"), "--compare": compare})
+        refuse_options_that_need_the_log(
+            {"--cluster": is_on_command_line("cluster"), "--compare": compare}
+        )
         result = run_cluster_query(access, lambda client: explain_through_cluster(client, name, at))
     else:
         result = run_query(

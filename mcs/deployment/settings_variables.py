@@ -30,7 +30,7 @@ PolicyValues = Mapping[str, str | int]
 """Policy settings, as a mapping from the name of a field of `Policy` to its value."""
 
 
-class EntryEdit(NamedTuple):
+class LabelOrPoolEdit(NamedTuple):
     """A request to set or remove one cluster label or node pool.
 
     Attributes:
@@ -46,7 +46,7 @@ class EntryEdit(NamedTuple):
     value: str | None
 
 
-def parse_entries(text: str) -> dict[str, str]:
+def parse_labels_or_pools(text: str) -> dict[str, str]:
     """Parse the value of MCS_LABEL or MCS_POOL, such as `a=1 b=2`, into a dictionary.
 
     The entries are not validated. If someone has set an invalid entry with `kubectl set env`, `mcs
@@ -56,7 +56,9 @@ def parse_entries(text: str) -> dict[str, str]:
     return {key: value for key, _, value in parts}
 
 
-def apply_entry_edits(variables: Mapping[str, str], edits: Iterable[EntryEdit]) -> dict[str, str]:
+def apply_label_and_pool_edits(
+    variables: Mapping[str, str], edits: Iterable[LabelOrPoolEdit]
+) -> dict[str, str]:
     """Apply the edits to MCS_LABEL and MCS_POOL, and return only the variables that change.
 
     Args:
@@ -66,7 +68,9 @@ def apply_entry_edits(variables: Mapping[str, str], edits: Iterable[EntryEdit]) 
     """
     edited: dict[str, dict[str, str]] = {}
     for edit in sorted(edits, key=lambda each: bool(each.cluster)):
-        entries = edited.setdefault(edit.variable, parse_entries(variables.get(edit.variable, "")))
+        entries = edited.setdefault(
+            edit.variable, parse_labels_or_pools(variables.get(edit.variable, ""))
+        )
         if edit.value is None:
             entries.pop(edit.key, None)
         else:
@@ -74,7 +78,7 @@ def apply_entry_edits(variables: Mapping[str, str], edits: Iterable[EntryEdit]) 
     return {
         variable: " ".join(f"{key}={value}" for key, value in entries.items())
         for variable, entries in edited.items()
-        if entries != parse_entries(variables.get(variable, ""))
+        if entries != parse_labels_or_pools(variables.get(variable, ""))
     }
 
 

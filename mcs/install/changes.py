@@ -13,7 +13,7 @@ from mcs.deployment.settings_variables import (
     POLICY_VARIABLES,
     RESERVABLE_PERCENT_VARIABLE,
     format_option_name,
-    parse_entries,
+    parse_labels_or_pools,
 )
 from mcs.events.decisions import DEFAULT_POLICY
 from mcs.install.kept_settings import get_main_container, read_literal_variables
@@ -88,7 +88,7 @@ def _list_settings(name: str, deployment: ReplicatedWorkload | None) -> dict[str
     settings = {
         f"{noun} {key}": value
         for variable, noun in ENTRY_NOUNS.items()
-        for key, value in parse_entries(variables.get(variable, "")).items()
+        for key, value in parse_labels_or_pools(variables.get(variable, "")).items()
     }
     if percent := variables.get(RESERVABLE_PERCENT_VARIABLE):
         settings[format_option_name(RESERVABLE_PERCENT_VARIABLE)] = percent

@@ -8,7 +8,7 @@ from mcs.decisions.policies.prefer import Prefer
 from mcs.decisions.policies.registry import parse_scoring_policy
 from mcs.decisions.policies.weighted import WeightedSumPolicy
 from mcs.deployment.permissions import AGENT_APP
-from mcs.deployment.settings_variables import ENTRY_NOUNS, EntryEdit, parse_entries
+from mcs.deployment.settings_variables import ENTRY_NOUNS, LabelOrPoolEdit, parse_labels_or_pools
 from mcs.errors import BadSettings
 from mcs.install.kept_settings import read_literal_variables
 from mcs.install.ownership import describe_object_owner
@@ -17,8 +17,8 @@ from mcs.install.sites import InstallationSite
 
 
 def resolve_edited_clusters(
-    edits: Sequence[EntryEdit], sites: Sequence[InstallationSite]
-) -> list[EntryEdit]:
+    edits: Sequence[LabelOrPoolEdit], sites: Sequence[InstallationSite]
+) -> list[LabelOrPoolEdit]:
     """Return the label and pool edits, with each kubeconfig context replaced by its cluster's name.
 
     Raises:
@@ -65,9 +65,9 @@ def list_option_warnings(
             )
 
 
-def _has_entry(site: InstallationSite, edit: EntryEdit) -> bool:
+def _has_entry(site: InstallationSite, edit: LabelOrPoolEdit) -> bool:
     variables = read_literal_variables(site.deployments.get(AGENT_APP))
-    return edit.key in parse_entries(variables.get(edit.variable, ""))
+    return edit.key in parse_labels_or_pools(variables.get(edit.variable, ""))
 
 
 def _list_preferred_clusters(score: str) -> list[str]:

@@ -17,9 +17,9 @@ from mcs.deployment.nats_server import get_default_secret_name
 from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.settings_variables import (
     RESERVABLE_PERCENT_VARIABLE,
-    EntryEdit,
+    LabelOrPoolEdit,
     PolicyValues,
-    apply_entry_edits,
+    apply_label_and_pool_edits,
     format_policy_variables,
 )
 from mcs.deployment.shared_namespaces import build_open_namespace, build_shared_namespace_objects
@@ -68,7 +68,7 @@ class InstallOptions(msgspec.Struct, frozen=True, kw_only=True):
     ui: bool = False
     target_only: bool = False
     policy: PolicyValues = {}
-    edits: Sequence[EntryEdit] = ()
+    edits: Sequence[LabelOrPoolEdit] = ()
     reservable_percent: int | None = None
 
 
@@ -149,7 +149,7 @@ def _configure_deployment(site: InstallationSite, manifest: Json, options: Insta
         for edit in edits:
             check_variable_is_editable(site, AGENT_APP, edit.variable)
         installed = read_literal_variables(site.deployments.get(AGENT_APP))
-        variables = apply_entry_edits(installed, edits)
+        variables = apply_label_and_pool_edits(installed, edits)
         if options.reservable_percent is not None:
             variables[RESERVABLE_PERCENT_VARIABLE] = str(options.reservable_percent)
         change_variables(site, manifest, variables)

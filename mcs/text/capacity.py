@@ -14,7 +14,7 @@ _HOUR_S: Final = 60 * _MINUTE_S
 _DAY_S: Final = 24 * _HOUR_S
 _YEAR_S: Final = 365 * _DAY_S
 _UNIT_S: Final = {"s": 1, "m": _MINUTE_S, "h": _HOUR_S, "d": _DAY_S, "y": _YEAR_S}
-# Each item is an upper limit, and the units in which kubectl prints an age below that limit
+# Each pair holds an upper limit and the units in which kubectl prints an age below that limit
 # (`HumanDuration` in k8s.io/apimachinery/pkg/util/duration).
 _AGE_UNITS: Final = (
     (2 * _MINUTE_S, "s"),

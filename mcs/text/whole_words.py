@@ -29,8 +29,8 @@ def keep_words_whole(
     """
     if isinstance(renderable, Table):
         return _fit_table(console, renderable, options)
-    # Leave a group unchanged. Its members are rendered one by one, so a long word needs to widen
-    # only the member that contains it.
+    # Leave a rich `Group` unchanged. Its members are rendered one by one, so a long word needs to
+    # widen only the member that contains it.
     if isinstance(renderable, Group):
         return renderable, options
     size = _measure(console, renderable)

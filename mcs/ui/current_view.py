@@ -1,4 +1,4 @@
-"""Builds the federation summary and the table of pods that the web UI shows for the present.
+"""Builds the federation summary and the table of pods that the web UI shows in live mode.
 
 With 100,000 pods, building the summary and the table takes seconds, and the state changes all the
 time. For a large state, a forked child process therefore does the work, while the web server keeps
@@ -99,7 +99,11 @@ class CurrentViewBuilder:
             data = await self._fork.start(lambda: pickle.dumps(build(), pickle.HIGHEST_PROTOCOL))
             view, table = pickle.loads(data)  # noqa: S301 (from this process's own child)
         except (Unavailable, OSError) as error:
-            _logger.warning("cannot build the view in a child process, so requests wait: %s", error)
+            _logger.warning(
+                "cannot build the table of pods in a child process, so the web UI responds more "
+                "slowly: %s. Check the memory limit of this process",
+                error,
+            )
             position, (view, table) = state.position, build()
         self._built = _BuiltTable(table, state, position)
         assert isinstance(view, WebUiFederationView)

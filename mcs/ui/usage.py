@@ -15,7 +15,7 @@ from mcs.query.usage_output import encode_usage_csv
 
 
 class UsageHandlers:
-    """The handlers for the web UI's usage requests.
+    """The HTTP handlers for the web UI's Usage view, which reports resource hours.
 
     In every request, `by` lists the fields of `UsageKey` to group by, separated by commas. The
     default is all fields. Every handler raises `BadSettings` if `by` names an unknown field.

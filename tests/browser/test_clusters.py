@@ -74,7 +74,9 @@ async def read_first_update(address):
     raise AssertionError("the server sent no update")
 
 
-async def test_the_scarcest_resource_is_chosen_from_the_whole_log_and_all_clusters(gpu_ui):
+async def test_the_page_selects_the_scarcest_resource_after_the_log_is_read_or_a_cluster_joins(
+    gpu_ui,
+):
     update = await read_first_update(gpu_ui)
     resources = {summary["name"]: summary for summary in update["picture"]["resources"]}
 

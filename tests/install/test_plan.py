@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 import mcs
-from mcs.commands.cli_support.label_and_pool_options import pop_entry_edits
+from mcs.commands.cli_support.label_and_pool_options import pop_label_and_pool_edits
 from mcs.errors import BadSettings
 from mcs.install.changes import compare_settings
 from mcs.install.option_checks import list_option_warnings, resolve_edited_clusters
@@ -18,7 +18,7 @@ AGENT, SCHEDULER = "mcs-agent", "mcs-scheduler"
 
 
 def build_options(site, labels=(), pools=(), **options):
-    edits = pop_entry_edits({"labels": labels, "pools": pools})
+    edits = pop_label_and_pool_edits({"labels": labels, "pools": pools})
     sites = [site, InstallationSite("c2", "c2", None)]
     return InstallOptions(clusters=(), edits=resolve_edited_clusters(edits, sites), **options)
 

@@ -45,4 +45,4 @@ async def test_the_server_builds_the_table_itself_if_the_child_process_fails(wor
     builder = CurrentViewBuilder(DyingFork(), asyncio.Event())
 
     assert len(await builder.get_pod_table(world.state)) == 2
-    assert "cannot build the view in a child process" in caplog.text
+    assert "cannot build the table of pods in a child process" in caplog.text

@@ -79,7 +79,7 @@ async def test_an_unknown_zone_is_rejected(zone):
         await resolve("12:00", tz=zone, offset="99999")
 
 
-async def test_an_invalid_time_or_position_is_rejected():
+async def test_an_invalid_time_or_log_position_is_rejected():
     with pytest.raises(BadSettings, match="a number without a unit is ambiguous"):
         await resolve("10")
     with pytest.raises(NoSuchMoment, match="the log has no decision 45"):

@@ -85,7 +85,7 @@ class ClusterAccess(NamedTuple):
 
 
 def pop_cluster_access(options: dict[str, Any], *, by_default: bool = True) -> ClusterAccess | None:
-    """Remove the `kubeconfig_options` from `options`, and return the cluster to query.
+    """Remove options such as `--context` from `options`, and return the cluster to query.
 
     Call this function before `pop_log_source`.
 
@@ -122,7 +122,7 @@ def pop_cluster_access(options: dict[str, Any], *, by_default: bool = True) -> C
     return access if has_cluster and not is_log_available(LogSource()) else None
 
 
-def refuse_log_only_options(values: Mapping[str, object]) -> None:
+def refuse_options_that_need_the_log(values: Mapping[str, object]) -> None:
     """Reject the options that cannot work with only a kubeconfig, because they need the event log.
 
     `values` maps the name of each such option, such as `--source`, to the value that the user gave.

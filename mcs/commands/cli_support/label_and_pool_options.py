@@ -13,10 +13,10 @@ from mcs.commands.cli_support.option_types import LABEL
 from mcs.errors import BadSettings
 
 if TYPE_CHECKING:
-    from mcs.deployment.settings_variables import EntryEdit
+    from mcs.deployment.settings_variables import LabelOrPoolEdit
 
 
-def pop_entry_edits(options: dict[str, Any]) -> list[EntryEdit]:
+def pop_label_and_pool_edits(options: dict[str, Any]) -> list[LabelOrPoolEdit]:
     """Remove the parameters `labels` and `pools` from `options`, and parse their values.
 
     Raises:
@@ -35,13 +35,13 @@ def pop_entry_edits(options: dict[str, Any]) -> list[EntryEdit]:
     return edits
 
 
-def _parse_label(text: str) -> EntryEdit:
-    from mcs.deployment.settings_variables import LABEL_VARIABLE, EntryEdit
+def _parse_label(text: str) -> LabelOrPoolEdit:
+    from mcs.deployment.settings_variables import LABEL_VARIABLE, LabelOrPoolEdit
     from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
 
     cluster, entry = _split_cluster(text)
     if key := _find_removed_key(entry):
-        return EntryEdit(LABEL_VARIABLE, cluster, key, None)
+        return LabelOrPoolEdit(LABEL_VARIABLE, cluster, key, None)
     if not LABEL.matches(entry):
         raise BadSettings(
             f"--label {text!r} is not {LABEL.expected}. Keys and values follow the rules of "
@@ -53,16 +53,16 @@ def _parse_label(text: str) -> EntryEdit:
             f"--label cannot set {key}, because mcs sets this label to the name of the cluster: "
             "choose another key"
         )
-    return EntryEdit(LABEL_VARIABLE, cluster, key, value)
+    return LabelOrPoolEdit(LABEL_VARIABLE, cluster, key, value)
 
 
-def _parse_pool(text: str) -> EntryEdit:
-    from mcs.deployment.settings_variables import POOL_VARIABLE, EntryEdit
+def _parse_pool(text: str) -> LabelOrPoolEdit:
+    from mcs.deployment.settings_variables import POOL_VARIABLE, LabelOrPoolEdit
     from mcs.kubernetes.nodes.node_pools import parse_node_pool_option
 
     cluster, entry = _split_cluster(text)
     if name := _find_removed_key(entry):
-        return EntryEdit(POOL_VARIABLE, cluster, name, None)
+        return LabelOrPoolEdit(POOL_VARIABLE, cluster, name, None)
     # The variable MCS_POOL separates pools with whitespace, so the description of one pool must not
     # contain whitespace. Remove the spaces around commas, and reject any other space.
     entry = ",".join(part.strip() for part in entry.split(","))
@@ -72,7 +72,7 @@ def _parse_pool(text: str) -> EntryEdit:
             "give each pool its own --pool"
         )
     name = parse_node_pool_option(entry).name
-    return EntryEdit(POOL_VARIABLE, cluster, name, entry.partition("=")[2])
+    return LabelOrPoolEdit(POOL_VARIABLE, cluster, name, entry.partition("=")[2])
 
 
 def _split_cluster(text: str) -> tuple[str, str]:

@@ -50,7 +50,7 @@ def print_note(text: str) -> None:
 
 
 def print_log_records_as_warnings() -> None:
-    """Print logged warnings like other warnings, unless a command configures logging itself."""
+    """Print log records with the prefix `mcs: warning:`, unless a command configures logging."""
     logging.lastResort = _WarningHandler(logging.WARNING)
 
 

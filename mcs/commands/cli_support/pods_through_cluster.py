@@ -39,7 +39,7 @@ def print_pods_through_cluster(
     async def follow(client: ScopedQueryClient) -> None:
         while True:
             listing = await _fetch_listing(client, request, is_watch=True)
-            await session.publish(partial(printer.print_changes, listing))
+            await session.print_and_wait(partial(printer.print_changes, listing))
 
     run_cluster_query(access, lambda client: session.run(partial(follow, client)))
 

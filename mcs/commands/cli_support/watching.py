@@ -54,7 +54,7 @@ class WatchSession:
                 self._report_outage(str(error) or "NATS does not respond")
             await _sleep_while_output_is_read(_RETRY_S)
 
-    async def publish(self, print_update: Callable[[], None]) -> None:
+    async def print_and_wait(self, print_update: Callable[[], None]) -> None:
         """Print an update, and wait until the next update is due."""
         if self._is_interrupted:
             self._is_interrupted = False
@@ -115,7 +115,7 @@ def watch_log(
                     if moment.ends != StreamPositions.from_state(state):
                         await history.catch_up(state)
                 progress.close()
-                await session.publish(lambda: print_state(state, moment))  # noqa: B023 (runs now)
+                await session.print_and_wait(lambda: print_state(state, moment))  # noqa: B023 (runs now)
 
     with QueryProgressDisplay() as progress:
         asyncio.run(session.run(follow))

@@ -24,7 +24,7 @@ class NodeStatus(StrEnum):
 
 
 class NodeRow(msgspec.Struct, frozen=True, kw_only=True):
-    """One row in the list of nodes. The amounts cover CPU, memory and the node's accelerators.
+    """One row in the list of nodes, with the total, used and free CPU, memory and accelerators.
 
     Attributes:
         pool: The node pool.

@@ -20,7 +20,7 @@ Indexes = npt.NDArray[np.intp]
 _STATUS_RANKS: Final = {status: rank for rank, status in enumerate(PodStatus)}
 
 
-class CodedColumn(NamedTuple):
+class DictionaryEncodedColumn(NamedTuple):
     """One field of all pods, stored as a list of distinct values and an index for each pod.
 
     Attributes:
@@ -37,7 +37,7 @@ class CodedColumn(NamedTuple):
 
 
 class PodColumns:
-    """An unchangeable list of pods, with a `CodedColumn` for each field of `PodRow`.
+    """An unchangeable list of pods, with a `DictionaryEncodedColumn` for each field of `PodRow`.
 
     Attributes:
         fields: The columns, by field name.
@@ -78,15 +78,17 @@ class PodColumns:
         return [(values[code], count) for code, count in zip(present, counts.tolist(), strict=True)]
 
 
-def _encode_column(field: str, values: list[Any]) -> CodedColumn:
+def _encode_column(field: str, values: list[Any]) -> DictionaryEncodedColumn:
     if field == "requests":
         # Encoding hashes and sorts the values, which is impossible for dictionaries. Convert each
         # dictionary to a tuple of its items, and convert it back afterwards.
         distinct, codes = _encode_column("", [tuple(each.items()) for each in values])
-        return CodedColumn(list(map(dict, distinct)), codes)
+        return DictionaryEncodedColumn(list(map(dict, distinct)), codes)
     distinct = sorted(set(values), key=_STATUS_RANKS.__getitem__ if field == "status" else None)
     positions = {value: position for position, value in enumerate(distinct)}
-    return CodedColumn(distinct, np.array([positions[value] for value in values], np.int32))
+    return DictionaryEncodedColumn(
+        distinct, np.array([positions[value] for value in values], np.int32)
+    )
 
 
 def _number_in_order(keys: Sequence[object]) -> Indexes:

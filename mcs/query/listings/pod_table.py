@@ -79,7 +79,7 @@ class WorkloadRow(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PodPage(msgspec.Struct, frozen=True, kw_only=True):
-    """One page of the table of pods, which has either `pods` or `workloads`.
+    """One page of the table of pods. If pods are grouped, its rows are `workloads`, not `pods`.
 
     Attributes:
         time_ms: The Unix time that the table shows.

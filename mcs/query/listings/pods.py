@@ -79,8 +79,8 @@ class PodRow(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     reason: str
 
 
-class PodCondition(NamedTuple):
-    """A condition that a row meets if `accepts` returns true for at least one of the `fields`."""
+class RowPredicate(NamedTuple):
+    """One part of a filter. A row matches if `accepts` returns true for one of its `fields`."""
 
     fields: tuple[str, ...]
     accepts: Callable[[Any], bool]
@@ -108,20 +108,20 @@ class PodFilter(msgspec.Struct, frozen=True, kw_only=True):
     statuses: tuple[PodStatus, ...] = ()
     resource: str = ""
 
-    def list_conditions(self) -> list[PodCondition]:
+    def list_conditions(self) -> list[RowPredicate]:
         """Return the conditions that a row must meet."""
         conditions = [
-            PodCondition((field,), partial(eq, value))
+            RowPredicate((field,), partial(eq, value))
             for field in ("source", "namespace", "workload", "cluster", "node")
             if (value := getattr(self, field))
         ]
         if self.names:
-            conditions.append(PodCondition(("name",), frozenset(self.names).__contains__))
+            conditions.append(RowPredicate(("name",), frozenset(self.names).__contains__))
         if self.statuses:
-            conditions.append(PodCondition(("status",), frozenset(self.statuses).__contains__))
+            conditions.append(RowPredicate(("status",), frozenset(self.statuses).__contains__))
         if self.resource:
             conditions.append(
-                PodCondition(("requests",), lambda amounts: bool(amounts.get(self.resource)))
+                RowPredicate(("requests",), lambda amounts: bool(amounts.get(self.resource)))
             )
         return conditions + [_match_word(word) for word in split_search(self.search)]
 
@@ -134,8 +134,8 @@ def split_search(search: str) -> list[str]:
     return list(dict.fromkeys(search.lower().replace("/", " ").split()))
 
 
-def _match_word(word: str) -> PodCondition:
-    return PodCondition(_SEARCHED_FIELDS, lambda value: word in value.lower())
+def _match_word(word: str) -> RowPredicate:
+    return RowPredicate(_SEARCHED_FIELDS, lambda value: word in value.lower())
 
 
 BY_NAME: Final = attrgetter("namespace", "name", "source", "created")

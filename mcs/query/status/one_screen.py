@@ -81,7 +81,7 @@ def format_status_summary(
 
 
 class _StatusSections:
-    """The sections of the short status, each of which can show more or fewer entries."""
+    """The sections of `mcs status`, which can each be shortened to fit the screen."""
 
     def __init__(self, status: FederationStatus, heading: StyledText, width: int) -> None:
         self._status = status

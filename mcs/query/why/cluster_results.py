@@ -23,7 +23,7 @@ _ELSEWHERE: Final = frozenset({Exclusion.PINNED_ELSEWHERE, Exclusion.GROUP_ELSEW
 _RANKS: Final = {result: rank for rank, result in enumerate(ClusterResult)}
 
 
-class ClassifiedCluster(NamedTuple):
+class ClassifiedVerdict(NamedTuple):
     """A cluster's verdict on a pod, together with its category, such as Full or TooSmall.
 
     Attributes:
@@ -53,13 +53,13 @@ class ClassifiedCluster(NamedTuple):
 
 def classify_clusters(
     state: State, proxy: Proxy, rows: Sequence[ClusterVerdict]
-) -> list[ClassifiedCluster]:
+) -> list[ClassifiedVerdict]:
     """Classify each cluster's verdict on a waiting pod, in the order of `sort_clusters`."""
     verdicts = correct_older_verdicts(state, proxy, {row.cluster: row.verdict for row in rows})
     return sort_clusters([_classify(state, proxy, row, verdicts[row.cluster]) for row in rows])
 
 
-def sort_clusters(clusters: Sequence[ClassifiedCluster]) -> list[ClassifiedCluster]:
+def sort_clusters(clusters: Sequence[ClassifiedVerdict]) -> list[ClassifiedVerdict]:
     """Sort clusters so that the cluster that is closest to running the pod comes first.
 
     The clusters are sorted by category (Fits, Reserved, Full and so on), then by the scheduler's
@@ -87,22 +87,22 @@ def _compute_lacking_share(node: SuitableNode) -> float:
 
 def _classify(
     state: State, proxy: Proxy, row: ClusterVerdict, verdict: Verdict
-) -> ClassifiedCluster:
+) -> ClassifiedVerdict:
     text = to_plain_text(row.words)
     match verdict:
         case Fits():
-            return ClassifiedCluster(row, ClusterResult.FITS, text)
+            return ClassifiedVerdict(row, ClusterResult.FITS, text)
         case Excluded(reason=reason):
             is_lasting = is_lasting_exclusion(verdict) and reason not in _CORDONS
             result = ClusterResult.EXCLUDED if is_lasting else ClusterResult.UNAVAILABLE
-            return ClassifiedCluster(row, result, text)
+            return ClassifiedVerdict(row, result, text)
         case Insufficient(source_limit=True):
-            return ClassifiedCluster(row, ClusterResult.OVER_LIMIT, text)
+            return ClassifiedVerdict(row, ClusterResult.OVER_LIMIT, text)
         case Insufficient(exceeds_nodes=True):
             if _would_fit_if_nodes_were_healthy(state, proxy, row.cluster):
                 text = "the nodes that are large enough are cordoned or not ready"
-                return ClassifiedCluster(row, ClusterResult.UNAVAILABLE, text)
-            return ClassifiedCluster(row, ClusterResult.TOO_SMALL, text)
+                return ClassifiedVerdict(row, ClusterResult.UNAVAILABLE, text)
+            return ClassifiedVerdict(row, ClusterResult.TOO_SMALL, text)
         case _:
             nodes = list_suitable_nodes(state, proxy, row.cluster)
             reserved = {(each.cluster, each.name) for event in row.blocking for each in event.nodes}
@@ -111,8 +111,8 @@ def _classify(
             if isinstance(verdict, Insufficient) and any(
                 not node.lacking and (node.cluster, node.name) in reserved for node in nodes
             ):
-                return ClassifiedCluster(row, ClusterResult.RESERVED, text, nodes)
-            return ClassifiedCluster(row, ClusterResult.FULL, text, nodes)
+                return ClassifiedVerdict(row, ClusterResult.RESERVED, text, nodes)
+            return ClassifiedVerdict(row, ClusterResult.FULL, text, nodes)
 
 
 def _would_fit_if_nodes_were_healthy(state: State, proxy: Proxy, cluster: str) -> bool:

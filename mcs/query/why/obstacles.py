@@ -28,11 +28,11 @@ from mcs.projections.state import State
 from mcs.quantities import PODS
 from mcs.query.status.stuck_pods import get_unreachable_reason
 from mcs.query.why.answer import ClusterAnswer, ClusterResult
-from mcs.query.why.cluster_results import ClassifiedCluster, classify_clusters, sort_clusters
+from mcs.query.why.cluster_results import ClassifiedVerdict, classify_clusters, sort_clusters
 from mcs.query.why.shortage import (
     describe_shortage,
+    get_resource_sort_key,
     is_passed_by_smaller_pods,
-    rank_resource,
     suggest_smaller_request,
 )
 from mcs.text.amounts import format_amount, format_duration
@@ -127,7 +127,7 @@ class PendingPodDiagnosis:
             return obstacle._replace(advice=(*obstacle.advice, unpin))
         return obstacle
 
-    def _refine(self, cluster: ClassifiedCluster) -> ClassifiedCluster:
+    def _refine(self, cluster: ClassifiedVerdict) -> ClassifiedVerdict:
         """Reclassify a cluster as Excluded or TooSmall if it could not run the pod even when empty.
 
         Reporting a lack of free capacity for such a cluster would wrongly suggest that waiting
@@ -140,7 +140,7 @@ class PendingPodDiagnosis:
             not isinstance(permanent.verdict, GroupTooLarge) and self._list_large_nodes(cluster)
         )
         result = ClusterResult.EXCLUDED if is_excluded else ClusterResult.TOO_SMALL
-        return ClassifiedCluster(cluster.row, result, to_plain_text(permanent.words))
+        return ClassifiedVerdict(cluster.row, result, to_plain_text(permanent.words))
 
     def _check_pod_and_source(self) -> Obstacle | None:
         proxy = self._proxy
@@ -271,7 +271,7 @@ class PendingPodDiagnosis:
         )
         return [*inventory.nodes.get(cluster, {}).values(), *new_nodes]
 
-    def _list_large_nodes(self, cluster: ClassifiedCluster) -> list[NodeState]:
+    def _list_large_nodes(self, cluster: ClassifiedVerdict) -> list[NodeState]:
         """Return the nodes that are large enough for the pod, ignoring taints and selectors."""
         requests = resolve_runtime_class(self._state, self._proxy, cluster.name).requests
         nodes = self._list_nodes(cluster.name)
@@ -301,7 +301,7 @@ def _explain_oversized_request(proxy: Proxy, nodes: Sequence[NodeState]) -> Obst
             f"{never}: no node {place} is large enough for all its requests together.",
             ("Lower the pod's requests, or ask an administrator to add larger nodes.",),
         )
-    resource = min(exceeded, key=lambda name: (largest[name] > 0, rank_resource(name)))
+    resource = min(exceeded, key=lambda name: (largest[name] > 0, get_resource_sort_key(name)))
     need = f"{never}: it needs {format_amount(resource, proxy.requests[resource])} {resource}"
     if not largest[resource]:
         return Obstacle(

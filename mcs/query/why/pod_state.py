@@ -82,7 +82,7 @@ def describe_inferred_group(state: State, proxy: Proxy) -> tuple[TextPiece, ...]
 
 
 def _describe_unreachable_target(state: State, placement: Placement) -> tuple[TextPiece, ...]:
-    """Return the end of a sentence that says why a target is unreachable, if it is."""
+    """Return text that says why the target is unreachable, or nothing if it is reachable."""
     problem = get_unreachable_reason(state.membership.members.get(placement.target))
     return ("; ", bad(f"{placement.target} is unreachable: {problem}")) if problem else ()
 

@@ -57,7 +57,7 @@ def describe_shortage(nodes: Sequence[SuitableNode]) -> str:
     """Return a sentence that says which resource these nodes lack. `nodes` must not be empty."""
     if not all(node.lacking for node in nodes):
         return "The capacity that is free goes to pods that are ahead in the queue."
-    lacking = sorted({name for node in nodes for name in node.lacking}, key=rank_resource)
+    lacking = sorted({name for node in nodes for name in node.lacking}, key=get_resource_sort_key)
     resource = next((name for name in lacking if all(name in node.lacking for node in nodes)), "")
     if not resource:
         names = " and ".join("room for pods" if name == PODS else name for name in lacking)
@@ -82,7 +82,7 @@ def describe_shortage(nodes: Sequence[SuitableNode]) -> str:
     )
 
 
-def rank_resource(resource: str) -> tuple[bool, bool, str]:
+def get_resource_sort_key(resource: str) -> tuple[bool, bool, str]:
     """Return a sort key that puts accelerators first, because they are usually the scarcest."""
     return not is_accelerator(resource), resource == PODS, resource
 

@@ -65,7 +65,7 @@ def _count_statuses(rows: Iterable[PodRow]) -> dict[str, int]:
 
 
 def _group_by_reason(state: State, rows: Sequence[PodRow]) -> list[list[str]]:
-    """Group the UIDs of the pods that have a problem by its reason, most important group first."""
+    """Group the UIDs of pods that do not run for the same reason, most important group first."""
     groups = defaultdict[tuple[PodStatus, str, bytes], list[str]](list)
     for row in rows:
         if row.status is PodStatus.PENDING:
