@@ -1,6 +1,5 @@
 """All commands report errors in one format, suggest corrections, and explain how to set up mcs."""
 
-import logging
 import subprocess
 import sys
 from pathlib import Path
@@ -153,13 +152,19 @@ def test_error_messages_do_not_echo_control_characters_from_arguments(run):
     assert "\x07" not in run("log", "--tail", "1", "--", "a/b/\x07")[2] + run("verify", "\x07")[2]
 
 
-def test_a_logged_warning_is_printed_with_the_prefix_mcs_warning(run, capsys, monkeypatch):
-    run("--version")
-    monkeypatch.setattr(logging.root, "handlers", [])
+def test_a_logged_warning_is_printed_with_the_prefix_mcs_warning():
+    # This test needs its own process, because pytest and other tests add logging handlers.
+    program = (
+        "import atexit, logging; from mcs import cli; "
+        "atexit.register(logging.getLogger('mcs.example').warning, 'the export is incomplete'); "
+        "cli.main(['--version'])"
+    )
 
-    logging.getLogger("mcs.example").warning("the export is incomplete")
+    done = subprocess.run(
+        [sys.executable, "-c", program], capture_output=True, text=True, check=True
+    )
 
-    assert capsys.readouterr().err == "mcs: warning: the export is incomplete\n"
+    assert done.stderr == "mcs: warning: the export is incomplete\n"
 
 
 def test_the_kubectl_plugin_shows_its_own_name_in_hints_and_examples():

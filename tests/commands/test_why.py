@@ -1,7 +1,6 @@
 """`mcs why` on exported logs: the forms of names, the output formats and `--compare`."""
 
 import json
-import logging
 import re
 
 import pytest
@@ -182,9 +181,8 @@ def test_completion_offers_the_pods_and_workloads_of_the_namespace(
     names_log, monkeypatch, tmp_path, words, typed, names
 ):
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "kubeconfig"))
-    # Completion gives up after a short time, and turns off logging for the rest of its process.
+    # Completion gives up after a short time, which a busy machine could exceed.
     monkeypatch.setattr(name_completion, "TIMEOUT_S", 60)
-    monkeypatch.setattr(logging, "disable", lambda: None)
     completer = ShellComplete(cli.mcs_group, {}, "mcs", "_MCS_COMPLETE")
 
     found = completer.get_completions(["why", "--log", str(names_log), *words], typed)
