@@ -26,7 +26,7 @@ async def test_the_commands_ask_why_usage_replay_and_verify_work_for_a_remote_po
     await source.api.wait_gone(path(namespace, "p"))
 
     assert prediction["starts"] == {"c2": 1}
-    assert "on c2" in await federation.mcs("why", f"{namespace}/p")
+    assert "It ran in c2" in await federation.mcs("why", f"{namespace}/p")
 
     usage = await query("usage", "--by", "namespace,target")
     [row] = [each for each in usage["rows"] if each["namespace"] == namespace]

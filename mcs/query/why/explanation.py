@@ -21,6 +21,7 @@ from mcs.query.why.answer import PodAnswer
 from mcs.query.why.pod_answer import answer_for_deleted_pod, answer_for_pod
 from mcs.query.why.pod_state import describe_pod_state
 from mcs.query.why.reservations import ReservationExplanation, explain_reservations
+from mcs.text.amounts import format_clock_time
 from mcs.text.cluster_verdicts import (
     ClusterVerdict,
     explain_verdicts_in_queue_order,
@@ -145,10 +146,12 @@ def build_proxy_explanation(
         verdicts=explain_verdicts_in_queue_order(state, builder.uid),
     )
     answer = answer_for_pod(state, builder.uid, now.verdicts, forecast)
+    answer = answer or answer_for_deleted_pod(builder.uid, builder.pod, builder.lines)
+    details = (*_describe_preemption(builder), *answer.details)
     return ProxyExplanation(
         pod=builder.pod,
         uid=builder.uid,
-        answer=answer or answer_for_deleted_pod(builder.uid, builder.pod, builder.lines),
+        answer=msgspec.structs.replace(answer, details=details),
         lines=builder.lines,
         last_decision=None
         if builder.last_decision is None
@@ -160,6 +163,20 @@ def build_proxy_explanation(
         forecast=forecast,
         reservations=explain_reservations(state, builder.uid, now.verdicts),
     )
+
+
+def _describe_preemption(builder: ProxyExplanationBuilder) -> list[str]:
+    """Return a sentence that names the last pod that was placed to preempt this pod, if any.
+
+    The other pod can belong to any namespace, so only readers of the whole log get this sentence.
+    """
+    sentences = [
+        f"At {format_clock_time(line.time_ns)} UTC, mcs planned its preemption to make room for "
+        f"the higher-priority pod {line.event.namespace}/{line.event.name}."
+        for line in builder.lines
+        if isinstance(line.event, PodPlaced) and builder.uid in get_preempted_uids(line)
+    ]
+    return sentences[-1:]
 
 
 def _add_booking_sequences(

@@ -109,15 +109,25 @@ def _is_placement(decision: VerdictsAtLogPosition) -> bool:
 
 def _format_events(lines: Sequence[LogLine], *, wide: bool) -> list[RenderableType]:
     """Format the pod's events as a table whose last column wraps."""
-    shown = lines if wide else [_shorten_deferral(line) for line in lines[-_MAX_EVENTS:]]
+    shown = lines if wide else [_shorten_deferral(line) for line in _select_events(lines)]
     heading = "History (UTC):"
     if len(shown) < len(lines):
-        heading = f"History (UTC, last {len(shown)} of {len(lines)} events, use -o wide for all):"
+        heading = f"History (UTC, {len(shown)} of {len(lines)} events, use -o wide for all):"
     table = _create_grid(3 if wide else 1)
     for line in shown:
         time, position, clusters, words = map(format_line, format_log_columns(line))
         table.add_row(*((time, position, clusters, words) if wide else (time, words)))
     return [format_line(heading), table]
+
+
+def _select_events(lines: Sequence[LogLine]) -> list[LogLine]:
+    """Return the newest events, preceded by the last two placements before them.
+
+    A deletion causes many events. They must not hide the pod's own placement, or the placement of
+    the pod that preempted it.
+    """
+    earlier = [line for line in lines[:-_MAX_EVENTS] if isinstance(line.event, PodPlaced)]
+    return [*earlier[-2:], *lines[-_MAX_EVENTS:]]
 
 
 def _shorten_deferral(line: LogLine) -> LogLine:

@@ -200,3 +200,6 @@ def test_a_preemption_appears_in_the_explanations_of_both_pods():
     for uid in ("batch", "report"):
         lines = [to_plain_text(line.words) for line in explanation_of(world, uid).lines]
         assert said.replace("default/", "default/pod-") in lines
+    (sentence,) = explanation_of(world, "batch").answer.details
+    assert sentence.endswith("to make room for the higher-priority pod default/pod-report.")
+    assert explanation_of(world, "report").answer.details == ()
