@@ -88,7 +88,8 @@ async def test_helm_sets_changes_and_removes_the_policy_labels_and_pools():
         "--set 'agent.nodePools.a100={8xnvidia.com/gpu, 96cpu, max=8}'"
     )
     changes = (
-        "--reuse-values --set scheduler.policy.score=null,agent.clusterLabels.spot=null "
+        "--reset-then-reuse-values "
+        "--set scheduler.policy.score=null,agent.clusterLabels.spot=null "
         "--set agent.clusterLabels.country=de,agent.nodePools.a100=null "
         "--set 'agent.nodePools.t4={4cpu,max=2}'"
     )
