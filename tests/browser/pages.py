@@ -109,6 +109,13 @@ async def shown(address, **settings):
         assert errors == []
 
 
+async def open_tab(page, address):
+    """Load an address in a second tab of the same browser context, and return that tab."""
+    tab = await page.context.new_page()
+    await _load(tab, address, [])
+    return tab
+
+
 async def _load(page, address, errors):
     """Load the web UI, and load it again if Chromium aborted the attempt.
 

@@ -3,7 +3,7 @@
 import pytest
 from playwright.async_api import expect
 
-from tests.browser.pages import find_row, open_link, shown, wait_until_loaded
+from tests.browser.pages import find_row, open_link, open_tab, shown, wait_until_loaded
 
 pytestmark = pytest.mark.browser
 
@@ -92,7 +92,6 @@ async def test_a_copied_link_restores_the_filters_the_order_and_the_page(gpu_ui)
         await page.locator("[data-page='2'][aria-busy=false]").wait_for()
         rows = await find_row(page, "Pods", "").all_text_contents()
 
-        other = await page.context.new_page()
-        await other.goto(page.url)
+        other = await open_tab(page, page.url)
 
         await expect(find_row(other, "Pods", "")).to_have_text(rows)

@@ -13,6 +13,7 @@ from tests.browser.pages import (
     find_cut_off_content,
     find_row,
     open_page,
+    open_tab,
     read_cells,
     served,
     shown,
@@ -156,8 +157,7 @@ async def test_a_link_and_the_back_button_show_the_result_of_a_what_if_again(add
         await page.get_by_role("heading", name="Scenario: binpack").wait_for()
         await expect(policy).to_have_value("binpack")
 
-        other = await page.context.new_page()
-        await other.goto(link)
+        other = await open_tab(page, link)
         await other.get_by_role("heading", name="Scenario: binpack").wait_for()
         await expect(find_row(other, "Outcomes", "")).to_have_text(figures)
 

@@ -9,7 +9,7 @@ from playwright.async_api import expect
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.testing.nats_server import embedded_server
-from tests.browser.pages import exported, find_row, open_link, read_cells, served, shown
+from tests.browser.pages import exported, find_row, open_link, open_tab, read_cells, served, shown
 from tests.browser.test_usability import two_clusters
 from tests.log_builder import World, node
 
@@ -231,8 +231,7 @@ async def test_navigation_and_links_preserve_the_cluster_filter_and_visible_rang
         assert int(end_ms) - int(start_ms) == 60_000
         assert description.endswith("running in c1")
 
-        other = await page.context.new_page()
-        await other.goto(page.url)
+        other = await open_tab(page, page.url)
         await expect(other.get_by_role("heading", level=1)).to_have_text("c1")
         await expect(find_slider(other)).to_have_attribute("aria-valuetext", description)
         assert await read_range(other) == [start_ms, end_ms, description]

@@ -7,7 +7,16 @@ import pytest
 from playwright.async_api import expect
 
 from tests.browser.logs import AMD_GPU, GPU, MIG, build_gpu_world
-from tests.browser.pages import MCS, exported, find_row, open_link, read_cells, served, shown
+from tests.browser.pages import (
+    MCS,
+    exported,
+    find_row,
+    open_link,
+    open_tab,
+    read_cells,
+    served,
+    shown,
+)
 from tests.browser.test_usability import two_clusters
 from tests.log_builder import World, node, proxy
 
@@ -115,8 +124,7 @@ async def test_the_usage_of_each_user_and_cluster_is_summed_over_the_visible_ran
             expected = [["c1", "2.80", "0.00", "4.00"], ["c2", "2.80", "0.00", "4.00"]]
             assert await read_table(page, HOURS) == expected
 
-            other = await page.context.new_page()
-            await other.goto(page.url)
+            other = await open_tab(page, page.url)
             assert await read_table(other, HOURS) == expected
 
             await open_link(page, "held=over&cluster=c2")
