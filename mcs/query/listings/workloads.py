@@ -7,22 +7,12 @@ from typing import Final
 
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
+from mcs.query.pods.references import KIND_SHORT_NAMES
 
 # Kubernetes uses these characters for the random end of a generated name, and for the hash in the
 # name of a ReplicaSet (`alphanums` in k8s.io/apimachinery/pkg/util/rand).
 _RANDOM: Final = "[bcdfghjklmnpqrstvwxz2456789]"
 _GENERATED_SUFFIX: Final = re.compile(rf"(?:-{_RANDOM}{{8,10}})?-{_RANDOM}{{5}}\Z|-[0-9]+\Z")
-
-_SHORT_NAMES: Final = {
-    "cj": "cronjob",
-    "deploy": "deployment",
-    "ds": "daemonset",
-    "lws": "leaderworkerset",
-    "rc": "replicationcontroller",
-    "rs": "replicaset",
-    "sts": "statefulset",
-    "wf": "workflow",
-}
 
 
 def get_workload(state: State, proxy: Proxy) -> str:
@@ -79,4 +69,4 @@ def _refers_to_kind(resource: str, kind: str) -> bool:
     """
     word, singular = resource.partition(".")[0].lower(), kind.lower()
     plurals = f"{singular}s", f"{singular}es", f"{singular.removesuffix('y')}ies"
-    return not word or _SHORT_NAMES.get(word, word) in {singular, *plurals}
+    return not word or KIND_SHORT_NAMES.get(word, word) in {singular, *plurals}

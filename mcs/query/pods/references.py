@@ -16,14 +16,22 @@ import msgspec
 from mcs.errors import BadName
 from mcs.names import PodKey
 
+KIND_SHORT_NAMES: Final = {
+    "cj": "cronjob",
+    "deploy": "deployment",
+    "ds": "daemonset",
+    "lws": "leaderworkerset",
+    "rc": "replicationcontroller",
+    "rs": "replicaset",
+    "sts": "statefulset",
+    "wf": "workflow",
+}
+"""The kind of workload that each short name of kubectl stands for."""
+
 _POD_KINDS: Final = frozenset({"po", "pod", "pods"})
 # If `X/NAME` matches no object, the error message treats X as a kind if X is in this set, and as a
 # namespace otherwise. Workloads of other kinds can still be looked up.
-_COMMON_KINDS: Final = frozenset(
-    {"cj", "cronjob", "daemonset", "deploy", "deployment", "ds", "job", "jobset", "rc"}
-    | {"replicaset", "replicationcontroller", "rs", "statefulset", "sts", "wf", "workflow"}
-    | {"leaderworkerset", "lws"}
-)
+_COMMON_KINDS: Final = frozenset({"job", "jobset", *KIND_SHORT_NAMES, *KIND_SHORT_NAMES.values()})
 
 
 class PodOrWorkload(msgspec.Struct, frozen=True, kw_only=True):
