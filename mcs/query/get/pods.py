@@ -61,8 +61,9 @@ def build_pod_filter(request: ListingRequest) -> PodFilter:
 def build_candidate_filter(request: ListingRequest) -> PodFilter:
     """Return a filter for only the requested source cluster, namespace and workload.
 
-    These properties of a pod never change, unlike its cluster, node and status. A watch uses the
-    wider selection to report the new status of a pod that no longer matches all options.
+    The filter ignores `--cluster`, `--node` and `--state`, because a pod's target, node and status
+    can change. `mcs get --watch` can then print a pod once more when it stops matching these
+    options, for example when a Pending pod starts.
     """
     return replace(build_pod_filter(request), cluster="", node="", statuses=())
 

@@ -80,8 +80,8 @@ class PodColumns:
 
 def _encode_column(field: str, values: list[Any]) -> DictionaryEncodedColumn:
     if field == "requests":
-        # Encoding hashes and sorts the values, which is impossible for dictionaries. Convert each
-        # dictionary to a tuple of its items, and convert it back afterwards.
+        # The values of a column must be hashable and sortable, but requests are dictionaries.
+        # Convert each dictionary to a tuple of its items, and convert it back afterwards.
         distinct, codes = _encode_column("", [tuple(each.items()) for each in values])
         return DictionaryEncodedColumn(list(map(dict, distinct)), codes)
     distinct = sorted(set(values), key=_STATUS_RANKS.__getitem__ if field == "status" else None)

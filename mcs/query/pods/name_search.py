@@ -25,8 +25,8 @@ async def search_pod(reader: StateReader, pod: NameArgument, cluster: str, at: s
     """
     names = PodNameIndex()
     names.record_state(await reader.load_initial_state())
-    # A source cluster reports all its elected pods in messages with the proxy subject. To save
-    # time, the loop below decodes only those messages.
+    # Each cluster reports the names of its elected pods on one NATS subject, the proxy subject. To
+    # save time, the loop below skips the messages on all other subjects.
     ends = StreamPositions(0, (await reader.locate_point_in_time(at)).ends.observations)
     async with aclosing(read_chronologically(reader.log, ends)) as messages:
         async for stored in messages:
