@@ -11,5 +11,7 @@ async def read_platform(cluster: Cluster) -> Platform:
     """Return the platform of a cluster, which needs the permission to get `kube-system`."""
     metadata = (await cluster.get(NAMESPACES, "kube-system")).metadata
     return detect_platform(
-        await cluster.version(), labels=metadata.labels, annotations=metadata.annotations
+        await cluster.version(),
+        labels=metadata.labels or {},
+        annotations=metadata.annotations or {},
     )
