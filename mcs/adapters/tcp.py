@@ -204,12 +204,8 @@ class SystemTcpNetwork:
         self, port: int, accept: Callable[[DuplexConnection, str], Awaitable[None]]
     ) -> AsyncIterator[int]:
         """Accept connections while the context is open. See `mcs.ports.TcpNetwork.listen`."""
-        is_dual = not self._bind_address and socket.has_dualstack_ipv6()
-        family = socket.AF_INET6 if is_dual or ":" in self._bind_address else socket.AF_INET
         try:
-            listener = socket.create_server(
-                (self._bind_address, port), family=family, backlog=_BACKLOG, dualstack_ipv6=is_dual
-            )
+            listener = open_listener(self._bind_address, port)
         except (OSError, OverflowError) as error:
             raise BadSettings(f"cannot listen on port {port}: {error}") from error
         loop = asyncio.get_running_loop()
@@ -265,6 +261,22 @@ async def serve_client(
         _logger.exception("handling a connection from %s failed", address)
     else:
         await connection.close()
+
+
+def open_listener(address: str, port: int) -> socket.socket:
+    """Return a listening socket. An empty `address` means all IPv4 and IPv6 addresses.
+
+    Raises:
+        OSError: The address or the port is unavailable.
+    """
+    is_dual = not address and socket.has_dualstack_ipv6()
+    family = socket.AF_INET6 if is_dual or ":" in address else socket.AF_INET
+    listener = socket.create_server(
+        (address, port), family=family, backlog=_BACKLOG, dualstack_ipv6=is_dual
+    )
+    # Accepted connections inherit this option. asyncio sets it only for its own listeners.
+    listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return listener
 
 
 async def _resolve(host: str, port: int) -> list[tuple[int, tuple[object, ...]]]:

@@ -23,7 +23,7 @@ async def serve_health(
     degraded_reason: Callable[[], str] = str,
     fatal_reason: Callable[[], str] = str,
     describe_placements: Callable[[], Mapping[str, object]] | None = None,
-    host: str = "0.0.0.0",
+    host: str = "",
 ) -> AsyncGenerator[int, None]:
     """Serve health probes and metrics while the context is open.
 
@@ -38,7 +38,7 @@ async def serve_health(
             for NATS or for the API server is not such a reason.
         describe_placements: Returns the content of /debug/placements. If it is None, that path is
             not served.
-        host: The address to listen on.
+        host: The address to listen on, or an empty string for all IPv4 and IPv6 addresses.
 
     Yields:
         The port that the server listens on.

@@ -7,6 +7,7 @@ from collections.abc import AsyncGenerator
 
 from aiohttp import web
 
+from mcs.adapters.tcp import open_listener
 from mcs.errors import BadSettings
 
 
@@ -25,7 +26,7 @@ async def serve_application(
 
     Args:
         app: The application to serve.
-        host: The address to listen on.
+        host: The address to listen on, or an empty string for all IPv4 and IPv6 addresses.
         port: The port to listen on, or 0 to choose a free port.
         what: A description of the server, for the error message.
         remedy: What the user can do if the port is unavailable, for the error message.
@@ -48,7 +49,11 @@ async def serve_application(
     await runner.setup()
     try:
         try:
-            await web.TCPSite(runner, host, port).start()
+            if host:
+                # A name such as localhost can have several addresses, and TCPSite binds them all.
+                await web.TCPSite(runner, host, port).start()
+            else:
+                await web.SockSite(runner, open_listener(host, port)).start()
         except OSError as error:
             raise BadSettings(f"cannot serve {what}: {error.strerror}; {remedy}") from error
         yield runner.addresses[0][1]

@@ -18,6 +18,7 @@ from aiohttp import web
 
 from mcs.adapters.http.request_bodies import RequestBodyReader
 from mcs.adapters.http.server_tls import create_server_context, load_certificate
+from mcs.adapters.tcp import open_listener
 from mcs.errors import BadSettings
 
 # An API server accepts objects of up to 3 MB, and an AdmissionReview can contain both the old and
@@ -48,7 +49,7 @@ class WebhookServer:
         handlers: The handler for each path.
         is_registered: Returns whether a full request path is registered with the API server.
             Requests for other paths get a 404 response.
-        host: The address to listen on.
+        host: The address to listen on, or an empty string for all IPv4 and IPv6 addresses.
         port: The port to listen on, or 0 to choose a free port.
         body_max: The maximum size of one request body, in bytes.
         bodies_max: The maximum total size of all bodies that are being read, in bytes.
@@ -65,7 +66,7 @@ class WebhookServer:
         handlers: Mapping[str, ReviewHandler],
         is_registered: PathPredicate,
         *,
-        host: str = "0.0.0.0",
+        host: str = "",
         port: int = 9443,
         body_max: int = MAX_BODY_BYTES,
         bodies_max: int = MAX_TOTAL_BODY_BYTES,
@@ -132,8 +133,7 @@ class WebhookServer:
             return
         self._listener = await asyncio.get_running_loop().create_server(
             self._accept,
-            self._host,
-            self.url_port,
+            sock=open_listener(self._host, self.url_port),
             ssl=tls,
             ssl_handshake_timeout=_HANDSHAKE_S,
             ssl_shutdown_timeout=_TLS_SHUTDOWN_S,

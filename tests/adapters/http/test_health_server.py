@@ -10,10 +10,10 @@ from mcs.adapters.http.health_server import serve_health
 from mcs.errors import BadSettings
 
 
-async def get(port, path):
+async def get(port, path, host="127.0.0.1"):
     async with (
         aiohttp.ClientSession() as session,
-        session.get(f"http://127.0.0.1:{port}{path}") as answer,
+        session.get(f"http://{host}:{port}{path}") as answer,
     ):
         return answer.status, await answer.text()
 
@@ -82,3 +82,9 @@ async def test_the_error_for_a_port_in_use_names_the_port_and_the_option():
         with pytest.raises(BadSettings, match=f"port {port}.*--metrics-port"):
             async with serve_health(port, registry, unready_reason=str, host="127.0.0.1"):
                 pass
+
+
+@pytest.mark.parametrize("host", ["127.0.0.1", "[::1]"])
+async def test_probes_are_answered_in_both_ip_families(host):
+    async with serve_health(0, CollectorRegistry(), unready_reason=str) as port:
+        assert await get(port, "/healthz", host) == (200, "ok\n")

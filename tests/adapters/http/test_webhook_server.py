@@ -34,7 +34,7 @@ async def serving(data, answer=lambda body: (200, body), paths=("/mutate",), **o
     async def is_registered(path):
         return path in paths
 
-    options = {"host": "127.0.0.1", "port": 0, **options}
+    options = {"port": 0, **options}
     async with WebhookServer(
         dict.fromkeys(["/mutate", "/queries"], answered), is_registered, **options
     ) as server:
@@ -57,6 +57,14 @@ async def test_the_server_presents_a_certificate_signed_by_its_ca():
         assert await post(f"{url}/mutate", b"hello", trusting(data)) == (200, b"hello")
         with pytest.raises(aiohttp.ClientConnectorCertificateError):
             await post(f"{url}/mutate", b"hello", trusting(material()))
+
+
+async def test_the_webhook_server_is_reachable_over_ipv6():
+    data = material(["::1"])
+
+    async with serving(data) as (server, _):
+        url = f"https://[::1]:{server.url_port}/mutate"
+        assert await post(url, b"hello", trusting(data)) == (200, b"hello")
 
 
 async def test_the_webhook_server_serves_only_registered_paths():
