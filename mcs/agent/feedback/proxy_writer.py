@@ -24,6 +24,7 @@ from mcs.decisions.proxy_reconciler import (
 from mcs.errors import Forbidden, Invalid
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PODS, Condition, Pod
+from mcs.kubernetes.nodes.virtual_nodes import get_kubelet_ip
 from mcs.kubernetes.ownership import is_gated, is_ungated
 from mcs.kubernetes.pods.gate import (
     build_local_to_remote_patch,
@@ -135,8 +136,7 @@ class ProxyWriter:
     def _get_host_ip(self, proxy: Pod) -> str:
         """Return the address of a proxy's virtual node, or "" if there is no such address."""
         node = self._nodes.virtual.get(proxy.spec.node_name or "")
-        addresses = node.status.addresses or () if node is not None else ()
-        return next((item.address for item in addresses if item.type == "InternalIP"), "")
+        return get_kubelet_ip(node) if node is not None else ""
 
     async def write(self, step: ProxyStep, proxy: Pod, patch: Json | None) -> Pod:
         """Apply one reconciliation step to a proxy on the API server, and return the updated pod.

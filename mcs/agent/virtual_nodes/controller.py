@@ -25,10 +25,12 @@ from mcs.kubernetes.kinds import LEASES, NODES, Node
 from mcs.kubernetes.nodes import virtual_nodes
 from mcs.kubernetes.nodes.virtual_nodes import KubeletAddress
 from mcs.kubernetes.ownership import PodRole, is_virtual_node
+from mcs.kubernetes.platforms import Platform
 from mcs.names import format_virtual_node_name
 from mcs.ports import Patch
 from mcs.quantities import Resources
 from mcs.runtime.informers.pods import PodEvent
+from mcs.runtime.platforms import read_platform
 from mcs.runtime.timestamps import format_metav1_micro_time, format_metav1_time
 from mcs.runtime.workqueue import WorkQueue
 
@@ -83,6 +85,7 @@ class VirtualNodeController:
         self._declared = set[str]()
         # The version of this cluster's API server, cached after the first request.
         self._version = ""
+        self._platform: Platform | None = None
         self._targets.subscribe(self._queue.add)
         context.cluster_status.subscribe(self._queue.add)
         context.nodes.add_virtual_node_handler(self._on_node)
@@ -159,12 +162,16 @@ class VirtualNodeController:
             if node is None:
                 return RENEW_S
         elif patch := virtual_nodes.build_node_patch(
-            node, target, self._keys, self._get_cluster_labels(target)
+            node, target, self._keys, self._get_cluster_labels(target), await self._get_platform()
         ):
             node = await self._cluster.patch(NODES, node.metadata.name, patch)
             _logger.debug("patched node %s", node.metadata.name)
         await self._update_status(target, node, lost=lost)
         return None
+
+    async def _get_platform(self) -> Platform:
+        self._platform = self._platform or await read_platform(self._cluster)
+        return self._platform
 
     def _get_cluster_labels(self, target: str) -> dict[str, str]:
         """Return the cluster labels for a target's virtual node, or {} if the target is remote."""
@@ -173,7 +180,7 @@ class VirtualNodeController:
     async def _create(self, target: str) -> Node | None:
         """Create a target's node and its Lease. Return None if a real node has that name."""
         manifest = virtual_nodes.build_node_manifest(
-            target, self._keys, self._get_cluster_labels(target)
+            target, self._keys, self._get_cluster_labels(target), await self._get_platform()
         )
         try:
             node = await self._cluster.create(NODES, manifest)
@@ -202,6 +209,7 @@ class VirtualNodeController:
             endpoint=endpoint,
             declare=node.metadata.uid not in self._declared,
             largest_node=self._get_resize_limit(target, node),
+            platform=await self._get_platform(),
             at=at,
         )
         if patch is not None:

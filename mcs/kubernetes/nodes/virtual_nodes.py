@@ -19,6 +19,7 @@ import msgspec
 from mcs.errors import BadQuantity
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Condition, Node, NodeAddress, Pod
+from mcs.kubernetes.platforms import Platform
 from mcs.names import PROVIDER, VIRTUAL_NODE_TAINT, Keys, format_virtual_node_name
 from mcs.quantities import CPU, MEMORY, PODS, Resources, parse
 
@@ -42,6 +43,17 @@ _ALLOCATABLE: Final = {PODS: "0"}
 _MAX_ALLOWANCE: Final = {CPU: parse(CPU, "512"), MEMORY: parse(MEMORY, "32Ti")}
 _VERSION: Final = re.compile(r"v?(\d+)\.(\d+)")
 _FIRST_VERSION_WITH_RESIZE_VALIDATOR: Final = (1, 36)
+# Kubernetes turns off the topology-aware routing hints of all Services if a node has no zone,
+# unless that node has this label with any value. The value "false" does not match the usual
+# selectors for control plane nodes. However, the etcd operator of OpenShift selects every value,
+# and restarts etcd whenever the address of such a node changes.
+_MASTER_LABEL: Final = "node-role.kubernetes.io/master"
+_INTERNAL_IP: Final = "InternalIP"
+_HOSTNAME: Final = "Hostname"
+# The API servers of these platforms reach the InternalIP of a node only through a tunnel that their
+# own node agent opens. They connect directly to an IP address that is listed as a Hostname (k3s,
+# pkg/daemons/control/tunnel.go).
+_PLATFORMS_WITH_NODE_TUNNELS: Final = (Platform.K3S, Platform.RKE2)
 _OBSOLETE_LABELS: Final = (
     "failure-domain.beta.kubernetes.io/region",
     "topology.kubernetes.io/region",
@@ -53,7 +65,12 @@ virtual nodes.
 """
 
 
-def build_node_manifest(target: str, keys: Keys, cluster_labels: Mapping[str, str] = {}) -> Json:
+def build_node_manifest(
+    target: str,
+    keys: Keys,
+    cluster_labels: Mapping[str, str] = {},
+    platform: Platform = Platform.OTHER,
+) -> Json:
     """Build the manifest of a new virtual node. `build_node_status_patch` then sets its status.
 
     Pass `cluster_labels` only if the target is the source cluster itself. The node then records
@@ -64,23 +81,26 @@ def build_node_manifest(target: str, keys: Keys, cluster_labels: Mapping[str, st
         "kind": "Node",
         "metadata": {
             "name": format_virtual_node_name(target),
-            **_build_metadata(target, keys, cluster_labels),
+            **_build_metadata(target, keys, cluster_labels, platform),
         },
         "spec": {"taints": [dict(TAINT_MANIFEST)], "providerID": make_provider_id(target, keys)},
     }
 
 
 def _build_metadata(
-    target: str, keys: Keys, cluster_labels: Mapping[str, str]
+    target: str, keys: Keys, cluster_labels: Mapping[str, str], platform: Platform
 ) -> dict[str, dict[str, str]]:
     """Return the labels and annotations that the virtual node of `target` must have."""
+    labels = build_node_labels(target, keys)
+    if platform is not Platform.OPENSHIFT:
+        labels[_MASTER_LABEL] = "false"
     if not cluster_labels:
-        return {"labels": build_node_labels(target, keys)}
+        return {"labels": labels}
     # The cluster labels are stored in an annotation. As labels of the virtual node, they would
     # attract DaemonSets and affect topology spread constraints.
     recorded = ",".join(f"{key}={value}" for key, value in sorted(cluster_labels.items()))
     return {
-        "labels": {**build_node_labels(target, keys), keys.local_virtual_node_label: "true"},
+        "labels": {**labels, keys.local_virtual_node_label: "true"},
         "annotations": {keys.cluster_labels_annotation: recorded},
     }
 
@@ -96,14 +116,10 @@ def make_provider_id(target: str, keys: Keys) -> str:
 
 
 def build_node_labels(target: str, keys: Keys) -> dict[str, str]:
-    """Return the labels that describe a virtual node and that make other controllers ignore it."""
+    """Return the labels that a virtual node has on every platform."""
     return {
         "kubernetes.io/role": "cluster",
         keys.target_label: target,
-        # Kubernetes ignores nodes with this label, whatever its value, when it computes
-        # topology-aware routing hints. The value is "false" so that the virtual node does not match
-        # selectors for control plane nodes, which expect another value.
-        "node-role.kubernetes.io/master": "false",
         # Kubernetes stops evicting pods from failed nodes if most nodes of the cluster are
         # NotReady. All virtual nodes become NotReady when the agent is down, which could trigger
         # that rule. This label makes the node lifecycle controller leave virtual nodes out of its
@@ -117,16 +133,23 @@ def build_node_labels(target: str, keys: Keys) -> dict[str, str]:
 
 
 def build_node_patch(
-    node: Node, target: str, keys: Keys, cluster_labels: Mapping[str, str] = {}
+    node: Node,
+    target: str,
+    keys: Keys,
+    cluster_labels: Mapping[str, str] = {},
+    platform: Platform = Platform.OTHER,
 ) -> Json | None:
     """Return a merge patch that repairs a virtual node's metadata and spec, or None if intact.
 
     The patch also removes obsolete labels. If it replaces the list of taints, it has the
     resourceVersion as a precondition, so that concurrent changes are not lost.
     """
-    current, wanted = node.metadata.labels or {}, _build_metadata(target, keys, cluster_labels)
+    current = node.metadata.labels or {}
+    wanted = _build_metadata(target, keys, cluster_labels, platform)
     changes: Json = {k: v for k, v in wanted["labels"].items() if current.get(k) != v}
     changes |= {key: None for key in _OBSOLETE_LABELS if current.get(key) == target}
+    if platform is Platform.OPENSHIFT and current.get(_MASTER_LABEL) == "false":
+        changes[_MASTER_LABEL] = None
     spec: Json = {} if node.spec.provider_id else {"providerID": make_provider_id(target, keys)}
     metadata: Json = {"labels": changes} if changes else {}
     if not wanted.get("annotations", {}).items() <= (node.metadata.annotations or {}).items():
@@ -174,6 +197,12 @@ class KubeletAddress(NamedTuple):
     port: int
 
 
+def get_kubelet_ip(node: Node) -> str:
+    """Return the IP address of a virtual node's kubelet API, or "" if the agent serves none."""
+    addresses = {each.type: each.address for each in node.status.addresses or ()}
+    return addresses.get(_INTERNAL_IP) or addresses.get(_HOSTNAME, "")
+
+
 def compute_resize_allowance(largest_node: Resources, kubernetes_version: str) -> Resources:
     """Return the allocatable CPU and memory that a virtual node needs for its pods to be resized.
 
@@ -218,6 +247,7 @@ def build_node_status_patch(
     endpoint: KubeletAddress | None = None,
     declare: bool = False,
     largest_node: Resources | None = None,
+    platform: Platform = Platform.OTHER,
     at: str,
 ) -> Json | None:
     """Return a strategic merge patch for a virtual node's status, or None if it is up to date.
@@ -230,6 +260,7 @@ def build_node_status_patch(
         endpoint: The address of the node's kubelet API, if the agent serves it.
         declare: Whether to add missing `DECLARED_FEATURES`. API servers before 1.35 drop them.
         largest_node: The size of the target's largest node (see `compute_resize_allowance`).
+        platform: The platform of this cluster.
         at: The current time in RFC 3339 format.
     """
     changes: Json = {}
@@ -245,7 +276,7 @@ def build_node_status_patch(
     if node.status.node_info.kubelet_version != kubernetes_version:
         changes["nodeInfo"] = {"kubeletVersion": kubernetes_version}
     if endpoint is not None:
-        changes |= _diff_endpoint(node, endpoint)
+        changes |= _diff_endpoint(node, endpoint, platform)
         if declare and node.status.declared_features != DECLARED_FEATURES:
             changes["declaredFeatures"] = list(DECLARED_FEATURES)
     if conditions := _diff_conditions(node, lost=lost, at=at):
@@ -253,15 +284,22 @@ def build_node_status_patch(
     return {"status": changes} if changes else None
 
 
-def _diff_endpoint(node: Node, endpoint: KubeletAddress) -> Json:
+def _diff_endpoint(node: Node, endpoint: KubeletAddress, platform: Platform) -> Json:
     """Return the node status changes that set the kubelet address and port to `endpoint`.
 
     A strategic merge patch replaces only the address of the same type, and keeps the others.
     """
     changes: Json = {}
-    address = {"type": "InternalIP", "address": endpoint.address}
+    has_tunnels = platform in _PLATFORMS_WITH_NODE_TUNNELS
+    address = {"type": _HOSTNAME if has_tunnels else _INTERNAL_IP, "address": endpoint.address}
     if NodeAddress(**address) not in (node.status.addresses or ()):
-        changes["addresses"] = [address]
+        # An earlier release wrote an InternalIP, which the API server would prefer.
+        removals = (
+            [{"type": _INTERNAL_IP, "$patch": "delete"}]
+            if has_tunnels and node.status.addresses
+            else []
+        )
+        changes["addresses"] = [address, *removals]
     if node.status.daemon_endpoints.kubelet_endpoint.port != endpoint.port:
         changes["daemonEndpoints"] = {"kubeletEndpoint": {"Port": endpoint.port}}
     return changes

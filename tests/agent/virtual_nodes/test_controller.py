@@ -9,8 +9,9 @@ from mcs.agent.virtual_nodes.controller import VirtualNodeController
 from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.events.decisions import ClusterLost, ClusterRecovered, ClusterRemoved
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined
-from mcs.kubernetes.kinds import LEASES, NODES, PODS
+from mcs.kubernetes.kinds import LEASES, NAMESPACES, NODES, PODS
 from mcs.kubernetes.nodes.virtual_nodes import LEASE_NAMESPACE, KubeletAddress
+from mcs.kubernetes.platforms import OPENSHIFT_UID_RANGE
 from mcs.names import format_virtual_node_name
 from mcs.ports import Stream
 from mcs.runtime.informers.nodes import NodeInformer
@@ -90,6 +91,46 @@ async def test_each_target_has_a_virtual_node_and_a_node_lease():
         assert node.spec.taints[0].key == "virtual-kubelet.io/provider"
         lease = await source.lease()
         assert lease.metadata.owner_references[0].uid == node.metadata.uid
+
+
+async def test_on_openshift_no_virtual_node_has_the_label_that_the_etcd_operator_selects():
+    master = "node-role.kubernetes.io/master"
+    async with Source().acting() as earlier:
+        earlier.join("c2")
+        await earlier.becomes("True")
+        assert master in (await earlier.node(NODE)).metadata.labels
+    patch = {"metadata": {"annotations": {OPENSHIFT_UID_RANGE: "1000020000/10000"}}}
+    await earlier.cluster.patch(NAMESPACES, "kube-system", patch)
+    requests = []
+    earlier.cluster.validators.append(requests.append)
+
+    async with Source(earlier.log, earlier.cluster).acting() as source:
+        source.join("c3")
+        await source.becomes("True", "mcs-c3")
+
+    written = [request.body["metadata"] for request in requests if request.kind is NODES]
+    assert {metadata["name"] for metadata in written} == {NODE, "mcs-c3"}
+    assert not any(master in metadata["labels"] for metadata in written)
+
+
+@pytest.mark.parametrize("version", ["v1.34.1+k3s1", "v1.34.1+rke2r1"])
+async def test_on_k3s_a_virtual_node_has_no_address_that_the_tunnel_server_captures(
+    monkeypatch, version
+):
+    async def endpoint_of(_node):
+        return KubeletAddress("10.42.0.9", 10250)
+
+    def addresses():
+        return earlier.cluster.objects(NODES)[0]["status"]["addresses"]
+
+    async with Source(endpoint_of=endpoint_of).acting() as earlier:
+        earlier.join("c2")
+        await earlier.becomes("True")
+    assert addresses() == [{"type": "InternalIP", "address": "10.42.0.9"}]
+    monkeypatch.setattr("mcs.testing.api_server.cluster.VERSION", version)
+
+    async with Source(earlier.log, earlier.cluster, endpoint_of=endpoint_of).acting():
+        await eventually(lambda: addresses() == [{"type": "Hostname", "address": "10.42.0.9"}])
 
 
 async def test_debug_messages_name_the_node_and_its_target(caplog):

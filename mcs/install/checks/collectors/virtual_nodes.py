@@ -8,7 +8,7 @@ from typing import Final
 from mcs.errors import ClusterError, Unavailable
 from mcs.install.checks.cluster_facts import VirtualNodeFacts
 from mcs.kubernetes.kinds import NODES, Node
-from mcs.kubernetes.nodes.virtual_nodes import VIRTUAL_NODE_LABELS
+from mcs.kubernetes.nodes.virtual_nodes import VIRTUAL_NODE_LABELS, get_kubelet_ip
 from mcs.names import Keys
 from mcs.ports import Cluster, HttpRequest
 
@@ -31,11 +31,11 @@ async def read_virtual_nodes(cluster: Cluster, keys: Keys) -> dict[str, VirtualN
 
 async def _read_virtual_node(cluster: Cluster, node: Node) -> VirtualNodeFacts:
     port = node.status.daemon_endpoints.kubelet_endpoint.port
-    for each in node.status.addresses or ():
-        if each.type == "InternalIP":
-            error = await _probe_kubelet(cluster, node.metadata.name)
-            return VirtualNodeFacts(address=f"{each.address}:{port}", error=error)
-    return VirtualNodeFacts()
+    if not (ip := get_kubelet_ip(node)):
+        return VirtualNodeFacts()
+    error = await _probe_kubelet(cluster, node.metadata.name)
+    host = f"[{ip}]" if ":" in ip else ip
+    return VirtualNodeFacts(address=f"{host}:{port}", error=error)
 
 
 async def _probe_kubelet(cluster: Cluster, node: str) -> str:
