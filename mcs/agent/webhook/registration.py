@@ -14,17 +14,18 @@ from typing import Final
 
 from mcs.errors import AlreadyExists, ClusterError, Forbidden, NotFound
 from mcs.kubernetes.admission.registration import (
+    AKS_OPT_OUT_ANNOTATION,
     SECRET_PATHS_ANNOTATION,
     WEBHOOK,
     WebhookService,
     WebhookUrl,
     build_webhook_configuration,
-    build_webhook_drift_patch,
     find_query_path_secret,
     find_webhook_path_secret,
     list_registered_webhook_paths,
 )
-from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.drift import build_drift_patch
+from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import WEBHOOKS
 from mcs.kubernetes.status.rollout import DEPLOYMENTS, describe_pending_rollout
 from mcs.names import Keys
@@ -136,7 +137,7 @@ class WebhookRegistration:
         suffix = find_webhook_path_secret(current) or await self._generate_suffix()
         query_secret = find_query_path_secret(current) or (uuid.uuid4().hex if self._writes else "")
         desired = self._build_desired(ca_bundle, suffix, query_secret, self._home)
-        if not self._writes and build_webhook_drift_patch(desired, current):
+        if not self._writes and build_drift_patch(desired, current):
             # The webhook configuration has two valid variants: while no agent responds, elected
             # pods are either admitted or denied. This process only verifies the configuration and
             # does not choose the variant. The first variant did not match, so compare with the
@@ -144,11 +145,19 @@ class WebhookRegistration:
             desired = self._build_desired(ca_bundle, suffix, query_secret, "")
         if not current:
             await self._create(desired)
-        elif patch := build_webhook_drift_patch(desired, current):
+        elif patch := self._build_patch(desired, current):
             await self._repair(patch)
         if list_registered_webhook_paths(desired) not in self._paths[:1]:
             self._remember_paths(desired)
         self._registered = True
+
+    def _build_patch(self, desired: Json, current: Json) -> Json:
+        patch = build_drift_patch(desired, current) or {}
+        # The webhooks also work without the annotation, so an agent does not wait for it.
+        annotations = get_dict(get_dict(current, "metadata"), "annotations")
+        if self._writes and AKS_OPT_OUT_ANNOTATION not in annotations:
+            patch["metadata"] = desired["metadata"]
+        return patch
 
     def _build_desired(self, ca_bundle: bytes, suffix: str, query_secret: str, home: str) -> Json:
         return build_webhook_configuration(
@@ -190,9 +199,7 @@ class WebhookRegistration:
             await self._cluster.create(WEBHOOKS, desired)
         # Another replica created the configuration first.
         except AlreadyExists:
-            if patch := build_webhook_drift_patch(
-                desired, await self._cluster.read(WEBHOOKS, WEBHOOK)
-            ):
+            if patch := build_drift_patch(desired, await self._cluster.read(WEBHOOKS, WEBHOOK)):
                 await self._repair(patch)
         except Forbidden as error:
             raise _make_error(f"missing and cannot be created: {error.message}") from error

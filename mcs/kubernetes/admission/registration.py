@@ -59,6 +59,7 @@ from mcs.kubernetes.admission.policies import (
     quote_cel,
 )
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
+from mcs.kubernetes.drift import build_drift_patch
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.objects.task_results import INSTANCE_LABEL, MCS_INSTANCE_ID, TASK_RESULTS
 from mcs.kubernetes.pods.inferred_groups import ELECTED_BY_OWNER
@@ -87,6 +88,11 @@ QUERY_TIMEOUT_S: Final = 30
 """The timeout of the webhook for queries, which is the maximum that Kubernetes allows."""
 SECRET_PATHS_ANNOTATION: Final = {"mcs/webhook-paths": "as-registered"}
 """The pod annotation of agents that serve secret paths. Older agents serve only plain paths."""
+AKS_OPT_OUT_ANNOTATION: Final = "admissions.enforcer/disabled"
+"""The annotation that keeps AKS from editing the selectors, which makes `helm upgrade` conflict.
+
+The namespaces of AKS need no such protection, because they have not opted in to mcs.
+"""
 
 _MIN_QUERY_SECRET_LENGTH: Final = 32
 _LOCAL_CLUSTER_PATTERN: Final = re.compile(r"\.trim\(\) in \['', '([^']+)'\]")
@@ -176,7 +182,7 @@ def build_webhook_configuration(
     return {
         "apiVersion": ADMISSION_API,
         "kind": "MutatingWebhookConfiguration",
-        "metadata": {"name": WEBHOOK},
+        "metadata": {"name": WEBHOOK, "annotations": {AKS_OPT_OUT_ANNOTATION: "true"}},
         "webhooks": webhooks,
     }
 
@@ -398,32 +404,7 @@ def find_fallback_cluster(configuration: Mapping[str, object]) -> str:
     return match[1] if match else ""
 
 
-def build_webhook_drift_patch(
-    wanted: Mapping[str, object], actual: Mapping[str, object]
-) -> Json | None:
-    """Return a merge patch that restores the top-level fields of `wanted`, or None if they match.
-
-    Fields that others have added, such as labels and API server defaults, do not count as drift.
-    Lists are replaced as a whole.
-    """
-    patch = {
-        key: value
-        for key, value in wanted.items()
-        if key not in {"apiVersion", "kind", "metadata"} and not _contains(actual.get(key), value)
-    }
-    return patch or None
-
-
-def _contains(actual: object, wanted: object) -> bool:
-    """Return whether `actual` has all values of `wanted`, ignoring additional keys at any depth."""
-    if isinstance(wanted, Mapping):
-        if not isinstance(actual, Mapping):
-            return not wanted and actual is None
-        return all(_contains(actual.get(key), value) for key, value in wanted.items())
-    if isinstance(wanted, list):
-        values = cast(list[object], actual) if isinstance(actual, list) else []
-        return len(values) == len(wanted) and all(map(_contains, values, wanted))
-    return actual == wanted
+build_webhook_drift_patch = build_drift_patch
 
 
 def _cel_needs_election(keys: Keys) -> str:

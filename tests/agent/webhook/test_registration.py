@@ -279,3 +279,26 @@ async def test_webhook_urls_get_a_random_suffix_only_after_all_agents_are_upgrad
     await registration(at, agents=("default", "mcs-agent")).ensure_webhook(b"PEM")
 
     assert bool(find_webhook_path_secret(await registered(at))) is has_word
+
+
+async def test_the_exclusions_that_aks_adds_are_accepted_and_aks_is_asked_to_stop():
+    # https://github.com/Azure/AKS/issues/4002
+    added = [
+        {"key": "control-plane", "operator": "NotIn", "values": ["true"]},
+        {"key": "kubernetes.azure.com/managedby", "operator": "NotIn", "values": ["aks"]},
+    ]
+    at = cluster()
+    await registration(at).ensure_webhook(b"PEM")
+    hooks = json.loads(json.dumps((await registered(at))["webhooks"]))
+    for hook in hooks:
+        hook["namespaceSelector"].setdefault("matchExpressions", []).extend(added)
+    await at.patch(WEBHOOKS, WEBHOOK, {"webhooks": hooks, "metadata": {"annotations": None}})
+    agent = registration(at, writes=False)
+
+    await agent.ensure_webhook(b"PEM")
+    await registration(at).ensure_webhook(b"PEM")
+
+    stored = await registered(at)
+    assert not agent.get_unready_reason()
+    assert stored["webhooks"] == hooks
+    assert stored["metadata"]["annotations"] == {"admissions.enforcer/disabled": "true"}

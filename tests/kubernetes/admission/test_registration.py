@@ -7,8 +7,8 @@ from mcs.kubernetes.admission.registration import (
     WebhookService,
     WebhookUrl,
     build_webhook_configuration,
-    build_webhook_drift_patch,
 )
+from mcs.kubernetes.drift import build_drift_patch
 from mcs.names import Keys
 
 KEYS = Keys()
@@ -68,7 +68,7 @@ def test_an_unchanged_webhook_configuration_needs_no_patch():
     actual = copy.deepcopy(WANTED)
     actual["metadata"] |= {"uid": "u", "labels": {"mine": "x"}}
 
-    assert build_webhook_drift_patch(WANTED, actual) is None
+    assert build_drift_patch(WANTED, actual) is None
 
 
 def test_api_server_defaults_do_not_count_as_drift():
@@ -77,7 +77,7 @@ def test_api_server_defaults_do_not_count_as_drift():
     actual["webhooks"][0]["added"] = {}
     del actual["webhooks"][-1]["objectSelector"]
 
-    assert build_webhook_drift_patch(WANTED, actual) is None
+    assert build_drift_patch(WANTED, actual) is None
 
 
 @pytest.mark.parametrize(
@@ -94,12 +94,12 @@ def test_the_patch_for_a_modified_webhook_configuration_restores_all_its_webhook
     actual = copy.deepcopy(WANTED)
     actual["webhooks"][0] |= broken
 
-    assert build_webhook_drift_patch(WANTED, actual) == {"webhooks": WANTED["webhooks"]}
+    assert build_drift_patch(WANTED, actual) == {"webhooks": WANTED["webhooks"]}
 
 
 def test_an_extra_webhook_in_the_webhook_configuration_counts_as_drift():
     actual = copy.deepcopy(WANTED)
     actual["webhooks"].append({"name": "other"})
 
-    assert build_webhook_drift_patch(WANTED, actual) is not None
-    assert build_webhook_drift_patch(WANTED, {}) is not None
+    assert build_drift_patch(WANTED, actual) is not None
+    assert build_drift_patch(WANTED, {}) is not None

@@ -1,0 +1,69 @@
+"""The comparison of a stored object with the object that mcs wants.
+
+API servers, mutating webhooks and controllers add to the objects of mcs, and many of them restore
+an addition that someone removes. An object has therefore drifted only if a value that mcs wants is
+missing or different.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final, cast
+
+from mcs.kubernetes.json_data import Json
+
+_EXCLUDING_OPERATORS: Final = ("NotIn", "DoesNotExist")
+_NAME_LABEL: Final = "kubernetes.io/metadata.name"
+_SYSTEM_PREFIXES: Final = ("kube-", "gke-", "gmp-", "aks-", "openshift")
+
+
+def contains(stored: object, wanted: object) -> bool:
+    """Return whether the JSON value `stored` has everything in `wanted`.
+
+    Objects may have additional keys at any depth, and label selectors may have additional
+    exclusions. Other lists must have the same length, because an additional RBAC rule, subject or
+    endpoint changes the meaning of an object.
+    """
+    if isinstance(wanted, Mapping):
+        if not isinstance(stored, Mapping):
+            return not wanted and stored is None
+        return all(
+            _contains_expressions(stored.get(key) or (), value)
+            if key == "matchExpressions" and isinstance(value, list)
+            else contains(stored.get(key), value)
+            for key, value in wanted.items()
+        )
+    if isinstance(wanted, list):
+        items = cast(list[object], stored) if isinstance(stored, list) else []
+        return len(items) == len(wanted) and all(map(contains, items, wanted))
+    return stored == wanted
+
+
+def _contains_expressions(stored: Sequence[Json], wanted: Sequence[Json]) -> bool:
+    """Return whether a selector has the wanted expressions, and otherwise only a platform's."""
+    own = [each for each in stored if each in wanted or not _is_platform_exclusion(each, wanted)]
+    return len(own) == len(wanted) and all(any(contains(a, b) for a in own) for b in wanted)
+
+
+def _is_platform_exclusion(expression: Json, wanted: Sequence[Json]) -> bool:
+    """Return whether an added expression can be a platform's protection of its own objects.
+
+    An exclusion by a label that mcs selects is not, and neither is one that names a namespace of
+    users.
+    """
+    if expression.get("operator") not in _EXCLUDING_OPERATORS:
+        return False
+    if expression.get("key") == _NAME_LABEL:
+        names = cast(list[str], expression.get("values") or [""])
+        return all(name.startswith(_SYSTEM_PREFIXES) for name in names)
+    return all(expression.get("key") != each["key"] for each in wanted)
+
+
+def build_drift_patch(wanted: Mapping[str, object], stored: Mapping[str, object]) -> Json | None:
+    """Return a merge patch that restores the fields outside the metadata, or None if they match."""
+    patch = {
+        key: value
+        for key, value in wanted.items()
+        if key not in {"apiVersion", "kind", "metadata"} and not contains(stored.get(key), value)
+    }
+    return patch or None
