@@ -49,6 +49,8 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
         relay: Whether `mcs relay` runs in the agent's namespace.
         cluster_domain: The DNS domain of this cluster's Services.
         stand_in_image: The container image of stand-in pods, or "" to create no stand-ins.
+        node_certificate_signer: The signer of the virtual nodes' certificate, or "" for the signer
+            of the cluster's platform.
         token_renewal_s: The longest interval between renewals of a delegate's tokens.
         pools: The node pools that can scale up. Their node counts are not set.
         reservable_percent: The share of this cluster's nodes that waiting pods may reserve.
@@ -72,6 +74,7 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
     relay: bool = False
     cluster_domain: str = DEFAULT_CLUSTER_DOMAIN
     stand_in_image: str = ""
+    node_certificate_signer: str = ""
     token_renewal_s: float = 1800.0
     pools: tuple[NodePoolObserved, ...] = ()
     reservable_percent: int = 100

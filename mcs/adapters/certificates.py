@@ -150,9 +150,14 @@ def get_issue_time(certificate: x509.Certificate) -> dt.datetime:
 
 
 def is_due_for_renewal(certificate: x509.Certificate, now: dt.datetime) -> bool:
-    """Return whether two thirds of the certificate's lifetime have passed."""
+    """Return whether the renewal time of a certificate has come."""
+    return now >= get_renewal_time(certificate)
+
+
+def get_renewal_time(certificate: x509.Certificate) -> dt.datetime:
+    """Return the time at which two thirds of the certificate's lifetime have passed."""
     start, end = certificate.not_valid_before_utc, certificate.not_valid_after_utc
-    return now >= start + (end - start) * 2 / 3
+    return start + (end - start) * 2 / 3
 
 
 def get_days_until_expiry(certificate_pem: bytes) -> float:

@@ -26,6 +26,7 @@ from mcs.agent.agent import Agent
 from mcs.agent.cluster_properties import read_cluster_property_labels
 from mcs.agent.controllers import CONTROLLERS, grant_namespace_access
 from mcs.agent.leader_election import LeaderElector
+from mcs.agent.virtual_nodes.certificate_renewer import NodeCertificateRenewer
 from mcs.agent.wait_reasons import describe_wait_reasons
 from mcs.app.availability import SchedulerAvailability
 from mcs.app.log_source import LogSource, register_certificate_metric, wait_for_log
@@ -37,6 +38,7 @@ from mcs.app.process import (
 )
 from mcs.app.webhook import AdmissionWebhooks, WebhookSettings, start_webhook
 from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.nodes.serving_certificates import NO_SIGNER
 from mcs.names import Keys
 from mcs.ports import Cluster
 from mcs.runtime.counters import COUNTERS
@@ -197,6 +199,11 @@ def _build_agent(
     clock = SystemClock()
     log, streams = connections
     register_controller_metrics(COUNTERS, QUEUES, registry)
+    always = [admission.webhook.run]
+    certificate = servers.renewable_certificate if servers else None
+    signer = settings.node_certificate_signer
+    if certificate and SOURCE in settings.roles and signer != NO_SIGNER:
+        always.append(NodeCertificateRenewer(cluster, clock, certificate, signer).run)
     return Agent(
         settings,
         cluster=cluster,
@@ -208,7 +215,7 @@ def _build_agent(
         clock=clock,
         draw_id=generate_id,
         controllers=[(settings.roles[0], grant_namespace_access), *CONTROLLERS],
-        always=[admission.webhook.run],
+        always=always,
     )
 
 

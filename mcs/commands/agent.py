@@ -6,7 +6,7 @@ from typing import Any
 
 import click
 
-from mcs.commands.cli_support.option_types import LABEL
+from mcs.commands.cli_support.option_types import LABEL, SIGNER
 from mcs.commands.cli_support.options import (
     format_help_epilog,
     nats_options,
@@ -66,9 +66,15 @@ from mcs.commands.cli_support.processes import (
     "of the range, and each Service port uses one from the end of the range.",
 )
 @option_with_env_var(
+    "--node-certificate-signer NAME",
+    type=SIGNER,
+    default="",
+    help="Signer from which the agent requests the certificate for --node-address, or 'none' for "
+    "a self-signed certificate. Default: the signer that the cluster's platform uses for kubelets.",
+)
+@option_with_env_var(
     "--node-certificate FILE",
-    help="Serving certificate (PEM) for --node-address. It is needed if the API server verifies "
-    "kubelet certificates.",
+    help="Serving certificate (PEM) for --node-address. Default: request it from the cluster.",
 )
 @option_with_env_var("--node-key FILE", help="Private key for --node-certificate.")
 @option_with_env_var(

@@ -1,4 +1,4 @@
-"""`mcs cert-controller`: maintains the certificate and the registration of the webhooks."""
+"""`mcs cert-controller`: manages the certificates of the webhooks and of virtual nodes."""
 
 from __future__ import annotations
 
@@ -32,16 +32,23 @@ from mcs.commands.cli_support.processes import (
     help="This cluster's name in the federation. The name determines which elected pods may run "
     "locally while no agent responds.",
 )
+@option_with_env_var(
+    "--foreign-certificate",
+    is_flag=True,
+    help="Only approve the certificates of virtual nodes, because another controller such as "
+    "cert-manager manages the webhook certificate.",
+)
 @cluster_options
 @process_options
 def cert_controller(**options: Any) -> None:
-    """Manage the certificate and the registration of the agents' webhooks.
+    """Manage the certificates of the agents' webhooks and virtual nodes.
 
     This controller is a separate process, so that the agents need no RBAC permissions to change the
-    certificate or the webhook configuration.
+    webhook configuration, or to approve their own CertificateSigningRequests.
     """
     from mcs.app.cert_controller import run_cert_controller
 
+    options["own_certificate"] = not options["foreign_certificate"]
     work = run_cert_controller(
         to_agent_settings(options),
         to_webhook_settings(options),

@@ -24,6 +24,7 @@ from mcs.kubernetes.admission.registration import WEBHOOK
 from mcs.kubernetes.cluster_labels import CLUSTER_PROPERTY_KINDS
 from mcs.kubernetes.kinds import CLAIMS, ROLES, SERVICE_ACCOUNTS
 from mcs.kubernetes.nodes.karpenter_pools import KARPENTER_POOLS
+from mcs.kubernetes.nodes.serving_certificates import SIGNING_REQUESTS
 from mcs.kubernetes.nodes.virtual_nodes import AUTHENTICATION_CONFIG_MAP
 from mcs.kubernetes.objects.claim_templates import CLAIM_TEMPLATES
 from mcs.kubernetes.objects.cluster_profiles import CLUSTER_PROFILES
@@ -286,7 +287,6 @@ PERMISSIONS: Final = (
         ["create"],
         "create EndpointSlices that contain a pod's address on OpenShift",
         group=ENDPOINT_SLICES.group,
-        roles=[SOURCE],
     ),
     Permission(
         PermissionScope.OPTED_IN,
@@ -355,6 +355,15 @@ PERMISSIONS: Final = (
         ["get"],
         "read the CA that signs the client certificates of API servers",
         names=[AUTHENTICATION_CONFIG_MAP],
+        roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        [SIGNING_REQUESTS.plural],
+        ["create", "get"],
+        "request the serving certificate of virtual nodes",
+        "mcs-agent-certificates",
+        group=SIGNING_REQUESTS.group,
         roles=[SOURCE],
     ),
     *(

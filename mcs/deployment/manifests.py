@@ -8,16 +8,15 @@ from typing import Any, Final, cast
 import msgspec
 import yaml
 
+from mcs.deployment.cert_controller import build_cert_controller_objects
 from mcs.deployment.delegate_sets import build_delegate_set_crd
 from mcs.deployment.permissions import AGENT_APP, WEBHOOK_SECRET
 from mcs.deployment.placement_queries import build_placement_query_objects
 from mcs.deployment.protection import build_disruption_budget, build_network_policy
 from mcs.deployment.query_server import build_query_server_objects
 from mcs.deployment.rbac import (
-    CERT_CONTROLLER,
     SOURCE_AND_TARGET,
     build_agent_rbac,
-    build_cert_controller_rbac,
 )
 from mcs.deployment.relay import build_relay_objects
 from mcs.deployment.shared_namespaces import build_shared_namespace_objects
@@ -28,11 +27,10 @@ from mcs.deployment.workloads import (
     build_deployment,
     build_namespace_and_account,
     build_service,
-    build_service_account,
     build_service_monitor_objects,
 )
 from mcs.kubernetes.admission.agent_policies import (
-    AGENT_NODES_POLICY,
+    AGENT_SOURCE_POLICIES,
     build_agent_policies,
     build_stand_in_image_policy,
 )
@@ -162,7 +160,9 @@ def build_agent_objects(
             "" if refuse_while_away else cluster,
             own_certificate=own_certificate,
         ),
-        *(_build_cert_controller(settings, environment) if own_certificate else []),
+        *build_cert_controller_objects(
+            settings, roles, environment, own_certificate=own_certificate
+        ),
         _build_agent_deployment(settings, environment, reservable_percent, relay=relay),
         build_disruption_budget(AGENT_APP, namespace),
         build_network_policy(
@@ -237,20 +237,6 @@ def _build_agent_deployment(
     return deployment
 
 
-def _build_cert_controller(settings: DeploymentSettings, environment: dict[str, str]) -> list[Json]:
-    """Build the objects that run `mcs cert-controller`.
-
-    Only this process may change the certificate and the registration of the webhooks.
-    """
-    settings = msgspec.structs.replace(settings, replicas=1, nats="", nats_secret="")
-    return [
-        build_service_account(settings.namespace, CERT_CONTROLLER),
-        *build_cert_controller_rbac(settings.namespace),
-        build_deployment(CERT_CONTROLLER, settings, "cert-controller", environment, None),
-        build_network_policy(CERT_CONTROLLER, settings.namespace),
-    ]
-
-
 def _build_webhooks(
     namespace: str, keys: Keys, roles: Sequence[str], cluster: str, *, own_certificate: bool
 ) -> Json:
@@ -285,7 +271,7 @@ def _select_policies(policies: list[Json], roles: Sequence[str]) -> list[Json]:
     policies for nodes, because GKE Autopilot rejects such policies.
     """
     omitted = [
-        *(() if SOURCE in roles else (NODES_POLICY, AGENT_NODES_POLICY)),
+        *(() if SOURCE in roles else (NODES_POLICY, *AGENT_SOURCE_POLICIES)),
         *(() if TARGET in roles else NAMESPACE_POLICY_NAMES),
     ]
     return [each for each in policies if cast(Json, each["metadata"])["name"] not in omitted]

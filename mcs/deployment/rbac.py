@@ -1,4 +1,4 @@
-"""RBAC objects for the agent and for `mcs cert-controller`.
+"""The RBAC objects of the agent, and builders for the roles and bindings of other processes.
 
 The rules of the agent come from the table in `mcs.deployment.agent_permissions`.
 """
@@ -10,15 +10,12 @@ from typing import Final, cast
 
 from mcs.deployment.agent_permissions import list_agent_permissions
 from mcs.deployment.permissions import (
-    ADMISSION_GROUP,
     AGENT_APP,
     RBAC_GROUP,
-    WEBHOOK_SECRET,
     Permission,
     PermissionScope,
 )
 from mcs.kubernetes.admission.agent_policies import COPIES_ROLE
-from mcs.kubernetes.admission.registration import WEBHOOK
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.nodes.virtual_nodes import LEASE_NAMESPACE
 from mcs.names import EXEC_ROLE, Keys, format_stand_in_namespace
@@ -62,36 +59,6 @@ def build_agent_rbac(
             case _:
                 pass
     return objects
-
-
-def build_cert_controller_rbac(namespace: str) -> list[Json]:
-    """Build the RBAC roles and bindings of the controller that manages the webhook certificate.
-
-    The controller may patch the whole MutatingWebhookConfiguration. No admission policy can limit
-    it to the CA bundle, because the API server exempts webhook configurations from admission
-    policies.
-    """
-    update_webhooks = Permission(
-        PermissionScope.CLUSTER,
-        ["mutatingwebhookconfigurations"],
-        ["get", "patch"],
-        "",
-        group=ADMISSION_GROUP,
-        names=[WEBHOOK],
-    )
-    update_secret = Permission(
-        PermissionScope.OWN_NAMESPACE, ["secrets"], ["get", "patch"], "", names=[WEBHOOK_SECRET]
-    )
-    create_secret = Permission(PermissionScope.OWN_NAMESPACE, ["secrets"], ["create"], "")
-    read_deployment = Permission(
-        PermissionScope.OWN_NAMESPACE, ["deployments"], ["get"], "", group="apps", names=[AGENT_APP]
-    )
-    namespaced_rules = map(build_rule, (update_secret, create_secret, read_deployment))
-    account = build_account_subject(CERT_CONTROLLER, namespace)
-    return [
-        *build_role_with_binding(CERT_CONTROLLER, [build_rule(update_webhooks)], account),
-        *build_role_with_binding(CERT_CONTROLLER, namespaced_rules, account, within=namespace),
-    ]
 
 
 def build_rule(permission: Permission) -> Json:

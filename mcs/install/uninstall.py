@@ -50,6 +50,7 @@ from mcs.kubernetes.kinds import (
     Object,
     Pod,
 )
+from mcs.kubernetes.nodes.serving_certificates import REQUEST_SELECTOR, SIGNING_REQUESTS
 from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES, GATEWAY_MANAGER, MANAGED_BY_LABEL
 from mcs.kubernetes.objects.task_results import RESULTS_ROLE
 from mcs.kubernetes.objects.tenancy import CREATED_FOR_LABEL, build_opening_labels, get_creator
@@ -237,6 +238,7 @@ def _list_agent_created_kinds(keys: Keys) -> list[tuple[Kind[Any], str]]:
     return [
         *((kind, keys.source_label) for kind in copied),
         (ENDPOINT_SLICES, f"{MANAGED_BY_LABEL}={GATEWAY_MANAGER}"),
+        (SIGNING_REQUESTS, REQUEST_SELECTOR),
         (LEASES, _VIRTUAL_NODE_SELECTOR),
         (NODES, _VIRTUAL_NODE_SELECTOR),
     ]

@@ -130,13 +130,16 @@ def test_network_policies_open_only_container_ports_and_let_only_api_servers_rea
             }
 
 
-def test_cert_manager_replaces_the_cert_controller():
+def test_with_cert_manager_the_cert_controller_only_approves_requests_in_a_source():
     text = render_agent_manifests(SETTINGS, cluster="c1", own_certificate=False)
 
     (registered,) = of_kind(text, "MutatingWebhookConfiguration")
     injected = registered["metadata"]["annotations"]["cert-manager.io/inject-ca-from"]
     assert injected == "mcs-system/mcs-webhook"
-    assert "cert-controller" not in text
+    rules = cluster_role(text, "mcs-cert-controller")["rules"]
+    assert {group for rule in rules for group in rule["apiGroups"]} == {"certificates.k8s.io"}
+    target = render_agent_manifests(SETTINGS, cluster="c1", own_certificate=False, roles=["target"])
+    assert "cert-controller" not in target
 
 
 def test_the_manifests_omit_the_ca_bundle_that_the_cert_controller_sets():

@@ -60,8 +60,10 @@ agent:
     limits: {memory: 512Mi}
   # Other options of `mcs agent`.
   options: {}
-    # Serving certificate (PEM) for --node-address. It is needed if the API server verifies kubelet
-    # certificates.
+    # Signer from which the agent requests the certificate for --node-address, or 'none' for a self-
+    # signed certificate. Default: the signer that the cluster's platform uses for kubelets.
+    # nodeCertificateSigner: ''
+    # Serving certificate (PEM) for --node-address. Default: request it from the cluster.
     # nodeCertificate: ''
     # Private key for --node-certificate.
     # nodeKey: ''

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import datetime as dt
 import ipaddress
 import logging
 import ssl
@@ -17,11 +16,10 @@ from collections.abc import Set as AbstractSet
 from typing import Any, Final
 
 import h11
-from cryptography import x509
 
-from mcs.adapters.certificates import SERVER_AUTH, build_subject, create_ca, issue_certificate
 from mcs.adapters.http.exchange import READ_BYTES, HttpConnection
-from mcs.adapters.http.server_tls import create_server_context, load_certificate
+from mcs.adapters.http.node_certificate import NodeCertificate
+from mcs.adapters.http.server_tls import create_server_context
 from mcs.adapters.tcp import SystemTcpNetwork
 from mcs.errors import BadSettings, Unavailable
 from mcs.kubernetes.nodes.remote_command import ExitStatusTracker, protocol_sends_exit_status
@@ -41,7 +39,6 @@ MAX_PENDING_CONNECTIONS: Final = 512
 _NO_FREE_PORT: Final = (
     "no port is free for virtual nodes and Services: choose another port range with --node-port"
 )
-_CERTIFICATE_LIFETIME: Final = dt.timedelta(days=3650)
 
 KubeletHandler = Callable[[str, HttpRequest, Mapping[str, Any] | None], Awaitable[HttpExchange]]
 """A handler for kubelet API requests. It takes the node name, request and client certificate."""
@@ -55,9 +52,11 @@ class TcpNodeServers:
     Args:
         address: The IP address to listen on.
         first_port: The start of the port range. Each virtual node gets the lowest free port.
-        certificate: The path of the serving certificate. Without it, the server generates a
-            self-signed certificate, as a kubelet does.
+        certificate: The path of a serving certificate that the administrator provides, if any.
         key: The path of the certificate's private key.
+
+    Attributes:
+        renewable_certificate: The certificate in use, or None if it comes from a file.
     """
 
     def __init__(
@@ -74,6 +73,7 @@ class TcpNodeServers:
         self._node_ports = set(range(first_port, first_port + RESERVED_NODE_PORTS))
         self._certificate = certificate
         self._key = key
+        self.renewable_certificate = None if certificate else NodeCertificate(self.address)
 
     @contextlib.asynccontextmanager
     async def serve(self, node: str, answer: KubeletHandler, client_ca: str) -> AsyncIterator[int]:
@@ -210,10 +210,10 @@ class TcpNodeServers:
                 # A client certificate is optional, because clients can also authenticate with a
                 # bearer token.
                 context.verify_mode = ssl.CERT_OPTIONAL
-            if self._certificate:
+            if self.renewable_certificate is None:
                 context.load_cert_chain(self._certificate, self._key)
             else:
-                _load_self_signed_certificate(context, self.address)
+                self.renewable_certificate.attach(context)
         except (OSError, ValueError) as error:
             raise BadSettings(
                 f"cannot load the TLS certificates for virtual nodes: {error}"
@@ -307,21 +307,3 @@ def _filter_headers(response: HttpResponse) -> HttpResponse:
         return response
     kept = tuple(header for header in response.headers if header[0].lower() == "content-type")
     return HttpResponse(response.status, (*kept, ("connection", "close")))
-
-
-def _load_self_signed_certificate(context: ssl.SSLContext, address: str) -> None:
-    """Generate a self-signed serving certificate, and load it into a TLS context.
-
-    This is sufficient by default, because API servers verify kubelet certificates only if they are
-    configured to.
-    """
-    now = dt.datetime.now(dt.UTC)
-    pair = issue_certificate(
-        create_ca(f"mcs virtual nodes {now:%Y-%m-%d %H:%M:%S}", now, _CERTIFICATE_LIFETIME),
-        build_subject("mcs virtual node"),
-        now,
-        _CERTIFICATE_LIFETIME,
-        usages=[SERVER_AUTH],
-        names=[x509.IPAddress(ipaddress.ip_address(address))],
-    )
-    load_certificate(context, pair.to_certificate_pem(), pair.to_key_pem())

@@ -117,3 +117,6 @@ LABEL_VALUE_PATTERN: Final = f"{_WORD}?"
 LABEL: Final = RegexOptionType(
     f"^{LABEL_KEY_PATTERN}={LABEL_VALUE_PATTERN}$", "a label: use KEY=VALUE, such as price=3", 380
 )
+SIGNER: Final = RegexOptionType(
+    r"^(none|[-a-z0-9.]+/[-a-z0-9.]+)?$", "'none' or a signer, such as example.com/serving"
+)

@@ -27,6 +27,7 @@ from mcs.kubernetes.admission.policies import (
 from mcs.kubernetes.admission.stand_in_policy import build_cel_allows_stand_in_write
 from mcs.kubernetes.consent import OPEN_ALL
 from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.nodes.serving_certificates import SERVING_USAGES, SIGNING_REQUESTS
 from mcs.kubernetes.nodes.virtual_nodes import LEASE_NAMESPACE
 from mcs.kubernetes.objects.alias_services import ALIAS_PREFIX, NAME_SLICE_MANAGER
 from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES, GATEWAY_MANAGER, MANAGED_BY_LABEL
@@ -47,6 +48,10 @@ from mcs.names import (
 )
 
 AGENT_NODES_POLICY: Final = "mcs-agent-nodes"
+_CERTIFICATES_POLICY: Final = "mcs-agent-certificates"
+_OWN_PODS_POLICY: Final = "mcs-agent-own-pods"
+AGENT_SOURCE_POLICIES: Final = (AGENT_NODES_POLICY, _CERTIFICATES_POLICY, _OWN_PODS_POLICY)
+"""The policies that only a cluster with virtual nodes needs."""
 COPIES_ROLE: Final = "mcs-copies"
 """The ClusterRole that the agent binds to itself in each namespace that opted in."""
 
@@ -127,6 +132,35 @@ def build_agent_policies(namespace: str, user: str, keys: Keys) -> list[Json]:
         ),
         *_build_role_binding_policy(namespace, user),
         *_build_token_policies(user),
+        *_build_certificate_policies(namespace, user),
+    ]
+
+
+def _build_certificate_policies(namespace: str, user: str) -> list[Json]:
+    """Build the policies that limit the agent to serving certificates for its real address.
+
+    The first policy holds even if another approver accepts every request. The second policy
+    protects the `podIP` with which the cert-controller compares each request.
+    """
+    requests = build_resource_rule(
+        ["CREATE"], [SIGNING_REQUESTS.plural], group=SIGNING_REQUESTS.group, scope="Cluster"
+    )
+    return [
+        *_build_restriction(
+            _CERTIFICATES_POLICY,
+            user,
+            [requests],
+            f"object.spec.usages.all(u, u in [{', '.join(map(quote_cel, SERVING_USAGES))}])",
+            "request only serving certificates",
+        ),
+        *_build_restriction(
+            _OWN_PODS_POLICY,
+            user,
+            [build_resource_rule(["UPDATE"], ["pods/status"])],
+            "!request.userInfo.username.endsWith(':' + oldObject.spec.serviceAccountName)",
+            "not change the status of its own pods",
+            namespaces={"matchLabels": {"kubernetes.io/metadata.name": namespace}},
+        ),
     ]
 
 

@@ -229,7 +229,7 @@ class MemoryCluster:
         """Patch an object, its status, or a pod's resources or ephemeral containers."""
         async with self._serve(Request("patch", kind, namespace, name, subresource)):
             changes_pod_spec = kind is PODS and subresource in pod_rules.SPEC_SUBRESOURCES
-            if subresource not in {"", "status"} and not changes_pod_spec:
+            if subresource not in {"", "status", "approval"} and not changes_pod_spec:
                 raise NotFound("the server could not find the requested resource", code=404)
             old = self._registry.entry(kind, namespace, name)
             new = patched(old.manifest, patch, type)

@@ -34,6 +34,9 @@ _CLUSTER: Final = (
 # The parentheses make its fields empty in that case, where Helm would otherwise fail.
 _RELAY_VALUES: Final = "(.Values.relay)"
 _HAS_RELAY: Final = f"or {_RELAY_VALUES}.enabled .Values.agent.shareNamespace"
+_HAS_CERT_CONTROLLER: Final = (
+    f'or (has "{SOURCE}" .Values.agent.roles) (not .Values.agent.foreignCertificate)'
+)
 # The value is undefined after `--reuse-values` of an older release, which must not count as 0.
 _LIMITS_RESERVATIONS: Final = (
     'and (hasKey .Values.agent "reservablePercent") (lt (int .Values.agent.reservablePercent) 100)'
@@ -138,6 +141,9 @@ def _render_agent() -> Iterator[TemplateDocument]:
             f'has "{SOURCE}" .Values.agent.roles': objects(roles=(TARGET,)),
             f'has "{TARGET}" .Values.agent.roles': objects(roles=(SOURCE,)),
             "not .Values.agent.foreignCertificate": objects(own=False),
+            _HAS_CERT_CONTROLLER: [
+                item for item in objects() if item["metadata"]["name"] != CERT_CONTROLLER
+            ],
             "not .Values.agent.refuseWhileAway": objects(refuse_while_away=True),
             _LIMITS_RESERVATIONS: objects(reservable_percent=100),
             _HAS_RELAY: objects(relay=False),

@@ -1161,6 +1161,76 @@ spec:
   paramRef:
     selector: {}
     parameterNotFoundAction: Deny
+{{- if has "source" .Values.agent.roles }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-agent-certificates
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: [certificates.k8s.io]
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [certificatesigningrequests]
+      scope: Cluster
+  matchConditions:
+  - name: by-the-agent
+    expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
+  variables: []
+  validations:
+  - expression: object.spec.usages.all(u, u in ['digital signature', 'server auth'])
+    message: the agent of mcs may request only serving certificates
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-agent-certificates
+spec:
+  policyName: mcs-agent-certificates
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-agent-own-pods
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: {{ .Release.Namespace | quote }}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [UPDATE]
+      resources: [pods/status]
+      scope: Namespaced
+  matchConditions:
+  - name: by-the-agent
+    expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
+  variables: []
+  validations:
+  - expression: '!request.userInfo.username.endsWith('':'' + oldObject.spec.serviceAccountName)'
+    message: the agent of mcs may not change the status of its own pods
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-agent-own-pods
+spec:
+  policyName: mcs-agent-own-pods
+  validationActions: [Deny]
+{{- end }}
 {{- if and (has "source" .Values.agent.roles) (or (.Values.relay).enabled .Values.agent.shareNamespace) }}
 ---
 apiVersion: admissionregistration.k8s.io/v1

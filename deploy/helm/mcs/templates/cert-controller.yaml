@@ -1,6 +1,6 @@
 {{- /* `make chart` writes this file. */}}
 {{- if .Values.agent.enabled }}
-{{- if not .Values.agent.foreignCertificate }}
+{{- if or (has "source" .Values.agent.roles) (not .Values.agent.foreignCertificate) }}
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -57,6 +57,10 @@ spec:
         {{- end }}
         {{- if not (has "target" .Values.agent.roles) }}
         - name: MCS_SOURCE
+          value: 'true'
+        {{- end }}
+        {{- if .Values.agent.foreignCertificate }}
+        - name: MCS_FOREIGN_CERTIFICATE
           value: 'true'
         {{- end }}
         {{- if .Values.agent.refuseWhileAway }}

@@ -160,6 +160,9 @@ rules:
   resources: [configmaps]
   verbs: [get]
   resourceNames: [extension-apiserver-authentication]
+- apiGroups: [certificates.k8s.io]
+  resources: [certificatesigningrequests]
+  verbs: [create, get]
 {{- end }}
 {{- if and (has "source" .Values.agent.roles) (or (.Values.relay).enabled .Values.agent.shareNamespace) }}
 - apiGroups: ['']
@@ -236,9 +239,11 @@ rules:
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [create, patch, delete]
+{{- end }}
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices/restricted]
   verbs: [create]
+{{- if has "source" .Values.agent.roles }}
 - apiGroups: ['']
   resources: [persistentvolumeclaims]
   verbs: [get]
@@ -411,17 +416,31 @@ subjects:
   kind: Group
   name: system:authenticated
 {{- end }}
-{{- if not .Values.agent.foreignCertificate }}
+{{- if or (has "source" .Values.agent.roles) (not .Values.agent.foreignCertificate) }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: mcs-cert-controller
 rules:
+{{- if not .Values.agent.foreignCertificate }}
 - apiGroups: [admissionregistration.k8s.io]
   resources: [mutatingwebhookconfigurations]
   verbs: [get, patch]
   resourceNames: [mcs-elected-pods]
+{{- end }}
+{{- if has "source" .Values.agent.roles }}
+- apiGroups: [certificates.k8s.io]
+  resources: [certificatesigningrequests]
+  verbs: [list, watch]
+- apiGroups: [certificates.k8s.io]
+  resources: [certificatesigningrequests/approval]
+  verbs: [patch]
+- apiGroups: [certificates.k8s.io]
+  resources: [signers]
+  verbs: [approve]
+  resourceNames: [kubernetes.io/kubelet-serving, beta.eks.amazonaws.com/app-serving]
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -442,6 +461,7 @@ metadata:
   name: mcs-cert-controller
   namespace: {{ .Release.Namespace | quote }}
 rules:
+{{- if not .Values.agent.foreignCertificate }}
 - apiGroups: ['']
   resources: [secrets]
   verbs: [get, patch]
@@ -453,6 +473,12 @@ rules:
   resources: [deployments]
   verbs: [get]
   resourceNames: [mcs-agent]
+{{- end }}
+{{- if has "source" .Values.agent.roles }}
+- apiGroups: ['']
+  resources: [pods]
+  verbs: [get]
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
