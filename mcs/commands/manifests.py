@@ -53,6 +53,12 @@ _deployment_options = combine_options(
     option_with_env_var(
         "--service-monitor", is_flag=True, help="Add a ServiceMonitor for Prometheus Operator."
     ),
+    option_with_env_var(
+        "--foreign-egress-policy",
+        is_flag=True,
+        help="Omit the NetworkPolicy rules that allow all outgoing connections of mcs, because "
+        "your own policies allow the necessary connections.",
+    ),
 )
 _replicated_options = combine_options(
     _deployment_options,

@@ -14,7 +14,9 @@ from mcs.deployment.permissions import (
     Permission,
     PermissionScope,
 )
-from mcs.deployment.protection import build_network_policy
+from mcs.deployment.protection import (
+    build_network_policy,
+)
 from mcs.deployment.rbac import (
     CERT_CONTROLLER,
     build_account_subject,
@@ -120,5 +122,5 @@ def build_cert_controller_objects(
         *build_role(PermissionScope.CLUSTER),
         *build_role(PermissionScope.OWN_NAMESPACE, namespace),
         build_deployment(CERT_CONTROLLER, settings, "cert-controller", environment, None),
-        build_network_policy(CERT_CONTROLLER, namespace),
+        build_network_policy(CERT_CONTROLLER, settings),
     ]

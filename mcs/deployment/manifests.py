@@ -12,7 +12,11 @@ from mcs.deployment.cert_controller import build_cert_controller_objects
 from mcs.deployment.delegate_sets import build_delegate_set_crd
 from mcs.deployment.permissions import AGENT_APP, WEBHOOK_SECRET
 from mcs.deployment.placement_queries import build_placement_query_objects
-from mcs.deployment.protection import build_disruption_budget, build_network_policy
+from mcs.deployment.protection import (
+    build_disruption_budget,
+    build_network_policy,
+    build_priority_quota,
+)
 from mcs.deployment.query_server import build_query_server_objects
 from mcs.deployment.rbac import (
     SOURCE_AND_TARGET,
@@ -143,6 +147,7 @@ def build_agent_objects(
     keys, has_stand_ins = Keys(settings.domain), relay and SOURCE in roles
     return [
         *build_namespace_and_account(namespace, AGENT_APP),
+        build_priority_quota(AGENT_APP, namespace),
         *(
             [build_delegate_set_crd(keys), build_tenancy_policy_crd(keys)]
             if TARGET in roles
@@ -166,7 +171,7 @@ def build_agent_objects(
         _build_agent_deployment(settings, environment, reservable_percent, relay=relay),
         build_disruption_budget(AGENT_APP, namespace),
         build_network_policy(
-            AGENT_APP, namespace, WEBHOOK_PORT, api_servers, open_ports=_NODE_PORTS
+            AGENT_APP, settings, WEBHOOK_PORT, api_servers, open_ports=_NODE_PORTS
         ),
         *build_service_monitor_objects(AGENT_APP, settings),
     ]
@@ -187,9 +192,10 @@ def build_scheduler_objects(settings: DeploymentSettings) -> list[Json]:
     """Build the objects that run the scheduler and the query server. Neither needs RBAC."""
     return [
         *build_namespace_and_account(settings.namespace, SCHEDULER_APP),
+        build_priority_quota(SCHEDULER_APP, settings.namespace),
         build_deployment(SCHEDULER_APP, settings, "scheduler", {}, None),
         build_disruption_budget(SCHEDULER_APP, settings.namespace),
-        build_network_policy(SCHEDULER_APP, settings.namespace),
+        build_network_policy(SCHEDULER_APP, settings),
         *build_service_monitor_objects(SCHEDULER_APP, settings),
         *build_query_server_objects(settings),
     ]
@@ -204,8 +210,9 @@ def build_ui_objects(settings: DeploymentSettings) -> list[Json]:
     settings = msgspec.structs.replace(settings, replicas=1)
     return [
         *build_namespace_and_account(settings.namespace, UI_APP),
+        build_priority_quota(UI_APP, settings.namespace),
         build_deployment(UI_APP, settings, "ui", {}, None),
-        build_network_policy(UI_APP, settings.namespace),
+        build_network_policy(UI_APP, settings),
         *build_service_monitor_objects(UI_APP, settings),
     ]
 
@@ -260,7 +267,7 @@ def _build_webhooks(
             cast(Json, client["service"]).pop("path", None)
     if not own_certificate:
         injected = {"cert-manager.io/inject-ca-from": f"{namespace}/{WEBHOOK_SECRET}"}
-        cast(Json, configuration["metadata"])["annotations"] = injected
+        cast(dict[str, Json], configuration["metadata"])["annotations"] |= injected
     return configuration
 
 

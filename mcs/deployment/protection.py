@@ -1,11 +1,17 @@
-"""The PodDisruptionBudget and the NetworkPolicy that protect an mcs process in a cluster."""
+"""The PodDisruptionBudget, ResourceQuota and NetworkPolicy that protect an mcs process."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from mcs.deployment.workloads import METRICS_PORT, build_app_labels
+from mcs.deployment.workloads import (
+    METRICS_PORT,
+    PRIORITY_CLASS,
+    DeploymentSettings,
+    build_app_labels,
+)
 from mcs.kubernetes.json_data import Json
+from mcs.names import RELAY_APP, format_stand_in_namespace
 
 
 def build_disruption_budget(name: str, namespace: str) -> Json:
@@ -25,9 +31,21 @@ def build_disruption_budget(name: str, namespace: str) -> Json:
     }
 
 
+def build_priority_quota(name: str, namespace: str) -> Json:
+    """Build the ResourceQuota without which GKE refuses pods with the PriorityClass of mcs."""
+    scope = {"scopeName": "PriorityClass", "operator": "In", "values": [PRIORITY_CLASS]}
+    return {
+        "apiVersion": "v1",
+        "kind": "ResourceQuota",
+        "metadata": {"name": name, "namespace": namespace, "labels": build_app_labels(name)},
+        # The quota only has to exist. It must not limit other software in the same namespace.
+        "spec": {"hard": {"pods": "1M"}, "scopeSelector": {"matchExpressions": [scope]}},
+    }
+
+
 def build_network_policy(
     name: str,
-    namespace: str,
+    settings: DeploymentSettings,
     port: int | None = None,
     clients: Sequence[str] = (),
     *,
@@ -35,12 +53,11 @@ def build_network_policy(
 ) -> Json:
     """Build the NetworkPolicy that limits the incoming connections of an mcs process.
 
-    The metrics port is always open. Outgoing connections to API servers and NATS are not limited,
-    because no selector can match an API server that is not a pod or that is behind a tunnel.
+    The metrics port is always open.
 
     Args:
         name: The name of the process's Deployment.
-        namespace: The namespace of the Deployment.
+        settings: The options that all Deployments share.
         port: An additional port to open.
         clients: The CIDRs that may connect to `port`. If empty, any address may connect.
         open_ports: A range of ports to which any address may connect.
@@ -51,13 +68,30 @@ def build_network_policy(
         ingress.append({"ports": [{"port": port}]} | ({"from": allowed} if allowed else {}))
     if open_ports:
         ingress.append({"ports": [{"port": open_ports[0], "endPort": open_ports[-1]}]})
+    selector: Json = {"matchLabels": build_app_labels(name)}
+    return _build_policy(name, settings.namespace, settings, selector, ingress)
+
+
+def build_stand_in_network_policy(settings: DeploymentSettings) -> Json:
+    """Build the NetworkPolicy that keeps stand-in pods reachable beside a default-deny policy.
+
+    Any client may connect, because the relay applies the NetworkPolicies of each remote pod.
+    """
+    namespace = format_stand_in_namespace(settings.namespace)
+    return _build_policy(RELAY_APP, namespace, settings, {}, [{}])
+
+
+def _build_policy(
+    name: str, namespace: str, settings: DeploymentSettings, selector: Json, ingress: list[Json]
+) -> Json:
+    spec: Json = {"podSelector": selector, "policyTypes": ["Ingress"], "ingress": ingress}
+    if not settings.foreign_egress_policy:
+        # This rule overrides a default-deny policy. It cannot be narrower, because the addresses
+        # and ports of API servers, DNS, NATS and the relay's backends differ between clusters.
+        spec |= {"policyTypes": ["Ingress", "Egress"], "egress": [{}]}
     return {
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",
         "metadata": {"name": name, "namespace": namespace, "labels": build_app_labels(name)},
-        "spec": {
-            "podSelector": {"matchLabels": build_app_labels(name)},
-            "policyTypes": ["Ingress"],
-            "ingress": ingress,
-        },
+        "spec": spec,
     }

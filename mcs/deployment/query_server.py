@@ -6,7 +6,9 @@ from typing import Final
 
 import msgspec
 
-from mcs.deployment.protection import build_network_policy
+from mcs.deployment.protection import (
+    build_network_policy,
+)
 from mcs.deployment.workloads import DeploymentSettings, build_deployment, build_service_account
 from mcs.kubernetes.json_data import Json
 
@@ -23,5 +25,5 @@ def build_query_server_objects(scheduler: DeploymentSettings) -> list[Json]:
     return [
         build_service_account(settings.namespace, QUERY_SERVER_APP),
         build_deployment(QUERY_SERVER_APP, settings, "query-server", {}, None),
-        build_network_policy(QUERY_SERVER_APP, settings.namespace),
+        build_network_policy(QUERY_SERVER_APP, settings),
     ]

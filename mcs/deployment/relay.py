@@ -4,7 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from mcs.deployment.protection import build_disruption_budget, build_network_policy
+from mcs.deployment.protection import (
+    build_disruption_budget,
+    build_network_policy,
+    build_stand_in_network_policy,
+)
 from mcs.deployment.rbac import build_account_subject, build_role_with_binding, build_rule
 from mcs.deployment.relay_permissions import RELAY_PERMISSIONS
 from mcs.deployment.workloads import (
@@ -34,6 +38,7 @@ def build_relay_objects(
     rules = [build_rule(each) for each in RELAY_PERMISSIONS if {*each.roles} <= {*roles}]
     for_stand_ins = [
         build_restricted_namespace(format_stand_in_namespace(namespace)),
+        build_stand_in_network_policy(settings),
         build_service(RELAY_APP, namespace, {"stand-ins": (STAND_IN_PORT, STAND_IN_PORT)}),
     ]
     return [
@@ -43,6 +48,6 @@ def build_relay_objects(
         build_deployment(RELAY_APP, settings, "relay", environment, None),
         build_disruption_budget(RELAY_APP, namespace),
         # The relay itself checks the address of each client, so these ports are open to all.
-        build_network_policy(RELAY_APP, namespace, STAND_IN_PORT, open_ports=ALIAS_PORTS),
+        build_network_policy(RELAY_APP, settings, STAND_IN_PORT, open_ports=ALIAS_PORTS),
         *build_service_monitor_objects(RELAY_APP, settings),
     ]

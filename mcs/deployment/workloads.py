@@ -14,9 +14,20 @@ METRICS_PORT: Final = 9090
 _CREDENTIALS_DIR: Final = "/etc/mcs/nats"
 # These commands connect only to NATS, so their pods need no service account token.
 _NATS_ONLY_COMMANDS: Final = {"scheduler", "query-server", "ui"}
+PRIORITY_CLASS: Final = "system-cluster-critical"
+"""The PriorityClass of mcs, which must keep running when workloads fill the cluster.
+
+A new class would offer the same priority to users who may not use the built-in class.
+"""
+POD_PLACEMENT: Final[Json] = {
+    "nodeSelector": {"kubernetes.io/os": "linux"},
+    "priorityClassName": PRIORITY_CLASS,
+}
+"""The fields of a pod spec that determine where the components of mcs run."""
+# There is no `runAsUser`, because OpenShift accepts only the IDs that it allocates to a namespace.
+# On other platforms, the image sets the user.
 RESTRICTED_POD_CONTEXT: Final[Json] = {
     "runAsNonRoot": True,
-    "runAsUser": 65532,
     "seccompProfile": {"type": "RuntimeDefault"},
 }
 """The pod security context that the Pod Security level `restricted` requires."""
@@ -43,6 +54,8 @@ class DeploymentSettings(msgspec.Struct, frozen=True, kw_only=True):
         replicas: The number of pods.
         domain: The domain of the mcs annotations and labels.
         service_monitor: Whether to add a ServiceMonitor for the Prometheus Operator.
+        foreign_egress_policy: Whether only the administrator's NetworkPolicies decide which
+            outgoing connections the pods may open.
         variables: Further environment variables, by the command that gets them, such as `agent`.
     """
 
@@ -53,6 +66,7 @@ class DeploymentSettings(msgspec.Struct, frozen=True, kw_only=True):
     replicas: int = 2
     domain: str = DEFAULT_DOMAIN
     service_monitor: bool = False
+    foreign_egress_policy: bool = False
     variables: dict[str, dict[str, str]] = {}
 
 
@@ -86,6 +100,7 @@ def build_deployment(
         "serviceAccountName": name,
         "automountServiceAccountToken": command not in _NATS_ONLY_COMMANDS,
         "securityContext": RESTRICTED_POD_CONTEXT,
+        **POD_PLACEMENT,
         "terminationGracePeriodSeconds": 30,
         "containers": [
             _build_container(settings, command, environment, webhook_port)
@@ -207,7 +222,9 @@ def build_service_monitor_objects(name: str, settings: DeploymentSettings) -> li
     metrics_service = build_service(
         metrics, settings.namespace, {"metrics": (METRICS_PORT, METRICS_PORT)}
     )
-    cast(Json, metrics_service["spec"])["selector"] = build_app_labels(name)
+    # The selector differs from that of the process's main Service, because AKS Automatic refuses
+    # two Services with equal selectors.
+    cast(Json, metrics_service["spec"])["selector"] = {"app.kubernetes.io/name": name}
     monitor: Json = {
         "apiVersion": "monitoring.coreos.com/v1",
         "kind": "ServiceMonitor",

@@ -34,6 +34,7 @@ SWITCHES = {
     "agent.natsSecret=": ["--nats-secret", ""],
     "relay.enabled=true,relay.replicas=3": ["--relay"],
     "serviceMonitor=true": ["--service-monitor"],
+    "foreignEgressPolicy=true": ["--foreign-egress-policy"],
     "domain=example.com,nats=nats://a:4222": ["--domain", "example.com", "--nats", "nats://a:4222"],
 }
 
@@ -165,6 +166,17 @@ def test_the_query_server_keeps_its_defaults_in_an_older_release_and_can_be_turn
 
     assert rendered(*only, "queryServer=null") == rendered(*only)
     assert stopped["Deployment", "mcs-system", "mcs-query-server"]["spec"]["replicas"] == 0
+
+
+@pytest.mark.needs("helm")
+@pytest.mark.parametrize("priority_class", ["platform", ""])
+def test_pod_values_extend_the_linux_selector_and_replace_the_priority_class(priority_class):
+    values = f"pod.nodeSelector.pool=system,pod.priorityClassName={priority_class}"
+    found = rendered("agent.cluster=c1", values)
+
+    pod = found["Deployment", "mcs-system", "mcs-agent"]["spec"]["template"]["spec"]
+    assert pod["nodeSelector"] == {"kubernetes.io/os": "linux", "pool": "system"}
+    assert pod["priorityClassName"] == priority_class
 
 
 @pytest.mark.needs("helm")

@@ -73,6 +73,7 @@ def test_the_agent_manifests_contain_the_expected_kinds():
         "Namespace",
         "NetworkPolicy",
         "PodDisruptionBudget",
+        "ResourceQuota",
         "Role",
         "RoleBinding",
         "Service",
@@ -100,6 +101,7 @@ def test_the_scheduler_and_the_query_server_have_no_rbac_permissions_and_no_toke
     assert kinds(text) == [
         "Namespace",
         "ServiceAccount",
+        "ResourceQuota",
         "Deployment",
         "PodDisruptionBudget",
         "NetworkPolicy",
@@ -136,6 +138,7 @@ def test_with_cert_manager_the_cert_controller_only_approves_requests_in_a_sourc
     (registered,) = of_kind(text, "MutatingWebhookConfiguration")
     injected = registered["metadata"]["annotations"]["cert-manager.io/inject-ca-from"]
     assert injected == "mcs-system/mcs-webhook"
+    assert "admissions.enforcer/disabled" in registered["metadata"]["annotations"]
     rules = cluster_role(text, "mcs-cert-controller")["rules"]
     assert {group for rule in rules for group in rule["apiGroups"]} == {"certificates.k8s.io"}
     target = render_agent_manifests(SETTINGS, cluster="c1", own_certificate=False, roles=["target"])
@@ -327,7 +330,13 @@ def test_the_web_ui_is_one_pod_that_is_reachable_only_by_port_forwarding():
     """The web UI listens on loopback, and the NetworkPolicy opens only the metrics port."""
     text = to_yaml(build_ui_objects(msgspec.structs.replace(SETTINGS, replicas=3, nats_secret="s")))
 
-    assert kinds(text) == ["Namespace", "ServiceAccount", "Deployment", "NetworkPolicy"]
+    assert kinds(text) == [
+        "Namespace",
+        "ServiceAccount",
+        "ResourceQuota",
+        "Deployment",
+        "NetworkPolicy",
+    ]
     (deployment,) = of_kind(text, "Deployment")
     assert deployment["spec"]["replicas"] == 1
     assert deployment["spec"]["template"]["spec"]["automountServiceAccountToken"] is False

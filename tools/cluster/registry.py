@@ -96,7 +96,9 @@ class Registry(ThreadingHTTPServer):
             return build_image(name, [self.base_layer], {"Entrypoint": ["sleep", "2147483647"]})
         if program in self._programs:
             layers = [self.base_layer, self._programs[program]]
-            return build_image(name, layers, {"Entrypoint": [program]})
+            # The manifests of mcs rely on the user that its Dockerfile sets.
+            user = "65532:65532" if program.startswith("mcs") else ""
+            return build_image(name, layers, {"Entrypoint": [program], "User": user})
         return build_image(name, [self.base_layer], {"Entrypoint": ["/bin/start"]})
 
     def blob(self, digest: str) -> bytes | None:

@@ -12,6 +12,10 @@ domain: multicluster.admiralty.io
 # Add a ServiceMonitor for Prometheus Operator.
 serviceMonitor: false
 
+# Omit the NetworkPolicy rules that allow all outgoing connections of mcs, because your own policies
+# allow the necessary connections.
+foreignEgressPolicy: false
+
 # Add a PrometheusRule with the alerts of mcs.
 alerts: false
 

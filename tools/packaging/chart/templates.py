@@ -17,7 +17,7 @@ from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.query_server import QUERY_SERVER_APP
 from mcs.deployment.rbac import CERT_CONTROLLER, SOURCE_AND_TARGET
 from mcs.deployment.shared_namespaces import build_shared_namespace_objects
-from mcs.deployment.workloads import DeploymentSettings
+from mcs.deployment.workloads import POD_PLACEMENT, DeploymentSettings
 from mcs.kubernetes.json_data import Json
 from mcs.names import ALL_SOURCES, RELAY_APP
 from mcs.settings import SOURCE, TARGET
@@ -40,6 +40,9 @@ _HAS_CERT_CONTROLLER: Final = (
 # The value is undefined after `--reuse-values` of an older release, which must not count as 0.
 _LIMITS_RESERVATIONS: Final = (
     'and (hasKey .Values.agent "reservablePercent") (lt (int .Values.agent.reservablePercent) 100)'
+)
+_POD_VALUES: Final = (
+    f"mergeOverwrite (fromJson `{json.dumps(POD_PLACEMENT)}`) (.Values.pod | default dict)"
 )
 _FILE_BY_NAME: Final = {
     CERT_CONTROLLER: "cert-controller",
@@ -150,6 +153,7 @@ def _render_agent() -> Iterator[TemplateDocument]:
             ".Values.agent.apiServer": objects(limited=False),
             ".Values.agent.natsSecret": objects(nats_secret=""),
             ".Values.serviceMonitor": objects(service_monitor=False),
+            "not .Values.foreignEgressPolicy": objects(foreign_egress_policy=True),
         },
     )
 
@@ -196,6 +200,7 @@ def _render_nats_client(
         {
             f".Values.{process}.natsSecret": objects(nats_secret=""),
             ".Values.serviceMonitor": objects(service_monitor=False),
+            "not .Values.foreignEgressPolicy": objects(foreign_egress_policy=True),
         },
     )
 
@@ -236,7 +241,7 @@ def _add_placeholders(template: TemplateBuilder, values: str) -> dict[str, str]:
         "replicas": f"{{{{ {values}.replicas }}}}",
         "resources": f"{{{{ toJson {values}.resources }}}}",
         "options": f"{{{{- include {options} | nindent INDENT }}}}",
-        "pod": "{{- with .Values.pod }}{{ toYaml . | nindent INDENT }}{{ end }}",
+        "pod": f"{{{{- {_POD_VALUES} | toYaml | nindent INDENT }}}}",
     }
     return {name: template.add_placeholder(action) for name, action in actions.items()}
 
@@ -256,6 +261,9 @@ def _load_objects(manifests: str, placeholders: dict[str, dict[str, str]]) -> li
         if item["kind"] != "Deployment":
             continue
         name, pod = item["metadata"]["name"], item["spec"]["template"]["spec"]
+        # The placeholder renders these fields, merged with the user's values.
+        for field in POD_PLACEMENT:
+            del pod[field]
         pod[shared["pod"]] = None
         if own := placeholders.get(name):
             (container,) = pod["containers"]

@@ -129,7 +129,9 @@ _POLICY_OPTIONS: Final = click.command(scheduler_policy_options(lambda: None)).p
 
 def build_values() -> list[HelmValue]:
     """Return all values in the order of values.yaml."""
-    shared = _convert_options(manifests.scheduler, ("image", "nats", "domain", "service-monitor"))
+    shared = _convert_options(
+        manifests.scheduler, ("image", "nats", "domain", "service-monitor", "foreign-egress-policy")
+    )
     pod = HelmValue(
         "pod",
         f"Pod spec fields for all pods: {', '.join(_POD_FIELDS)}.",

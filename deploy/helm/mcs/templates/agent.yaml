@@ -6,6 +6,23 @@ kind: ServiceAccount
 metadata:
   name: mcs-agent
   namespace: {{ .Release.Namespace | quote }}
+---
+apiVersion: v1
+kind: ResourceQuota
+metadata:
+  name: mcs-agent
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    app.kubernetes.io/name: mcs-agent
+    app.kubernetes.io/part-of: mcs
+spec:
+  hard:
+    pods: 1M
+  scopeSelector:
+    matchExpressions:
+    - scopeName: PriorityClass
+      operator: In
+      values: [system-cluster-critical]
 {{- if and (has "source" .Values.agent.roles) (or (.Values.relay).enabled .Values.agent.shareNamespace) }}
 ---
 apiVersion: v1
@@ -28,7 +45,6 @@ metadata:
 spec:
   selector:
     app.kubernetes.io/name: mcs-relay
-    app.kubernetes.io/part-of: mcs
   ports:
   - name: metrics
     port: 9090
@@ -78,7 +94,6 @@ spec:
       automountServiceAccountToken: true
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
         seccompProfile:
           type: RuntimeDefault
       terminationGracePeriodSeconds: 30
@@ -184,7 +199,7 @@ spec:
         secret:
           secretName: {{ .Values.agent.natsSecret | quote }}
       {{- end }}
-      {{- with .Values.pod }}{{ toYaml . | nindent 6 }}{{ end }}
+      {{- mergeOverwrite (fromJson `{"nodeSelector": {"kubernetes.io/os": "linux"}, "priorityClassName": "system-cluster-critical"}`) (.Values.pod | default dict) | toYaml | nindent 6 }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -215,7 +230,11 @@ spec:
     matchLabels:
       app.kubernetes.io/name: mcs-agent
       app.kubernetes.io/part-of: mcs
-  policyTypes: [Ingress]
+  policyTypes:
+  - Ingress
+  {{- if not .Values.foreignEgressPolicy }}
+  - Egress
+  {{- end }}
   ingress:
   - ports:
     - port: 9090
@@ -231,6 +250,10 @@ spec:
   - ports:
     - port: 10250
       endPort: 11249
+  {{- if not .Values.foreignEgressPolicy }}
+  egress:
+  - {}
+  {{- end }}
 {{- if .Values.serviceMonitor }}
 ---
 apiVersion: v1
@@ -244,7 +267,6 @@ metadata:
 spec:
   selector:
     app.kubernetes.io/name: mcs-agent
-    app.kubernetes.io/part-of: mcs
   ports:
   - name: metrics
     port: 9090

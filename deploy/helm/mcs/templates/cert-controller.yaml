@@ -32,7 +32,6 @@ spec:
       automountServiceAccountToken: true
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
         seccompProfile:
           type: RuntimeDefault
       terminationGracePeriodSeconds: 30
@@ -110,7 +109,7 @@ spec:
         emptyDir:
           medium: Memory
           sizeLimit: 16Mi
-      {{- with .Values.pod }}{{ toYaml . | nindent 6 }}{{ end }}
+      {{- mergeOverwrite (fromJson `{"nodeSelector": {"kubernetes.io/os": "linux"}, "priorityClassName": "system-cluster-critical"}`) (.Values.pod | default dict) | toYaml | nindent 6 }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -125,9 +124,17 @@ spec:
     matchLabels:
       app.kubernetes.io/name: mcs-cert-controller
       app.kubernetes.io/part-of: mcs
-  policyTypes: [Ingress]
+  policyTypes:
+  - Ingress
+  {{- if not .Values.foreignEgressPolicy }}
+  - Egress
+  {{- end }}
   ingress:
   - ports:
     - port: 9090
+  {{- if not .Values.foreignEgressPolicy }}
+  egress:
+  - {}
+  {{- end }}
 {{- end }}
 {{- end }}

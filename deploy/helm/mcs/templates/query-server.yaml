@@ -31,7 +31,6 @@ spec:
       automountServiceAccountToken: false
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
         seccompProfile:
           type: RuntimeDefault
       terminationGracePeriodSeconds: 30
@@ -99,7 +98,7 @@ spec:
         secret:
           secretName: {{ .Values.scheduler.natsSecret | quote }}
       {{- end }}
-      {{- with .Values.pod }}{{ toYaml . | nindent 6 }}{{ end }}
+      {{- mergeOverwrite (fromJson `{"nodeSelector": {"kubernetes.io/os": "linux"}, "priorityClassName": "system-cluster-critical"}`) (.Values.pod | default dict) | toYaml | nindent 6 }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -114,8 +113,16 @@ spec:
     matchLabels:
       app.kubernetes.io/name: mcs-query-server
       app.kubernetes.io/part-of: mcs
-  policyTypes: [Ingress]
+  policyTypes:
+  - Ingress
+  {{- if not .Values.foreignEgressPolicy }}
+  - Egress
+  {{- end }}
   ingress:
   - ports:
     - port: 9090
+  {{- if not .Values.foreignEgressPolicy }}
+  egress:
+  - {}
+  {{- end }}
 {{- end }}

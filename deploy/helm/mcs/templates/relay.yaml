@@ -2,6 +2,28 @@
 {{- if .Values.agent.enabled }}
 {{- if and (has "source" .Values.agent.roles) (or (.Values.relay).enabled .Values.agent.shareNamespace) }}
 ---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: mcs-relay
+  namespace: '{{ .Release.Namespace }}-stand-ins'
+  labels:
+    app.kubernetes.io/name: mcs-relay
+    app.kubernetes.io/part-of: mcs
+spec:
+  podSelector: {}
+  policyTypes:
+  - Ingress
+  {{- if not .Values.foreignEgressPolicy }}
+  - Egress
+  {{- end }}
+  ingress:
+  - {}
+  {{- if not .Values.foreignEgressPolicy }}
+  egress:
+  - {}
+  {{- end }}
+---
 apiVersion: v1
 kind: Service
 metadata:
@@ -51,7 +73,6 @@ spec:
       automountServiceAccountToken: true
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
         seccompProfile:
           type: RuntimeDefault
       terminationGracePeriodSeconds: 30
@@ -133,7 +154,7 @@ spec:
         secret:
           secretName: {{ .Values.agent.natsSecret | quote }}
       {{- end }}
-      {{- with .Values.pod }}{{ toYaml . | nindent 6 }}{{ end }}
+      {{- mergeOverwrite (fromJson `{"nodeSelector": {"kubernetes.io/os": "linux"}, "priorityClassName": "system-cluster-critical"}`) (.Values.pod | default dict) | toYaml | nindent 6 }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -164,7 +185,11 @@ spec:
     matchLabels:
       app.kubernetes.io/name: mcs-relay
       app.kubernetes.io/part-of: mcs
-  policyTypes: [Ingress]
+  policyTypes:
+  - Ingress
+  {{- if not .Values.foreignEgressPolicy }}
+  - Egress
+  {{- end }}
   ingress:
   - ports:
     - port: 9090
@@ -173,6 +198,10 @@ spec:
   - ports:
     - port: 20000
       endPort: 29999
+  {{- if not .Values.foreignEgressPolicy }}
+  egress:
+  - {}
+  {{- end }}
 {{- end }}
 {{- if and (or (.Values.relay).enabled .Values.agent.shareNamespace) (.Values.serviceMonitor) }}
 ---

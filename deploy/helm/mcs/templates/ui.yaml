@@ -7,6 +7,23 @@ metadata:
   name: mcs-ui
   namespace: {{ .Release.Namespace | quote }}
 ---
+apiVersion: v1
+kind: ResourceQuota
+metadata:
+  name: mcs-ui
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    app.kubernetes.io/name: mcs-ui
+    app.kubernetes.io/part-of: mcs
+spec:
+  hard:
+    pods: 1M
+  scopeSelector:
+    matchExpressions:
+    - scopeName: PriorityClass
+      operator: In
+      values: [system-cluster-critical]
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -31,7 +48,6 @@ spec:
       automountServiceAccountToken: false
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
         seccompProfile:
           type: RuntimeDefault
       terminationGracePeriodSeconds: 30
@@ -99,7 +115,7 @@ spec:
         secret:
           secretName: {{ .Values.ui.natsSecret | quote }}
       {{- end }}
-      {{- with .Values.pod }}{{ toYaml . | nindent 6 }}{{ end }}
+      {{- mergeOverwrite (fromJson `{"nodeSelector": {"kubernetes.io/os": "linux"}, "priorityClassName": "system-cluster-critical"}`) (.Values.pod | default dict) | toYaml | nindent 6 }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -114,10 +130,18 @@ spec:
     matchLabels:
       app.kubernetes.io/name: mcs-ui
       app.kubernetes.io/part-of: mcs
-  policyTypes: [Ingress]
+  policyTypes:
+  - Ingress
+  {{- if not .Values.foreignEgressPolicy }}
+  - Egress
+  {{- end }}
   ingress:
   - ports:
     - port: 9090
+  {{- if not .Values.foreignEgressPolicy }}
+  egress:
+  - {}
+  {{- end }}
 {{- if .Values.serviceMonitor }}
 ---
 apiVersion: v1
@@ -131,7 +155,6 @@ metadata:
 spec:
   selector:
     app.kubernetes.io/name: mcs-ui
-    app.kubernetes.io/part-of: mcs
   ports:
   - name: metrics
     port: 9090

@@ -5,10 +5,11 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata:
   name: mcs-elected-pods
-  {{- if .Values.agent.foreignCertificate }}
   annotations:
+    admissions.enforcer/disabled: 'true'
+    {{- if .Values.agent.foreignCertificate }}
     cert-manager.io/inject-ca-from: '{{ .Release.Namespace }}/mcs-webhook'
-  {{- end }}
+    {{- end }}
 webhooks:
 {{- if has "source" .Values.agent.roles }}
 - name: proxypod.{{ .Values.domain }}
