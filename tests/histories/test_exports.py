@@ -52,7 +52,7 @@ def drop_corrected_sentences(status, before):
     corrected = ("no node has any ", "no eligible node has any ", "no node is large enough")
     for pod, old in zip(status["waiting"], before["waiting"], strict=True):
         for cluster, text in pod["reasons"].items():
-            if text.startswith(corrected):
+            if text.startswith(corrected) and not old["reasons"][cluster].startswith(corrected):
                 assert old["reasons"].pop(cluster).startswith("not enough ")
 
 
