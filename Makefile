@@ -9,6 +9,11 @@ SEEDS ?= 1000
 WORKERS = $(shell $(PYTHON) -c 'import os; print(os.cpu_count() + 1)')
 # The soak tests run on these Kubernetes versions in addition to the one in tools/go/kubernetes.
 VERSIONS ?= 1.32 1.37
+CLUSTER_TESTS := tests/control_planes tests/containers
+# The soak tests record their results in this folder, and do not repeat a test that has passed on
+# the current code. SINCE=COMMIT also accepts results from that commit and later commits.
+JOURNAL ?= .soak
+RESUME = --journal=$(JOURNAL) --journal-since=$(SINCE)
 
 PYTEST := $(BIN)/python -m pytest
 # Fast tests are never retried.
@@ -18,7 +23,7 @@ FAST = $(PYTEST) -p no:rerunfailures --dist worksteal
 SLOW = $(PYTEST) -n $(WORKERS) --dist loadfile --no-loadscope-reorder \
 	--reruns 1 --rerun-show-tracebacks -r aR --durations 20 --durations-min 5
 
-.PHONY: help demo demo-kubernetes docs docs-serve lint lock check test test-e2e test-soak test-all test-kubernetes sim chaos differential conformance parts chart image wheel plugin release bench bench-full clean
+.PHONY: help demo demo-kubernetes docs docs-serve lint lock check test test-e2e test-soak soak-summary soak-reset test-all test-kubernetes sim chaos differential conformance parts chart image wheel plugin release bench bench-full clean
 
 help:
 	@echo "make demo             show mcs with two simulated clusters in this terminal"
@@ -28,8 +33,10 @@ help:
 	@echo "make check            run the linter, mypy, and the fast tests that need no nats-server"
 	@echo "make test             run the fast tests, which need only Python packages"
 	@echo "make test-e2e         run the end-to-end tests on real control planes (needs root)"
-	@echo "make test-soak        run the long tests: chaos, simulator, integrations, other Kubernetes versions"
+	@echo "make test-soak        run or resume the long tests (SINCE=COMMIT keeps results of earlier commits)"
 	@echo "                      TESTS=tests/chaos limits any test target to some files or folders"
+	@echo "make soak-summary     show which long tests have passed, failed or not run, and on which commits"
+	@echo "make soak-reset       delete the results of the long tests, so that the next run starts afresh"
 	@echo "make test-kubernetes VERSION=1.33   run the cluster tests on another Kubernetes version"
 	@echo "make sim SEEDS=1000   run or resume the simulator on many seeds (FROM=… sets the first seed)"
 	@echo "make chaos SEED=7     kill and pause real processes at random (SECONDS=… sets the duration)"
@@ -77,16 +84,28 @@ test-e2e: $(VENV)/ready
 	$(SLOW) -m e2e $(TESTS)
 
 # With TESTS=…, the other Kubernetes versions are skipped, because each takes long to compile.
+# Otherwise, a failure does not prevent the remaining versions from running.
 test-soak: $(VENV)/ready
-	$(SLOW) -m soak $(TESTS)
-	$(if $(TESTS),,for version in $(VERSIONS); do $(MAKE) test-kubernetes VERSION=$$version || exit; done)
+ifdef TESTS
+	$(SLOW) $(RESUME) -m soak $(TESTS)
+else
+	trap 'exit 130' INT; status=0; $(SLOW) $(RESUME) -m soak || status=1; \
+	for version in $(VERSIONS); do $(MAKE) test-kubernetes VERSION=$$version || status=1; done; \
+	$(MAKE) soak-summary && exit $$status
+endif
+
+soak-summary: $(VENV)/ready
+	$(BIN)/python -m tests.journal.summary $(RESUME) --versions='$(VERSIONS)' $(CLUSTER_TESTS)
+
+soak-reset:
+	rm -f $(JOURNAL)/journal.jsonl
 
 test-all: test-e2e test-soak
 
 # Kubernetes is compiled unless KUBEBUILDER_ASSETS names a folder with the binaries of that version.
 test-kubernetes: export MCS_KUBERNETES = $(VERSION)
 test-kubernetes: $(VENV)/ready
-	$(SLOW) -m kubernetes $(or $(TESTS),tests/control_planes tests/containers)
+	$(SLOW) $(RESUME) -m kubernetes $(or $(TESTS),$(CLUSTER_TESTS))
 
 chaos: $(VENV)/ready
 	MCS_CHAOS_SECONDS=$(or $(SECONDS),120) MCS_CHAOS_SEED=$(or $(SEED),1) $(PYTEST) tests/chaos

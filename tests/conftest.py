@@ -10,7 +10,7 @@ import sys
 import pytest
 from hypothesis import HealthCheck, settings
 
-pytest_plugins = ["tests.coroutines", "tests.repeats", "tests.tiers"]
+pytest_plugins = ["tests.coroutines", "tests.journal.plugin", "tests.repeats", "tests.tiers"]
 
 settings.register_profile(
     "mcs",
