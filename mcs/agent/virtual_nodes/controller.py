@@ -13,6 +13,7 @@ outage of NATS evicts no pod.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 from collections.abc import Awaitable, Callable
 from typing import Final
@@ -20,7 +21,8 @@ from typing import Final
 from mcs.agent.context import AgentContext
 from mcs.agent.virtual_nodes.kubelet import VirtualKubelet
 from mcs.agent.virtual_nodes.targets import TargetHeartbeats
-from mcs.errors import AlreadyExists, ClusterError, Conflict, NotFound
+from mcs.errors import AlreadyExists, ClusterError, Conflict, Forbidden, Invalid, NotFound
+from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import LEASES, NODES, Node
 from mcs.kubernetes.nodes import virtual_nodes
 from mcs.kubernetes.nodes.virtual_nodes import KubeletAddress
@@ -183,7 +185,7 @@ class VirtualNodeController:
             target, self._keys, self._get_cluster_labels(target), await self._get_platform()
         )
         try:
-            node = await self._cluster.create(NODES, manifest)
+            node = await self._create_node(manifest)
             _logger.debug("created node %s for target %s", node.metadata.name, target)
         except AlreadyExists:
             node = await self._cluster.get(NODES, format_virtual_node_name(target))
@@ -196,6 +198,14 @@ class VirtualNodeController:
             return None
         await self._renew_lease(node)
         return node
+
+    async def _create_node(self, manifest: Json) -> Node:
+        if await self._get_platform() is Platform.AKS:
+            # Some AKS clusters forbid all labels of Azure. The node also works without this label.
+            with contextlib.suppress(Forbidden, Invalid):
+                marked = virtual_nodes.mark_unmanaged_by_azure(manifest)
+                return await self._cluster.create(NODES, marked)
+        return await self._cluster.create(NODES, manifest)
 
     async def _update_status(self, target: str, node: Node, *, lost: bool) -> None:
         """Patch the status of a virtual node if it differs from the desired status."""

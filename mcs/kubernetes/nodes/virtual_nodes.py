@@ -17,7 +17,7 @@ from typing import Final, NamedTuple, cast
 import msgspec
 
 from mcs.errors import BadQuantity
-from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import Condition, Node, NodeAddress, Pod
 from mcs.kubernetes.platforms import Platform
 from mcs.names import PROVIDER, VIRTUAL_NODE_TAINT, Keys, format_virtual_node_name
@@ -85,6 +85,13 @@ def build_node_manifest(
         },
         "spec": {"taints": [dict(TAINT_MANIFEST)], "providerID": make_provider_id(target, keys)},
     }
+
+
+def mark_unmanaged_by_azure(manifest: Json) -> Json:
+    """Return a node's manifest with the label that stops Azure from creating a route to it."""
+    metadata = get_dict(manifest, "metadata")
+    labels = get_dict(metadata, "labels") | {"kubernetes.azure.com/managed": "false"}
+    return manifest | {"metadata": metadata | {"labels": labels}}
 
 
 def _build_metadata(

@@ -7,6 +7,7 @@ import pytest
 from mcs.agent.virtual_nodes import controller
 from mcs.agent.virtual_nodes.controller import VirtualNodeController
 from mcs.agent.virtual_nodes.targets import TargetHeartbeats
+from mcs.errors import Forbidden
 from mcs.events.decisions import ClusterLost, ClusterRecovered, ClusterRemoved
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined
 from mcs.kubernetes.kinds import LEASES, NAMESPACES, NODES, PODS
@@ -131,6 +132,25 @@ async def test_on_k3s_a_virtual_node_has_no_address_that_the_tunnel_server_captu
 
     async with Source(earlier.log, earlier.cluster, endpoint_of=endpoint_of).acting():
         await eventually(lambda: addresses() == [{"type": "Hostname", "address": "10.42.0.9"}])
+
+
+@pytest.mark.parametrize("is_forbidden", [False, True])
+async def test_on_aks_a_virtual_node_is_marked_as_unmanaged_if_the_cluster_allows_it(is_forbidden):
+    source, label = Source(), "kubernetes.azure.com/managed"
+    patch = {"metadata": {"labels": {"kubernetes.azure.com/managedby": "aks"}}}
+    await source.cluster.patch(NAMESPACES, "kube-system", patch)
+
+    def validate(request):
+        if is_forbidden and label in str(request.body):
+            raise Forbidden("this label is reserved for AKS")
+
+    source.cluster.validators.append(validate)
+    async with source.acting():
+        source.join("c2")
+        await source.becomes("True")
+
+        labels = (await source.node(NODE)).metadata.labels
+    assert labels.get(label) == (None if is_forbidden else "false")
 
 
 async def test_debug_messages_name_the_node_and_its_target(caplog):
