@@ -7,7 +7,6 @@ neither the log nor any cluster.
 from __future__ import annotations
 
 import asyncio
-import os
 import signal
 import sys
 import time
@@ -24,6 +23,7 @@ from mcs.decisions.reason_text import NO_FORECAST, format_forecast
 from mcs.errors import BadSettings, McsError, Unavailable
 from mcs.events.forecasts import Forecast
 from mcs.kubernetes.manifest_reader import ManifestReader
+from mcs.log.points_in_time import parse_point_in_time
 from mcs.planning.ask.report import convert_dry_run_to_json
 from mcs.planning.forecast import MAX_PLACEMENTS_FOR_QUICK_FORECAST, forecast_if_federation_is_small
 from mcs.ports import ChildProcessRunner
@@ -48,7 +48,6 @@ _WHAT_IF_OPTIONS: Final = (
     *("since", "until", "policy", "without", "add", "load"),
     *("target_scheduler", "reserve_after"),
 )
-_NICE: Final = 10
 _NS_PER_MS: Final = 1_000_000
 # The size limit of an output line of the what-if process. Its whole result is one line, with a
 # timeline and statistics for every cluster.
@@ -117,8 +116,12 @@ class SimulationHandlers:
             body: The manifest.
 
         Raises:
+            BadSettings: The time is invalid.
             Unavailable: The dry run has timed out.
         """
+        # Report an invalid time without waiting for other dry runs. The manifest is parsed only in
+        # the child process, because a large manifest would block the server.
+        parse_point_in_time(query.get("at", ""), time.time())
 
         async def answer() -> bytes:
             try:
@@ -148,6 +151,9 @@ class SimulationHandlers:
         Raises:
             BadSettings: Another what-if is running, or an option is invalid.
         """
+        options = {name: query[name] for name in _WHAT_IF_OPTIONS if query.get(name)}
+        request = WhatIfRequest(self._source, **options)
+        request.validate()
         try:
             # A cancelled what-if simulation may still hold the lock for a moment, so wait briefly
             # before rejecting the request.
@@ -158,8 +164,7 @@ class SimulationHandlers:
                 "another what-if is running: wait for it, or stop it in the tab that started it"
             ) from None
         try:
-            options = {name: query[name] for name in _WHAT_IF_OPTIONS if query.get(name)}
-            async with aclosing(_run_worker(WhatIfRequest(self._source, **options))) as reports:
+            async with aclosing(_run_worker(request)) as reports:
                 async for report in reports:
                     yield report
         finally:
@@ -233,8 +238,6 @@ async def _run_worker(request: WhatIfRequest) -> AsyncGenerator[bytes, None]:
     progress = deque([""], maxlen=1)
     work = asyncio.create_task(_exchange(process, request, progress))
     try:
-        with suppress(ProcessLookupError):
-            os.setpriority(os.PRIO_PROCESS, process.pid, _NICE)
         async with aclosing(_report_progress(work, progress)) as reports:
             async for report in reports:
                 yield report

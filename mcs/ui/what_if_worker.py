@@ -20,6 +20,7 @@ from mcs.app.history import connect_history
 from mcs.app.log_source import LogSource
 from mcs.durations import parse_duration_ns
 from mcs.errors import BadSettings, McsError
+from mcs.log.points_in_time import parse_point_in_time
 from mcs.planning.limits import MAX_LOAD, MIN_LOAD
 from mcs.query.progress import ProgressCallback, QueryProgress
 from mcs.query.what_if import RecordedLogPeriod, WhatIfScenarios
@@ -40,6 +41,23 @@ class WhatIfRequest(msgspec.Struct, frozen=True):
     target_scheduler: str = ""
     reserve_after: str = ""
 
+    def validate(self) -> None:
+        """Raise `BadSettings` for any mistake that can be found without reading the log."""
+        self.parse_scenarios()
+        for text in (self.since, self.until):
+            parse_point_in_time(text, time.time())
+
+    def parse_scenarios(self) -> WhatIfScenarios:
+        """Return the conditions to simulate, or raise `BadSettings` for an invalid option."""
+        return WhatIfScenarios.from_options(
+            policies=[self.policy] if self.policy else [],
+            without=[self.without] if self.without else [],
+            add=[self.add] if self.add else [],
+            load=_parse_load(self.load),
+            target_scheduler=self.target_scheduler,
+            reserve_after_s=_parse_reserve_after_s(self.reserve_after),
+        )
+
 
 class WhatIfOutputLine(msgspec.Struct, frozen=True):
     """A line of the what-if process's output, with a progress report or an error.
@@ -58,16 +76,8 @@ def main() -> None:
     request = msgspec.json.decode(sys.stdin.buffer.read(), type=WhatIfRequest)
     progress = _ProgressWriter()
     try:
-        alternatives = WhatIfScenarios.from_options(
-            policies=[request.policy] if request.policy else [],
-            without=[request.without] if request.without else [],
-            add=[request.add] if request.add else [],
-            load=_parse_load(request.load),
-            target_scheduler=request.target_scheduler,
-            reserve_after_s=_parse_reserve_after_s(request.reserve_after),
-        )
         period = asyncio.run(_record(request, progress))
-        _write_line(answer=period.what_if(alternatives, progress))
+        _write_line(answer=period.what_if(request.parse_scenarios(), progress))
     except McsError as error:
         _write_line(error=str(error))
 

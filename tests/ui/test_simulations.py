@@ -3,6 +3,7 @@
 import asyncio
 import gc
 import json
+import os
 from contextlib import aclosing
 
 import msgspec
@@ -83,6 +84,11 @@ async def test_a_dry_run_with_invalid_input_returns_an_error_message(body, clust
     assert message in found["error"]
 
 
+async def test_a_dry_run_with_an_invalid_time_is_refused_before_it_is_queued():
+    with pytest.raises(BadSettings, match="'lately'"):
+        await anext(create_simulations(None).stream_ask_result({"at": "lately"}, JOB % b"1"))
+
+
 async def test_only_waiting_pods_have_forecasts(monkeypatch):
     state = waiting()
     # A forecast covers the first pods in the queue, and always the selected pod.
@@ -149,6 +155,8 @@ async def test_what_if_queries_run_one_at_a_time(log, monkeypatch):
     assert json.loads(await anext(first)) == {"progress": ""}
     with pytest.raises(BadSettings, match="another what-if is running"):
         await anext(simulations.stream_what_if_report({}, b""))
+    with pytest.raises(BadSettings, match="there is no policy"):
+        await anext(simulations.stream_what_if_report({"policy": "best"}, b""))
     outcomes = (await last(first))["answer"]["outcomes"]
     assert [each["name"] for each in outcomes] == ["recorded", "decided again", "binpack, c1 +2"]
 
@@ -160,17 +168,33 @@ async def test_what_if_queries_run_one_at_a_time(log, monkeypatch):
         ({"policy": "\0"}, "not a valid policy"),
         ({"load": "nan"}, "^load 'nan' is invalid"),
         ({"load": "fast"}, "^load 'fast' is invalid"),
-        ({"without": "c9"}, "^no cluster 'c9' had nodes"),
+        ({"since": "lately"}, "'lately'"),
+        ({"until": "later"}, "'later'"),
         ({"add": "c1=10000000"}, "but the limit is 100,000"),
         ({"target_scheduler": "fast"}, "^there is no target scheduler 'fast'"),
         ({"reserve_after": "soon"}, "^'soon' is not a valid duration"),
     ],
 )
-async def test_a_what_if_query_with_an_invalid_option_reports_the_error(log, options, message):
+async def test_a_what_if_query_with_an_invalid_option_reports_the_error(started, options, message):
     with pytest.raises(BadSettings, match=message):
-        await last(
-            create_simulations(None, LogSource(folder=log)).stream_what_if_report(options, b"")
-        )
+        await anext(create_simulations(None).stream_what_if_report(options, b""))
+    assert started == []
+
+
+async def test_a_what_if_query_reports_a_cluster_that_is_not_in_the_log(log):
+    simulations = create_simulations(None, LogSource(folder=log))
+
+    with pytest.raises(BadSettings, match=r"^no cluster 'c9' had nodes"):
+        await last(simulations.stream_what_if_report({"without": "c9"}, b""))
+
+
+async def test_a_what_if_worker_has_the_cpu_priority_of_the_server(log, started):
+    """A user waits for the worker, which a busy machine would starve at a lower priority."""
+    simulations = create_simulations(None, LogSource(folder=log))
+
+    async with aclosing(simulations.stream_what_if_report({}, b"")) as lines:
+        await anext(lines)
+        assert os.getpriority(os.PRIO_PROCESS, started[0].pid) == os.getpriority(os.PRIO_PROCESS, 0)
 
 
 async def test_a_what_if_query_reports_the_exit_code_if_its_worker_process_crashes(
