@@ -34,6 +34,8 @@ podTemplate:
       whenUnsatisfiable: ScheduleAnyway
   merge:
     spec:
+      nodeSelector: {kubernetes.io/os: linux}
+      priorityClassName: system-cluster-critical
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -61,8 +63,20 @@ extraResources:
         matchLabels:
           app.kubernetes.io/name: nats
           app.kubernetes.io/component: nats
-      policyTypes: [Ingress]
+      policyTypes: [Ingress, Egress]
+      # The servers must reach DNS and each other even if the namespace denies traffic by default.
+      egress: [{}]
       ingress:
         - ports: [{port: 4222}]
         - ports: [{port: 6222}]
           from: [{podSelector: *servers}]
+  # GKE admits pods of this PriorityClass only in a namespace that has a quota for it.
+  - apiVersion: v1
+    kind: ResourceQuota
+    metadata:
+      name: nats-servers
+    spec:
+      hard: {pods: 1M}
+      scopeSelector:
+        matchExpressions:
+          - {scopeName: PriorityClass, operator: In, values: [system-cluster-critical]}

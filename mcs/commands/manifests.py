@@ -246,12 +246,22 @@ def kueue(
         notes="For production, see deploy/nats.",
     )
 )
-def nats() -> None:
+@click.option(
+    "--port",
+    metavar="PORT",
+    type=click.IntRange(1, 65535),
+    default=4222,
+    help="Port of the Service. Use 443 if firewalls allow no other port.",
+)
+@click.option(
+    "--openshift", is_flag=True, help="Omit the user and group IDs, which OpenShift assigns itself."
+)
+def nats(*, port: int, openshift: bool) -> None:
     """Print a single nats-server, which uses the Secret that `mcs nats init` created."""
     from mcs.deployment.manifests import to_yaml
     from mcs.deployment.nats_objects import build_nats_objects
 
-    click.echo(to_yaml(build_nats_objects()), nl=False)
+    click.echo(to_yaml(build_nats_objects(port=port, fixed_user=not openshift)), nl=False)
 
 
 @manifests.command(

@@ -1,5 +1,5 @@
 # A single nats-server, which reads its configuration from the Secret that `mcs nats init` writes.
-# `mcs manifests nats` prints these objects, and `mcs install` applies them.
+# `nats_objects.py` completes these objects for `mcs manifests nats` and `mcs install`.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -51,8 +51,6 @@ spec:
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
-        runAsUser: 1000
-        fsGroup: 1000
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: nats

@@ -15,6 +15,7 @@ from typing import Final
 from mcs.deployment.nats_accounts import NatsMember, NatsRole, build_nats_server_settings
 from mcs.kubernetes.json_data import Json
 
+PORT: Final = 4222
 CONFIGURATION_FILE: Final = "nats.conf"
 SERVER_SECRET: Final = "nats-server"  # noqa: S105 (a Secret's name)
 MAX_SECRET_BYTES: Final = 2**20
@@ -55,7 +56,7 @@ def render_server_configuration(members: Iterable[NatsMember]) -> str:
     """
     return _render_json(
         {
-            "port": 4222,
+            "port": PORT,
             "jetstream": {"store_dir": "../data", "sync_interval": "always"},
             **build_nats_server_settings(members, "."),
         }

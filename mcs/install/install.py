@@ -13,7 +13,6 @@ from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.process.clock import SystemClock
 from mcs.deployment.manifests import SCHEDULER_APP, UI_APP, to_yaml
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
-from mcs.deployment.nats_objects import build_nats_objects
 from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME
 from mcs.deployment.permissions import AGENT_APP
 from mcs.errors import NotReady
@@ -24,7 +23,12 @@ from mcs.install.kept_settings import choose_image
 from mcs.install.kind_images import load_image_into_kind
 from mcs.install.layout import InstallLayout, choose_layout
 from mcs.install.members import wait_for_clusters_to_join
-from mcs.install.nats import create_streams, install_nats_server, use_existing_nats_server
+from mcs.install.nats import (
+    create_streams,
+    install_nats_server,
+    plan_nats_objects,
+    use_existing_nats_server,
+)
 from mcs.install.option_checks import list_option_warnings, resolve_edited_clusters
 from mcs.install.ownership import check_no_foreign_owners, create_namespaces
 from mcs.install.plan import InstallOptions, annotate_image_id, build_cluster_manifests
@@ -64,7 +68,7 @@ async def install(
         image_ids = await _load_images(sites, images, progress)
         names = [site.name for site in sites]
         if layout.server:
-            await install_nats_server(layout.server, folder, names, progress)
+            await install_nats_server(layout.server, folder, sites, progress)
         else:
             await use_existing_nats_server(folder, names, progress)
         await create_streams(folder, progress)
@@ -104,6 +108,8 @@ async def render_install_manifests(options: InstallOptions, folder: CredentialsF
         options = _resolve_options(options, sites)
         layout = await choose_layout(sites, folder, options)
         objects = _build_objects_by_cluster(sites, layout, options, folder)
+        if layout.server:
+            objects[layout.server.name][:0] = await plan_nats_objects(layout.server)
     settings = [each for site in sites for each in compare_settings(site, objects[site.name])]
     warnings = list_option_warnings(options, sites, _list_known_clusters(sites, folder))
     # The changes come last, where they stay on the screen after the manifests have scrolled past.
@@ -112,8 +118,6 @@ async def render_install_manifests(options: InstallOptions, folder: CredentialsF
         *(each.describe() for each in sorted(settings, key=lambda each: each.is_change)),
         *(f"Warning: {warning}" for warning in warnings),
     ]
-    if layout.server:
-        objects[layout.server.name][:0] = build_nats_objects(exposed=True)
     manifests = "".join(
         f"# For {site.context}, which is called {site.name}\n{to_yaml(objects[site.name])}"
         for site in sites

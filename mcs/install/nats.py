@@ -13,18 +13,26 @@ from urllib.parse import urlsplit
 import msgspec
 
 from mcs.adapters.kubernetes.port_forward import build_port_forward_url
-from mcs.adapters.nats.credentials_folder import PORT, CredentialsFolder
+from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.nats.streams import compare_stream_configs, create_or_validate_streams
 from mcs.app.log_source import LogSource, open_nats
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.deployment.nats_objects import NATS_SERVICE, SERVER_POD, build_nats_objects
-from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME, SERVER_NAMESPACE, list_initial_members
+from mcs.deployment.nats_server import (
+    DEFAULT_MEMBER_NAME,
+    PORT,
+    SERVER_NAMESPACE,
+    list_initial_members,
+)
+from mcs.deployment.permissions import AGENT_APP
 from mcs.errors import BadSettings, LogError, McsError, NotFound, NotReady
+from mcs.install.nats_prerequisites import check_nats_load_balancer, check_nats_storage
 from mcs.install.nats_reload import format_nats_update_instructions, reload_nats
 from mcs.install.ownership import describe_object_owner
 from mcs.install.rollouts import wait_for_workloads
 from mcs.install.sites import InstallationSite, connect_to_clusters
 from mcs.install.waiting import InstallProgress, poll_until_ready
+from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import NODES, SERVICES, Service
 from mcs.kubernetes.objects.service_address import (
     ServiceAddress,
@@ -32,6 +40,8 @@ from mcs.kubernetes.objects.service_address import (
     find_node_port_address,
     is_load_balancer_provisioning,
 )
+from mcs.kubernetes.platforms import Platform
+from mcs.kubernetes.status.rollout import STATEFUL_SETS
 
 # The seconds to wait for a load balancer controller to react to the new NATS Service, before
 # falling back to a node port.
@@ -67,7 +77,7 @@ async def _read_service(site: InstallationSite) -> Service | None:
 async def install_nats_server(
     site: InstallationSite,
     folder: CredentialsFolder,
-    clusters: Sequence[str],
+    clusters: Sequence[InstallationSite],
     progress: InstallProgress,
 ) -> None:
     """Create or repair the NATS server in `site`, and create credentials for `clusters`.
@@ -84,10 +94,19 @@ async def install_nats_server(
             f"{site.name} has NATS in {SERVER_NAMESPACE} already, from {manager}: use it, with the "
             "credentials that `mcs nats init` made for it (--nats-dir)"
         )
-    objects = build_nats_objects(exposed=True)
+    await check_nats_storage(site)
+    objects = await plan_nats_objects(site)
     await site.apply(each for each in objects if each["kind"] in _ADDRESS_KINDS)
+    newcomers = [each for each in clusters if AGENT_APP not in each.deployments]
+    stored = await site.read_if_exists(SERVICES, NATS_SERVICE, SERVER_NAMESPACE)
+    check_nats_load_balancer(site, stored, newcomers, progress)
     host, port = await _wait_for_address(site, folder, progress)
-    folder.update(_now(), add=list_initial_members(clusters), server_hosts=[host], port=port)
+    folder.update(
+        _now(),
+        add=list_initial_members(each.name for each in clusters),
+        server_hosts=[host],
+        port=port,
+    )
     await _start_server(site, folder, progress)
     # If this machine cannot reach the server directly, commands use port forwarding instead.
     is_reachable = await _is_reachable(folder.url)
@@ -95,6 +114,22 @@ async def install_nats_server(
     folder.save_server_location(site.context, "" if is_reachable else pod)
     await _wait_for_reload(folder, progress)
     progress.done(f"NATS runs in {site.name}, at {folder.url}")
+
+
+async def plan_nats_objects(site: InstallationSite, *, checksum: str = "") -> list[Json]:
+    """Return the objects of the NATS server for a cluster."""
+    fixed_user = site.platform is not Platform.OPENSHIFT or await _runs_as_fixed_user(site)
+    return build_nats_objects(exposed=True, checksum=checksum, fixed_user=fixed_user)
+
+
+async def _runs_as_fixed_user(site: InstallationSite) -> bool:
+    """Return whether NATS already runs with a fixed user ID, which then owns the stored files."""
+    try:
+        server = await site.api.get(STATEFUL_SETS, NATS_SERVICE, namespace=SERVER_NAMESPACE)
+    except NotFound:
+        return False
+    context = get_dict(server.spec.template.spec, "securityContext")
+    return "runAsUser" in context and server.status.replicas >= server.spec.replicas
 
 
 async def update_nats_server(folder: CredentialsFolder, progress: InstallProgress) -> None:
@@ -113,7 +148,7 @@ async def _start_server(
 ) -> None:
     secret = folder.read_server_secret()
     digest = hashlib.sha256(msgspec.json.encode(secret, order="sorted")).hexdigest()
-    objects = build_nats_objects(exposed=True, checksum=digest)
+    objects = await plan_nats_objects(site, checksum=digest)
     await site.apply([secret, *objects])
     await wait_for_workloads(site, objects, progress)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Iterable, Sequence
 from typing import Final, cast
 
@@ -10,7 +11,7 @@ import msgspec
 
 from mcs.deployment.kinds import get_kind_of_manifest
 from mcs.deployment.manifests import SCHEDULER_APP, UI_APP
-from mcs.deployment.nats_objects import NATS_SERVICE, SERVER_POD
+from mcs.deployment.nats_objects import NATS_SERVICE, SERVER_CLAIM
 from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.query_server import QUERY_SERVER_APP
 from mcs.deployment.rbac import CERT_CONTROLLER
@@ -18,6 +19,7 @@ from mcs.errors import BadSettings, NotFound, NotReady
 from mcs.install.sites import InstallationSite, build_namespace
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import CLAIMS, NAMESPACES, Kind, Metadata, MetadataOnlyObject
+from mcs.kubernetes.platforms import Platform
 from mcs.kubernetes.status.rollout import DEPLOYMENTS, STATEFUL_SETS
 from mcs.names import RELAY_APP
 
@@ -31,13 +33,22 @@ _MCS_OBJECT_NAMES: Final = {
     CERT_CONTROLLER,
     RELAY_APP,
     NATS_SERVICE,
-    f"data-{SERVER_POD}",
+    SERVER_CLAIM,
 }
 _INSTALLER: Final = "mcs-install"
 _MANAGED_BY_LABEL: Final = "app.kubernetes.io/managed-by"
 _DISCOVERY: Final = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
-# Kubernetes creates these objects in every namespace.
-_DEFAULT_OBJECTS: Final = {("configmaps", "kube-root-ca.crt"), ("serviceaccounts", "default")}
+# Kubernetes, OpenShift or Istio creates these objects in every namespace.
+_DEFAULT_OBJECTS: Final = re.compile(
+    r"configmaps/(kube-root-ca\.crt|openshift-service-ca\.crt|istio-ca-root-cert)"
+    r"|serviceaccounts/default"
+)
+_OPENSHIFT_DEFAULT_OBJECTS: Final = re.compile(
+    r"serviceaccounts/(builder|deployer)"
+    r"|secrets/(default|builder|deployer)-(dockercfg|token)-\w{5}"
+    r"|rolebindings/system:(image-pullers|image-builders|deployers)"
+    r"|packagemanifests/.*"
+)
 _TRANSIENT_RESOURCES: Final = {"events", "leases"}
 
 
@@ -115,9 +126,14 @@ async def is_empty_namespace_created_by_install(
     """Return whether `mcs install` created a namespace and it contains only default objects."""
     if (namespace.annotations or {}).get(CREATED_BY_ANNOTATION) != _INSTALLER:
         return False
+    defaults = [_DEFAULT_OBJECTS]
+    if site.platform is Platform.OPENSHIFT:
+        defaults.append(_OPENSHIFT_DEFAULT_OBJECTS)
     for kind in await _discover_kinds(site):
         for each in (await site.api.list(kind, namespace=namespace.name)).items:
-            if (kind.plural, each.metadata.name) not in _DEFAULT_OBJECTS:
+            if not any(
+                known.fullmatch(f"{kind.plural}/{each.metadata.name}") for known in defaults
+            ):
                 return False
     return True
 

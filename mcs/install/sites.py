@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
-from typing import Final, NamedTuple, cast
+from typing import Any, Final, NamedTuple, cast
 
 from mcs.adapters.kubernetes.cluster import KubernetesCluster, connect
 from mcs.adapters.kubernetes.configuration import list_context_names
@@ -13,12 +13,14 @@ from mcs.deployment.kinds import get_kind_of_manifest
 from mcs.deployment.manifests import RELAY_VARIABLE, parse_agent_roles
 from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.rbac import SOURCE_AND_TARGET
-from mcs.errors import BadName, BadSettings
+from mcs.errors import BadName, BadSettings, NotFound
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import NAMESPACES
+from mcs.kubernetes.kinds import NAMESPACES, Kind
+from mcs.kubernetes.platforms import Platform
 from mcs.kubernetes.status.rollout import DEPLOYMENTS, ReplicatedWorkload, get_workload_env_vars
 from mcs.names import DEFAULT_DOMAIN, MAX_CLUSTER_NAME, parse_cluster_name
 from mcs.ports import Patch
+from mcs.runtime.platforms import read_platform
 from mcs.settings import SOURCE, TARGET
 
 NAMESPACE: Final = "mcs-system"
@@ -35,6 +37,7 @@ class InstallationSite(NamedTuple):
         roles: The roles of the installed agent, or the requested roles if there is no agent.
         relay: Whether the relay is already installed.
         deployments: The Deployments that were in the namespace of mcs at the start, by name.
+        platform: The Kubernetes distribution of the cluster.
     """
 
     name: str
@@ -44,6 +47,14 @@ class InstallationSite(NamedTuple):
     roles: Sequence[str] = SOURCE_AND_TARGET
     relay: bool = False
     deployments: Mapping[str, ReplicatedWorkload] = {}
+    platform: Platform = Platform.OTHER
+
+    async def read_if_exists(self, kind: Kind[Any], name: str, namespace: str = "") -> Json:
+        """Return an object with all of its fields, or an empty dictionary if it is missing."""
+        try:
+            return await self.api.read(kind, name, namespace=namespace)
+        except NotFound:
+            return {}
 
     async def apply(self, objects: Iterable[Json]) -> None:
         """Create or update objects with server-side apply.
@@ -107,7 +118,10 @@ async def connect_to_clusters(
             domain = installed.get("MCS_DOMAIN", DEFAULT_DOMAIN)
             roles = resolve_cluster_roles(installed, context, target_only=target_only)
             relay = RELAY_VARIABLE in installed
-            sites.append(InstallationSite(name, context, api, domain, roles, relay, deployments))
+            platform = await read_platform(api)
+            sites.append(
+                InstallationSite(name, context, api, domain, roles, relay, deployments, platform)
+            )
         yield sites
 
 

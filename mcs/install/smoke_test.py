@@ -7,7 +7,11 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
-from mcs.deployment.workloads import RESTRICTED_CONTAINER_CONTEXT, RESTRICTED_POD_CONTEXT
+from mcs.deployment.workloads import (
+    POD_PLACEMENT,
+    RESTRICTED_CONTAINER_CONTEXT,
+    RESTRICTED_POD_CONTEXT,
+)
 from mcs.errors import AlreadyExists, Forbidden, NotReady
 from mcs.install.removal import delete_and_wait
 from mcs.install.rollouts import diagnose_pod
@@ -110,8 +114,21 @@ async def _run_pod(
 def _build_test_pod(source: InstallationSite, target: str, image: str) -> Json:
     """Build a pod that runs `mcs --version`, because every cluster has the mcs image."""
     keys = Keys(source.domain)
-    container: Json = {"name": "mcs", "image": image, "args": ["--version"]}
-    container["securityContext"] = RESTRICTED_CONTAINER_CONTEXT
+    # Quotas and common admission policies, such as the safeguards of AKS, require resources and
+    # probes. The pod ends before its probes start.
+    probe = {"exec": {"command": ["mcs", "--version"]}, "initialDelaySeconds": int(_TIMEOUT_S)}
+    container: Json = {
+        "name": "mcs",
+        "image": image,
+        "args": ["--version"],
+        "resources": {
+            "requests": {"cpu": "10m", "memory": "32Mi"},
+            "limits": {"cpu": "1", "memory": "256Mi"},
+        },
+        "livenessProbe": probe,
+        "readinessProbe": probe,
+        "securityContext": RESTRICTED_CONTAINER_CONTEXT | {"readOnlyRootFilesystem": True},
+    }
     return {
         "apiVersion": "v1",
         "kind": "Pod",
@@ -121,6 +138,7 @@ def _build_test_pod(source: InstallationSite, target: str, image: str) -> Json:
         },
         "spec": {
             "restartPolicy": "Never",
+            "nodeSelector": POD_PLACEMENT["nodeSelector"],
             "securityContext": RESTRICTED_POD_CONTEXT,
             "containers": [container],
         },

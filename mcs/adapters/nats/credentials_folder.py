@@ -52,6 +52,7 @@ from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.deployment.nats_server import (
     CONFIGURATION_FILE,
     MAX_SECRET_BYTES,
+    PORT,
     PROCESS_BY_ROLE,
     SERVER_HOSTS,
     render_member_secret,
@@ -67,7 +68,6 @@ from mcs.names import parse_cluster_name
 # The lifetimes of the CA and of the certificates are the same as kubeadm's defaults.
 CA_LIFETIME: Final = dt.timedelta(days=3650)
 CERTIFICATE_LIFETIME: Final = dt.timedelta(days=365)
-PORT: Final = 4222
 # Existing folders are recognized by this text in the name of their CA, so it must not change.
 _CA_NAME: Final = "mcs NATS authority"
 _CA_KEY: Final = "ca.key"

@@ -45,6 +45,8 @@ def find_node_port_address(
 
     The `current` host is kept as long as a node still has that address.
     """
+    # A node of a dual-stack cluster opens the port only in the IP families of the Service.
+    families = cast(list[str], get_dict(service, "spec").get("ipFamilies", ["IPv4", "IPv6"]))
     candidates = [
         (
             address.address != current,
@@ -56,6 +58,7 @@ def find_node_port_address(
         if not is_virtual_node(node)
         for address in node.status.addresses or ()
         if address.type in _ADDRESS_TYPES
+        if ("IPv6" if ":" in address.address else "IPv4") in families
     ]
     port = _get_first_port(service, "nodePort")
     if not candidates or not port:
