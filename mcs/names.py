@@ -73,8 +73,10 @@ DEFAULT_DOMAIN: Final = "multicluster.admiralty.io"
 # The key of the annotation that holds a local pod's placement id, without the domain prefix.
 PLACEMENT: Final = "placement"
 HOLD: Final = "hold"
+PROXY_UID: Final = "proxy-uid"
 
 _LABEL = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?\Z")
+_OBJECT_NAME = re.compile(r"[a-z0-9][-.a-z0-9]{0,252}\Z")
 # An attempt number must not have leading zeros, so that each attempt has exactly one placement id.
 _ATTEMPT = re.compile(r"(0|[1-9][0-9]{0,8})\Z")
 
@@ -149,6 +151,11 @@ class Keys(msgspec.Struct, frozen=True):
         return self.key("runtime-class-labels")
 
     @property
+    def injected_annotation(self) -> str:
+        """The proxy annotation that lists the pull secrets and amounts that other webhooks set."""
+        return self.key("injected")
+
+    @property
     def creator_annotation(self) -> str:
         """The proxy and delegate annotation that names the user who created the pod."""
         return self.key("creator")
@@ -189,7 +196,7 @@ class Keys(msgspec.Struct, frozen=True):
     @property
     def proxy_uid_label(self) -> str:
         """The delegate label that holds the uid of its proxy."""
-        return self.key("proxy-uid")
+        return self.key(PROXY_UID)
 
     @property
     def attempt_label(self) -> str:
@@ -341,6 +348,11 @@ def parse_cluster_name(text: str) -> ClusterName:
 def is_namespace_name(text: str) -> bool:
     """Return whether Kubernetes accepts `text` as the name of a namespace."""
     return len(text) <= MAX_NAMESPACE_NAME and _LABEL.match(text) is not None
+
+
+def is_object_name(text: str) -> bool:
+    """Return whether `text` looks like an object's name, and is safe in the path of a request."""
+    return _OBJECT_NAME.match(text) is not None
 
 
 def format_placement_id(uid: str, attempt: int) -> PlacementId:

@@ -243,11 +243,14 @@ class Pod(Object, frozen=True, kw_only=True):
     Attributes:
         origin: The undecoded parts of a pod for which mcs may create a delegate, or None for other
             pods. mcs adds this field, and Kubernetes does not have it.
+        client_annotations: The keys of the annotations that users and controllers set on a
+            delegate, or None if they are unknown. mcs adds this field too.
     """
 
     spec: PodSpec = PodSpec()
     status: PodStatus = PodStatus()
     origin: RawProxyFields | None = None
+    client_annotations: tuple[str, ...] | None = None
 
 
 class TaintSpec(CamelCaseStruct, frozen=True, kw_only=True):

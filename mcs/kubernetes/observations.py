@@ -40,6 +40,7 @@ from mcs.kubernetes.pods.deadline import compute_deadline_s
 from mcs.kubernetes.pods.delegate_sets import find_workload
 from mcs.kubernetes.pods.inferred_groups import infer_pod_group, spreads_across_clusters
 from mcs.kubernetes.pods.mirror_record import get_unmirrored_annotations
+from mcs.kubernetes.pods.platform_keys import is_platform_key
 from mcs.kubernetes.pods.pod_groups import add_node_conflict, parse_pod_group_leniently
 from mcs.kubernetes.pods.resource_requests import compute_bound_pod_requests, compute_pod_requests
 from mcs.kubernetes.pods.topology_rules import extract_topology_rules
@@ -302,7 +303,7 @@ def observe_delegate(
         else describe_pod_start_problem(status) or _describe_scheduling_gates(pod) or problem,
         deleting=deleting,
         # The annotations of a local pod belong to the user, and must not be written to the log.
-        annotations={} if is_local else _limit_annotations(get_unmirrored_annotations(pod, keys)),
+        annotations={} if is_local else _select_reported_annotations(pod, keys),
         status=delegate_status.encode_delegate_status(status),
     )
 
@@ -313,10 +314,14 @@ def _describe_scheduling_gates(pod: Pod) -> str:
     return f"held there by scheduling gate {', '.join(names)}" if names else ""
 
 
-def _limit_annotations(annotations: dict[str, str]) -> dict[str, str]:
-    """Return as many of the annotations as fit into `MAX_OBSERVED_BYTES`."""
+def _select_reported_annotations(pod: Pod, keys: Keys) -> dict[str, str]:
+    """Return the annotations that clients set on a delegate, up to `MAX_OBSERVED_BYTES`."""
+    annotations = get_unmirrored_annotations(pod, keys)
+    written = set(annotations if pod.client_annotations is None else pod.client_annotations)
     kept, size = {}, 0
     for key, value in annotations.items():
+        if key not in written or is_platform_key(key):
+            continue
         if size + (added := len(_encoder.encode((key, value)))) <= MAX_OBSERVED_BYTES:
             kept[key], size = value, size + added
     return kept

@@ -15,7 +15,7 @@ from msgspec.structs import fields, force_setattr
 from mcs.adapters.kubernetes.errors import ApiStatus
 from mcs.errors import ClusterError
 from mcs.kubernetes.kinds import NOTHING, Kind, Object, Pod
-from mcs.kubernetes.pods.pod_decoding import attach_raw_spec, needs_raw_spec
+from mcs.kubernetes.pods.pod_decoding import attach_raw_fields, needs_raw_fields
 from mcs.ports import WatchEvent, WatchEventType
 
 T = TypeVar("T", bound=Object)
@@ -76,7 +76,7 @@ class KindDecoder(Generic[T]):
         """Decode a single object."""
         item: Any = self._copy_raw_fields(_decode(self._object, data))
         if self._type is Pod:
-            item = attach_raw_spec(item, data)
+            item = attach_raw_fields(item, data)
         return cast(T, item)
 
     def decode_page(self, data: bytes) -> ListPage[T]:
@@ -106,8 +106,8 @@ class KindDecoder(Generic[T]):
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
             raise _to_cluster_error(error) from error
         item: Any = self._copy_raw_fields(event.object)
-        if self._type is Pod and needs_raw_spec(item):
-            item = attach_raw_spec(item, _decode(_raw_event_decoder, line).object)
+        if self._type is Pod and needs_raw_fields(item):
+            item = attach_raw_fields(item, _decode(_raw_event_decoder, line).object)
         return WatchEvent(event.type, item)
 
     def _copy_raw_fields(self, item: T) -> T:
@@ -121,9 +121,9 @@ class KindDecoder(Generic[T]):
 
 
 def _with_origins(items: list[Any], data: bytes) -> list[Any]:
-    if not any(map(needs_raw_spec, items)):
+    if not any(map(needs_raw_fields, items)):
         return items
-    return list(map(attach_raw_spec, items, _decode(_raw_page_decoder, data).items))
+    return list(map(attach_raw_fields, items, _decode(_raw_page_decoder, data).items))
 
 
 def get_decoder(kind: Kind[T]) -> KindDecoder[T]:

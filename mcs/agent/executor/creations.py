@@ -25,6 +25,7 @@ from mcs.agent.executor.gang_gates import add_gang_gate
 from mcs.agent.executor.references import check_priority_class, check_referenced_objects
 from mcs.agent.executor.source_limits import SourceLimitGuard
 from mcs.agent.executor.steering import build_local_preferences, build_steered_delegate
+from mcs.agent.executor.target_defaults import add_pull_secrets_of_target, prefer_ids_of_target
 from mcs.agent.executor.tolerations import find_missing_tolerations
 from mcs.agent.identity.token_controller import DelegateTokenController
 from mcs.agent.peers.manifests import SourcePodManifestFetcher, build_delegate
@@ -233,6 +234,8 @@ class DelegateCreator:
             retry_s = REPORT_AFTER_S if delay.is_notified else BLOCKED_RETRY_S / 2
             return DelegateCreationBlocker(reason, retry_s, delay.problem)
         warning = await prefer_cloud_role_of_target(self._cluster, placement, spec, text)
+        await add_pull_secrets_of_target(self._cluster, placement, spec, text)
+        prefer_ids_of_target(spec, text, namespace)
         add_gang_gate(manifest, placement)
         metadata = msgspec.convert(manifest["metadata"], Metadata)
         owners = await self.sets.add_delegate(placement, metadata, namespace)

@@ -15,6 +15,7 @@ import msgspec
 from mcs.agent.context import AgentContext
 from mcs.agent.copies.copy_controller import CopyController
 from mcs.agent.executor.source_limits import SourceLimitGuard
+from mcs.agent.executor.target_defaults import prefer_ids_of_target
 from mcs.agent.peers.manifests import SourcePodManifestFetcher, build_delegate
 from mcs.errors import BadManifest, Conflict, Forbidden, Invalid, NotFound
 from mcs.events.observations import DelegateConnected
@@ -44,7 +45,8 @@ from mcs.kubernetes.pods.refused_changes import (
 )
 from mcs.projections.placement import Placement
 from mcs.runtime.log_fields import get_placement_log_fields
-from mcs.runtime.pod_writes import get_pod_key, patch_pod
+from mcs.runtime.optional_writes import patch_pod_skipping_refused_keys
+from mcs.runtime.pod_writes import get_pod_key
 from mcs.runtime.timestamps import format_metav1_time
 
 # The delay before a delegate update that failed with a conflict is retried. Usually, the watch
@@ -66,6 +68,7 @@ class DelegateUpdater:
     ) -> None:
         self._name = context.name
         self._cluster = context.cluster
+        self._namespaces = context.namespaces
         self._clock = context.clock
         self._keys = context.keys
         self._recorder = context.recorder
@@ -137,6 +140,8 @@ class DelegateUpdater:
         if containers := [item for item in containers if item["name"] not in handled]:
             if not self._copies.prepare_added_copies(placement, annotations):
                 return False
+            namespace = self._namespaces.get(placement.namespace)
+            prefer_ids_of_target({DEBUG_FIELD: containers}, text, namespace)
             pod, refusals = await self._add_debug_containers(pod, placement, containers, user_spec)
             refused = refused | refusals
         pod, unapplied = await self._change_spec(pod, desired)
@@ -206,15 +211,27 @@ class DelegateUpdater:
     async def _patch(self, pod: Pod, patch: Json, subresource: str = "") -> tuple[Pod, str]:
         """Patch a delegate. Return its new state, and the reason if the API server refused.
 
-        A refusal is also recorded as a warning Event.
+        A refused label or annotation is skipped until the next update. Each refusal is recorded as
+        a warning Event.
         """
         try:
-            pod = await patch_pod(self._cluster, pod, patch, subresource)
-        except (Invalid, Forbidden) as error:
-            message = (
-                f"this cluster refused a change that was made to the elected pod: {error.message}"
+            # Other errors are raised, so that the whole update is retried with a back-off.
+            pod, skipped = await patch_pod_skipping_refused_keys(
+                self._cluster,
+                pod,
+                patch,
+                self._keys,
+                subresource,
+                is_refusal=lambda error: isinstance(error, Invalid | Forbidden),
             )
-            self._recorder.warn(pod, CHANGE_REFUSED, message)
+        except (Invalid, Forbidden) as error:
+            self._warn_about_refusal(pod, error.message)
             return pod, describe_refusal(self._name, pod.metadata.namespace, error.message)
+        if skipped:
+            self._warn_about_refusal(pod, next(iter(skipped.values())))
         _logger.debug("updated delegate %s", get_pod_key(pod))
         return pod, ""
+
+    def _warn_about_refusal(self, pod: Pod, error: str) -> None:
+        message = f"this cluster refused a change that was made to the elected pod: {error}"
+        self._recorder.warn(pod, CHANGE_REFUSED, message)

@@ -113,7 +113,7 @@ class ProxyFeedbackController:
         self._requests = context.requests
         self._cluster_status = cluster_status = context.cluster_status
         self._pods = pods = context.pods
-        self._keys = keys = context.keys
+        self._keys = context.keys
         self._placements = PlacementLedger.for_source(context.log, name)
         self._queue = WorkQueue(
             self._reconcile,
@@ -134,7 +134,7 @@ class ProxyFeedbackController:
         self._views = ProxyStateTracker(
             name, self._placements.ledger, cluster_status, self._results
         )
-        self._writer = ProxyWriter(context.cluster, pods, context.nodes, keys, clock)
+        self._writer = ProxyWriter(context)
         self._blockers = ProxyBlockerWriter(context)
         self._outputs = ProbeOutputFetcher(context.sealed, clock)
         self.services = ServiceInformer(context.cluster, clock, self._on_service)
@@ -300,6 +300,7 @@ class ProxyFeedbackController:
         if proxy is None:
             self._delayed_since_s.pop(uid, None)
             self._blockers.forget(uid)
+            self._writer.refused.forget(uid)
             return None
         try:
             view = self._views.build_view(proxy)
@@ -321,7 +322,7 @@ class ProxyFeedbackController:
         except ClusterError as error:
             await self._blockers.show_failure(proxy, error)
             raise
-        return delay_s
+        return delay_s or self._writer.refused.get_remaining_s(uid)
 
     async def _apply(self, view: ProxyView) -> float | None:
         """Perform the reconciliation steps that a proxy needs, such as binding or a status update.
@@ -341,6 +342,7 @@ class ProxyFeedbackController:
                 continue
             patch = self._writer.build_patch(step, proxy, reachable=reachable, unready=unready)
             patch = self._access.add_addresses(patch, step, proxy, target)
+            patch = self._writer.refused.omit_refused_keys(proxy, patch)
             if isinstance(step, ShowDelegateStatus | ShowWaitReason):
                 can_delay = (
                     isinstance(step, ShowDelegateStatus) and not step.urgent and patch is not None

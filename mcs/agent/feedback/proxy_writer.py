@@ -11,6 +11,8 @@ from typing import Final, assert_never
 
 import msgspec
 
+from mcs.agent.context import AgentContext
+from mcs.agent.feedback.refused_metadata import RefusedMetadataTracker
 from mcs.decisions.proxy_reconciler import (
     BindProxy,
     CollectWorkflowResults,
@@ -21,7 +23,7 @@ from mcs.decisions.proxy_reconciler import (
     ShowDelegateStatus,
     ShowWaitReason,
 )
-from mcs.errors import Forbidden, Invalid
+from mcs.errors import ClusterError, Conflict, Forbidden, Invalid, NotFound
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PODS, Condition, Pod
 from mcs.kubernetes.nodes.virtual_nodes import get_kubelet_ip
@@ -34,11 +36,9 @@ from mcs.kubernetes.pods.gate import (
 )
 from mcs.kubernetes.pods.scale_down import build_deletion_cost_annotation
 from mcs.kubernetes.status import proxy_status, scheduled_condition
-from mcs.names import Keys, format_virtual_node_name
-from mcs.ports import Clock, Cluster
-from mcs.runtime.informers.nodes import NodeInformer
-from mcs.runtime.informers.pods import PodInformer
+from mcs.names import format_virtual_node_name
 from mcs.runtime.log_fields import get_proxy_log_fields
+from mcs.runtime.optional_writes import may_be_refusal, patch_pod_skipping_refused_keys
 from mcs.runtime.pod_writes import get_pod_key, patch_pod, post_to_pod, require_version
 from mcs.runtime.timestamps import format_metav1_time
 
@@ -51,14 +51,13 @@ _logger = logging.getLogger(__name__)
 class ProxyWriter:
     """A client that performs the reconciliation steps for proxies on the API server."""
 
-    def __init__(
-        self, cluster: Cluster, pods: PodInformer, nodes: NodeInformer, keys: Keys, clock: Clock
-    ) -> None:
-        self._nodes = nodes
-        self._cluster = cluster
-        self._pods = pods
-        self._keys = keys
-        self._clock = clock
+    def __init__(self, context: AgentContext) -> None:
+        self.refused = RefusedMetadataTracker(context)
+        self._nodes = context.nodes
+        self._cluster = context.cluster
+        self._pods = context.pods
+        self._keys = context.keys
+        self._clock = context.clock
         # The updated proxies that the API server returned and the informer has not seen yet, by
         # uid.
         self._written: dict[str, Pod] = {}
@@ -175,7 +174,13 @@ class ProxyWriter:
         is_remote = node != format_virtual_node_name(self._pods.home)
         cost = build_deletion_cost_annotation(proxy) if is_remote else None
         binding = build_remote_binding(proxy, node, self._keys, cost)
-        await post_to_pod(self._cluster, proxy, "binding", binding)
+        try:
+            await post_to_pod(self._cluster, proxy, "binding", binding)
+        except ClusterError as error:
+            if not cost or isinstance(error, Conflict | NotFound) or not may_be_refusal(error):
+                raise
+            binding = build_remote_binding(proxy, node, self._keys)
+            await post_to_pod(self._cluster, proxy, "binding", binding)
         fields = get_proxy_log_fields(proxy)
         _logger.debug("bound proxy %s to node %s", get_pod_key(proxy), node, extra=fields)
         bound = msgspec.structs.replace(
@@ -184,7 +189,11 @@ class ProxyWriter:
         return self._remember(proxy, bound)
 
     async def _patch_status(self, proxy: Pod, patch: Json, step: str) -> Pod:
-        written = await patch_pod(self._cluster, proxy, patch, "status")
+        written, refused = await patch_pod_skipping_refused_keys(
+            self._cluster, proxy, patch, self._keys, "status"
+        )
+        if refused:
+            self.refused.record(proxy, refused)
         phase, fields = written.status.phase, get_proxy_log_fields(proxy)
         _logger.debug("patched proxy %s (%s): %s", get_pod_key(proxy), step, phase, extra=fields)
         return self._remember(proxy, written)

@@ -10,6 +10,7 @@ from mcs.errors import ClusterError
 from mcs.kubernetes.admission.review_response import decode_review_request
 from mcs.kubernetes.kinds import RUNTIME_CLASSES
 from mcs.kubernetes.objects.runtime_classes import encode_class_labels
+from mcs.names import is_object_name
 from mcs.ports import Cluster
 
 _logger = logging.getLogger(__name__)
@@ -32,7 +33,7 @@ async def fetch_class_labels(cluster: Cluster, body: bytes) -> str:
     if request.operation != "CREATE" or not isinstance(spec, dict):
         return ""
     name = spec.get("runtimeClassName")
-    if not (isinstance(name, str) and name and spec.get("nodeSelector")):
+    if not (isinstance(name, str) and is_object_name(name) and spec.get("nodeSelector")):
         return ""
     try:
         return encode_class_labels(await cluster.get(RUNTIME_CLASSES, name))

@@ -34,6 +34,7 @@ def review_pod(
     labels: Mapping[str, str] = {},
     away: str = "",
     class_labels: str = "",
+    injected: str = "",
     imply: Callable[[Json], Mapping[str, str]] | None = None,
 ) -> tuple[int, bytes]:
     """Return the HTTP status and body that respond to the AdmissionReview (v1) of a pod.
@@ -51,6 +52,7 @@ def review_pod(
         away: See `admit_pod`.
         class_labels: The node selector keys that a RuntimeClass gave a new pod (see
             `runtime_classes`).
+        injected: The values that other webhooks gave a new pod (see `injected_values`).
         imply: A function that returns the annotations for a new pod without the `elect` annotation
             (see `implied_election`).
     """
@@ -60,8 +62,12 @@ def review_pod(
         request = request if implied is None else implied
         admit = partial(admit_pod, keys=keys, home=home, labels=labels, away=away)
         decision = _decide(request, admit)
-        if class_labels and isinstance(decision, PodAdmission):
-            decision = _annotate_class_labels(decision, request.object or {}, keys, class_labels)
+        if (class_labels or injected) and isinstance(decision, PodAdmission):
+            origins = {
+                keys.runtime_class_labels_annotation: class_labels,
+                keys.injected_annotation: injected,
+            }
+            decision = _annotate_origins(decision, request.object or {}, keys, origins)
         if isinstance(decision, PodAdmission) and decision.log_bytes and not request.dry_run:
             reason = over_budget(request.namespace, decision.log_bytes)
             decision = PodRefusal(message=reason, code=_TOO_MANY_REQUESTS) if reason else decision
@@ -127,17 +133,19 @@ def _decide(
     )
 
 
-def _annotate_class_labels(
-    decision: PodAdmission, pod: Json, keys: Keys, labels: str
+def _annotate_origins(
+    decision: PodAdmission, pod: Json, keys: Keys, origins: Mapping[str, str]
 ) -> PodAdmission:
-    """Return the decision with a patch that records the labels on an elected pod."""
+    """Return the decision with a patch that sets the annotations `origins` on an elected pod."""
     annotations = cast(dict[str, str], get_dict(get_dict(pod, "metadata"), "annotations"))
-    key = keys.runtime_class_labels_annotation
-    if not has_elect_annotation(annotations, keys) or annotations.get(key) == labels:
+    if not has_elect_annotation(annotations, keys):
         return decision
-    path = f"/metadata/annotations/{key.replace('/', '~1')}"
-    operation: Json = {"op": "add", "path": path, "value": labels}
-    return msgspec.structs.replace(decision, operations=(*decision.operations, operation))
+    added: list[Json] = [
+        {"op": "add", "path": f"/metadata/annotations/{key.replace('/', '~1')}", "value": value}
+        for key, value in origins.items()
+        if value and annotations.get(key) != value
+    ]
+    return msgspec.structs.replace(decision, operations=(*decision.operations, *added))
 
 
 def _encode_error(message: str) -> bytes:

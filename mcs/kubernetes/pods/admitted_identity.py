@@ -7,13 +7,13 @@ the source lists them next to the pod's spec.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-import msgspec
-
 from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import CamelCaseStruct
+from mcs.kubernetes.pods.managed_fields import format_item_key, get_container_fields
 
 ADMITTED_IDENTITY: Final = "admittedIdentity"
 """The key of the `AdmittedIdentity` in the JSON of the user's pod."""
@@ -57,6 +57,11 @@ _WEBHOOKS: Final = (
 _VARIABLES: Final = frozenset(
     name for webhook in _WEBHOOKS for name in (webhook.role_variable, *webhook.other_variables)
 )
+_OPENSHIFT_PULL_SECRET: Final = re.compile(r"-dockercfg-[bcdfghjklmnpqrstvwxz2456789]{5}\Z")
+"""The name of the Secret that OpenShift generates for the registry inside the cluster.
+
+The password is a token of the ServiceAccount, which is not bound to a pod and may never expire.
+"""
 _CONTAINERS: Final = ("containers", "initContainers")
 
 
@@ -82,20 +87,28 @@ def find_admitted_identity(spec: Json, written: Json) -> AdmittedIdentity | None
     """
     if not written:
         return None
-    secrets = () if "f:imagePullSecrets" in written else get_list(spec, "imagePullSecrets")
+    secrets = list_admitted_pull_secrets(spec, written)
     variables = {}
     for kind in _CONTAINERS:
         for container in get_list(spec, kind):
             names = [n for item in get_list(container, "env") if (n := item["name"]) in _VARIABLES]
             if names:
-                fields = get_dict(get_dict(written, f"f:{kind}"), _format_key(container["name"]))
+                fields = get_container_fields(written, kind, container)
                 declared = get_dict(fields, "f:env")
-                if added := tuple(str(name) for name in names if _format_key(name) not in declared):
+                if added := tuple(
+                    str(name) for name in names if format_item_key(name) not in declared
+                ):
                     variables[str(container["name"])] = added
     if not secrets and not variables:
         return None
-    pull_secrets = tuple(str(item["name"]) for item in secrets if item.get("name"))
-    return AdmittedIdentity(pull_secrets=pull_secrets, variables=variables)
+    return AdmittedIdentity(pull_secrets=secrets, variables=variables)
+
+
+def list_admitted_pull_secrets(spec: Json, written: Json) -> tuple[str, ...]:
+    """Return the pull secrets that admission gave a pod, and that may leave its cluster."""
+    secrets = () if "f:imagePullSecrets" in written else get_list(spec, "imagePullSecrets")
+    names = (str(item["name"]) for item in secrets if item.get("name"))
+    return tuple(name for name in names if not _OPENSHIFT_PULL_SECRET.search(name))
 
 
 def remove_source_cloud_roles(
@@ -126,8 +139,3 @@ def remove_source_cloud_roles(
                 variables = get_list(container, "env")
                 container["env"] = [item for item in variables if item.get("name") not in removed]
     return list(remaining)
-
-
-def _format_key(name: object) -> str:
-    """Return the key under which `managedFields` lists the item of a list with this name."""
-    return f"k:{msgspec.json.encode({'name': name}).decode()}"

@@ -32,6 +32,7 @@ from mcs.kubernetes.pods.mirror_record import (
     serialize_condition,
     serialize_resources,
 )
+from mcs.kubernetes.pods.platform_keys import is_platform_key
 from mcs.kubernetes.pods.refused_changes import RefusedChanges, encode_refused_changes
 from mcs.names import Keys
 
@@ -221,10 +222,13 @@ def _diff_values(
         for key, value in wanted.items()
         if not copied.was_copied(key_prefix + key, value)
     }
+    # Older sources sent the keys of their platform, on which a running delegate may now depend.
     gone = [
         key
         for key in current
-        if key not in wanted and copied.was_copied(key_prefix + key, current[key])
+        if key not in wanted
+        and not is_platform_key(key)
+        and copied.was_copied(key_prefix + key, current[key])
     ]
     return {**new, **dict.fromkeys(gone)}
 

@@ -32,6 +32,7 @@ class UserPodSentToTarget(Pod, frozen=True, kw_only=True):
 
     admitted_tolerations: tuple[TolerationSpec, ...] = ()
     admitted_identity: AdmittedIdentity = AdmittedIdentity()
+    admitted_ids: dict[str, tuple[str, ...]] = {}
 
 
 _sent_pods: Final = msgspec.json.Decoder(UserPodSentToTarget)

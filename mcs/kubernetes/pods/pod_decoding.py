@@ -1,7 +1,8 @@
 """Pod decoding that keeps the raw JSON of the pods for which a delegate may be created.
 
 These are proxies, and local pods that are still waiting for a node and may move to another cluster.
-For the thousands of other pods, only the few fields of `Pod` are kept in memory.
+For the thousands of other pods, only the few fields of `Pod` are kept in memory. Of the
+`managedFields` of a delegate, only the keys of the annotations that clients wrote are kept.
 """
 
 from __future__ import annotations
@@ -12,7 +13,8 @@ import msgspec
 
 from mcs.kubernetes.kinds import NOTHING, CamelCaseStruct, Pod, Raw, RawProxyFields
 from mcs.kubernetes.ownership import is_proxy
-from mcs.names import PLACEMENT, format_waiting_mark
+from mcs.kubernetes.pods.managed_fields import list_client_annotations
+from mcs.names import PLACEMENT, PROXY_UID, format_waiting_mark
 
 
 class _Metadata(CamelCaseStruct, frozen=True, kw_only=True):
@@ -26,6 +28,7 @@ class _RawPod(CamelCaseStruct, frozen=True, kw_only=True):
 
 P = TypeVar("P", bound=Pod)
 
+_DELEGATE_LABEL_SUFFIX: Final = f"/{PROXY_UID}"
 _pods: Final = msgspec.json.Decoder(Pod)
 _raw_pods: Final = msgspec.json.Decoder(_RawPod)
 
@@ -36,10 +39,19 @@ def decode_pod(data: bytes | Raw) -> Pod:
     Raises:
         msgspec.DecodeError: The data is not a valid pod.
     """
-    return attach_raw_spec(_pods.decode(data), data)
+    return attach_raw_fields(_pods.decode(data), data)
 
 
-def needs_raw_spec(pod: Pod) -> bool:
+def needs_raw_fields(pod: Pod) -> bool:
+    """Return whether mcs needs parts of a pod's JSON that the struct `Pod` does not decode."""
+    return _needs_raw_spec(pod) or _is_delegate(pod)
+
+
+def _is_delegate(pod: Pod) -> bool:
+    return any(key.endswith(_DELEGATE_LABEL_SUFFIX) for key in pod.metadata.labels or ())
+
+
+def _needs_raw_spec(pod: Pod) -> bool:
     """Return whether a pod's raw JSON must be kept because mcs may build a delegate from it."""
     return is_proxy(pod) or any(
         not pod.spec.node_name or value == format_waiting_mark(pod.metadata.uid)
@@ -48,10 +60,13 @@ def needs_raw_spec(pod: Pod) -> bool:
     )
 
 
-def attach_raw_spec(pod: P, data: bytes | Raw) -> P:
-    """Return the pod with its raw JSON spec attached, if mcs may build a delegate from the pod."""
-    if not needs_raw_spec(pod):
+def attach_raw_fields(pod: P, data: bytes | Raw) -> P:
+    """Return the pod with `origin` or `client_annotations` set, if mcs needs one of them."""
+    if not needs_raw_fields(pod):
         return pod
     raw = _raw_pods.decode(data)
+    if not _needs_raw_spec(pod):
+        written = list_client_annotations(raw.metadata.managed_fields)
+        return msgspec.structs.replace(pod, client_annotations=written)
     origin = RawProxyFields(spec=raw.spec.copy(), managed_fields=raw.metadata.managed_fields.copy())
     return msgspec.structs.replace(pod, origin=origin)

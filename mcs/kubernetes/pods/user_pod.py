@@ -12,16 +12,18 @@ wrote before its plugins run. It records a node selector or a toleration list as
 user declared one, entries that plugins added therefore count as the user's. The exception is the
 node selector of a RuntimeClass, which the webhook records (see `runtime_classes`). Removed
 tolerations are listed next to the spec, because the pod may need them (see `implied_tolerations`).
-So are the values that belong to the pod's ServiceAccount (see `admitted_identity`).
+So are the values that belong to the pod's ServiceAccount (see `admitted_identity`), and its user
+and group IDs (see `allocated_ids`).
 
-The delegate does get the containers, volumes and annotations that other webhooks add. It also gets
-later changes by clients, such as those that Kueue makes while a pod is gated.
+The delegate does get what other webhooks add (see `injected_values`), except for the keys in
+`platform_keys`. It also gets later changes by clients, such as those that Kueue makes while a pod
+is gated.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import Final, NamedTuple, cast
+from collections.abc import Mapping
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -31,6 +33,11 @@ from mcs.kubernetes.kinds import LAST_APPLIED, OwnerReference, Pod, RawProxyFiel
 from mcs.kubernetes.objects.runtime_classes import remove_class_labels
 from mcs.kubernetes.ownership import has_waiting_mark
 from mcs.kubernetes.pods.admitted_identity import ADMITTED_IDENTITY, find_admitted_identity
+from mcs.kubernetes.pods.allocated_ids import (
+    ADMITTED_IDS,
+    find_admitted_ids,
+    remove_admitted_selinux_level,
+)
 from mcs.kubernetes.pods.cloud_admission import remove_cloud_admission_values
 from mcs.kubernetes.pods.delegate import compute_manifest_digest
 from mcs.kubernetes.pods.delegate_sets import find_controller
@@ -39,11 +46,14 @@ from mcs.kubernetes.pods.implied_tolerations import (
     UserPodSentToTarget,
     is_portable_toleration,
 )
+from mcs.kubernetes.pods.injected_values import decode_injected_values, remove_limit_range_defaults
+from mcs.kubernetes.pods.managed_fields import decode_written_fields
 from mcs.kubernetes.pods.mirror_record import (
     get_unmirrored_annotations,
     get_unmirrored_labels,
     remove_mirrored_conditions,
 )
+from mcs.kubernetes.pods.platform_keys import remove_platform_values
 from mcs.kubernetes.pods.proxy import restore_user_spec
 from mcs.kubernetes.pods.scale_down import DELETION_COST, has_remote_deletion_cost
 from mcs.kubernetes.pods.steering_mark import remove_steering_terms
@@ -61,7 +71,6 @@ _ADMISSION_FIELDS: Final = (
     "nodeSelector",
     "tolerations",
 )
-_CONTAINERS: Final = ("containers", "initContainers")
 _DECODE_ERRORS: Final = (msgspec.DecodeError, UnicodeError, RecursionError)
 
 
@@ -84,17 +93,8 @@ class UserPod(NamedTuple):
         return compute_manifest_digest(self.text)
 
 
-class _Fields(msgspec.Struct):
-    spec: Json = msgspec.field(name="f:spec", default_factory=dict)
-
-
-class _Managed(msgspec.Struct):
-    fields: _Fields = msgspec.field(name="fieldsV1", default_factory=_Fields)
-
-
 _pods: Final = msgspec.json.Decoder(UserPodSentToTarget)
 _specs: Final = msgspec.json.Decoder(Json)
-_managed: Final = msgspec.json.Decoder(list[_Managed] | None)
 _encoder: Final = msgspec.json.Encoder(order="deterministic")
 
 
@@ -108,36 +108,35 @@ def reconstruct_user_pod(proxy: Pod, keys: Keys) -> UserPod:
     origin = proxy.origin or RawProxyFields()
     try:
         spec = _specs.decode(origin.spec)
-        managed = _managed.decode(origin.managed_fields) or []
+        written, author_keys = decode_written_fields(origin.managed_fields)
         aside = annotations.get(keys.removed_fields_annotation, "")
         spec = restore_user_spec(spec, aside, ungated=has_waiting_mark(proxy, keys))
         spec.pop("nodeName", None)
         remove_steering_terms(spec)
-        written: Json = {}
-        for entry in managed:
-            _merge_managed_fields(written, entry.fields.spec)
         stored, identity = get_list(spec, "tolerations"), find_admitted_identity(spec, written)
         # `written` contains the fields that the user set, according to `managedFields`. If the pod
         # has no `managedFields`, defaults cannot be told apart from the user's values, so keep all
         # fields.
         if written:
-            _remove_admission_defaults(spec, written, limits=LIMIT_RANGER_ANNOTATION in annotations)
+            _remove_admission_defaults(spec, written, annotations, keys)
         remove_class_labels(spec, annotations.get(keys.runtime_class_labels_annotation, ""))
         metadata: Json = {"name": proxy.metadata.name, "namespace": proxy.metadata.namespace}
-        labels = get_unmirrored_labels(proxy, keys)
+        labels = remove_platform_values(get_unmirrored_labels(proxy, keys), author_keys)
         labels.pop(keys.hold_label, None)
         remove_cloud_admission_values(spec, labels)
         if labels:
             metadata["labels"] = labels
         if owner := find_controller(proxy.metadata):
             metadata["ownerReferences"] = [_build_controller_reference(owner)]
-        if kept := _select_user_annotations(proxy, keys):
+        if kept := remove_platform_values(_select_user_annotations(proxy, keys), author_keys):
             metadata["annotations"] = kept
         manifest: Json = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
         if "tolerations" not in spec and (admitted := [*filter(is_portable_toleration, stored)]):
             manifest[ADMITTED_TOLERATIONS] = admitted
         if identity is not None:
             manifest[ADMITTED_IDENTITY] = identity
+        if written and (ids := find_admitted_ids(spec, written)):
+            manifest[ADMITTED_IDS] = ids
         if conditions := _get_readiness_conditions(proxy, keys):
             manifest["status"] = {"conditions": conditions}
         # The encoder sorts keys, so that an unchanged pod always has the same digest.
@@ -177,58 +176,17 @@ def _build_controller_reference(owner: OwnerReference) -> Json:
     return {**kind, "name": owner.name, "controller": True}
 
 
-def _merge_managed_fields(written: Json, other: Json) -> None:
-    """Merge one client's `managedFields` tree, `other`, into the combined tree `written`.
-
-    Hundreds of clients can apply the same pod, so one merged set keeps later lookups cheap.
-    """
-    if not written:
-        written.update(other)
-        return
-    for key, children in other.items():
-        _merge_managed_fields(cast(Json, written.setdefault(key, {})), cast(Json, children))
-
-
-def _remove_admission_defaults(spec: Json, written: Json, *, limits: bool) -> None:
-    """Remove the values that admission plugins filled in from a pod spec, in place.
-
-    `limits` must be true if the LimitRanger plugin filled in requests or limits.
-    """
+def _remove_admission_defaults(
+    spec: Json, written: Json, annotations: Mapping[str, str], keys: Keys
+) -> None:
+    """Remove the values that admission plugins filled in from a pod spec, in place."""
+    injected = decode_injected_values(annotations.get(keys.injected_annotation, ""))
+    secrets, names = get_list(spec, "imagePullSecrets"), set(injected.pull_secrets)
     for field in _ADMISSION_FIELDS:
         if f"f:{field}" not in written:
             spec.pop(field, None)
-    if not limits:
-        return
-    for kind in _CONTAINERS:
-        for container in get_list(spec, kind):
-            entry = f"k:{msgspec.json.encode({'name': container.get('name')}).decode()}"
-            if container_fields := _get_nested(written, f"f:{kind}", entry):
-                container["resources"] = dict(
-                    _select_written_resources(
-                        container, _get_nested(container_fields, "f:resources")
-                    )
-                )
-
-
-def _select_written_resources(container: Json, written: Json) -> Iterator[tuple[str, object]]:
-    """Yield the entries of a container's `resources`, with only the amounts that clients wrote.
-
-    A request that defaults to a written limit also counts, although server-side apply does not list
-    it in `managedFields`.
-    """
-    for kind, value in cast(Json, container.get("resources") or {}).items():
-        if kind not in {"requests", "limits"}:
-            yield kind, value
-        elif kept := {
-            name: amount
-            for name, amount in cast(Json, value).items()
-            if f"f:{name}" in _get_nested(written, f"f:{kind}") | _get_nested(written, "f:limits")
-        }:
-            yield kind, kept
-
-
-def _get_nested(parent: Json, *path: str) -> Json:
-    """Return the dict at a path of keys, or an empty dict if the path does not exist."""
-    for key in path:
-        parent = cast(Json, parent.get(key) or {})
-    return parent
+    if kept := [item for item in secrets if item.get("name") in names]:
+        spec.setdefault("imagePullSecrets", kept)
+    remove_admitted_selinux_level(spec, written)
+    if LIMIT_RANGER_ANNOTATION in annotations:
+        remove_limit_range_defaults(spec, written, injected)

@@ -15,8 +15,10 @@ from mcs.kubernetes.pods.mirror_record import (
     make_condition_key,
     serialize_condition,
 )
+from mcs.kubernetes.pods.platform_keys import is_load_balancer_condition, is_platform_key
 from mcs.kubernetes.pods.source_only_keys import is_source_only_metadata_key
 from mcs.kubernetes.status.delegate_status import DelegateStatus
+from mcs.kubernetes.status.reachability import READY
 from mcs.names import Keys
 
 MAX_ANNOTATION_BYTES: Final = 262_144
@@ -30,11 +32,13 @@ def select_mirrored_conditions(
     """Return the delegate's conditions to show on the proxy, and mark copied values in `record`.
 
     Each value of a readiness gate condition is returned only once, because a controller in the
-    source may also set that condition.
+    source may also set that condition. The conditions of the target's load balancer are omitted.
     """
     gates = {gate.condition_type for gate in proxy.spec.readiness_gates or ()}
     selected = []
     for item in observed.conditions:
+        if is_load_balancer_condition(item.type):
+            continue
         if item.type in gates:
             key, value = make_condition_key(item.type), serialize_condition(item)
             if record.was_copied(key, value):
@@ -42,6 +46,22 @@ def select_mirrored_conditions(
             record.set(key, value)
         selected.append(item)
     return tuple(selected)
+
+
+def find_unmet_load_balancer_gate(proxy: Pod) -> Condition | None:
+    """Return the `Ready` condition of a proxy that waits for its cluster's load balancer, or None.
+
+    The delegate can be ready earlier, because GKE sets its gate on any pod that it does not serve.
+    """
+    for gate in proxy.spec.readiness_gates or ():
+        if is_load_balancer_condition(name := gate.condition_type) and not any(
+            (item.type, item.status) == (name, "True") for item in proxy.status.conditions or ()
+        ):
+            message = f"the load balancer of this cluster has not set the readiness gate {name}"
+            return Condition(
+                type=READY, status="False", reason="ReadinessGatesNotReady", message=message
+            )
+    return None
 
 
 def build_labels_patch(observed: DelegateStatus, record: CopiedValueDigests) -> dict[str, str]:
@@ -74,14 +94,16 @@ def build_annotations_patch(
     exceed the API server's size limit are omitted.
     """
     current = proxy.metadata.annotations or {}
+    # Older targets also report the annotations of their platform.
+    reported = {key: text for key, text in delegate.annotations.items() if not is_platform_key(key)}
     patch: dict[str, str | None] = {}
     for key, value in current.items():
-        if key not in delegate.annotations and record.was_copied(key, value):
+        if key not in reported and record.was_copied(key, value):
             record.set(key, None)
             patch[key] = None
     updates = {
         key: value
-        for key, value in sorted(delegate.annotations.items())
+        for key, value in sorted(reported.items())
         if not (keys.is_mcs_key(key) or key == LAST_APPLIED or is_source_only_metadata_key(key))
         and not record.was_copied(key, value)
     }
@@ -104,7 +126,7 @@ def build_annotations_patch(
                 record.set(key, value)
     record.retain(
         [
-            *delegate.annotations,
+            *reported,
             *(make_condition_key(item.type) for item in observed.conditions),
             *(LABEL_PREFIX + key for key in NODE_TOPOLOGY_LABELS),
         ]

@@ -31,6 +31,7 @@ from mcs.kubernetes.status.delegate_status import RESIZE_CONDITIONS, DelegateSta
 from mcs.kubernetes.status.mirrored_values import (
     build_annotations_patch,
     build_labels_patch,
+    find_unmet_load_balancer_gate,
     select_mirrored_conditions,
 )
 from mcs.kubernetes.status.observed_generation import (
@@ -82,6 +83,7 @@ def build_proxy_status_patch(
     changes: Json = {}
     if _may_take_phase(proxy, delegate.phase):
         conditions = select_mirrored_conditions(proxy, observed, record)
+        unready = unready or find_unmet_load_balancer_gate(proxy)
         if unready is not None:
             conditions = tuple(
                 unready if (item.type, item.status) == (READY, "True") else item

@@ -43,3 +43,8 @@ async def test_a_pod_is_admitted_although_its_class_cannot_be_read(caplog):
 @pytest.mark.parametrize("fields", [{"annotations": {}}, {"operation": "UPDATE"}])
 async def test_only_new_elected_pods_are_annotated(fields):
     assert await get_recorded_labels("sandbox", **fields) == []
+
+
+async def test_an_invalid_class_name_is_not_looked_up(caplog):
+    assert await get_recorded_labels("../sandbox") == []
+    assert "cannot read" not in caplog.text

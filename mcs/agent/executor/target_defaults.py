@@ -1,0 +1,41 @@
+"""The changes that let a delegate receive the defaults of its namespace in the target."""
+
+from __future__ import annotations
+
+import contextlib
+
+from mcs.errors import NotFound
+from mcs.kubernetes.json_data import Json, get_list
+from mcs.kubernetes.kinds import SERVICE_ACCOUNTS, Namespace
+from mcs.kubernetes.pods.allocated_ids import ADMITTED_IDS, remove_admitted_ids
+from mcs.kubernetes.pods.identity import get_account_name
+from mcs.kubernetes.pods.implied_tolerations import decode_user_pod_sent_to_target
+from mcs.ports import Cluster
+from mcs.projections.placement import Placement
+
+
+def prefer_ids_of_target(spec: Json, user_pod: str, namespace: Namespace | None) -> None:
+    """Remove the source's user and group IDs from a spec, if the namespace has its own IDs."""
+    # A substring search is cheaper than decoding every pod.
+    if ADMITTED_IDS in user_pod:
+        remove_admitted_ids(spec, decode_user_pod_sent_to_target(user_pod).admitted_ids, namespace)
+
+
+async def add_pull_secrets_of_target(
+    cluster: Cluster, placement: Placement, spec: Json, user_pod: str
+) -> None:
+    """Add the pull secrets of the target's account to those that a source's webhook injected.
+
+    Kubernetes adds the secrets of a ServiceAccount only to a pod that has no pull secrets.
+
+    Raises:
+        ClusterError: The ServiceAccount cannot be read. A later attempt may succeed.
+    """
+    secrets = get_list(spec, "imagePullSecrets")
+    if not secrets or placement.uses_source_identity:
+        return
+    if decode_user_pod_sent_to_target(user_pod).admitted_identity.pull_secrets:
+        with contextlib.suppress(NotFound):
+            name = get_account_name(spec)
+            account = await cluster.read(SERVICE_ACCOUNTS, name, namespace=placement.namespace)
+            spec["imagePullSecrets"] = [*secrets, *get_list(account, "imagePullSecrets")]

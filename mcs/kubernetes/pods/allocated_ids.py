@@ -1,0 +1,77 @@
+"""The SELinux level and the user and group IDs that admission in the source gave a pod.
+
+OpenShift allocates these values to each namespace, and refuses a pod that has other values. The
+level never leaves the source. The IDs are removed only if the target allocates its own, because
+elsewhere the image would run as its default user, which may be root. The source therefore lists the
+IDs next to the pod's spec.
+
+Source: pkg/securitycontextconstraints in github.com/openshift/apiserver-library-go.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+from mcs.kubernetes.json_data import Json, get_dict, get_list
+from mcs.kubernetes.kinds import Namespace
+from mcs.kubernetes.platforms import OPENSHIFT_UID_RANGE
+from mcs.kubernetes.pods.managed_fields import get_container_fields
+
+ADMITTED_IDS: Final = "admittedIds"
+"""The key of the result of `find_admitted_ids` in the JSON of the user's pod."""
+
+_ID_FIELDS: Final = ("runAsUser", "runAsGroup", "fsGroup", "supplementalGroups")
+_FIRST_OPENSHIFT_ID: Final = 1_000_000_000
+
+
+def remove_admitted_selinux_level(spec: Json, written: Json) -> None:
+    """Remove each SELinux level that no client wrote from a pod spec, in place."""
+    for _, context, fields in _list_contexts(spec, written):
+        options = get_dict(context, "seLinuxOptions")
+        declared = get_dict(get_dict(fields, "f:securityContext"), "f:seLinuxOptions")
+        if "level" in options and "f:level" not in declared:
+            del options["level"]
+            # OpenShift fills in its level only if the pod has no options at all.
+            if not declared:
+                del context["seLinuxOptions"]
+
+
+def find_admitted_ids(spec: Json, written: Json) -> dict[str, list[str]]:
+    """Return the ID fields that no client wrote, by container name, or by "" for the whole pod."""
+    admitted = {}
+    for name, context, fields in _list_contexts(spec, written):
+        user = context.get("runAsUser")
+        if user == 0:
+            # The target must allow any ID for this pod, and then allocates none.
+            return {}
+        # An injected sidecar may depend on the fixed ID that its injector chose.
+        if not fields and isinstance(user, int) and user < _FIRST_OPENSHIFT_ID:
+            continue
+        declared = get_dict(fields, "f:securityContext")
+        if found := [key for key in _ID_FIELDS if key in context and f"f:{key}" not in declared]:
+            admitted[name] = found
+    return admitted
+
+
+def remove_admitted_ids(
+    spec: Json, admitted: Mapping[str, Sequence[str]], namespace: Namespace | None
+) -> None:
+    """Remove the source's IDs from a delegate's spec in place, if `namespace` has its own IDs."""
+    if namespace is None or OPENSHIFT_UID_RANGE not in (namespace.metadata.annotations or {}):
+        return
+    for name, context, _ in _list_contexts(spec, {}):
+        for key in admitted.get(name, ()):
+            if context.pop(key, None) and key == "runAsUser":
+                # The constraint `anyuid` assigns no user, and the image's user may be root.
+                context.setdefault("runAsNonRoot", True)
+
+
+def _list_contexts(spec: Json, written: Json) -> Iterator[tuple[str, Json, Json]]:
+    """Yield the name, the security context and the written fields of a pod and its containers."""
+    yield "", get_dict(spec, "securityContext"), written
+    for kind in ("containers", "initContainers", "ephemeralContainers"):
+        for container in get_list(spec, kind):
+            if context := get_dict(container, "securityContext"):
+                fields = get_container_fields(written, kind, container)
+                yield str(container.get("name")), context, fields

@@ -1,0 +1,97 @@
+"""The pull secrets and resource amounts that webhooks, and not built-in defaults, gave a pod.
+
+The pull secrets of a ServiceAccount and the defaults of a LimitRange apply only in the source. In
+contrast, the delegate needs the secret of a registry mirror, or a request that a vertical pod
+autoscaler raised. `managedFields` lists none of these values. The pod webhook therefore compares
+them with the ServiceAccount and the LimitRanges, and records the differences in an annotation.
+
+Users can forge that annotation, but they could as well write the values into the pod.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Final, NamedTuple
+
+import msgspec
+
+from mcs.kubernetes.json_data import Json, get_dict, get_list
+from mcs.kubernetes.kinds import CamelCaseStruct
+from mcs.kubernetes.pods.managed_fields import get_container_fields
+
+_LIMIT_RANGE_FIELDS: Final = {"requests": "defaultRequest", "limits": "default"}
+
+
+class InjectedValues(CamelCaseStruct, frozen=True, kw_only=True):
+    """The content of the annotation.
+
+    Attributes:
+        pull_secrets: The names of image pull secrets.
+        resources: The amounts, each in the form `main.requests.memory`.
+    """
+
+    pull_secrets: tuple[str, ...] = ()
+    resources: tuple[str, ...] = ()
+
+
+class _AdmittedAmount(NamedTuple):
+    """A request or limit that no client wrote, which is at `resources[field][name]`."""
+
+    path: str
+    resources: Json
+    field: str
+    name: str
+
+
+def decode_injected_values(annotation: str) -> InjectedValues:
+    """Decode the annotation. A missing or invalid annotation lists no values."""
+    try:
+        return msgspec.json.decode(annotation or "{}", type=InjectedValues)
+    except (msgspec.DecodeError, UnicodeError, RecursionError):
+        return InjectedValues()
+
+
+def find_injected_resources(
+    spec: Json, written: Json, limit_ranges: Iterable[Json]
+) -> tuple[str, ...]:
+    """Return the amounts of a pod that come from no client and from none of the LimitRanges."""
+    defaults = {
+        (field, name, amount)
+        for limit_range in limit_ranges
+        for item in get_list(limit_range, "limits")
+        for field, key in _LIMIT_RANGE_FIELDS.items()
+        for name, amount in get_dict(item, key).items()
+    }
+    # The API server writes each quantity in its canonical form, so the texts are comparable.
+    return tuple(
+        path
+        for path, resources, field, name in _list_admitted_amounts(spec, written)
+        if (field, name, get_dict(resources, field)[name]) not in defaults
+    )
+
+
+def remove_limit_range_defaults(spec: Json, written: Json, injected: InjectedValues) -> None:
+    """Remove the amounts that neither a client nor a webhook set from a pod spec, in place."""
+    kept = set(injected.resources)
+    for path, resources, field, name in [*_list_admitted_amounts(spec, written)]:
+        if path not in kept:
+            del get_dict(resources, field)[name]
+            if not resources[field]:
+                del resources[field]
+
+
+def _list_admitted_amounts(spec: Json, written: Json) -> Iterator[_AdmittedAmount]:
+    """Yield the amounts that no client wrote, except those of injected containers."""
+    for kind in ("containers", "initContainers"):
+        for container in get_list(spec, kind):
+            if not (fields := get_container_fields(written, kind, container)):
+                continue
+            resources, declared = get_dict(container, "resources"), get_dict(fields, "f:resources")
+            for field in _LIMIT_RANGE_FIELDS:
+                # A request that defaults to a written limit counts as written, although
+                # server-side apply does not list it.
+                names = get_dict(declared, f"f:{field}") | get_dict(declared, "f:limits")
+                for name in get_dict(resources, field):
+                    if f"f:{name}" not in names:
+                        path = f"{container.get('name')}.{field}.{name}"
+                        yield _AdmittedAmount(path, resources, field, name)

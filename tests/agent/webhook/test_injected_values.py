@@ -1,0 +1,64 @@
+"""A delegate keeps the pull secrets and amounts that webhooks set, but not the defaults."""
+
+import base64
+import json
+
+from mcs.agent.webhook.injected_values import fetch_injected_annotation
+from mcs.kubernetes.admission.pod_review import review_pod
+from mcs.kubernetes.kinds import LIMIT_RANGES, SERVICE_ACCOUNTS
+from mcs.kubernetes.pods.user_pod import LIMIT_RANGER_ANNOTATION, reconstruct_user_pod
+from mcs.ports import Patch
+from mcs.testing.api_server.patches import patched
+from tests.kubernetes.proxies import ELECTED, KEYS, as_read
+from tests.support.members import Log, Member
+
+DEFAULTS = {"defaultRequest": {"cpu": "100m", "memory": "64Mi"}, "default": {"cpu": "1"}}
+
+
+async def get_sent_spec(resources=None, secrets=(), account="app"):
+    """Return the spec that a target gets for a pod whose user wrote none of these values."""
+    cluster = Member(Log(), "c1").cluster
+    for kind, fields in (
+        (SERVICE_ACCOUNTS, {"imagePullSecrets": [{"name": "own"}]}),
+        (LIMIT_RANGES, {"spec": {"limits": [{"type": "Container", **DEFAULTS}]}}),
+    ):
+        await cluster.create(kind, {"metadata": {"name": "app"}, **fields}, namespace="default")
+    written = {"f:spec": {"f:containers": {'k:{"name":"main"}': {"f:name": {}}}}}
+    pod = {
+        "metadata": {
+            "annotations": {**ELECTED, LIMIT_RANGER_ANNOTATION: "set"},
+            "managedFields": [{"fieldsV1": written}],
+        },
+        "spec": {
+            "containers": [{"name": "main", "resources": resources or {}}],
+            "serviceAccountName": account,
+            "imagePullSecrets": [{"name": name} for name in secrets],
+        },
+    }
+    request = {"uid": "1", "operation": "CREATE", "namespace": "default", "object": pod}
+    body = json.dumps({"request": request}).encode()
+
+    _, answer = review_pod(body, KEYS, injected=await fetch_injected_annotation(cluster, body))
+
+    patch = json.loads(base64.b64decode(json.loads(answer)["response"]["patch"]))
+    return reconstruct_user_pod(as_read(patched(pod, patch, Patch.JSON)), KEYS).spec
+
+
+async def test_only_the_amounts_that_equal_the_limit_range_are_removed():
+    requests = {"cpu": "100m", "memory": "3Gi"}
+
+    spec = await get_sent_spec({"requests": requests, "limits": {"cpu": "1", "a.io/fuse": "1"}})
+
+    expected = {"requests": {"memory": "3Gi"}, "limits": {"a.io/fuse": "1"}}
+    assert spec["containers"][0]["resources"] == expected
+
+
+async def test_only_the_pull_secrets_of_the_account_are_removed():
+    spec = await get_sent_spec(secrets=["own", "mirror", "app-dockercfg-x7k2p"])
+
+    assert spec["imagePullSecrets"] == [{"name": "mirror"}]
+
+
+async def test_no_pull_secret_leaves_the_source_if_the_account_cannot_be_read(caplog):
+    assert "imagePullSecrets" not in await get_sent_spec(secrets=["own"], account="unknown")
+    assert "cannot be read" in caplog.text
