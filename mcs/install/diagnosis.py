@@ -13,12 +13,15 @@ import msgspec
 from msgspec.structs import replace
 
 from mcs.adapters.certificates import get_days_until_expiry
+from mcs.adapters.kubernetes.cluster import connect
 from mcs.adapters.kubernetes.configuration import list_context_names
+from mcs.adapters.kubernetes.login import build_impersonation_headers
 from mcs.adapters.nats.event_log import JetStream
 from mcs.adapters.process.clock import SystemClock
 from mcs.app.history import create_history
 from mcs.app.log_source import LogSource, find_nats_login, open_nats
 from mcs.deployment.manifests import SCHEDULER_APP
+from mcs.deployment.permissions import AGENT_APP
 from mcs.errors import BadSettings, NotInstalled, Unavailable
 from mcs.events.frames import SCHEMA
 from mcs.install.checks.agent import CONTEXT_CHECK, INSTALLED_CHECK, LOG_ONLY_CHECKS
@@ -38,8 +41,9 @@ from mcs.install.checks.collectors.cluster import (
 from mcs.install.checks.collectors.log import collect_event_log_health_data
 from mcs.install.checks.federation import FEDERATION_CHECKS, EventLogHealthData
 from mcs.install.checks.nats import NATS_CHECKS, NatsFacts
-from mcs.install.contexts import KubeContextConnection, connect_to_kube_contexts
+from mcs.install.contexts import CONNECTIONS, KubeContextConnection, connect_to_kube_contexts
 from mcs.install.nats_facts import collect_nats_facts
+from mcs.ports import Cluster
 
 
 class _NatsData(msgspec.Struct, frozen=True, kw_only=True):
@@ -76,7 +80,7 @@ async def run_all_checks(
         nats_data, opened = await asyncio.gather(
             _read_nats(source), connect_to_kube_contexts(stack, kubeconfig, names)
         )
-        clusters = await _read_clusters(namespace, nats_data, opened)
+        clusters = await _read_clusters(namespace, nats_data, opened, kubeconfig)
     results = run_checks(
         NATS_CHECKS, replace(nats_data.nats, context=_find_nats_context(source)), "NATS"
     )
@@ -88,6 +92,21 @@ async def run_all_checks(
     for facts in clusters:
         results += _check_cluster(facts, requested=bool(contexts))
     return tuple(_add_kubeconfig_option(result, kubeconfig) for result in results)
+
+
+async def read_cluster_facts(
+    cluster: Cluster, known: ClusterFacts, kubeconfig: str = ""
+) -> ClusterFacts:
+    """Collect the facts of a cluster, with a second client that impersonates its agent."""
+    user = f"system:serviceaccount:{known.namespace}:{AGENT_APP}"
+    headers = build_impersonation_headers({"as": user})
+    agent = await connect(kubeconfig, known.context, connections=CONNECTIONS, impersonation=headers)
+    try:
+        return await collect_cluster_facts(
+            cluster, SystemClock(), get_days_until_expiry, known, agent
+        )
+    finally:
+        await agent.close()
 
 
 def _add_kubeconfig_option(result: CheckResult, kubeconfig: str | None) -> CheckResult:
@@ -165,7 +184,7 @@ async def _read_log(connection: JetStream, source: LogSource) -> _NatsData:
 
 
 async def _read_clusters(
-    namespace: str, nats_data: _NatsData, contexts: Sequence[KubeContextConnection]
+    namespace: str, nats_data: _NatsData, contexts: Sequence[KubeContextConnection], kubeconfig: str
 ) -> list[ClusterFacts]:
     """Collect data about each member cluster, and then about contexts that are not members."""
     state = nats_data.log.state if nats_data.log is not None and not nats_data.log.error else None
@@ -195,9 +214,7 @@ async def _read_clusters(
         known = replace(known, context=context.name, error=context.error)
         if context.cluster is None:
             return known, frozenset()
-        facts = await collect_cluster_facts(
-            context.cluster, SystemClock(), get_days_until_expiry, known
-        )
+        facts = await read_cluster_facts(context.cluster, known, kubeconfig)
         if nats_data.ahead_s is not None:
             facts = replace(facts, ahead_s=facts.ahead_s - nats_data.ahead_s, reference="NATS")
         return facts, await list_argo_workflow_namespaces(context.cluster)

@@ -11,7 +11,8 @@ from mcs.install.checks.cluster_facts import ClusterFacts
 from mcs.install.checks.federation import FEDERATION_CHECKS
 from mcs.install.checks.nats import NATS_CHECKS
 from mcs.install.checks.placement import PLACEMENT_CHECKS
-from mcs.install.checks.relay_access import RELAY_ACCESS_CHECK
+from mcs.install.checks.platforms import PLATFORM_CHECKS
+from mcs.install.checks.relay_access import DELEGATE_ACCESS_CHECK, RELAY_ACCESS_CHECK
 from mcs.install.checks.tenancy import TENANCY_CHECK
 from mcs.install.checks.webhook import WEBHOOK_CHECKS
 
@@ -21,8 +22,17 @@ CLUSTER_CHECKS: Final[tuple[HealthCheckDefinition[ClusterFacts], ...]] = (
     *WEBHOOK_CHECKS,
     *PLACEMENT_CHECKS,
     RELAY_ACCESS_CHECK,
+    DELEGATE_ACCESS_CHECK,
     TENANCY_CHECK,
+    *PLATFORM_CHECKS,
 )
+
+_AFTER_INSTALL: Final = (
+    *("api-server", "node-certificates", "kubelet", "pods-accepted", "relay-access"),
+    *("delegate-access", "platform", "dry-runs"),
+)
+AFTER_INSTALL_CHECKS: Final = tuple(each for each in CLUSTER_CHECKS if each.name in _AFTER_INSTALL)
+"""The checks whose problems `mcs install` shows as warnings."""
 
 ALL_CHECKS: Final[tuple[HealthCheckDefinition[Any], ...]] = (
     *NATS_CHECKS,

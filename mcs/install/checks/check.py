@@ -5,12 +5,13 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable, Iterable, Sequence
 from enum import StrEnum
-from typing import Generic, NamedTuple, TypeVar
+from typing import Final, Generic, NamedTuple, TypeVar
 
 import msgspec
 
 # The type of the collected data that a check examines, such as `ClusterFacts`.
 F_contra = TypeVar("F_contra", contravariant=True)
+_MAX_LISTED: Final = 5
 
 
 class CheckSeverity(StrEnum):
@@ -95,6 +96,12 @@ def run_checks(
             CheckResult(subject=subject, check=check.name, title=check.title, problems=problems)
         )
     return tuple(results)
+
+
+def format_short_list(names: Sequence[str]) -> str:
+    """Join the first few names with commas, and count the remaining names."""
+    more = len(names) - _MAX_LISTED
+    return ", ".join(names[:_MAX_LISTED]) + (f" and {more} more" if more > 0 else "")
 
 
 def format_shell_command(*words: str) -> str:

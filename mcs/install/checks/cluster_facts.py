@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -11,7 +11,9 @@ from mcs.deployment.rbac import SOURCE_AND_TARGET
 from mcs.events.frames import SCHEMA
 from mcs.install.checks.api_server import ApiServerFacts
 from mcs.install.checks.check import format_context_placeholder
+from mcs.install.checks.platform_facts import PlatformFacts
 from mcs.kubernetes.kinds import NAMESPACES
+from mcs.kubernetes.nodes.serving_certificates import SigningRequest
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL
 from mcs.projections.membership import ClusterMember
 from mcs.projections.state import State
@@ -88,6 +90,27 @@ class VirtualNodeFacts(msgspec.Struct, frozen=True, kw_only=True):
     error: str = ""
 
 
+class RefusedObject(NamedTuple):
+    """An object of mcs that the API server rejected in a dry run.
+
+    Attributes:
+        subject: A description of the object.
+        message: The API server's message.
+        is_certain: Whether the real request would be identical, and would therefore fail too.
+    """
+
+    subject: str
+    message: str
+    is_certain: bool = False
+
+
+class UnissuedRequest(NamedTuple):
+    """An agent's latest CertificateSigningRequest, which has no certificate."""
+
+    request: SigningRequest
+    is_overdue: bool
+
+
 class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
     """The data that `mcs check` collected about one cluster.
 
@@ -117,6 +140,8 @@ class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
             the Service's namespace and name.
         lent_account_bindings: The bindings that give a lent ServiceAccount permissions outside its
             namespace, by the account's namespace and name.
+        refused_objects: The objects that the agent could not create in a dry run.
+        dry_run_error: The reason why those dry runs were impossible, if any.
     """
 
     name: str = ""
@@ -142,6 +167,10 @@ class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
     missing_argo_objects: tuple[str, ...] = ()
     missing_relay_policies: Mapping[tuple[str, str], Mapping[str, object]] = {}
     lent_account_bindings: Mapping[tuple[str, str], tuple[str, ...]] = {}
+    platform_facts: PlatformFacts = PlatformFacts()
+    unissued_requests: tuple[UnissuedRequest, ...] = ()
+    refused_objects: tuple[RefusedObject, ...] = ()
+    dry_run_error: str = ""
 
     @property
     def federation_member(self) -> ClusterMember | None:

@@ -20,6 +20,7 @@ from mcs.install.checks.check import (
     format_shell_command,
 )
 from mcs.install.checks.cluster_facts import ClusterFacts
+from mcs.install.checks.kubelet import KUBELET_CHECKS
 from mcs.kubernetes.consent import includes_target
 from mcs.kubernetes.kinds import ROLES
 from mcs.kubernetes.objects.referenced_objects import source_may_use_object
@@ -105,26 +106,6 @@ def _check_virtual_nodes(facts: ClusterFacts) -> Iterator[HealthProblem]:
             )
 
 
-def _check_kubelet_endpoints(facts: ClusterFacts) -> Iterator[HealthProblem]:
-    for target, node in sorted(facts.virtual_nodes.items()):
-        if not node.address:
-            yield HealthProblem(
-                f"node {format_virtual_node_name(target)} has no address: "
-                "kubectl logs, exec and top do not "
-                f"work for pods in {target}",
-                "start the agent with --node-address, as `mcs manifests agent` does",
-                warning=True,
-            )
-        elif node.error:
-            yield HealthProblem(
-                f"the API server cannot reach node {format_virtual_node_name(target)} "
-                f"at {node.address}, for "
-                f"kubectl logs, exec and top: {node.error}",
-                "open the firewall from the API server to the agent's pods, ports 10250 to 11249",
-                warning=True,
-            )
-
-
 def _check_lent_accounts(facts: ClusterFacts) -> Iterator[HealthProblem]:
     for (namespace, name), bindings in sorted(facts.lent_account_bindings.items()):
         yield HealthProblem(
@@ -169,12 +150,7 @@ PLACEMENT_CHECKS: Final[tuple[HealthCheckDefinition[ClusterFacts], ...]] = (
     HealthCheckDefinition(
         "virtual-nodes", "each target has a virtual node", _check_virtual_nodes, NEEDS_HEARTBEAT
     ),
-    HealthCheckDefinition(
-        "kubelet",
-        "kubectl logs and exec reach the agent",
-        _check_kubelet_endpoints,
-        NEEDS_HEARTBEAT,
-    ),
+    *KUBELET_CHECKS,
     HealthCheckDefinition(
         "namespace-labels",
         "namespaces have the label in both clusters",

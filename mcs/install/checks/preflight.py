@@ -6,9 +6,15 @@ from collections.abc import Iterator
 from typing import Final
 
 from mcs.install.checks.api_server import API_SERVER_CHECKS, REACHABILITY_CHECK, ApiServerFacts
-from mcs.install.checks.check import HealthCheckDefinition, HealthProblem, format_kubectl_command
-
-_MAX_LISTED: Final = 5
+from mcs.install.checks.check import (
+    HealthCheckDefinition,
+    HealthProblem,
+    format_kubectl_command,
+    format_short_list,
+)
+from mcs.install.checks.cluster_facts import RefusedObject
+from mcs.install.checks.platform_facts import PlatformFacts
+from mcs.install.checks.platforms import find_platform_problems
 
 
 class PreflightFacts(ApiServerFacts, frozen=True, kw_only=True):
@@ -18,17 +24,19 @@ class PreflightFacts(ApiServerFacts, frozen=True, kw_only=True):
         user: The name of the user who installs mcs, as the API server reports it.
         denied: The required permissions that the user lacks, such as `create clusterroles`.
         terminating: The required namespaces that are being deleted.
+        refused_objects: The objects that the API server rejected in a dry run.
     """
 
     user: str = ""
     denied: tuple[str, ...] = ()
     terminating: tuple[str, ...] = ()
+    platform_facts: PlatformFacts = PlatformFacts()
+    refused_objects: tuple[RefusedObject, ...] = ()
 
 
 def _check_permissions(facts: PreflightFacts) -> Iterator[HealthProblem]:
     if facts.denied:
-        more = len(facts.denied) - _MAX_LISTED
-        listed = ", ".join(facts.denied[:_MAX_LISTED]) + (f" and {more} more" if more > 0 else "")
+        listed = format_short_list(facts.denied)
         role = ("--clusterrole=cluster-admin", f"--user={facts.user}")
         yield HealthProblem(
             f"{facts.user} may not {listed}; ask an administrator for these permissions",
@@ -48,6 +56,20 @@ def _check_namespaces(facts: PreflightFacts) -> Iterator[HealthProblem]:
         )
 
 
+def _check_dry_runs(facts: PreflightFacts) -> Iterator[HealthProblem]:
+    for refusal in facts.refused_objects:
+        yield HealthProblem(
+            f"a dry run of {refusal.subject} failed: {' '.join(refusal.message.split())}",
+            "if this cluster forbids admission policies for nodes, use --target-only"
+            if refusal.subject.startswith("ValidatingAdmissionPolicy ")
+            else "exempt mcs and its namespaces from the policy that the message names",
+            warning=not refusal.is_certain,
+        )
+    # These warnings normally follow the installation, but they may explain why it would fail.
+    if facts.refused_objects:
+        yield from find_platform_problems(facts.platform_facts)
+
+
 PREFLIGHT_CHECKS: Final[tuple[HealthCheckDefinition[PreflightFacts], ...]] = (
     *API_SERVER_CHECKS,
     HealthCheckDefinition(
@@ -55,5 +77,11 @@ PREFLIGHT_CHECKS: Final[tuple[HealthCheckDefinition[PreflightFacts], ...]] = (
     ),
     HealthCheckDefinition(
         "namespaces", "the namespaces can be used", _check_namespaces, (REACHABILITY_CHECK.name,)
+    ),
+    HealthCheckDefinition(
+        "dry-runs",
+        "admission policies accept the objects of mcs",
+        _check_dry_runs,
+        ("kubernetes-version", "rights", "namespaces"),
     ),
 )

@@ -1,4 +1,4 @@
-"""The check that the source's NetworkPolicies let the relay connect to the open Services."""
+"""Checks that NetworkPolicies allow the relay's connections with backends and delegates."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import json
 from collections.abc import Iterator
 from typing import Final
 
+from mcs.deployment.workloads import build_app_labels
 from mcs.install.checks.agent import NEEDS_INSTALLATION
 from mcs.install.checks.check import (
     HealthCheckDefinition,
@@ -14,6 +15,22 @@ from mcs.install.checks.check import (
     format_shell_command,
 )
 from mcs.install.checks.cluster_facts import ClusterFacts
+from mcs.install.checks.platform_facts import PlatformFacts
+from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.kinds import NETWORK_POLICIES
+from mcs.kubernetes.objects.network_policies import (
+    IngressClient,
+    is_egress_allowed,
+    is_ingress_allowed,
+    select_isolating_policies,
+)
+from mcs.names import ALIAS_PORTS, RELAY_APP
+from mcs.settings import RELAY, TARGET
+
+_EFFECTS: Final = {
+    "Ingress": "connections from the relay, so clients in a source cannot reach their remote pods",
+    "Egress": "connections to the relay, so remote pods cannot reach the Services of their source",
+}
 
 
 def _check_relay_access(facts: ClusterFacts) -> Iterator[HealthProblem]:
@@ -27,6 +44,66 @@ def _check_relay_access(facts: ClusterFacts) -> Iterator[HealthProblem]:
         )
 
 
+def _check_delegate_access(facts: ClusterFacts) -> Iterator[HealthProblem]:
+    platform = facts.platform_facts
+    if not {TARGET, RELAY} <= {*platform.roles}:
+        return
+    apply = format_kubectl_command(facts.kubectl_context, "apply", "-f", "-")
+    for namespace in platform.list_enabled_namespaces():
+        for direction, rule in _find_missing_rules(platform, namespace):
+            delegates = {"key": platform.keys.source_label, "operator": "Exists"}
+            # Each policy has one direction, so that it does not isolate pods in the other one.
+            policy = {
+                "apiVersion": NETWORK_POLICIES.api,
+                "kind": NETWORK_POLICIES.name,
+                "metadata": {"name": f"{RELAY_APP}-{direction.lower()}", "namespace": namespace},
+                "spec": {
+                    "podSelector": {"matchExpressions": [delegates]},
+                    "policyTypes": [direction],
+                    direction.lower(): [rule],
+                },
+            }
+            yield HealthProblem(
+                f"NetworkPolicies in namespace {namespace} block {_EFFECTS[direction]}",
+                f"{format_shell_command('echo', json.dumps(policy))} | {apply}",
+                warning=True,
+            )
+
+
+def _find_missing_rules(facts: PlatformFacts, namespace: str) -> Iterator[tuple[str, Json]]:
+    """Yield each direction in which delegates are cut off from the relay, and the missing rule.
+
+    The labels of future workloads are unknown, so policies that select such labels are ignored.
+    """
+    specs = [each.spec for each in facts.network_policies if each.metadata.namespace == namespace]
+    labels = facts.get_namespace_labels(facts.namespace)
+    relay = IngressClient("", facts.namespace, labels, build_app_labels(RELAY_APP))
+    delegate, peers = {facts.keys.source_label: ""}, [build_relay_peer(facts.namespace)]
+    ingress = select_isolating_policies(specs, delegate)
+    # The ports of future delegates are unknown too, so only the peers of the rules are compared.
+    rules = [{"from": rule.get("from")} for spec in ingress for rule in spec.get("ingress") or ()]
+    if ingress and not is_ingress_allowed([{"ingress": rules}], namespace, relay, 0):
+        yield "Ingress", {"from": peers}
+    egress = select_isolating_policies(specs, delegate, "Egress")
+    if not is_egress_allowed(egress, namespace, relay, ALIAS_PORTS[0]):
+        ports = [{"port": ALIAS_PORTS[0], "endPort": ALIAS_PORTS[-1]}]
+        yield "Egress", {"to": peers, "ports": ports}
+
+
+def build_relay_peer(namespace: str) -> Json:
+    """Build the NetworkPolicy peer that selects the relay's pods."""
+    return {
+        "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}},
+        "podSelector": {"matchLabels": {"app.kubernetes.io/name": RELAY_APP}},
+    }
+
+
+DELEGATE_ACCESS_CHECK: Final[HealthCheckDefinition[ClusterFacts]] = HealthCheckDefinition(
+    "delegate-access",
+    "NetworkPolicies let delegates use the relay",
+    _check_delegate_access,
+    NEEDS_INSTALLATION,
+)
 RELAY_ACCESS_CHECK: Final[HealthCheckDefinition[ClusterFacts]] = HealthCheckDefinition(
     "relay-access",
     "NetworkPolicies let the relay reach open Services",

@@ -46,11 +46,13 @@ def check_results_to_json(results: Sequence[CheckResult]) -> list[dict[str, obje
 
 def _format_result(result: CheckResult) -> list[StyledText]:
     lines = [build_text("  ", _MARKS[result.level], " ", result.title)]
-    for problem in result.problems[:MAX_PROBLEMS]:
+    # Each problem of this check is about another add-on, so none may be left out.
+    limit = len(result.problems) if result.check == "platform" else MAX_PROBLEMS
+    for problem in result.problems[:limit]:
         # Messages from an API server may contain line breaks.
         text = " ".join(problem.text.split())
         lines += [build_text(f"      {text}"), build_text("      ", command(problem.remedy))]
-    if (more := len(result.problems) - MAX_PROBLEMS) > 0:
+    if (more := len(result.problems) - limit) > 0:
         lines.append(build_text(quiet(f"      and {more} more")))
     return lines
 

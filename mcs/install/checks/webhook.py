@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import Final
 
@@ -20,11 +21,17 @@ from mcs.install.checks.cluster_facts import ClusterFacts
 # remaining time means that renewal failed.
 _EXPIRY_WARNING_DAYS: Final = 7.0
 # These phrases in an API server's error suggest that a firewall drops its calls to the webhook.
-_TIMEOUT_PHRASES: Final = ("deadline exceeded", "timeout")
-_FIREWALL_REMEDY: Final = (
+# The URL in every such error has the parameter `timeout=`, which does not count.
+_TIMEOUT: Final = re.compile(r"deadline exceeded|timeout(?!=)", re.IGNORECASE)
+FIREWALL_REMEDY: Final = (
     "open the firewall from the API server to the agent's pods, port 9443 (for GKE and EKS, "
     "docs/installation/clouds.md has the commands)"
 )
+
+
+def is_webhook_timeout(message: str) -> bool:
+    """Return whether an error says that a call to the agent's webhook timed out."""
+    return "https://mcs-agent." in message and bool(_TIMEOUT.search(message))
 
 
 def _check_registration(facts: ClusterFacts) -> Iterator[HealthProblem]:
@@ -67,10 +74,10 @@ def _check_endpoints(facts: ClusterFacts) -> Iterator[HealthProblem]:
 
 def _check_election(facts: ClusterFacts) -> Iterator[HealthProblem]:
     if facts.election_problem:
-        timed_out = any(word in facts.election_problem for word in _TIMEOUT_PHRASES)
+        timed_out = _TIMEOUT.search(facts.election_problem)
         yield HealthProblem(
             f"an elected pod would not be placed: {facts.election_problem}",
-            _FIREWALL_REMEDY if timed_out else format_logs_command(facts),
+            FIREWALL_REMEDY if timed_out else format_logs_command(facts),
         )
 
 

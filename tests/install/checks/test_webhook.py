@@ -50,3 +50,9 @@ def test_a_webhook_outage_is_reported_with_its_effect_on_elected_pods(check, cha
     found = problems(joined(), **changed)[check]
 
     assert "new elected pods run locally or are rejected" in found.text
+
+
+def test_the_timeout_parameter_in_a_webhook_url_does_not_suggest_a_firewall():
+    error = 'Post "https://agent/mutate?timeout=10s": x509: certificate has expired'
+
+    assert "firewall" not in problems(joined(), election_problem=error)["election"].remedy

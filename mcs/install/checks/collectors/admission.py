@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 import base64
 import binascii
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Final, cast
+from collections.abc import Callable, Iterable, Sequence
+from typing import Final, TypeVar, cast
 
 from mcs.deployment.permissions import WEBHOOK_SECRET
 from mcs.deployment.workloads import RESTRICTED_CONTAINER_CONTEXT, RESTRICTED_POD_CONTEXT
@@ -15,15 +15,17 @@ from mcs.install.checks.cluster_facts import PodRejection, WebhookFacts
 from mcs.kubernetes.admission.registration import (
     QUERIES_WEBHOOK,
     WEBHOOK,
-    build_webhook_drift_patch,
     find_query_path_secret,
 )
-from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import CA, CERTIFICATE, PODS, SECRETS, WEBHOOKS, Pod
+from mcs.kubernetes.drift import build_drift_patch
+from mcs.kubernetes.json_data import Json, get_dict
+from mcs.kubernetes.kinds import CA, CERTIFICATE, PODS, SECRETS, WEBHOOKS, Kind, Object
 from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES, SERVICE_NAME_LABEL
 from mcs.kubernetes.ownership import is_proxy
 from mcs.names import NO_CLUSTER, Keys
 from mcs.ports import Cluster
+
+T = TypeVar("T", bound=Object)
 
 MAX_TESTED_NAMESPACES: Final = 20
 _SIZES: Final = (("1m", "1Mi"), None, ("100m", "128Mi"))
@@ -35,7 +37,7 @@ requests satisfy the minimum of a LimitRange.
 # mcs tests admission by creating a pod as a dry run. If another webhook in the cluster has side
 # effects, the API server refuses the dry run with this phrase. That error is ignored, because it
 # does not affect real pods.
-_NO_DRY_RUN: Final = "does not support dry run"
+NO_DRY_RUN: Final = "does not support dry run"
 
 
 async def read_webhook_configuration(cluster: Cluster) -> Json | None:
@@ -78,8 +80,7 @@ async def read_webhook_facts(
     ca = data.get(CA, b"")
     has_queries = any(str(each.get("name")).startswith(f"{QUERIES_WEBHOOK}.") for each in hooks)
     return WebhookFacts(
-        differs=build_webhook_drift_patch(_get_expected_rules(expected_objects), configuration)
-        is not None,
+        differs=build_drift_patch(_get_expected_rules(expected_objects), configuration) is not None,
         trusted=all(bundle and ca in bundle for bundle in bundles),
         days_until_expiry=days_until_expiry(data[CERTIFICATE]) if data.get(CERTIFICATE) else None,
         service=service.get("name", ""),
@@ -138,9 +139,9 @@ async def find_pod_rejections(
 
 async def _find_pod_rejection(cluster: Cluster, namespace: str) -> PodRejection | None:
     try:
-        await _dry_run_pod(cluster, namespace)
+        await dry_run_test_pod(cluster, PODS, namespace)
     except ClusterError as error:
-        if _NO_DRY_RUN in error.message:
+        if NO_DRY_RUN in error.message:
             return None
         return PodRejection(error.message, is_partial=isinstance(error, Forbidden | Invalid))
     return None
@@ -156,10 +157,13 @@ async def find_elected_pod_admission_problem(cluster: Cluster, namespace: str, k
         The reason why the pod would not become a proxy. It is empty if the test passed, or if the
         namespace rejects the pod for a reason that is unrelated to mcs.
     """
+    annotations = {keys.elect_annotation: "", keys.clustername_annotation: NO_CLUSTER}
+
+    def elect(pod: Json) -> Json:
+        return pod | {"metadata": get_dict(pod, "metadata") | {"annotations": annotations}}
+
     try:
-        pod = await _dry_run_pod(
-            cluster, namespace, {keys.elect_annotation: "", keys.clustername_annotation: NO_CLUSTER}
-        )
+        pod = await dry_run_test_pod(cluster, PODS, namespace, elect)
     except ClusterError as error:
         # The API server's error quotes the name of the failing webhook. The names of the mcs
         # webhooks end with the annotation domain.
@@ -169,10 +173,12 @@ async def find_elected_pod_admission_problem(cluster: Cluster, namespace: str, k
     return "the webhook did not turn the pod into a proxy"
 
 
-async def _dry_run_pod(
-    cluster: Cluster, namespace: str, annotations: Mapping[str, str] | None = None
-) -> Pod:
+async def dry_run_test_pod(
+    cluster: Cluster, kind: Kind[T], namespace: str, adapt: Callable[[Json], Json] = dict
+) -> T:
     """Create a test pod as a dry run, trying several resource requests until one is admitted.
+
+    `adapt` converts the manifest before it is sent, and `kind` decodes the admitted pod.
 
     Raises:
         ClusterError: The request failed. If all sizes are rejected, this is the error for the last
@@ -181,24 +187,27 @@ async def _dry_run_pod(
     refused: ClusterError | None = None
     for size in _SIZES:
         try:
-            manifest = _build_test_pod(size, annotations or {})
-            return await cluster.create(PODS, manifest, namespace=namespace, dry_run=True)
+            manifest = adapt(_build_test_pod(size))
+            return await cluster.create(kind, manifest, namespace=namespace, dry_run=True)
         except (Forbidden, Invalid) as error:
             refused = error
     assert refused is not None
     raise refused
 
 
-def _build_test_pod(size: tuple[str, str] | None, annotations: Mapping[str, str]) -> Json:
+def _build_test_pod(size: tuple[str, str] | None) -> Json:
     """Build a test pod that satisfies the `restricted` Pod Security Standard."""
     requests = dict(zip(("cpu", "memory"), size, strict=True)) if size else {}
     container: Json = {
         "name": "main",
         "image": "registry.k8s.io/pause:3.10",
         "resources": {"requests": requests, "limits": requests},
+        # Common policies, such as the Deployment Safeguards of AKS, require probes.
+        "livenessProbe": {"tcpSocket": {"port": 8080}},
+        "readinessProbe": {"tcpSocket": {"port": 8081}},
         "securityContext": RESTRICTED_CONTAINER_CONTEXT | RESTRICTED_POD_CONTEXT,
     }
     return {
-        "metadata": {"generateName": "mcs-check-", "annotations": dict(annotations)},
+        "metadata": {"generateName": "mcs-check-", "annotations": {}},
         "spec": {"containers": [container]},
     }

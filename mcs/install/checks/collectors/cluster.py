@@ -20,15 +20,19 @@ from mcs.deployment.workloads import DeploymentSettings
 from mcs.errors import ClusterError
 from mcs.install.checks.cluster_facts import ClusterFacts
 from mcs.install.checks.collectors import admission, installation
+from mcs.install.checks.collectors.dry_runs import find_refused_agent_objects
 from mcs.install.checks.collectors.lent_accounts import find_far_reaching_lent_accounts
+from mcs.install.checks.collectors.platforms import collect_platform_facts
 from mcs.install.checks.collectors.preflight import fetch_caller_identity
 from mcs.install.checks.collectors.relay_access import find_missing_relay_policies
-from mcs.install.checks.collectors.virtual_nodes import read_virtual_nodes
+from mcs.install.checks.collectors.virtual_nodes import read_unissued_requests, read_virtual_nodes
+from mcs.install.checks.platform_facts import PlatformFacts
 from mcs.kubernetes.admission.registration import find_fallback_cluster
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import NAMESPACES, Kind, MetadataOnlyObject
 from mcs.names import DEFAULT_DOMAIN, NAMESPACE_ENABLED, NAMESPACE_LABEL, Keys
 from mcs.ports import Clock, Cluster
+from mcs.settings import RELAY
 
 WORKFLOWS: Final = Kind(MetadataOnlyObject, "Workflow", "workflows", api="argoproj.io/v1alpha1")
 
@@ -37,12 +41,16 @@ DaysLeft = Callable[[bytes], float]
 
 
 async def collect_cluster_facts(
-    cluster: Cluster, clock: Clock, days_until_expiry: DaysLeft, base_facts: ClusterFacts
+    cluster: Cluster,
+    clock: Clock,
+    days_until_expiry: DaysLeft,
+    base_facts: ClusterFacts,
+    agent: Cluster | None = None,
 ) -> ClusterFacts:
     """Read a cluster's API server, and return a copy of `base_facts` with the collected data added.
 
     This does not modify the cluster. An error from the API server is not raised, but stored in the
-    `error` field of the result.
+    `error` field of the result. `agent` is a client that impersonates the agent, for dry runs.
     """
     try:
         registered, environment, version, identity = await asyncio.gather(
@@ -77,10 +85,39 @@ async def collect_cluster_facts(
             _read_installation(cluster, base_facts, wanted, clock.now() + identity.ahead_s),
             _read_admission(cluster, base_facts, wanted, registered, days_until_expiry),
             _read_placement(cluster, base_facts),
+            _read_platform(cluster, base_facts, clock.now() + identity.ahead_s),
         )
     except ClusterError as error:
         return msgspec.structs.replace(base_facts, error=str(error))
-    return msgspec.structs.replace(base_facts, **{key: part[key] for part in parts for key in part})
+    facts = msgspec.structs.replace(base_facts, **{k: part[k] for part in parts for k in part})
+    if agent is None or not facts.is_mcs_installed or facts.is_agent_started_manually:
+        return facts
+    return await _add_dry_runs(agent, facts, environment.get(STAND_IN_IMAGE_VARIABLE, ""))
+
+
+async def _add_dry_runs(agent: Cluster, facts: ClusterFacts, image: str) -> ClusterFacts:
+    try:
+        # Every user may read the version, so this request tests the permission to impersonate.
+        await agent.version()
+    except ClusterError as error:
+        return msgspec.structs.replace(facts, dry_run_error=error.message)
+    refused = await find_refused_agent_objects(agent, facts, image)
+    return msgspec.structs.replace(facts, refused_objects=refused)
+
+
+async def _read_platform(cluster: Cluster, known: ClusterFacts, now_s: float) -> dict[str, Any]:
+    settings = PlatformFacts(
+        roles=[*known.roles, *([RELAY] if known.has_relay else [])],
+        namespace=known.namespace,
+        keys=Keys(known.domain or DEFAULT_DOMAIN),
+    )
+    platform = await collect_platform_facts(cluster, known.version, settings)
+    try:
+        requests = await read_unissued_requests(cluster, known.namespace, now_s)
+    except ClusterError as error:
+        requests = ()
+        platform = msgspec.structs.replace(platform, unread=[*platform.unread, error.message])
+    return {"platform_facts": platform, "unissued_requests": requests}
 
 
 async def list_argo_workflow_namespaces(cluster: Cluster) -> frozenset[str]:

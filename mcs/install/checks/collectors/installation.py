@@ -10,8 +10,8 @@ from mcs.deployment.kinds import get_kind_of_manifest
 from mcs.deployment.permissions import AGENT_APP
 from mcs.errors import NotFound
 from mcs.install.checks.cluster_facts import InstalledDeployment, ObjectDifference
-from mcs.kubernetes.admission.registration import build_webhook_drift_patch
-from mcs.kubernetes.json_data import Json, get_dict, get_list
+from mcs.kubernetes.drift import build_drift_patch
+from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import LEASES, PODS
 from mcs.kubernetes.status import rollout
 from mcs.kubernetes.status.delegate_start import describe_pod_start_problem, has_delegate_started
@@ -22,7 +22,6 @@ from mcs.settings import LeaseSettings
 _MCS_SELECTOR: Final = "app.kubernetes.io/part-of=mcs"
 _COMPARED_KINDS: Final = ("ServiceAccount", "Role", "Binding", "AdmissionPolicy", "Definition")
 """Suffixes of the kinds that must match the manifests. Users may customize other kinds."""
-_GKE_NAMESPACE_PREFIXES: Final = ("kube-", "gke-", "gmp-")
 
 
 async def find_missing_or_modified_objects(
@@ -42,29 +41,7 @@ async def _compare_object(cluster: Cluster, wanted: Json) -> ObjectDifference | 
         actual = await cluster.read(kind, name, namespace=namespace)
     except NotFound:
         return ObjectDifference(kind.name, name, missing=True)
-    _remove_autopilot_exclusions(actual)
-    return ObjectDifference(kind.name, name) if build_webhook_drift_patch(wanted, actual) else None
-
-
-def _remove_autopilot_exclusions(policy: Json) -> None:
-    """Remove the exclusion of GKE's own namespaces from an admission policy, in place.
-
-    GKE Autopilot adds this exclusion to every policy, so it is no reason to reinstall mcs.
-    """
-    selector = get_dict(get_dict(get_dict(policy, "spec"), "matchConstraints"), "namespaceSelector")
-    if expressions := get_list(selector, "matchExpressions"):
-        selector["matchExpressions"] = [
-            each for each in expressions if not _excludes_only_gke_namespaces(each)
-        ]
-
-
-def _excludes_only_gke_namespaces(expression: Json) -> bool:
-    names = cast(list[str], expression.get("values") or [])
-    return (
-        expression.get("key") == "kubernetes.io/metadata.name"
-        and expression.get("operator") == "NotIn"
-        and all(name.startswith(_GKE_NAMESPACE_PREFIXES) for name in names)
-    )
+    return ObjectDifference(kind.name, name) if build_drift_patch(wanted, actual) else None
 
 
 async def read_mcs_deployments(

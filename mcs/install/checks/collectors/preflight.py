@@ -7,13 +7,21 @@ import datetime as dt
 from collections.abc import Sequence
 from typing import Final, NamedTuple, cast
 
+import msgspec
+
 from mcs.agent.webhook.identity import SELF_SUBJECT_REVIEWS
 from mcs.deployment.kinds import get_kind_of_manifest
+from mcs.deployment.manifests import parse_agent_roles
+from mcs.deployment.permissions import AGENT_APP
 from mcs.errors import ClusterError, Forbidden, NotFound
 from mcs.install.checks.check import CheckResult, run_checks
+from mcs.install.checks.collectors.dry_runs import find_refused_installation_objects
+from mcs.install.checks.collectors.platforms import collect_platform_facts
+from mcs.install.checks.platform_facts import PlatformFacts
 from mcs.install.checks.preflight import PREFLIGHT_CHECKS, PreflightFacts
-from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import NAMESPACES, CamelCaseStruct, Kind, Object
+from mcs.kubernetes.status.rollout import ReplicatedWorkload, get_workload_env_vars
 from mcs.ports import Clock, Cluster
 
 _ROLES: Final = ("ClusterRole", "Role")
@@ -67,6 +75,8 @@ async def run_preflight_checks(
     except ClusterError as error:
         facts = PreflightFacts(context=context, error=str(error))
     else:
+        known = PlatformFacts(roles=_get_planned_roles(objects))
+        platform = await collect_platform_facts(cluster, version, known)
         facts = PreflightFacts(
             context=context,
             version=version,
@@ -74,8 +84,19 @@ async def run_preflight_checks(
             user=identity.user,
             denied=denied,
             terminating=terminating,
+            platform_facts=platform,
+            refused_objects=await find_refused_installation_objects(cluster, objects, platform),
         )
     return run_checks(PREFLIGHT_CHECKS, facts, context)
+
+
+def _get_planned_roles(objects: Sequence[Json]) -> Sequence[str]:
+    """Return the roles of the agent among `objects`."""
+    for manifest in objects:
+        if manifest["kind"] == "Deployment" and get_dict(manifest, "metadata")["name"] == AGENT_APP:
+            agent = msgspec.convert(manifest, ReplicatedWorkload)
+            return parse_agent_roles(get_workload_env_vars(agent))
+    return ()
 
 
 async def fetch_caller_identity(cluster: Cluster, clock: Clock) -> CallerIdentity:

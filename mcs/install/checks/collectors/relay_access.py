@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from mcs.deployment.workloads import build_app_labels
+from mcs.install.checks.relay_access import build_relay_peer
 from mcs.kubernetes.consent import list_targets_of_object, list_targets_of_services
 from mcs.kubernetes.container_ports import is_tcp
 from mcs.kubernetes.json_data import Json
@@ -78,10 +79,7 @@ def _list_blocked_ports(
 
 
 def _build_policy(service: Service, ports: Sequence[int], relay_namespace: str) -> Json:
-    relay = {
-        "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": relay_namespace}},
-        "podSelector": {"matchLabels": {"app.kubernetes.io/name": RELAY_APP}},
-    }
+    relay = build_relay_peer(relay_namespace)
     return {
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",
