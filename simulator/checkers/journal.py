@@ -50,6 +50,10 @@ class Journal:
         self._broker, self._violations = broker, violations
         self._kept: dict[Stream, list[StoredMessage]] = {stream: [] for stream in Stream}
         self._first = dict.fromkeys(Stream, 1)
+        # This holds the subject, epoch and number of each stored observation frame.
+        self._frame_numbers: set[tuple[str, int, int]] = set()
+        # This holds the sequences of the frames that were stored without their preceding frame.
+        self._after_gaps: set[int] = set()
         self.dumped = b""
 
     def begin(self) -> None:
@@ -66,6 +70,13 @@ class Journal:
         """Keep a copy of a newly stored message, and pass it to the listeners."""
         self._kept[stream].append(message)
         frame = _decode_frame(stream, message)
+        if isinstance(frame, ObservationFrame):
+            # An agent's first frame has no epoch, because its own sequence becomes the epoch.
+            epoch = frame.epoch or message.sequence
+            self._frame_numbers.add((message.subject, epoch, frame.number))
+            preceding = (message.subject, epoch, frame.number - 1)
+            if frame.number and preceding not in self._frame_numbers:
+                self._after_gaps.add(message.sequence)
         for listener in self.listeners:
             listener(message, frame)
 
@@ -100,6 +111,9 @@ class Journal:
                 self._violations.add(
                     "I6", f"{append}, but another message is stored, on {kept.subject}"
                 )
+            elif stream is Stream.OBSERVATIONS and number in self._after_gaps:
+                # A resync soon repairs the state, so the other checks rarely notice this loss.
+                self._violations.add("I6", f"{append}, but its preceding frame was never stored")
 
     def get(self, stream: Stream, sequence: int) -> StoredMessage | None:
         """Return a message as it was originally stored, or None if there is none."""
