@@ -199,6 +199,13 @@ PERMISSIONS: Final = (
     ),
     Permission(
         PermissionScope.CLUSTER,
+        [SERVICE_ACCOUNTS.plural, "limitranges"],
+        ["get", "list"],
+        "distinguish a pod's default pull secrets and requests from those that webhooks set",
+        roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
         ["networkpolicies"],
         _WATCH,
         "check which clients may connect to remote pods",
