@@ -40,6 +40,7 @@ class KubeletApi:
     ) -> None:
         self._authorization = authorization
         self._pods = context.pods
+        self._nodes = context.nodes
         self._sealed = context.sealed
         self._streams = context.streams
         self._last_seen = last_seen
@@ -48,6 +49,13 @@ class KubeletApi:
         self, node: str, request: HttpRequest, certificate: Mapping[str, Any] | None
     ) -> HttpExchange:
         """Authorize and handle a request to a virtual node, given the client's certificate."""
+        named_node = request.target.rpartition("/")[2]
+        is_node_path = (
+            named_node in self._nodes.virtual
+            and request.target == kubelet_api.format_node_metrics_path(named_node)
+        )
+        if is_node_path:
+            node = named_node
         if refusal := await self._authorization.find_denial(node, request, certificate):
             return TextResponse(*refusal)
         if request.target == "/healthz":
@@ -55,7 +63,7 @@ class KubeletApi:
         if request.target in _EMPTY_METRICS_PATHS:
             return TextResponse(200, "")
         target = node.removeprefix(VIRTUAL_NODE_PREFIX)
-        if request.target == "/metrics/resource":
+        if is_node_path or request.target == kubelet_api.RESOURCE_METRICS_PATH:
             return await self._serve_usage(node, target)
         pod_request = kubelet_api.parse_kubelet_request(
             request.method, request.target, request.headers

@@ -17,6 +17,10 @@ import msgspec
 Headers = tuple[tuple[str, str], ...]
 Query = tuple[tuple[str, str], ...]
 
+RESOURCE_METRICS_PATH: Final = "/metrics/resource"
+METRICS_PATH_ANNOTATION: Final = "metrics.k8s.io/resource-metrics-path"
+"""The annotation of a Node that makes metrics-server scrape another path."""
+
 
 class PodStreamSubresource(StrEnum):
     """A streaming subresource of a pod. The values are the names in the Kubernetes API."""
@@ -102,6 +106,15 @@ def parse_kubelet_request(
         method=method,
         headers=select_upgrade_headers(headers),
     )
+
+
+def format_node_metrics_path(node: str) -> str:
+    """Return the path at which the port of any virtual node serves the metrics of `node`.
+
+    All virtual nodes have the same address. By default, metrics-server also uses the same port for
+    all nodes, so only the path can identify the node.
+    """
+    return f"{RESOURCE_METRICS_PATH}/{node}"
 
 
 def select_upgrade_headers(headers: Headers) -> Headers:

@@ -19,6 +19,7 @@ import msgspec
 from mcs.errors import BadQuantity
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import Condition, Node, NodeAddress, Pod
+from mcs.kubernetes.nodes.kubelet_api import METRICS_PATH_ANNOTATION, format_node_metrics_path
 from mcs.kubernetes.platforms import Platform
 from mcs.names import PROVIDER, VIRTUAL_NODE_TAINT, Keys, format_virtual_node_name
 from mcs.quantities import CPU, MEMORY, PODS, Resources, parse
@@ -101,15 +102,15 @@ def _build_metadata(
     labels = build_node_labels(target, keys)
     if platform is not Platform.OPENSHIFT:
         labels[_MASTER_LABEL] = "false"
-    if not cluster_labels:
-        return {"labels": labels}
-    # The cluster labels are stored in an annotation. As labels of the virtual node, they would
-    # attract DaemonSets and affect topology spread constraints.
-    recorded = ",".join(f"{key}={value}" for key, value in sorted(cluster_labels.items()))
-    return {
-        "labels": {**labels, keys.local_virtual_node_label: "true"},
-        "annotations": {keys.cluster_labels_annotation: recorded},
-    }
+    metrics_path = format_node_metrics_path(format_virtual_node_name(target))
+    annotations = {METRICS_PATH_ANNOTATION: metrics_path}
+    if cluster_labels:
+        labels[keys.local_virtual_node_label] = "true"
+        # The cluster labels are stored in an annotation. As labels of the virtual node, they would
+        # attract DaemonSets and affect topology spread constraints.
+        recorded = ",".join(f"{key}={value}" for key, value in sorted(cluster_labels.items()))
+        annotations[keys.cluster_labels_annotation] = recorded
+    return {"labels": labels, "annotations": annotations}
 
 
 def make_provider_id(target: str, keys: Keys) -> str:
@@ -159,7 +160,7 @@ def build_node_patch(
         changes[_MASTER_LABEL] = None
     spec: Json = {} if node.spec.provider_id else {"providerID": make_provider_id(target, keys)}
     metadata: Json = {"labels": changes} if changes else {}
-    if not wanted.get("annotations", {}).items() <= (node.metadata.annotations or {}).items():
+    if not wanted["annotations"].items() <= (node.metadata.annotations or {}).items():
         metadata["annotations"] = wanted["annotations"]
     taints = node.spec.taints or ()
     if not any(

@@ -215,7 +215,8 @@ def test_the_virtual_node_of_the_local_cluster_is_annotated_with_the_cluster_lab
     after = patched(document, build_node_patch(as_node(document), "c1", KEYS, labels), Patch.MERGE)
 
     assert after["metadata"]["annotations"] == {
-        KEYS.cluster_labels_annotation: "country=de,price=3"
+        "metrics.k8s.io/resource-metrics-path": "/metrics/resource/mcs-c1",
+        KEYS.cluster_labels_annotation: "country=de,price=3",
     }
     assert after == build_node_manifest("c1", KEYS, labels)
     assert build_node_patch(as_node(after), "c1", KEYS, labels) is None
