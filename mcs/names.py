@@ -121,6 +121,11 @@ class Keys(msgspec.Struct, frozen=True):
         return self.key("identity")
 
     @property
+    def allow_remote_annotation(self) -> str:
+        """The annotation whose value `true` lets a pod leave a source whose features it uses."""
+        return self.key("allow-remote")
+
+    @property
     def tokens_annotation(self) -> str:
         """The delegate annotation that names the Secret with the tokens from its source."""
         return self.key("tokens")

@@ -5,6 +5,7 @@ The texts are only displayed, and the log stores the verdicts themselves.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Final, assert_never
 
@@ -23,6 +24,7 @@ from mcs.events.decisions import (
 )
 from mcs.events.forecasts import Forecast, NoForecastCause
 from mcs.events.node_pools import NodePoolObserved
+from mcs.kubernetes.pods.source_features import SOURCE_FEATURE, describe_feature
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS
 
 NO_FORECAST: Final = "starts at an unknown time: too few earlier runs of the current workloads"
@@ -30,6 +32,8 @@ NO_CLUSTER: Final = "no cluster has joined the federation"
 # The owner of a pod reads this text in the pod's condition. The text does not name the pod that
 # holds the reservation, because that pod may belong to another tenant.
 _RESERVED: Final = " (nodes are reserved for a pod that is ahead in the queue)"
+
+_FEATURE_DETAIL: Final = re.compile(rf"{SOURCE_FEATURE} [^/]*/(\S+)")
 
 _NO_FORECAST_TEXTS: Final = {
     NoForecastCause.CANNOT_START: "would not start even if all running pods finished",
@@ -100,6 +104,10 @@ def format_verdict(verdict: Verdict) -> str:
             return f"not enough {resource} on any one node, even if the node were empty"
         case Insufficient(resource=resource, reserved=reserved):
             return f"not enough {resource} on any one node{_RESERVED if reserved else ''}"
+        case Excluded(reason=Exclusion.OBJECT_ELSEWHERE, detail=detail) if (
+            feature := _FEATURE_DETAIL.match(detail)
+        ):
+            return f"the pod {describe_feature(feature[1])}"
         case Excluded(reason=reason, detail=detail):
             words = f"{format_reason(reason)} ({detail})" if detail else format_reason(reason)
             return f"{words}: {_REMEDIES[reason].format(detail)}" if reason in _REMEDIES else words

@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 
 from mcs.errors import BadManifest, BadQuantity
-from mcs.events.constraints import Taint
+from mcs.events.constraints import Dependency, Taint
 from mcs.events.observations import (
     DelegateObserved,
     NodeObserved,
@@ -24,6 +24,7 @@ from mcs.events.observations import (
     VirtualNodeObserved,
 )
 from mcs.kubernetes.cluster_labels import needs_cluster_labels
+from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Node, Pod, Raw
 from mcs.kubernetes.nodes.node_pools import KARPENTER_POOL_LABEL
 from mcs.kubernetes.objects.copies import restore_names_of_copied_objects
@@ -43,6 +44,7 @@ from mcs.kubernetes.pods.mirror_record import get_unmirrored_annotations
 from mcs.kubernetes.pods.platform_keys import is_platform_key
 from mcs.kubernetes.pods.pod_groups import add_node_conflict, parse_pod_group_leniently
 from mcs.kubernetes.pods.resource_requests import compute_bound_pod_requests, compute_pod_requests
+from mcs.kubernetes.pods.source_features import find_source_features
 from mcs.kubernetes.pods.topology_rules import extract_topology_rules
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.kubernetes.status import delegate_status
@@ -198,7 +200,7 @@ def observe_proxy(pod: Pod, keys: Keys, labels: Mapping[str, str] = {}) -> Proxy
             constraints=extract_scheduling_constraints(
                 user.pod.spec, user.pod.admitted_tolerations, rules
             ),
-            dependencies=(*list_pod_dependencies(user.spec), *list_task_result_dependencies(pod)),
+            dependencies=_list_dependencies(pod, user.spec, keys, labels),
             group=add_node_conflict(group, pod, user.spec),
             pinned_to=_find_pinned_cluster(pod, keys),
             # Another webhook or a queue can add a cluster label to the pod's node selector after
@@ -215,6 +217,17 @@ def observe_proxy(pod: Pod, keys: Keys, labels: Mapping[str, str] = {}) -> Proxy
         return msgspec.structs.replace(identity, problem=str(error)[:MAX_PROBLEM_LENGTH])
     problem = check_observation_size(observed)
     return msgspec.structs.replace(identity, problem=problem) if problem else observed
+
+
+def _list_dependencies(
+    pod: Pod, user_spec: Json, keys: Keys, labels: Mapping[str, str]
+) -> tuple[Dependency, ...]:
+    may_stay = pod.spec.scheduler_name != SCHEDULER_NAME
+    return (
+        *find_source_features(pod, user_spec, keys, labels, may_stay=may_stay).list_dependencies(),
+        *list_pod_dependencies(user_spec),
+        *list_task_result_dependencies(pod),
+    )
 
 
 def _find_pinned_cluster(pod: Pod, keys: Keys) -> str:
@@ -286,8 +299,8 @@ def observe_delegate(
     # A local pod that has ended always counts as started, even if the kubelet rejected it. The
     # failed pod is the user's original pod, so mcs cannot retry it in another cluster.
     started = has_delegate_started(status, deleting=deleting) or (is_local and phase.ended)
-    # If a pod has a nominated node, kube-scheduler has preempted other pods to make room for it.
-    # The pod is only waiting until they terminate, so no problem is reported.
+    # A pod with a nominated node waits for preempted pods to end, or for its volumes to be bound.
+    # `UnhandledPodTimer` reports a problem if that takes too long.
     is_progressing = started or bool(pod.status.nominated_node_name)
     return DelegateObserved(
         placement=placement,

@@ -7,19 +7,23 @@ import asyncio
 
 import pytest
 
+from mcs.agent.observer.unhandled_pods import BINDING_WAIT_S, PREEMPTION_WAIT_S
 from mcs.errors import Conflict, Forbidden, Invalid, NotFound, Unreachable
-from mcs.kubernetes.kinds import EVENTS, NAMESPACES, PODS, SECRETS, SERVICE_ACCOUNTS
+from mcs.kubernetes.kinds import EVENTS, NAMESPACES, NODES, PODS, SECRETS, SERVICE_ACCOUNTS
+from mcs.kubernetes.ownership import find_local_placement
 from mcs.kubernetes.platforms import OPENSHIFT_UID_RANGE
 from mcs.kubernetes.pods.mirror_record import CopiedValueDigests
 from mcs.kubernetes.pods.scale_down import DELETION_COST
 from mcs.ports import Patch
-from tests.agent.local_wait.test_controller import Federation
+from tests.agent.local_wait.test_controller import GANG, Federation
 from tests.agent.test_controllers import DELEGATE
 from tests.support.members import KEYS
+from tools.polling import eventually
 
 OVN, CALICO = "k8s.ovn.org/pod-networks", "cni.projectcalico.org/podIPs"
 NEG_GATE = "cloud.google.com/load-balancer-neg-ready"
 SETTLE_S = 20
+SIDECAR = {"name": "istio-proxy", "image": "istio"}
 
 
 def mutate(cluster, path, value):
@@ -235,3 +239,66 @@ async def test_a_delegate_gets_an_injected_pull_secret_and_those_of_the_targets_
         [delegate] = world.target.objects(PODS)
     assert copy.startswith("c1-mirror-")
     assert delegate["spec"]["imagePullSecrets"] == [{"name": copy}, {"name": "of-c2"}]
+
+
+async def test_a_pod_whose_sidecar_is_injected_after_the_webhook_stays_until_it_opts_in():
+    async with Federation().running() as world:
+        mutate(world.source, "/spec/containers/-", SIDECAR)
+        await world.create(cpu="1")
+
+        pod = await world.wait_until_ungated()
+
+        assert not await world.delegate()
+        assert "c2: the pod can run only in its source cluster" in str(pod.status.conditions)
+        assert "Istio sidecar" in list_events(world, "KeptInSource")[0]
+        await patch_metadata(world.source, "a", annotations={KEYS.allow_remote_annotation: "true"})
+        await world.wait_for(lambda pod: pod.status.phase == "Running")
+
+
+async def test_a_remote_pod_with_a_sidecar_gets_a_warning_and_outlives_its_opt_in():
+    async with Federation().running() as world:
+        mutate(world.source, "/spec/containers/-", SIDECAR)
+        await run_pod(world, annotations={KEYS.allow_remote_annotation: "true"})
+
+        # The pod now looks like one that an older version has placed.
+        await patch_metadata(world.source, "a", annotations={KEYS.allow_remote_annotation: None})
+
+        assert "Istio sidecar" in list_events(world, "MayNotWorkRemotely")[0]
+        assert (await world.delegate()).status.phase == "Running"
+
+
+async def test_one_member_with_a_sidecar_keeps_its_gang_in_the_source():
+    async with Federation().running() as world:
+        await world.create(cpu="1", annotations=GANG)
+        metadata = {"name": "b", "annotations": {KEYS.elect_annotation: "", **GANG}}
+        member = {"metadata": metadata, "spec": {"containers": [SIDECAR]}}
+        await world.source.create(PODS, member, namespace="default")
+        await asyncio.sleep(SETTLE_S)
+        assert not world.target.objects(PODS)
+
+        await world.source.create(NODES, {"metadata": {"name": "n1"}})
+        status = {"status": (await world.target.read(NODES, "n1"))["status"]}
+        await world.source.patch(NODES, "n1", status, subresource="status")
+
+        await world.wait_for(lambda pod: find_local_placement(pod, KEYS))
+
+
+@pytest.mark.parametrize("limit_s", [BINDING_WAIT_S, PREEMPTION_WAIT_S])
+async def test_a_delegate_that_is_not_bound_to_its_nominated_node_is_reported(limit_s):
+    status = {"nominatedNodeName": "n1"}
+    if limit_s == PREEMPTION_WAIT_S:
+        status["conditions"] = [
+            {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
+        ]
+    async with Federation().running() as world:
+        await world.kill("kube-scheduler")
+        await world.create(cpu="1", annotations={KEYS.clustername_annotation: "c2"})
+        await eventually(world.delegate)
+        await world.target.patch(
+            PODS, DELEGATE, {"status": status}, namespace="default", subresource="status"
+        )
+
+        await asyncio.sleep(limit_s - 5)
+
+        assert "cannot start" not in str((await world.proxy()).status.conditions)
+        await world.wait_for(lambda pod: "nominated node" in str(pod.status.conditions), SETTLE_S)

@@ -73,6 +73,7 @@ def test_a_proxys_labels_cannot_forge_the_origin_of_its_delegate():
     _, labels = delegate(proxy)
 
     assert labels == {
+        "velero.io/exclude-from-backup": "true",
         KEYS.proxy_uid_label: "u-1",
         KEYS.attempt_label: "1",
         KEYS.source_label: "c1",

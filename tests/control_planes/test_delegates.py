@@ -126,6 +126,7 @@ async def test_a_delegate_keeps_the_users_spec_but_nothing_specific_to_the_sourc
 
     metadata, spec = delegate["metadata"], delegate["spec"]
     assert metadata["labels"] == {
+        "velero.io/exclude-from-backup": "true",
         "app": "web",
         "example.com/tier": "back",
         f"{DOMAIN}/proxy-uid": proxy["metadata"]["uid"],

@@ -136,11 +136,11 @@ async def test_pods_with_the_same_coscheduling_label_form_a_gang(federation, nam
     assert not BY_LABEL.keys() & delegate["metadata"]["labels"].keys(), "whole here already"
 
 
-async def test_a_pod_group_without_a_size_is_ignored_with_a_warning(federation, namespace):
+async def test_a_pod_group_without_a_size_stays_local_with_a_warning(federation, namespace):
     source = federation.planes["c1"]
     alone = labelled(pod("m-0", namespace=namespace), BY_LABEL)
     create = ("create", "-f", "-", "--warnings-as-errors", "--dry-run=server")
-    with pytest.raises(KubectlFailed, match="is placed by itself, not with its group 'ring'"):
+    with pytest.raises(KubectlFailed, match="waits for all pods of its PodGroup"):
         await source.kubectl(*create, stdin=json.dumps(alone))
 
     await source.apply(alone)

@@ -38,6 +38,20 @@ async def test_annotation_changes_on_a_running_proxy_are_copied_to_its_delegate(
     await pair.reaches(lambda pod: "ci.example/ready" not in pod["metadata"]["annotations"])
 
 
+async def test_an_annotation_that_a_node_writes_on_a_delegate_stays_in_the_target(
+    federation, namespace
+):
+    pair = await Changed(federation, namespace).start()
+
+    for path, key in (f"{pair.delegate}/status", "by-plugin"), (pair.delegate, "by-controller"):
+        await pair.target.api.merge(path, {"metadata": {"annotations": {key: "x"}}})
+
+    proxy = await pair.source.api.wait(
+        pair.proxy, lambda pod: "by-controller" in pod["metadata"]["annotations"]
+    )
+    assert "by-plugin" not in proxy["metadata"]["annotations"]
+
+
 CHANGEABLE = {
     "spec.containers[*].image": {"containers": [{"name": "main", "image": "busybox:1.36"}]},
     "spec.initContainers[*].image": {"initContainers": [{"name": "init", "image": "busybox:1.36"}]},

@@ -18,6 +18,7 @@ from typing import Final
 
 from mcs.agent.context import AgentContext
 from mcs.agent.feedback.blockers import ProxyBlockerWriter
+from mcs.agent.feedback.feature_events import record_feature_events
 from mcs.agent.feedback.pod_access import RemotePodAccess
 from mcs.agent.feedback.proxy_views import ProxyStateTracker
 from mcs.agent.feedback.proxy_writer import ProxyWriter
@@ -108,6 +109,7 @@ class ProxyFeedbackController:
 
     def __init__(self, context: AgentContext) -> None:
         self.ready = asyncio.Event()
+        self._context = context
         self._name = name = context.name
         self._clock = clock = context.clock
         self._requests = context.requests
@@ -257,6 +259,7 @@ class ProxyFeedbackController:
         if event.role is PodRole.PROXY:
             if event.before is None and not event.pod.spec.node_name:
                 self._undecided_since_s[uid] = self._clock.monotonic()
+                record_feature_events(self._context, event.pod)
             self._writer.on_pod(uid, event.after)
             self._queue.add(uid)
         elif event.role is PodRole.LOCAL:

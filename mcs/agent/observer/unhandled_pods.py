@@ -1,7 +1,8 @@
 """Detection of delegates that no scheduler of the cluster has handled.
 
 A pod whose scheduler is missing or down gets neither a node, nor a condition, nor an Event. Without
-this check, such a delegate would seem to be starting forever.
+this check, such a delegate would seem to be starting forever. The same applies to a pod with a
+nominated node, which Kubernetes 1.35 and later also set while a binding waits for a volume.
 """
 
 from __future__ import annotations
@@ -11,11 +12,16 @@ from typing import Final
 
 from mcs.events.observations import DelegateObserved
 from mcs.kubernetes.kinds import Pod
+from mcs.kubernetes.observations import is_unschedulable
 from mcs.ports import Clock
 from mcs.runtime.workqueue import WorkQueue
 
 REPORT_AFTER_S: Final = 10.0
 """The time until an unhandled delegate is reported. A busy scheduler can lag by seconds."""
+BINDING_WAIT_S: Final = 60.0
+"""The same time for a delegate with a nominated node."""
+PREEMPTION_WAIT_S: Final = 600.0
+"""The same time if that delegate was also unschedulable, so that it may have preempted pods."""
 
 
 class UnhandledPodTimer:
@@ -27,8 +33,8 @@ class UnhandledPodTimer:
     def __init__(self, clock: Clock, republish: Callable[[str], None]) -> None:
         self._clock = clock
         self._republish = republish
-        # The monotonic time since which each placement's delegate has been waiting.
-        self._since_s: dict[str, float] = {}
+        # The time limit of each placement's current wait, and the monotonic time of its end.
+        self._waits: dict[str, tuple[float, float]] = {}
         self._timers = WorkQueue(self._on_timer, clock, name="unhandled pods", workers=1)
 
     async def run(self) -> None:
@@ -37,27 +43,32 @@ class UnhandledPodTimer:
 
     def find_problem(self, pod: Pod, observed: DelegateObserved) -> str:
         """Return a message if a delegate has been waiting for its scheduler too long, or ""."""
-        is_handled = observed.node or observed.problem or pod.status.nominated_node_name
-        if is_handled or observed.started or observed.deleting:
-            self.forget(observed.placement)
+        placement, nominated = observed.placement, pod.status.nominated_node_name
+        if observed.node or observed.problem or observed.started or observed.deleting:
+            self.forget(placement)
             return ""
-        if observed.placement not in self._since_s:
-            self._since_s[observed.placement] = self._clock.monotonic()
-            self._timers.add_after(observed.placement, REPORT_AFTER_S)
-        if self._get_remaining_s(observed.placement) > 0:
+        limit_s = REPORT_AFTER_S
+        if nominated:
+            limit_s = PREEMPTION_WAIT_S if is_unschedulable(pod) else BINDING_WAIT_S
+        if placement not in self._waits or self._waits[placement][0] != limit_s:
+            self._waits[placement] = limit_s, self._clock.monotonic() + limit_s
+            self._timers.add_after(placement, limit_s)
+        if self._get_remaining_s(placement) > 0:
             return ""
+        if nominated:
+            return "it is not bound to its nominated node: a volume or a preempted pod may be stuck"
         name = pod.spec.scheduler_name or "default-scheduler"
         return f"its scheduler {name} has not handled it, and may not be running in that cluster"
 
     def forget(self, placement: str) -> None:
         """Stop the timer of a placement's delegate."""
-        self._since_s.pop(placement, None)
+        self._waits.pop(placement, None)
 
     def _get_remaining_s(self, placement: str) -> float:
-        return self._since_s[placement] + REPORT_AFTER_S - self._clock.monotonic()
+        return self._waits[placement][1] - self._clock.monotonic()
 
     async def _on_timer(self, placement: str) -> float | None:
-        if placement not in self._since_s:
+        if placement not in self._waits:
             return None
         if (remaining_s := self._get_remaining_s(placement)) > 0:
             # The minimum delay keeps rounding errors from causing a busy loop.

@@ -17,7 +17,7 @@ from mcs.errors import BadGroup, BadManifest
 from mcs.events.groups import Group
 from mcs.kubernetes.admission.hints import list_hints
 from mcs.kubernetes.admission.implied_election import IMPLIED_VALUES
-from mcs.kubernetes.admission.not_elected import has_elect_annotation
+from mcs.kubernetes.admission.not_elected import explain_personal_scc, has_elect_annotation
 from mcs.kubernetes.admission.review_response import RequestingUser
 from mcs.kubernetes.cluster_labels import excludes_cluster, needs_cluster_labels
 from mcs.kubernetes.json_data import Json, get_dict, get_list
@@ -39,6 +39,7 @@ from mcs.kubernetes.pods.proxy import (
     restore_user_spec,
     tolerates_virtual_nodes,
 )
+from mcs.kubernetes.pods.source_features import find_source_features
 from mcs.kubernetes.pods.tolerations import (
     is_default_toleration,
     make_toleration_key,
@@ -131,8 +132,12 @@ def admit_pod(
         return PodRefusal(message=_describe_excluded_node(name, user_spec, home), code=INVALID)
     trusted = (creator or RequestingUser()).to_annotations(keys)
     reason = _explain_not_elected(metadata, user_spec.get("nodeName"), keys)
+    # A pod that cannot stay gets no gate. The agent only binds it and writes its status.
+    scc = explain_personal_scc(annotations, has_owner=bool(metadata.get("ownerReferences")))
     if may_stay and keys.group_size_annotation not in annotations:
-        reason = reason or _explain_lack_of_annotation_space(annotations)
+        reason = reason or scc or _explain_lack_of_annotation_space(annotations)
+    elif may_stay and scc and not reason:
+        return PodRefusal(message=f"pod {name}: {scc}", code=INVALID)
     if reason:
         patch = _patch_to_ordinary_pod(metadata, spec, user_spec, keys, {})
         return PodAdmission(operations=patch, warnings=(f"pod {name} is not elected: {reason}",))
@@ -165,8 +170,20 @@ def _admit_as_proxy(
         group = parse_pod_group(user_pod, keys)
     except BadGroup as error:
         return PodRefusal(message=f"pod {name}: {error}", code=INVALID)
+    used = find_source_features(user_pod, user_spec, keys, labels, may_stay=may_stay)
+    feature_warnings = tuple(used.list_messages(keys, f"pod {name}"))
+    is_implied = get_dict(metadata, "annotations").get(keys.elect_annotation) in IMPLIED_VALUES
+    if (
+        used.keep_in_source
+        and is_implied
+        and group is None
+        and not (may_stay or needs_cluster_labels(user_spec, labels))
+    ):
+        # This cluster is not a target, so a pod whose user has not asked for mcs would never start.
+        patch = _patch_to_ordinary_pod(metadata, spec, user_spec, keys, {})
+        return PodAdmission(operations=patch, warnings=feature_warnings)
     wanted, aside = (add_gate(user_spec), {}) if may_stay else build_proxy_spec(user_spec)
-    unsized_group = find_native_group_name(user_pod) if group is None else ""
+    unsized_group = find_native_group_name(user_pod) if group is None and not may_stay else ""
     return PodAdmission(
         operations=(
             *_annotate_group_name(user_pod, group, keys),
@@ -174,6 +191,7 @@ def _admit_as_proxy(
             *_patch_spec(spec, omit_merged_tolerations(wanted, spec)),
         ),
         warnings=(
+            *feature_warnings,
             *_warn_about_missing_group_size(name, unsized_group, keys),
             # Skip the hints for a pod that a controller created. The user already saw the same
             # hints when creating the workload, such as a Job.

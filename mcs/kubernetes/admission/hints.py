@@ -176,6 +176,7 @@ def _list_user_annotations(keys: Keys) -> tuple[str, ...]:
         keys.group_placement_annotation,
         keys.identity_annotation,
         keys.stand_in_annotation,
+        keys.allow_remote_annotation,
     )
 
 

@@ -8,10 +8,13 @@ from typing import Final
 from mcs.kubernetes.kinds import Namespace, Pod
 from mcs.kubernetes.ownership import is_daemon_set_pod
 from mcs.kubernetes.pod_phase import get_phase
+from mcs.kubernetes.pods.source_features import find_source_features
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SCHEDULER_NAME, Keys
 
 NOT_ELECTED: Final = "NotElected"
 """The reason of the Event that reports that a pod is not elected."""
+
+_REQUIRED_SCC: Final = "openshift.io/required-scc"
 
 OPT_OUT_VALUES: Final = frozenset({"false", "no", "off", "0"})
 """The values of the `elect` annotation that turn election off. Any other value elects the pod."""
@@ -33,6 +36,24 @@ def is_meant_to_be_elected(pod: Pod, keys: Keys) -> bool:
     )
 
 
+def explain_personal_scc(annotations: Mapping[str, str], *, has_owner: bool) -> str:
+    """Return why OpenShift would not let the agent remove a pod's gate, or "" if it would.
+
+    OpenShift validates each update of a pod against the security context constraints (SCCs) of the
+    updating user and of the pod's ServiceAccount. An administrator's own pod gets `anyuid`.
+    """
+    scc = annotations.get("openshift.io/scc", "")
+    # Older versions of OpenShift do not record whose permission admitted the pod.
+    assumed = "" if has_owner or _REQUIRED_SCC in annotations else "user"
+    subject = annotations.get("security.openshift.io/validated-scc-subject-type", assumed)
+    if not scc or scc.startswith("restricted-v") or subject != "user":
+        return ""
+    return (
+        f"mcs may not update a pod that has its creator's SCC {scc}. To let mcs place it, create "
+        f"it with the annotation {_REQUIRED_SCC}: restricted-v2"
+    )
+
+
 def can_be_adopted(pod: Pod, namespace: Namespace | None, keys: Keys) -> bool:
     """Return whether mcs may still place an elected pod that the webhook did not make a proxy.
 
@@ -50,6 +71,7 @@ def can_be_adopted(pod: Pod, namespace: Namespace | None, keys: Keys) -> bool:
         and keys.group_size_annotation not in annotations
         and pod.spec.scheduler_name != SCHEDULER_NAME
         and not is_daemon_set_pod(pod)
+        and not explain_personal_scc(annotations, has_owner=bool(pod.metadata.owner_references))
     )
 
 
@@ -74,6 +96,12 @@ def explain_not_elected(pod: Pod, namespace: Namespace | None, keys: Keys) -> st
     elif is_daemon_set_pod(pod):
         reason = "a DaemonSet pod must run on its node"
         remedy = f"remove {keys.elect_annotation} from the DaemonSet's template"
+    elif problem := explain_personal_scc(
+        pod.metadata.annotations or {}, has_owner=bool(pod.metadata.owner_references)
+    ):
+        return f"{subject} is not elected because {problem}"
+    elif (used := find_source_features(pod, {}, keys, {}, may_stay=False)).keep_in_source:
+        return used.list_messages(keys, f"{subject} is not elected, and")[0]
     else:
         reason = (
             "pods are elected when they are created, and only if mcs is available at that time "

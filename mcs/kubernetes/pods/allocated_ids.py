@@ -21,7 +21,7 @@ from mcs.kubernetes.pods.managed_fields import get_container_fields
 ADMITTED_IDS: Final = "admittedIds"
 """The key of the result of `find_admitted_ids` in the JSON of the user's pod."""
 
-_ID_FIELDS: Final = ("runAsUser", "runAsGroup", "fsGroup", "supplementalGroups")
+_ID_FIELDS: Final[tuple[str, ...]] = ("runAsUser", "runAsGroup", "fsGroup", "supplementalGroups")
 _FIRST_OPENSHIFT_ID: Final = 1_000_000_000
 
 
@@ -39,7 +39,7 @@ def remove_admitted_selinux_level(spec: Json, written: Json) -> None:
 
 def find_admitted_ids(spec: Json, written: Json) -> dict[str, list[str]]:
     """Return the ID fields that no client wrote, by container name, or by "" for the whole pod."""
-    admitted = {}
+    admitted: dict[str, list[str]] = {}
     for name, context, fields in _list_contexts(spec, written):
         user = context.get("runAsUser")
         if user == 0:

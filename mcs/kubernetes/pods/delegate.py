@@ -42,7 +42,7 @@ from mcs.kubernetes.pods.match_label_keys import expand_match_label_keys
 from mcs.kubernetes.pods.mirror_record import compute_spec_digest, encode_initial_value_digests
 from mcs.kubernetes.pods.scale_down import build_safe_to_evict_annotation
 from mcs.kubernetes.pods.source_only_keys import is_source_only_metadata_key
-from mcs.names import Keys, PodKey
+from mcs.names import EXCLUDE_FROM_BACKUP, Keys, PodKey
 
 CONTAINER_FIELDS: Final = ("containers", "initContainers", "ephemeralContainers")
 
@@ -157,6 +157,7 @@ def build_delegate_manifest(
             "namespace": pod.namespace,
             "labels": {
                 **_select_labels(labels, keeps_identity=keeps_identity),
+                **EXCLUDE_FROM_BACKUP,
                 marks.uid: uid,
                 marks.attempt: str(attempt),
                 marks.source: source,

@@ -25,7 +25,7 @@ from mcs.kubernetes.kinds import (
     OwnerReference,
     Pod,
 )
-from mcs.names import Keys
+from mcs.names import EXCLUDE_FROM_BACKUP, Keys
 
 KINDS_WITHOUT_SCALE: Final = frozenset({"Job", "Workflow"})
 """Common controller kinds that have no scale subresource.
@@ -128,7 +128,7 @@ def build_delegate_set(
     return {
         "apiVersion": kind.api,
         "kind": kind.name,
-        "metadata": {"name": name},
+        "metadata": {"name": name, "labels": {**EXCLUDE_FROM_BACKUP}},
         "spec": {"cluster": source, "workload": source_workload.reference, "replicas": replicas},
     }
 

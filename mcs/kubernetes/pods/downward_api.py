@@ -26,6 +26,8 @@ SPARK_PROPERTIES_FILE: Final = "/opt/spark/conf/spark.properties"
 """The properties file that `spark-submit` passes to every driver."""
 
 _PROPERTIES: Final = ("--properties-file", SPARK_PROPERTIES_FILE)
+_MESH_SIDECARS: Final = ("istio-proxy", "linkerd-proxy", "kuma-sidecar")
+"""The containers that name their pod to a control plane in the target, with any identity."""
 _CONTAINERS: Final = ("containers", "initContainers")
 
 
@@ -69,7 +71,8 @@ def _find_field_refs(spec: Json, *, finds_proxy: bool) -> Iterator[Json]:
         for kind in _CONTAINERS
         for container in get_list(spec, kind)
         for variable in get_list(container, "env")
-        if finds_proxy or not _needs_delegate_name(variable)
+        if (finds_proxy or not _needs_delegate_name(variable))
+        and container.get("name") not in _MESH_SIDECARS
     ]
     for volume in get_list(spec, "volumes"):
         sources = [volume, *get_list(get_dict(volume, "projected"), "sources")]

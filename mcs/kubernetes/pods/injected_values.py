@@ -28,10 +28,13 @@ class InjectedValues(CamelCaseStruct, frozen=True, kw_only=True):
     Attributes:
         pull_secrets: The names of image pull secrets.
         resources: The amounts, each in the form `main.requests.memory`.
+        gke_account: Whether the pod's ServiceAccount names an IAM service account of Google Cloud.
+            GKE provides that identity without changing the pod.
     """
 
     pull_secrets: tuple[str, ...] = ()
     resources: tuple[str, ...] = ()
+    gke_account: bool = False
 
 
 class _AdmittedAmount(NamedTuple):

@@ -12,6 +12,7 @@ import msgspec
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import CamelCaseStruct, Kind, Object, Pod
 from mcs.kubernetes.pods.identity import ProjectedToken
+from mcs.names import EXCLUDE_FROM_BACKUP
 
 TOKEN_SUBRESOURCE: Final = "token"  # noqa: S105 # the name of a subresource
 
@@ -71,6 +72,6 @@ def build_token_secret(name: str, files: Mapping[str, str], delegate: Pod) -> Js
     metadata = delegate.metadata
     owner = {"apiVersion": "v1", "kind": "Pod", "name": metadata.name, "uid": metadata.uid}
     return {
-        "metadata": {"name": name, "ownerReferences": [owner]},
+        "metadata": {"name": name, "labels": {**EXCLUDE_FROM_BACKUP}, "ownerReferences": [owner]},
         "data": {key: base64.b64encode(text.encode()).decode() for key, text in files.items()},
     }

@@ -24,6 +24,7 @@ from mcs.kubernetes.pods.identity import wants_target_identity
 from mcs.kubernetes.pods.inferred_groups import infer_pod_group, spreads_across_clusters
 from mcs.kubernetes.pods.pod_groups import add_node_conflict, parse_pod_group
 from mcs.kubernetes.pods.resource_requests import compute_pod_requests
+from mcs.kubernetes.pods.source_features import find_source_features
 from mcs.kubernetes.pods.topology_rules import extract_topology_rules
 from mcs.kubernetes.workloads.manifest_objects import Fields, ManifestObject
 from mcs.names import Keys
@@ -155,6 +156,9 @@ class PodTemplate(NamedTuple):
             extract_scheduling_constraints(pod.spec, (), rules),
             overhead=parse_overhead(pod.spec.overhead or {}),
         )
+        used = find_source_features(
+            pod, spec, keys, cluster_labels, may_stay=pinned in {"", source}
+        )
         proxy = ProxyObserved(
             uid=self.name,
             namespace=pod.metadata.namespace,
@@ -166,7 +170,7 @@ class PodTemplate(NamedTuple):
             priority=pod.spec.priority or 0,
             deadline_s=compute_deadline_s(pod.spec),
             gates=list_non_mcs_scheduling_gates(pod.spec),
-            dependencies=list_pod_dependencies(spec),
+            dependencies=(*used.list_dependencies(), *list_pod_dependencies(spec)),
             pinned_to=pinned,
             uses_target_identity=wants_target_identity(pod, keys),
             may_stay=pinned in {"", source},

@@ -18,6 +18,7 @@ from mcs.events.constraints import Constraints, NodeSelectorTerm, Requirement, T
 from mcs.events.observations import ProxyObserved
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL, needs_cluster_labels
 from mcs.kubernetes.objects.dependencies import CLAIM, CLAIM_TEMPLATE, PRIORITY_CLASS, RUNTIME_CLASS
+from mcs.kubernetes.pods.source_features import describe_required_features
 from mcs.kubernetes.workloads.templates import PodTemplate
 from mcs.names import DEFAULT_DOMAIN, SCHEDULER_NAME
 from mcs.planning.ask.empty_federation import assume_healthy
@@ -123,6 +124,8 @@ def admit_pods(
     if reason:
         new.notes.insert(0, f"not elected, so it can run only in {source.name}: {reason}")
         _keep_in_source(state, source, new)
+    else:
+        new.notes += (f"each pod {text}" for text in describe_required_features(first.dependencies))
     new.pods = [
         msgspec.structs.replace(pod, uid=uid)
         for pod, uid in zip(new.pods, islice(uids, len(new.pods)), strict=True)

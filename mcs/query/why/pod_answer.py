@@ -12,6 +12,7 @@ from mcs.decisions.user_messages import format_delegate_blocker
 from mcs.events.decisions import PodPlaced
 from mcs.events.forecasts import Forecast
 from mcs.events.observations import DelegateObserved, ProxyObserved
+from mcs.kubernetes.pods.source_features import describe_required_features
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.query.listings.pods import PodRow, PodStatus, build_pod_rows
@@ -151,7 +152,8 @@ def _list_details(state: State, proxy: Proxy, row: PodRow) -> tuple[str, ...]:
     placement = state.ledger.get_live_placement(proxy.uid)
     if placement is None or placement.seen is None:
         return ()
-    details = []
+    features = describe_required_features(proxy.needs) if placement.target == proxy.source else ()
+    details = [f"It {text}." for text in features]
     if placement.problem and row.status is not PodStatus.RUNNING:
         details.append(f"The cluster {placement.target} reports: {placement.problem}")
     if row.status is PodStatus.RUNNING and placement.blocker:

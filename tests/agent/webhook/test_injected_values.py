@@ -6,6 +6,7 @@ import json
 from mcs.agent.webhook.injected_values import fetch_injected_annotation
 from mcs.kubernetes.admission.pod_review import review_pod
 from mcs.kubernetes.kinds import LIMIT_RANGES, SERVICE_ACCOUNTS
+from mcs.kubernetes.observations import observe_proxy
 from mcs.kubernetes.pods.user_pod import LIMIT_RANGER_ANNOTATION, reconstruct_user_pod
 from mcs.ports import Patch
 from mcs.testing.api_server.patches import patched
@@ -15,14 +16,15 @@ from tests.support.members import Log, Member
 DEFAULTS = {"defaultRequest": {"cpu": "100m", "memory": "64Mi"}, "default": {"cpu": "1"}}
 
 
-async def get_sent_spec(resources=None, secrets=(), account="app"):
-    """Return the spec that a target gets for a pod whose user wrote none of these values."""
+async def admit(resources=None, secrets=(), account="app", account_annotations=None):
+    """Return the proxy of a pod whose user wrote none of these values."""
     cluster = Member(Log(), "c1").cluster
     for kind, fields in (
         (SERVICE_ACCOUNTS, {"imagePullSecrets": [{"name": "own"}]}),
         (LIMIT_RANGES, {"spec": {"limits": [{"type": "Container", **DEFAULTS}]}}),
     ):
-        await cluster.create(kind, {"metadata": {"name": "app"}, **fields}, namespace="default")
+        metadata = {"name": "app", "annotations": account_annotations or {}}
+        await cluster.create(kind, {"metadata": metadata, **fields}, namespace="default")
     written = {"f:spec": {"f:containers": {'k:{"name":"main"}': {"f:name": {}}}}}
     pod = {
         "metadata": {
@@ -41,7 +43,20 @@ async def get_sent_spec(resources=None, secrets=(), account="app"):
     _, answer = review_pod(body, KEYS, injected=await fetch_injected_annotation(cluster, body))
 
     patch = json.loads(base64.b64decode(json.loads(answer)["response"]["patch"]))
-    return reconstruct_user_pod(as_read(patched(pod, patch, Patch.JSON)), KEYS).spec
+    return as_read(patched(pod, patch, Patch.JSON))
+
+
+async def get_sent_spec(resources=None, **fields):
+    return reconstruct_user_pod(await admit(resources, **fields), KEYS).spec
+
+
+async def test_an_account_with_a_gke_identity_keeps_its_pod_in_the_source():
+    proxy = await admit(account_annotations={"iam.gke.io/gcp-service-account": "a@example.com"})
+
+    assert [item.name for item in observe_proxy(proxy, KEYS).dependencies] == [
+        "gke-workload-identity"
+    ]
+    assert not observe_proxy(await admit(), KEYS).dependencies
 
 
 async def test_only_the_amounts_that_equal_the_limit_range_are_removed():

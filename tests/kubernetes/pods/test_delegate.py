@@ -47,6 +47,7 @@ def test_the_labels_of_a_new_delegate_identify_its_source_and_placement():
         "name": "c1-default-a-x1",
         "namespace": "default",
         "labels": {
+            "velero.io/exclude-from-backup": "true",
             "multicluster.admiralty.io/proxy-uid": "u-1",
             "multicluster.admiralty.io/attempt": "2",
             "multicluster.admiralty.io/source": "c1",
@@ -253,7 +254,7 @@ def test_the_users_labels_never_replace_those_of_mcs():
     made = delegate({"labels": {"proxy-uid": "u-9", "source": "s", "attempt": "9"}}, target="c1")
 
     labels = made["metadata"]["labels"]
-    assert len(labels) == 6
+    assert len(labels) == 7
     assert (
         labels[KEYS.proxy_uid_label],
         labels[KEYS.source_label],

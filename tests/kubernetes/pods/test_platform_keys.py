@@ -6,6 +6,7 @@ from mcs.kubernetes.observations import observe_delegate
 from mcs.kubernetes.pods.allocated_ids import find_admitted_ids
 from mcs.kubernetes.pods.delegate import build_delegate_manifest
 from mcs.kubernetes.pods.identity import TOKEN_PATH
+from mcs.kubernetes.pods.tokens import build_token_secret
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.names import PodKey
 from tests.kubernetes.proxies import ELECTED, KEYS, admitted, as_read
@@ -108,3 +109,20 @@ def test_openshifts_service_ca_follows_a_lent_account_but_its_registry_token_doe
     copies = delegate["metadata"]["annotations"].get(KEYS.copies_annotation, "")
     assert ("service-ca" in copies) == ("service-ca" in str(delegate["spec"])) == is_lent
     assert "dockercfg" not in str(delegate)
+
+
+def test_velero_skips_a_delegate_and_its_tokens():
+    delegate = build_delegate([])
+
+    for item in delegate, build_token_secret("tokens", {}, as_read(delegate)):
+        assert item["metadata"]["labels"]["velero.io/exclude-from-backup"] == "true"
+
+
+@pytest.mark.parametrize("token_secret", ["", "tokens"])
+def test_only_a_mesh_sidecar_reads_the_name_of_the_delegate(token_secret):
+    variable = {"name": "_pod_name", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}
+    containers = [{"name": name, "env": [variable]} for name in ("main", "linkerd-proxy")]
+
+    spec = build_delegate([], token_secret=token_secret, containers=containers)["spec"]
+
+    assert [variable in item["env"] for item in spec["containers"]] == [False, True]

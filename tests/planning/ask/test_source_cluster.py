@@ -267,3 +267,12 @@ def test_a_setting_whose_effect_is_not_in_the_log_makes_the_answer_unknown(spec,
 
     assert result.answer == "unknown"
     assert caveat in result.caveats[0]
+
+
+def test_pods_with_the_gate_of_a_load_balancer_start_only_in_their_source():
+    gates = [{"conditionType": "cloud.google.com/load-balancer-neg-ready"}]
+
+    result = submit_one(two_clusters(), job(3, spec={"readinessGates": gates}, cpu=1))
+
+    assert (result.answer, result.starts) == ("waits", {"a": 2})
+    assert "load balancer" in result.notes[0]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.events.constraints import Constraints, Taint
+from mcs.events.constraints import Constraints, Dependency, Taint
 from mcs.events.groups import Group
 from mcs.events.node_pools import NodePoolObserved
 from mcs.events.observations import OperatorAction, Phase
@@ -238,3 +238,16 @@ def test_an_inferred_group_is_not_too_large_because_its_pods_can_start_one_by_on
     world.create("p", "q", gpus=8, group=Group(name="g", size=1, inferred=True))
 
     assert ask(world).summary.endswith("at the moment. In c1: cluster cordoned.")
+
+
+@pytest.mark.parametrize(("source", "status"), [("c1", "Running"), ("c0", "Pending")])
+@pytest.mark.parametrize(("name", "text"), [("istio", "its Istio sidecar"), ("new", "it uses new")])
+def test_the_feature_that_keeps_a_pod_in_its_source_is_reported(source, status, name, text):
+    world = GpuWorld(c1=[1], c2=[8])
+    feature = Dependency(kind="SourceFeature", name=name)
+    world.create("p", gpus=1, source=source, dependencies=(feature,))
+
+    answer = world.answer("p", source=source, with_forecast=False).pod
+
+    assert answer.status == status
+    assert text in " ".join((answer.summary, *answer.details))

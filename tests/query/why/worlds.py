@@ -48,7 +48,7 @@ class GpuWorld(World):
                 event = replace(delegate(each.placement, **running), namespace=each.namespace)
                 self.delegates(each.target, each.source, event)
 
-    def answer(self, name, **options):
+    def answer(self, name, source="c0", **options):
         """Return the answer of `mcs why` for a user limited to the namespace `default` of c0."""
         reference = parse_name_argument([name], "default").likeliest
-        return answer_in_namespace(self.state, "c0", reference, **options)
+        return answer_in_namespace(self.state, source, reference, **options)
