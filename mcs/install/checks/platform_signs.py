@@ -13,6 +13,7 @@ from typing import Final
 from mcs.install.checks.platform_facts import PlatformFacts, UntypedObject
 from mcs.kubernetes.consent import list_targets_of_accounts
 from mcs.kubernetes.kinds import Object
+from mcs.kubernetes.nodes.virtual_nodes import KUBELET_PORT
 from mcs.kubernetes.platforms import Platform
 from mcs.settings import RELAY, SOURCE, TARGET
 
@@ -64,9 +65,11 @@ def find_metrics_servers_without_host_names(facts: PlatformFacts) -> Iterator[st
 
 
 def find_metrics_servers_with_fixed_port(facts: PlatformFacts) -> Iterator[str]:
-    """Yield the metrics-servers that use the same port for all nodes."""
+    """Yield the metrics-servers that scrape all nodes on a port that the agent does not serve."""
     for name, command in _list_metrics_servers(facts):
-        if not re.search(r"--kubelet-use-node-status-port(?!=false)", command):
+        is_fixed = not re.search(r"--kubelet-use-node-status-port(?!=false)", command)
+        port = re.search(r"--kubelet-port[= ](\d+)", command)
+        if is_fixed and port and int(port[1]) != KUBELET_PORT:
             yield name
 
 

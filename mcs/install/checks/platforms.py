@@ -77,8 +77,8 @@ PLATFORM_RULES: Final = (
         "metrics-server",
         (SOURCE,),
         signs.find_metrics_servers_with_fixed_port,
-        "Deployment {found} ignores the ports of virtual nodes, so remote pods can lack metrics",
-        "start metrics-server with --kubelet-use-node-status-port",
+        "Deployment {found} ignores the ports of virtual nodes, so remote pods have no metrics",
+        "let metrics-server use HTTPS, and start it with --kubelet-use-node-status-port",
     ),
     PlatformRule(
         "Service mesh",

@@ -118,7 +118,7 @@ CONFLICTS = {
     "rejects alias Services": (constraint("uniqueserviceselector"), PLAIN, [TARGET, RELAY]),
     "default/web gets no topology hints": (OPENSHIFT + HINTED, PLAIN, [SOURCE]),
     "ignores the address": (metrics_server(STATUS_PORT, ONLY_IP), RKE2, [SOURCE]),
-    "ignores the ports": (metrics_server(), PLAIN, [SOURCE]),
+    "ignores the ports": (metrics_server("--kubelet-port=10255"), PLAIN, [SOURCE]),
     "ml get a sidecar": (label({"istio-injection": "enabled"}), PLAIN, [SOURCE]),
     "get a sidecar": (label({"istio.io/rev": "asm-1"}), PLAIN, [SOURCE]),
     "a sidecar": (LINKERD, PLAIN, [SOURCE]),
@@ -160,6 +160,7 @@ async def test_every_rule_has_a_test_case():
     ("objects", "version"),
     [
         ([], PLAIN),
+        (metrics_server(), PLAIN),
         (GKE_NODE, GKE),
         (LENT, GKE),
         (HINTED, PLAIN),

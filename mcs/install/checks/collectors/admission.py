@@ -54,6 +54,12 @@ def get_webhook_annotation_domain(configuration: Json | None) -> str:
     return str(hooks[0].get("name", "")).partition(".")[2] if hooks else ""
 
 
+def uses_cert_manager(configuration: Json | None) -> bool:
+    """Return whether cert-manager manages the certificate of the registered webhooks."""
+    annotations = get_dict(get_dict(configuration or {}, "metadata"), "annotations")
+    return "cert-manager.io/inject-ca-from" in annotations
+
+
 async def read_webhook_facts(
     cluster: Cluster,
     configuration: Json,

@@ -76,7 +76,7 @@ async def collect_cluster_facts(
                 domain=base_facts.domain or DEFAULT_DOMAIN,
             ),
             cluster=base_facts.name if base_facts.federation_member else fallback_cluster,
-            own_certificate=False,
+            own_certificate=not admission.uses_cert_manager(registered),
             refuse_while_away=not fallback_cluster,
             roles=base_facts.roles,
             relay=base_facts.has_relay,

@@ -3,6 +3,7 @@
 import msgspec
 import pytest
 
+from mcs.deployment.kinds import get_kind_of_manifest
 from mcs.deployment.manifests import build_agent_objects
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.install.checks.cluster_facts import ClusterFacts
@@ -54,3 +55,15 @@ async def test_a_webhook_configuration_is_reported_if_mcs_could_not_have_generat
 
     assert not facts.error
     assert facts.webhook.differs is differs
+
+
+@pytest.mark.parametrize("own_certificate", [True, False])
+async def test_an_unchanged_installation_has_no_differences(own_certificate):
+    cluster = Cluster("c1", StillClock())
+    for each in build_agent_objects(SETTINGS, cluster="c1", own_certificate=own_certificate):
+        namespace = each["metadata"].get("namespace", "")
+        await cluster.create(get_kind_of_manifest(each), each, namespace=namespace)
+
+    facts = await collect_cluster_facts(cluster, StillClock(), lambda _: 9.0, ClusterFacts())
+
+    assert (facts.error, facts.differences) == ("", ())
