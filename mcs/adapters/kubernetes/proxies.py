@@ -1,4 +1,4 @@
-"""Connections through the HTTP or SOCKS5 proxy that the user configured for kubectl.
+"""Connections through the HTTP or SOCKS5 proxy that the user has configured.
 
 The `proxy-url` in a kubeconfig takes precedence over `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`.
 These variables are interpreted as in Go (golang.org/x/net/http/httpproxy). The connection is
@@ -8,13 +8,15 @@ tunneled with CONNECT or SOCKS5, and the proxy resolves the server's name.
 from __future__ import annotations
 
 import asyncio
+import base64
 import ipaddress
 import os
+import re
 import socket
 import ssl
 from collections.abc import Container
 from typing import Any, Final
-from urllib.parse import SplitResult, unquote, urlsplit
+from urllib.parse import SplitResult, unquote, unquote_to_bytes, urlsplit
 
 import aiohttp
 import msgspec
@@ -27,6 +29,7 @@ from mcs.errors import BadSettings
 
 CONNECT_S: Final = 5.0
 _DEFAULT_PORTS: Final = {"http": 80, "https": 443, "socks5": 1080, "socks5h": 1080}
+_Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
 class NetworkProxy(msgspec.Struct, frozen=True):
@@ -41,9 +44,10 @@ class NetworkProxy(msgspec.Struct, frozen=True):
     origin: str
 
     def __str__(self) -> str:
-        # Leave out the credentials, because this text appears in error messages.
-        parts = urlsplit(self.url)
-        return f"the proxy {parts.scheme}://{parts.netloc.rpartition('@')[2]} ({self.origin})"
+        # Leave out the credentials, because this text appears in error messages. A URL parser would
+        # mistake a part of the password for the host if the password has an unescaped slash.
+        address = re.sub(r"(?s)^(\w+://)?.*@", r"\1", self.url).rstrip("/")
+        return f"the proxy {address} ({self.origin})"
 
 
 def find_network_proxy(url: str, proxy_url: str | None = None) -> NetworkProxy | None:
@@ -75,11 +79,14 @@ class ConnectionRoute(msgspec.Struct, frozen=True):
         tls: The TLS context, or None for plain connections.
         name: The name to expect in the server's certificate, if it differs from the host name.
         proxy: The network proxy to connect through, if any.
+        shares_tls: Whether `tls` also applies to an https:// proxy, as in kubectl. Otherwise, the
+            CAs of the system verify that proxy.
     """
 
     tls: ssl.SSLContext | None = None
     name: str | None = None
     proxy: NetworkProxy | None = None
+    shares_tls: bool = True
 
     async def connect(
         self, host: str, port: int
@@ -90,7 +97,8 @@ class ConnectionRoute(msgspec.Struct, frozen=True):
             OSError: The connection failed or timed out.
         """
         name = (self.name or host) if self.tls else None
-        tunnel = await _open_tunnel(self.proxy, host, port, self.tls) if self.proxy else None
+        proxy_tls = self.tls if self.shares_tls else None
+        tunnel = await _open_tunnel(self.proxy, host, port, proxy_tls) if self.proxy else None
         async with asyncio.timeout(CONNECT_S):
             if tunnel is None:
                 reader, writer = await asyncio.open_connection(
@@ -113,25 +121,75 @@ class ConnectionRoute(msgspec.Struct, frozen=True):
 
 async def _open_tunnel(
     proxy: NetworkProxy, host: str, port: int, tls: ssl.SSLContext | None
-) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+) -> _Streams:
+    parts = urlsplit(proxy.url)
+    try:
+        async with asyncio.timeout(CONNECT_S):
+            if parts.scheme.startswith("socks"):
+                return await _open_socks_tunnel(parts, host, port)
+            return await _open_http_tunnel(parts, host, port, tls)
+    except OSError as error:
+        reason = str(error) or "no response"
+        raise ConnectionError(f"{proxy} cannot connect to {host}:{port}: {reason}") from error
+
+
+async def _open_socks_tunnel(proxy: SplitResult, host: str, port: int) -> _Streams:
     # Import the library lazily, because few users have a proxy.
     from python_socks import ProxyError, ProxyType
     from python_socks.async_.asyncio.v2 import Proxy as ProxyClient
 
-    parts = urlsplit(proxy.url)
     try:
         stream = await ProxyClient(
-            ProxyType.SOCKS5 if parts.scheme.startswith("socks") else ProxyType.HTTP,
-            parts.hostname or "",
-            parts.port or _DEFAULT_PORTS[parts.scheme],
-            username=unquote(parts.username or "") or None,
-            password=unquote(parts.password or ""),
+            ProxyType.SOCKS5,
+            proxy.hostname or "",
+            proxy.port or _DEFAULT_PORTS[proxy.scheme],
+            username=unquote(proxy.username or "") or None,
+            password=unquote(proxy.password or ""),
             rdns=True,
-            proxy_ssl=(tls or create_client_context()) if parts.scheme == "https" else None,
-        ).connect(host, port, timeout=CONNECT_S)
-    except (ProxyError, OSError) as error:
-        raise ConnectionError(f"{proxy} cannot connect to {host}:{port}: {error}") from error
+        ).connect(host, port)
+    except ProxyError as error:
+        raise ConnectionError(str(error)) from error
     return stream.reader, stream.writer
+
+
+async def _open_http_tunnel(
+    proxy: SplitResult, host: str, port: int, tls: ssl.SSLContext | None
+) -> _Streams:
+    """Open a tunnel with CONNECT.
+
+    python-socks would discard the bytes that arrive together with the proxy's response, such as the
+    greeting of a NATS server.
+    """
+    server = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+    lines = [f"CONNECT {server} HTTP/1.1", f"Host: {server}"]
+    if proxy.username:
+        login = unquote_to_bytes(f"{proxy.username}:{proxy.password or ''}")
+        lines.append(f"Proxy-Authorization: Basic {base64.b64encode(login).decode()}")
+    try:
+        reader, writer = await asyncio.open_connection(
+            proxy.hostname,
+            proxy.port or _DEFAULT_PORTS[proxy.scheme],
+            ssl=(tls or create_client_context()) if proxy.scheme == "https" else None,
+        )
+    except OSError as error:
+        raise ConnectionError(f"Couldn't connect to the proxy: {error}") from error
+    try:
+        writer.write("\r\n".join([*lines, "", ""]).encode())
+        await _read_connect_response(reader)
+    except BaseException:
+        writer.transport.abort()
+        raise
+    return reader, writer
+
+
+async def _read_connect_response(reader: asyncio.StreamReader) -> None:
+    try:
+        head = await reader.readuntil(b"\r\n\r\n")
+    except (asyncio.IncompleteReadError, asyncio.LimitOverrunError):
+        head = b""
+    status = re.match(rb"HTTP/\S+ +(\d{3}[ -~]*)", head)
+    if status is None or not status[1].startswith(b"2"):
+        raise ConnectionError(status[1].decode() if status else "no valid HTTP response")
 
 
 class _ProxyConnector(aiohttp.TCPConnector):
@@ -187,7 +245,8 @@ def is_valid_url(url: str, schemes: Container[str]) -> bool:
 def _validate(proxy: NetworkProxy) -> NetworkProxy:
     if not is_valid_url(proxy.url, _DEFAULT_PORTS):
         raise BadSettings(
-            f"{proxy} is not a supported proxy URL: use http://, https:// or socks5://HOST:PORT"
+            f"{proxy} is not a supported proxy URL: use http://, https:// or socks5://HOST:PORT, "
+            "and percent-encode special characters in the password"
         )
     return proxy
 

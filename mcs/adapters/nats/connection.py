@@ -261,7 +261,7 @@ class NatsConnection:
         """
         if self._closing:
             return
-        text = f"{type(error).__name__}: {error}"
+        text = f"{type(error).__name__}: {str(error) or 'no response'}"
         # Repeated request timeouts make the client switch to another NATS server. This error might
         # be a permissions violation, which also makes a request time out although the server is
         # healthy. Clear the recorded timeouts to avoid a needless switch.

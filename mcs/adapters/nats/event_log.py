@@ -52,6 +52,7 @@ from mcs.adapters.nats.reader import JetStreamReader
 from mcs.adapters.nats.request_reply import NatsRequestResponder, request, subscribe_to_messages
 from mcs.adapters.nats.tls import explain_tls_error
 from mcs.adapters.nats.tolerant_client import ResilientNatsClient, cancel_until_done
+from mcs.adapters.nats.transports import describe_connection_error
 from mcs.errors import AppendRejected, BadSettings, LogError, Unavailable, Uncertain
 from mcs.events.subjects import to_outgoing_request_subject
 from mcs.ports import StoredMessage, Stream, StreamInfo
@@ -362,9 +363,9 @@ class _FirstConnectGuard:
                 "tls:// and certificates"
             )
             self._fatal.set_result(BadSettings(remedy))
-        elif "authorization" in str(error).lower():
+        elif "authorization" in str(error).lower() and not isinstance(error, OSError):
             # The server reported an authorization error. nats-py has no exception class for this
-            # error, so the condition above checks the error's text.
+            # error, so the condition above checks the error's text. An OSError is from a proxy.
             remedy = (
                 f"NATS at {url} rejected the credentials: check them, or run `mcs nats add` to "
                 "add this cluster and reload the server"
@@ -396,11 +397,9 @@ class _FirstConnectGuard:
                 f"{_CONNECTION_LIMIT_ERROR}): close some, such as `mcs log --follow` sessions of "
                 "other users with the same role"
             )
-        reason = f" ({self._last_error})" if self._last_error else ""
-        if isinstance(self._last_error, ConnectionRefusedError):
-            reason = " (connection refused)"
+        reason = describe_connection_error(self._last_error)
         raise Unavailable(
-            f"cannot connect to NATS at {url} within {timeout_s:g} s{reason}; check that the "
+            f"cannot connect to NATS at {url} within {timeout_s:g} s ({reason}); check that the "
             "server is running and reachable from this machine"
         )
 

@@ -7,6 +7,7 @@ It differs from nats-py 2.17 in these ways:
   stream, and would do so again after each restart. This client replaces invalid bytes in a subject
   and ignores an invalid status line.
 - It reloads the TLS certificates for each connection, so that renewing them needs no restart.
+- It connects through a proxy, or starts with the TLS handshake, where that is necessary.
 - It always reconnects. nats-py closes permanently after most errors from the server, and stops
   reconnecting after an unexpected exception.
 - It closes connections promptly. nats-py waits for an unresponsive server to confirm the close, for
@@ -18,14 +19,20 @@ from __future__ import annotations
 import asyncio
 import logging
 import ssl
+import time
 from collections.abc import Callable
 from typing import Any, Final
 
 from nats.aio.client import Client, Srv
 from nats.aio.msg import Msg
-from nats.aio.transport import TcpTransport
 from nats.errors import Error
 
+from mcs.adapters.nats.transports import (
+    NatsTcpTransport,
+    NatsTransport,
+    close_transport,
+    open_transport,
+)
 from mcs.errors import BadSettings
 
 logger = logging.getLogger(__name__)
@@ -47,32 +54,6 @@ async def cancel_until_done(task: asyncio.Task[None]) -> None:
     while not task.done():
         task.cancel()
         await asyncio.wait({task}, timeout=_CLOSE_S)
-
-
-class _PromptTransport(TcpTransport):
-    """A transport that closes promptly, even if the server is unresponsive."""
-
-    def close(self) -> None:
-        super().close()  # type: ignore[no-untyped-call]
-        self.abort_soon()
-
-    async def wait_closed(self) -> None:
-        """Wait until the transport is closed, even if another task that waits is cancelled.
-
-        All waiters share one future, so cancelling any of them raises `CancelledError` in all.
-        """
-        try:
-            await super().wait_closed()  # type: ignore[no-untyped-call]
-        except asyncio.CancelledError:
-            task = asyncio.current_task()
-            if task is None or task.cancelling():
-                raise
-
-    def abort_soon(self) -> None:
-        """Abort the connection after a short delay, to release any blocked write or close."""
-        if self._io_writer is not None:
-            abort = self._io_writer.transport.abort
-            asyncio.get_running_loop().call_later(_CLOSE_S, abort)
 
 
 class ResilientNatsClient(Client):
@@ -98,7 +79,7 @@ class ResilientNatsClient(Client):
         reconnecting = self._reconnection_task
         if reconnecting is not None and reconnecting is not asyncio.current_task():
             await cancel_until_done(reconnecting)
-        if isinstance(self._transport, _PromptTransport):
+        if isinstance(self._transport, NatsTcpTransport):
             self._transport.abort_soon()
         await super().close()
 
@@ -118,13 +99,12 @@ class ResilientNatsClient(Client):
             await self._process_op_err(error)
 
     async def _connect_to_server(self, s: Srv) -> None:
-        await super()._connect_to_server(s)
-        if isinstance(self._transport, TcpTransport):
-            # nats-py has no option to choose the transport class. Replace its transport with a
-            # `_PromptTransport`, and copy all attributes of the original transport.
-            prompt = _PromptTransport()  # type: ignore[no-untyped-call]
-            vars(prompt).update(vars(self._transport))
-            self._transport = prompt
+        s.last_attempt = time.monotonic()
+        if isinstance(self._transport, NatsTransport):
+            await close_transport(self._transport)
+        tls = self.ssl_context if self._tls_required else None
+        transport = await open_transport(s.uri, tls, s.tls_name or s.uri.hostname or "")
+        self._transport, self._transport_encrypted = transport, transport.is_encrypted
 
     async def _process_headers(self, headers: bytes) -> dict[str, str] | None:
         try:
