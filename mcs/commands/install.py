@@ -3,23 +3,33 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 import shlex
-from typing import Any
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any
 
 import click
 
 from mcs.commands.cli_support.install_options import (
+    PROXY_SECRET_HELP,
     contexts_argument,
     kept_image_option,
     kept_replicas_option,
     nats_dir_option,
+    query_group_option,
     relay_option,
 )
 from mcs.commands.cli_support.label_and_pool_options import pop_label_and_pool_edits
 from mcs.commands.cli_support.nats_members import resolve_credentials_folder
-from mcs.commands.cli_support.option_types import NAMESPACE
+from mcs.commands.cli_support.option_types import NAMESPACE, SECRET
 from mcs.commands.cli_support.options import format_help_epilog, option_with_env_var
 from mcs.commands.cli_support.policy_options import deployed_policy_options, pop_policy_values
+from mcs.errors import BadSettings
+
+if TYPE_CHECKING:
+    from mcs.adapters.nats.credentials_folder import CredentialsFolder
+    from mcs.commands.cli_support.progress import InstallProgressDisplay
+    from mcs.install.sites import InstallationSite
 
 
 @click.command(
@@ -35,8 +45,8 @@ from mcs.commands.cli_support.policy_options import deployed_policy_options, pop
         ("mcs install c2 --label price- --pool a100-", "remove a label and a node pool"),
         ("mcs install c1 c2 --score binpack --dry-run", "show what would change"),
         notes="Run the command again to change a setting, to add a cluster, or to repair or "
-        "upgrade an installation. Each run keeps the settings that you do not name. Repeating "
-        "--open-namespace or --share-namespace restores any namespace label that you have removed.",
+        "upgrade an installation. Each run keeps the settings that you do not name, and does not "
+        "restore namespace access that you have revoked.",
     )
 )
 @kept_image_option
@@ -95,6 +105,15 @@ from mcs.commands.cli_support.policy_options import deployed_policy_options, pop
     help="Share of the nodes of each named cluster that can be reserved for pods that have waited "
     "too long. The agent's default is 100.",
 )
+@click.option(
+    "--nats-port",
+    metavar="PORT",
+    type=click.IntRange(1, 65535),
+    help="Port of the load balancer for NATS. Use 443 if a firewall or a proxy allows no other "
+    "port. A new installation uses 4222.",
+)
+@click.option("--proxy-secret", metavar="NAME", type=SECRET, help=PROXY_SECRET_HELP)
+@query_group_option
 @deployed_policy_options
 @nats_dir_option
 @click.option(
@@ -148,13 +167,42 @@ def install(
         policy=pop_policy_values(settings),
         edits=pop_label_and_pool_edits(settings),
         reservable_percent=reservable_percent,
+        nats_port=settings["nats_port"],
+        proxy_secret=settings["proxy_secret"],
+        query_groups=settings["query_group"],
     )
     folder = resolve_credentials_folder(nats_dir)
     if dry_run:
         click.echo(asyncio.run(installation.render_install_manifests(options, folder)), nl=False)
         return
     with InstallProgressDisplay() as steps:
-        asyncio.run(installation.install(options, folder, steps))
+        confirm = functools.partial(_confirm_join, folder, steps, is_explicit=bool(nats_dir))
+        asyncio.run(installation.install(options, folder, steps, confirm))
     click.echo(f"Keep a copy of {folder.path}: it has the credentials of this federation.")
     command = ["mcs", "ui", *(["--nats-dir", nats_dir] if nats_dir else [])]
     click.echo(f"To see it in a browser: {shlex.join(command)}")
+
+
+def _confirm_join(
+    folder: CredentialsFolder,
+    steps: InstallProgressDisplay,
+    sites: Sequence[InstallationSite],
+    *,
+    is_explicit: bool,
+) -> None:
+    """Stop if the default folder may be left over from a federation that the user did not mean."""
+    names = ", ".join(site.name for site in sites)
+    federation = f"the existing federation of {', '.join(folder.list_clusters())}"
+    # Scripts add clusters without a terminal. However, other clusters can rarely reach a NATS
+    # server in kind, so such a folder is most likely from the quickstart.
+    is_trial = folder.server_kube_context.startswith("kind-") and not any(
+        site.context.startswith("kind-") for site in sites
+    )
+    if not is_explicit and not steps.confirm(
+        f"Add {names} to {federation}?", unattended=not is_trial
+    ):
+        raise BadSettings(
+            f"{folder.path} belongs to {federation}. {folder.describe_fresh_start()} To join the "
+            f"existing one, pass --nats-dir {folder.path}"
+        )
+    steps.warn(f"Adding {names} to {federation}")

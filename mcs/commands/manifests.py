@@ -7,7 +7,13 @@ from typing import Any
 import click
 import msgspec
 
-from mcs.commands.cli_support.install_options import image_option, relay_option, replicas_option
+from mcs.commands.cli_support.install_options import (
+    PROXY_SECRET_HELP,
+    image_option,
+    query_group_option,
+    relay_option,
+    replicas_option,
+)
 from mcs.commands.cli_support.label_and_pool_options import pop_label_and_pool_edits
 from mcs.commands.cli_support.option_types import DOMAIN, NAMESPACE, NETWORK, SECRET
 from mcs.commands.cli_support.options import (
@@ -42,6 +48,7 @@ _deployment_options = combine_options(
         help="Secret with the NATS credentials that `mcs nats` created, or '' for none. Default: "
         "mcs-agent-nats, mcs-scheduler-nats or mcs-ui-nats.",
     ),
+    option_with_env_var("--proxy-secret", metavar="NAME", type=SECRET, help=PROXY_SECRET_HELP),
     image_option,
     option_with_env_var(
         "--namespace",
@@ -134,6 +141,7 @@ def manifests() -> None:
     "such as a100=8xnvidia.com/gpu,96cpu,1Ti,max=8. May be repeated.",
 )
 @reservable_percent_option
+@query_group_option
 @relay_option
 @_replicated_options
 def agent(**options: Any) -> None:
@@ -153,6 +161,7 @@ def agent(**options: Any) -> None:
             reservable_percent=options["reservable_percent"],
             relay=options["relay"],
             shared=options["share_namespace"],
+            query_groups=options["query_group"],
             roles=list_roles(options),
         ),
         nl=False,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import datetime as dt
 from typing import Final
+from urllib.parse import urlsplit
 
 import click
 
@@ -23,7 +24,8 @@ from mcs.commands.cli_support.options import (
     option_with_env_var,
 )
 from mcs.commands.cli_support.output_formats import DATA_FORMATS, output_option
-from mcs.deployment.nats_server import list_initial_members
+from mcs.deployment.nats_server import PORT, list_initial_members
+from mcs.errors import BadSettings
 
 _EXPIRY_WARNING: Final = dt.timedelta(days=30)
 
@@ -62,16 +64,41 @@ def nats() -> None:
     "one. The server's certificate also covers localhost and the names in deploy/nats. "
     "Default: 127.0.0.1.",
 )
+@click.option(
+    "--port",
+    metavar="PORT",
+    type=click.IntRange(1, 65535),
+    help="Port at which members reach the server, such as 443 on a load balancer. The server "
+    "itself listens on 4222. Default: 4222, or the current port of a known host.",
+)
 @click.argument("clusters", metavar="[CLUSTER]…", nargs=-1)
-def init(*, nats_dir: str, hosts: tuple[str, ...], clusters: tuple[str, ...]) -> None:
+def init(
+    *, nats_dir: str, hosts: tuple[str, ...], port: int | None, clusters: tuple[str, ...]
+) -> None:
     """Create a CA, the configuration of nats-server, and credentials.
 
     Credentials are created for each CLUSTER, and for one scheduler, operator, auditor and admin.
     """
     folder = resolve_credentials_folder(nats_dir)
     exists = folder.exists()
+    url = urlsplit(folder.url if exists else "tls://127.0.0.1")
+    known, known_hosts = folder.list_clusters(), folder.list_server_hosts()
+    has_other_server = bool(hosts) and url.hostname not in hosts
+    has_other_clusters = bool(known and clusters) and {*known}.isdisjoint(clusters)
+    if has_other_server and has_other_clusters and not nats_dir:
+        raise BadSettings(
+            f"{folder.path} belongs to the federation of {', '.join(known)} at {folder.url}. "
+            f"{folder.describe_fresh_start()} To change that federation, name one of its clusters."
+        )
+    if port and not hosts:
+        hosts = (url.hostname or "", *known_hosts)
     update_credentials_folder(
-        folder, is_running=exists, add=list_initial_members(clusters), server_hosts=hosts
+        folder,
+        is_running=exists,
+        # Without names, the command only changes the address, so removed members stay removed.
+        add=list_initial_members(clusters) if clusters or not (exists and hosts) else (),
+        server_hosts=hosts,
+        port=port or (None if has_other_server else url.port) or PORT,
     )
     if not exists:
         click.echo(f"Start nats-server in {folder.server}: nats-server --config nats.conf")

@@ -121,6 +121,7 @@ def build_agent_objects(
     refuse_while_away: bool = False,
     reservable_percent: int | str = 100,
     relay: bool = False,
+    query_groups: Sequence[str] = (),
 ) -> list[Json]:
     """Build all objects that a cluster needs to run the agent.
 
@@ -135,6 +136,7 @@ def build_agent_objects(
             unavailable, including pods that could run locally.
         reservable_percent: The share of the nodes that can be reserved, or a Helm expression.
         relay: Whether to include the relay.
+        query_groups: The groups that may use `kubectl mcs`. If empty, all users may.
     """
     namespace = settings.namespace
     environment = {"MCS_NAMESPACE": namespace}
@@ -159,7 +161,7 @@ def build_agent_objects(
         *_select_policies(
             _build_policies(namespace, keys, settings.image if has_stand_ins else None), roles
         ),
-        *(build_placement_query_objects(keys) if SOURCE in roles else []),
+        *(build_placement_query_objects(keys, query_groups) if SOURCE in roles else []),
         _build_webhooks(
             *(namespace, keys, roles),
             "" if refuse_while_away else cluster,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 from mcs.deployment.delegate_sets import build_crd
@@ -12,25 +13,32 @@ from mcs.kubernetes.admission.placement_queries import (
     build_query_policy,
     get_placement_query_kind,
 )
-from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.json_data import Json, get_dict
 from mcs.names import Keys
 
 QUERIES_ROLE: Final = "mcs-queries"
+ALL_USERS: Final = "system:authenticated"
 
 
-def build_placement_query_objects(keys: Keys) -> list[Json]:
+def build_placement_query_objects(keys: Keys, groups: Sequence[str] = ()) -> list[Json]:
     """Build the PlacementQuery CRD, its admission policy, and the role that lets users query.
 
     The role comes last in the list, so that the admission policy is applied before any user is
-    allowed to create a PlacementQuery.
+    allowed to create a PlacementQuery. The role is bound to `groups`, or else to all users.
     """
     rule: Json = {"apiGroups": [keys.domain], "resources": [QUERY_PLURAL], "verbs": ["create"]}
-    everyone: Json = {"apiGroup": RBAC_GROUP, "kind": "Group", "name": "system:authenticated"}
-    return [
-        _build_placement_query_crd(keys),
-        *build_query_policy(keys),
-        *build_role_with_binding(QUERIES_ROLE, [rule], everyone),
+    subjects: list[Json] = [
+        {"apiGroup": RBAC_GROUP, "kind": "Group", "name": name} for name in groups or [ALL_USERS]
     ]
+    role, binding = build_role_with_binding(QUERIES_ROLE, [rule], subjects[0])
+    binding["subjects"] = subjects
+    return [_build_placement_query_crd(keys), *build_query_policy(keys), role, binding]
+
+
+def is_query_binding(manifest: Json) -> bool:
+    """Return whether a manifest is the binding that lets users query."""
+    name = get_dict(manifest, "metadata")["name"]
+    return (manifest["kind"], name) == ("ClusterRoleBinding", QUERIES_ROLE)
 
 
 def _build_placement_query_crd(keys: Keys) -> Json:

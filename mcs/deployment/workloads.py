@@ -51,6 +51,7 @@ class DeploymentSettings(msgspec.Struct, frozen=True, kw_only=True):
         nats: The URL of NATS.
         nats_secret: The name of the Secret with the NATS credentials: `ca.crt`, `tls.crt` and
             `tls.key`.
+        proxy_secret: The name of a Secret with `HTTPS_PROXY` and `NO_PROXY`, if any.
         replicas: The number of pods.
         domain: The domain of the mcs annotations and labels.
         service_monitor: Whether to add a ServiceMonitor for the Prometheus Operator.
@@ -63,6 +64,7 @@ class DeploymentSettings(msgspec.Struct, frozen=True, kw_only=True):
     namespace: str
     nats: str
     nats_secret: str = ""
+    proxy_secret: str = ""
     replicas: int = 2
     domain: str = DEFAULT_DOMAIN
     service_monitor: bool = False
@@ -145,6 +147,7 @@ def _build_container(
         variables["MCS_NATS_DIR"] = _CREDENTIALS_DIR
     if command not in _NATS_ONLY_COMMANDS and settings.domain != DEFAULT_DOMAIN:
         variables["MCS_DOMAIN"] = settings.domain
+    proxy = {"secretRef": {"name": settings.proxy_secret}}
     return {
         "name": command,
         "image": settings.image,
@@ -157,6 +160,7 @@ def _build_container(
                 for key, value in settings.variables.get(command, {}).items()
             ),
         ],
+        **({"envFrom": [proxy]} if settings.proxy_secret and settings.nats else {}),
         "ports": ports,
         # On a busy node, for example after a reboot, the process can take minutes to start and
         # seconds to respond to a probe.

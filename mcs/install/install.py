@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import shlex
-from collections.abc import Mapping, Sequence
-from typing import Final
+from collections.abc import Callable, Mapping, Sequence
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -15,10 +15,18 @@ from mcs.deployment.manifests import SCHEDULER_APP, UI_APP, to_yaml
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME
 from mcs.deployment.permissions import AGENT_APP
-from mcs.errors import NotReady
+from mcs.deployment.placement_queries import is_query_binding
+from mcs.errors import Busy, ClusterError, NotReady, Unreachable
 from mcs.install.changes import compare_settings
 from mcs.install.checks.check import CheckSeverity
 from mcs.install.checks.collectors.preflight import run_preflight_checks
+from mcs.install.federation_identity import check_federation
+from mcs.install.kept_access import (
+    describe_missing_query_binding,
+    keep_namespace_access,
+    keep_query_access,
+)
+from mcs.install.kept_fields import keep_changed_fields
 from mcs.install.kept_settings import choose_image
 from mcs.install.kind_images import load_image_into_kind
 from mcs.install.layout import InstallLayout, choose_layout
@@ -29,26 +37,45 @@ from mcs.install.nats import (
     plan_nats_objects,
     use_existing_nats_server,
 )
-from mcs.install.option_checks import list_option_warnings, resolve_edited_clusters
+from mcs.install.option_checks import (
+    check_nats_port,
+    check_proxy_secret,
+    list_option_warnings,
+    resolve_edited_clusters,
+)
 from mcs.install.ownership import check_no_foreign_owners, create_namespaces
 from mcs.install.plan import InstallOptions, annotate_image_id, build_cluster_manifests
 from mcs.install.rollouts import wait_for_replaced_pods, wait_for_workloads
 from mcs.install.sites import NAMESPACE, InstallationSite, connect_to_clusters
 from mcs.install.smoke_test import run_test_pods
 from mcs.install.waiting import InstallProgress
-from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.json_data import Json, get_dict
 from mcs.text.styled_text import replace_control_characters
 
 _PLACEHOLDER_URL: Final = "tls://ADDRESS:4222"
 
 
+class _SitePlan(NamedTuple):
+    """The objects to apply to a cluster, with notes on kept changes and on withheld access."""
+
+    objects: list[Json]
+    kept: list[str]
+    warnings: list[str]
+
+
 async def install(
-    options: InstallOptions, folder: CredentialsFolder, progress: InstallProgress
+    options: InstallOptions,
+    folder: CredentialsFolder,
+    progress: InstallProgress,
+    confirm_join: Callable[[Sequence[InstallationSite]], None] = lambda _: None,
 ) -> None:
     """Install mcs in the given clusters, and verify the installation with test pods.
 
     This is idempotent: objects that are already correct are not changed. Installed settings that
     the options do not name are kept.
+
+    If the folder belongs to a federation that knows none of the clusters, `confirm_join` is called
+    before anything changes. It raises an exception to stop the installation.
 
     Raises:
         NotReady: A component cannot be installed or does not start. The message gives a remedy.
@@ -57,29 +84,41 @@ async def install(
     """
     async with connect_to_clusters(options.clusters, target_only=options.target_only) as sites:
         options = _resolve_options(options, sites)
-        layout = await choose_layout(sites, folder, options)
-        planned = _build_objects_by_cluster(sites, layout, options, folder)
+        if await check_federation(sites, folder):
+            confirm_join(sites)
+        earlier = folder.list_clusters()
+        layout, planned = await _plan(sites, options, folder, earlier)
         for warning in list_option_warnings(options, sites, _list_known_clusters(sites, folder)):
             progress.warn(warning)
         async with asyncio.TaskGroup() as tasks:
             for site in sites:
-                tasks.create_task(_check_site(site, planned[site.name], progress))
+                tasks.create_task(_check_site(site, planned[site.name].objects, progress))
         images = {site.name: options.image or choose_image(site, sites) for site in sites}
         image_ids = await _load_images(sites, images, progress)
         names = [site.name for site in sites]
         if layout.server:
-            await install_nats_server(layout.server, folder, sites, progress)
+            await install_nats_server(
+                layout.server,
+                folder,
+                sites,
+                progress,
+                port=options.nats_port,
+                ui=bool(layout.ui_sites),
+            )
         else:
-            await use_existing_nats_server(folder, names, progress)
+            await use_existing_nats_server(folder, names, progress, ui=bool(layout.ui_sites))
         await create_streams(folder, progress)
         # The manifests depend on the URL of NATS and on the policy in the event log. Both might
         # have been unknown until NATS was set up above, so build the manifests again.
-        layout = await choose_layout(sites, folder, options)
-        planned = _build_objects_by_cluster(sites, layout, options, folder)
+        layout, planned = await _plan(sites, options, folder, earlier)
         async with asyncio.TaskGroup() as tasks:
             for site in sites:
+                for note in planned[site.name].kept:
+                    progress.done(note)
+                for warning in planned[site.name].warnings:
+                    progress.warn(warning)
                 secrets = _read_secrets(site, layout, folder)
-                objects = annotate_image_id(planned[site.name], image_ids[site.name])
+                objects = annotate_image_id(planned[site.name].objects, image_ids[site.name])
                 tasks.create_task(_install_site(site, options, objects, secrets, progress))
         cordoned = await wait_for_clusters_to_join(sites, folder, progress, options.policy)
         for name in sorted(cordoned.intersection(names)):
@@ -106,17 +145,25 @@ async def render_install_manifests(options: InstallOptions, folder: CredentialsF
     """
     async with connect_to_clusters(options.clusters, target_only=options.target_only) as sites:
         options = _resolve_options(options, sites)
-        layout = await choose_layout(sites, folder, options)
-        objects = _build_objects_by_cluster(sites, layout, options, folder)
+        joins = await check_federation(sites, folder)
+        layout, planned = await _plan(sites, options, folder, folder.list_clusters())
+        objects = {name: each.objects for name, each in planned.items()}
+        kept = [note for each in planned.values() for note in each.kept]
         if layout.server:
-            objects[layout.server.name][:0] = await plan_nats_objects(layout.server)
+            nats, notes = await plan_nats_objects(layout.server, port=options.nats_port)
+            objects[layout.server.name][:0] = nats
+            kept += notes
+    withheld = [warning for each in planned.values() for warning in each.warnings]
+    if joins:
+        kept.append(f"The clusters join the federation of {', '.join(folder.list_clusters())}")
     settings = [each for site in sites for each in compare_settings(site, objects[site.name])]
     warnings = list_option_warnings(options, sites, _list_known_clusters(sites, folder))
     # The changes come last, where they stay on the screen after the manifests have scrolled past.
     plan = [
         "Plan (nothing was changed):",
         *(each.describe() for each in sorted(settings, key=lambda each: each.is_change)),
-        *(f"Warning: {warning}" for warning in warnings),
+        *kept,
+        *(f"Warning: {warning}" for warning in (*withheld, *warnings)),
     ]
     manifests = "".join(
         f"# For {site.context}, which is called {site.name}\n{to_yaml(objects[site.name])}"
@@ -125,15 +172,40 @@ async def render_install_manifests(options: InstallOptions, folder: CredentialsF
     return manifests + "".join(f"# {replace_control_characters(line)}\n" for line in plan)
 
 
+async def _plan(
+    sites: Sequence[InstallationSite],
+    options: InstallOptions,
+    folder: CredentialsFolder,
+    earlier_clusters: Sequence[str],
+) -> tuple[InstallLayout, dict[str, _SitePlan]]:
+    """Return the layout, and the plan of each cluster by its name."""
+    layout = await choose_layout(sites, folder, options)
+    check_nats_port(options.nats_port, layout.server, sites, folder)
+    defaults = _build_objects_by_cluster(sites, layout, options, folder)
+    plans = {}
+    for site in sites:
+        if options.proxy_secret:
+            await check_proxy_secret(site, options.proxy_secret)
+        objects, kept = await keep_changed_fields(site, defaults[site.name])
+        warnings = [] if options.query_groups else await keep_query_access(site, objects)
+        for name in sorted({*options.open, *options.shared}):
+            warnings += await keep_namespace_access(site, objects, name, earlier_clusters)
+        plans[site.name] = _SitePlan(objects, kept, warnings)
+    return layout, plans
+
+
 def _resolve_options(options: InstallOptions, sites: Sequence[InstallationSite]) -> InstallOptions:
-    return msgspec.structs.replace(options, edits=resolve_edited_clusters(options.edits, sites))
+    return msgspec.structs.replace(
+        options,
+        open=sorted({*options.open}),
+        shared=sorted({*options.shared}),
+        edits=resolve_edited_clusters(options.edits, sites),
+    )
 
 
 def _list_known_clusters(sites: Sequence[InstallationSite], folder: CredentialsFolder) -> list[str]:
     """Return the names of the given clusters and of all clusters that have NATS credentials."""
-    members = folder.list_members() if folder.exists() else {}
-    known = {member.name for member in members if member.role is NatsRole.CLUSTER}
-    return sorted(known | {site.name for site in sites})
+    return sorted({*folder.list_clusters(), *(site.name for site in sites)})
 
 
 def _build_objects_by_cluster(
@@ -194,7 +266,9 @@ async def _check_site(
     Raises:
         NotReady: A check failed.
     """
-    results = await run_preflight_checks(site.api, SystemClock(), objects, context=site.context)
+    # mcs also works in a cluster that refuses the binding for queries.
+    required = [each for each in objects if not is_query_binding(each)]
+    results = await run_preflight_checks(site.api, SystemClock(), required, context=site.context)
     problems = [problem for result in results for problem in result.problems]
     text = "\n".join(f"{site.name}: {each.text}\n  {each.remedy}" for each in problems)
     if any(result.level is CheckSeverity.ERROR for result in results):
@@ -214,7 +288,20 @@ async def _install_site(
 ) -> None:
     await create_namespaces(site, [*options.open, *options.shared])
     namespaces = [each for each in objects if each["kind"] == "Namespace"]
-    await site.apply([*namespaces, *secrets, *objects])
+    # These namespaces record their grants, so they come last. If the command failed between such a
+    # namespace and its RoleBinding, the next run would treat the RoleBinding as revoked.
+    names = {*options.open, *options.shared}
+    opened = [each for each in namespaces if get_dict(each, "metadata")["name"] in names]
+    others = [each for each in (*namespaces, *secrets, *objects) if each not in opened]
+    for manifest in (*others, *opened):
+        try:
+            await site.apply([manifest])
+        except ClusterError as error:
+            # GKE can forbid bindings for all authenticated users.
+            is_optional = is_query_binding(manifest) and not options.query_groups
+            if not is_optional or isinstance(error, Busy | Unreachable):
+                raise
+            progress.warn(f"{error}\n{describe_missing_query_binding(site)}")
     # Report the changes before the rollout, because they stay applied even if the rollout fails.
     for setting in compare_settings(site, objects):
         if setting.is_change:

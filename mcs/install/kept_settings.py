@@ -26,6 +26,8 @@ from mcs.kubernetes.status.rollout import ReplicatedWorkload
 
 DEFAULT_IMAGE_ANNOTATION: Final = "multicluster-scheduler/default-image"
 """The annotation that records the default image of the mcs version that installed a Deployment."""
+_NATS_URL_ANNOTATION: Final = "multicluster-scheduler/default-nats"
+_PROXY_ANNOTATION: Final = "multicluster-scheduler/proxy-secret"
 # mcs 0.1.0 did not write `DEFAULT_IMAGE_ANNOTATION`, so assume this default image for a Deployment
 # that lacks the annotation.
 _FIRST_DEFAULT_IMAGE: Final = "mcs:0.1.0"
@@ -132,6 +134,40 @@ def keep_installed_settings(
     _merge_variables(
         container, (each for each in get_list(current, "env") if each["name"] in _KEPT_VARIABLES)
     )
+
+
+def configure_nats_connection(
+    site: InstallationSite, manifest: Json, proxy_secret: str | None
+) -> None:
+    """Give a Deployment the cluster's own URL of NATS, and its proxy.
+
+    A new Deployment connects in the same way as the agent. If `proxy_secret` is None, the installed
+    proxy is kept.
+    """
+    metadata, container = get_dict(manifest, "metadata"), _get_manifest_container(manifest)
+    url = next((each for each in get_list(container, "env") if each["name"] == "MCS_NATS"), None)
+    if url is None:
+        return
+    installed = site.deployments.get(str(metadata["name"]))
+    model = installed or site.deployments.get(AGENT_APP)
+    recorded = (model.metadata.annotations if model else None) or {}
+    annotations = get_dict(metadata, "annotations")
+    annotations[_NATS_URL_ANNOTATION] = url["value"]
+    # An administrator's URL, such as a wss:// URL, applies until NATS gets another address.
+    if recorded.get(_NATS_URL_ANNOTATION) == url["value"]:
+        url["value"] = read_literal_variables(model).get("MCS_NATS", url["value"])
+    before = recorded.get(_PROXY_ANNOTATION, "")
+    after = before if proxy_secret is None else proxy_secret
+    # Server-side apply replaces `envFrom` as a whole, so repeat the administrator's entries.
+    sources = list(get_list(get_main_container(installed), "envFrom")) if installed else []
+    if before != after:
+        sources = [each for each in sources if each != {"secretRef": {"name": before}}]
+    if after:
+        annotations[_PROXY_ANNOTATION] = after
+        if {"secretRef": {"name": after}} not in sources:
+            sources.append({"secretRef": {"name": after}})
+    if sources or before:
+        container["envFrom"] = sources
 
 
 def change_variables(site: InstallationSite, manifest: Json, variables: Mapping[str, str]) -> None:

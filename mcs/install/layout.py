@@ -59,6 +59,8 @@ async def choose_layout(
     server = await find_cluster_hosting_nats(sites)
     if server is None and not folder.exists():
         server = sites[0]
+    # Someone may have deleted the Service of NATS, which then needs a new address.
+    server = server or next((s for s in sites if s.context == folder.server_kube_context), None)
     schedulers = [site for site in sites if SCHEDULER_APP in site.deployments]
     recorded = _RecordedScheduler()
     if server is not None and server not in schedulers:

@@ -5,16 +5,19 @@ from __future__ import annotations
 import asyncio
 import datetime as dt
 import hashlib
+import ipaddress
 import time
 from collections.abc import Iterable, Sequence
-from typing import Final
-from urllib.parse import urlsplit
+from typing import Final, cast
+from urllib.parse import urlparse, urlsplit
 
 import msgspec
 
 from mcs.adapters.kubernetes.port_forward import build_port_forward_url
+from mcs.adapters.nats.credentials import reload_tls_context
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.nats.streams import compare_stream_configs, create_or_validate_streams
+from mcs.adapters.nats.transports import close_transport, open_transport
 from mcs.app.log_source import LogSource, open_nats
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.deployment.nats_objects import NATS_SERVICE, SERVER_POD, build_nats_objects
@@ -26,13 +29,15 @@ from mcs.deployment.nats_server import (
 )
 from mcs.deployment.permissions import AGENT_APP
 from mcs.errors import BadSettings, LogError, McsError, NotFound, NotReady
+from mcs.install.federation_identity import check_nats_host
+from mcs.install.kept_fields import keep_changed_fields
 from mcs.install.nats_prerequisites import check_nats_load_balancer, check_nats_storage
 from mcs.install.nats_reload import format_nats_update_instructions, reload_nats
 from mcs.install.ownership import describe_object_owner
-from mcs.install.rollouts import wait_for_workloads
+from mcs.install.rollouts import read_last_warning, wait_for_workloads
 from mcs.install.sites import InstallationSite, connect_to_clusters
-from mcs.install.waiting import InstallProgress, poll_until_ready
-from mcs.kubernetes.json_data import Json, get_dict
+from mcs.install.waiting import POLL_S, InstallProgress, poll_until_ready
+from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import NODES, SERVICES, Service
 from mcs.kubernetes.objects.service_address import (
     ServiceAddress,
@@ -42,11 +47,12 @@ from mcs.kubernetes.objects.service_address import (
 )
 from mcs.kubernetes.platforms import Platform
 from mcs.kubernetes.status.rollout import STATEFUL_SETS
+from mcs.ports import Patch
 
 # The seconds to wait for a load balancer controller to react to the new NATS Service, before
 # falling back to a node port.
 _LOAD_BALANCER_WAIT_S: Final = 5.0
-_CONNECT_S: Final = 3.0
+_LOOPBACK_HOSTS: Final = {"127.0.0.1", "localhost", "::1"}
 # The Namespace and Service of NATS are applied before its other objects, because the server's
 # certificate must contain the Service's address.
 _ADDRESS_KINDS: Final = ("Namespace", "Service")
@@ -79,8 +85,13 @@ async def install_nats_server(
     folder: CredentialsFolder,
     clusters: Sequence[InstallationSite],
     progress: InstallProgress,
+    *,
+    port: int | None = None,
+    ui: bool = False,
 ) -> None:
     """Create or repair the NATS server in `site`, and create credentials for `clusters`.
+
+    `port` changes the port of the Service, and `ui` adds the credentials of the web UI.
 
     Raises:
         NotReady: The server does not start or gets no address.
@@ -95,31 +106,95 @@ async def install_nats_server(
             "credentials that `mcs nats init` made for it (--nats-dir)"
         )
     await check_nats_storage(site)
-    objects = await plan_nats_objects(site)
+    if service and port:
+        # Server-side apply would add a second port if another client has written the first one.
+        change = [{"op": "replace", "path": "/spec/ports/0/port", "value": port}]
+        await site.api.patch(
+            SERVICES, NATS_SERVICE, change, namespace=SERVER_NAMESPACE, type=Patch.JSON
+        )
+    objects, kept = await plan_nats_objects(site, port=port)
+    for note in kept:
+        progress.done(note)
     await site.apply(each for each in objects if each["kind"] in _ADDRESS_KINDS)
     newcomers = [each for each in clusters if AGENT_APP not in each.deployments]
     stored = await site.read_if_exists(SERVICES, NATS_SERVICE, SERVER_NAMESPACE)
     check_nats_load_balancer(site, stored, newcomers, progress)
-    host, port = await _wait_for_address(site, folder, progress)
+    address = await _wait_for_address(site, folder, progress)
+    if port and address.port != port:
+        progress.warn(f"{site.name} has no load balancer, so NATS uses the port {address.port}")
+    names = [each.name for each in clusters]
+    previous_url = folder.url if folder.exists() else ""
+    url = choose_nats_address(folder, address, port)
+    hosts = [url.host, address.host, *folder.list_server_hosts()]
     folder.update(
-        _now(),
-        add=list_initial_members(each.name for each in clusters),
-        server_hosts=[host],
-        port=port,
+        _now(), add=_list_needed_members(folder, names, ui=ui), server_hosts=hosts, port=url.port
     )
+    folder.save_service_host(address.host)
+    if folder.url != previous_url and (others := sorted({*folder.list_clusters()} - {*names})):
+        progress.warn(f"NATS has a new address, so run `mcs install` for {', '.join(others)} too")
+    if not previous_url:
+        # If the server fails to start, the folder must not look like one from `mcs nats init`.
+        folder.save_server_location(site.context, "")
     await _start_server(site, folder, progress)
     # If this machine cannot reach the server directly, commands use port forwarding instead.
-    is_reachable = await _is_reachable(folder.url)
+    # A load balancer needs a moment to notice a restarted server, so try more than once.
+    is_reachable = await _is_reachable(folder)
+    if not is_reachable:
+        await asyncio.sleep(POLL_S)
+        is_reachable = await _is_reachable(folder)
     pod = build_port_forward_url(site.context, SERVER_NAMESPACE, SERVER_POD, PORT)
     folder.save_server_location(site.context, "" if is_reachable else pod)
     await _wait_for_reload(folder, progress)
     progress.done(f"NATS runs in {site.name}, at {folder.url}")
 
 
-async def plan_nats_objects(site: InstallationSite, *, checksum: str = "") -> list[Json]:
-    """Return the objects of the NATS server for a cluster."""
+def choose_nats_address(
+    folder: CredentialsFolder, service: ServiceAddress, port: int | None = None
+) -> ServiceAddress:
+    """Return the address of the Service, unless the user chose one with `mcs nats init --host`."""
+    url = urlsplit(folder.url if folder.exists() else "")
+    if url.hostname is None or url.hostname in {
+        *_LOOPBACK_HOSTS,
+        service.host,
+        folder.service_host,
+    }:
+        return service
+    # Older folders do not record the Service's address. An IP address in them is most likely an
+    # outdated address of the Service.
+    if not folder.service_host and _is_ip_address(url.hostname):
+        return service
+    return ServiceAddress(url.hostname, service.port if port else url.port or PORT)
+
+
+def _is_ip_address(host: str) -> bool:
+    try:
+        ipaddress.ip_address(host)
+    except ValueError:
+        return False
+    return True
+
+
+def _list_needed_members(
+    folder: CredentialsFolder, clusters: Sequence[str], *, ui: bool
+) -> list[NatsMember]:
+    """Return the members to create. A removed auditor returns only if the web UI needs it."""
+    members = list_initial_members(clusters)
+    if ui or not folder.exists():
+        return members
+    return [each for each in members if each.role is not NatsRole.AUDITOR]
+
+
+async def plan_nats_objects(
+    site: InstallationSite, *, checksum: str = "", port: int | None = None
+) -> tuple[list[Json], list[str]]:
+    """Return the objects of the NATS server for a cluster, and notes on the kept changes."""
+    service = await site.read_if_exists(SERVICES, NATS_SERVICE, SERVER_NAMESPACE)
+    ports = (cast(int, each["port"]) for each in get_list(get_dict(service, "spec"), "ports"))
     fixed_user = site.platform is not Platform.OPENSHIFT or await _runs_as_fixed_user(site)
-    return build_nats_objects(exposed=True, checksum=checksum, fixed_user=fixed_user)
+    objects = build_nats_objects(
+        exposed=True, checksum=checksum, port=port or next(ports, PORT), fixed_user=fixed_user
+    )
+    return await keep_changed_fields(site, objects)
 
 
 async def _runs_as_fixed_user(site: InstallationSite) -> bool:
@@ -139,6 +214,7 @@ async def update_nats_server(folder: CredentialsFolder, progress: InstallProgres
         NotReady, BadSettings, ClusterError: See `install_nats_server`.
     """
     async with connect_to_clusters([folder.server_kube_context]) as (site,):
+        await check_nats_host(site, folder)
         await _start_server(site, folder, progress)
     await _wait_for_reload(folder, progress)
 
@@ -148,7 +224,7 @@ async def _start_server(
 ) -> None:
     secret = folder.read_server_secret()
     digest = hashlib.sha256(msgspec.json.encode(secret, order="sorted")).hexdigest()
-    objects = await plan_nats_objects(site, checksum=digest)
+    objects, _ = await plan_nats_objects(site, checksum=digest)
     await site.apply([secret, *objects])
     await wait_for_workloads(site, objects, progress)
 
@@ -171,7 +247,7 @@ async def _wait_for_reload(folder: CredentialsFolder, progress: InstallProgress)
 
 
 async def use_existing_nats_server(
-    folder: CredentialsFolder, clusters: Sequence[str], progress: InstallProgress
+    folder: CredentialsFolder, clusters: Sequence[str], progress: InstallProgress, *, ui: bool
 ) -> None:
     """Create credentials for `clusters` on the existing NATS server that `folder` configures.
 
@@ -179,20 +255,22 @@ async def use_existing_nats_server(
         BadSettings: The server has a loopback address, which pods cannot reach.
         NotReady: The server does not respond, or has not loaded the new members.
     """
-    if urlsplit(folder.url).hostname in {"127.0.0.1", "localhost", "::1"}:
+    if urlsplit(folder.url).hostname in _LOOPBACK_HOSTS:
         raise BadSettings(
             f"pods cannot reach NATS at {folder.url}, the address in {folder.path}: set a "
             "reachable address with `mcs nats init --host`, or use another --nats-dir to install "
             "NATS"
         )
-    folder.update(_now(), add=list_initial_members(clusters))
+    folder.update(_now(), add=_list_needed_members(folder, clusters, ui=ui))
     if folder.server_kube_context:
         await update_nats_server(folder, progress)
     else:
         try:
             await reload_nats(folder)
         except McsError as error:
-            raise NotReady(f"{error}\n{format_nats_update_instructions(folder)}") from error
+            raise NotReady(
+                f"{error}\n{format_nats_update_instructions(folder)}\n{folder.describe_fresh_start()}"
+            ) from error
     progress.done(f"NATS is reachable at {folder.url}")
 
 
@@ -226,38 +304,50 @@ async def _wait_for_address(
     site: InstallationSite, folder: CredentialsFolder, progress: InstallProgress
 ) -> ServiceAddress:
     """Wait for the external address of NATS, and prefer a load balancer to a node port."""
-    current = urlsplit(folder.url).hostname or "" if folder.exists() else ""
+    url = urlsplit(folder.url if folder.exists() else "")
+    current = folder.service_host or url.hostname or ""
     fallback_at = time.monotonic() + (0.0 if current else _LOAD_BALANCER_WAIT_S)
     address: ServiceAddress | None = None
 
     async def poll() -> str:
         nonlocal address
         service = await site.api.read(SERVICES, NATS_SERVICE, namespace=SERVER_NAMESPACE)
+        if get_dict(service, "spec").get("type") == "ClusterIP":
+            # The administrator exposes NATS in another way, for example through a router.
+            if url.hostname not in {None, *_LOOPBACK_HOSTS}:
+                address = ServiceAddress(current, url.port or PORT)
+            return ""
         address = find_load_balancer_address(service)
         if address is None and (
             is_load_balancer_provisioning(service) or time.monotonic() < fallback_at
         ):
-            return "NATS has no load balancer yet"
+            uid = str(get_dict(service, "metadata")["uid"])
+            warning = await read_last_warning(site, SERVER_NAMESPACE, uid)
+            return f"NATS has no load balancer yet{warning and f': {warning}'}"
         if address is None:
             address = find_node_port_address(service, (await site.api.list(NODES)).items, current)
         return "" if address else "no node has an address"
 
     await poll_until_ready(progress, site.name, poll)
     if address is None:
-        raise NotReady(f"{site.name}: the Service of NATS has no external address")
+        raise NotReady(
+            f"{site.name}: the Service of NATS has no external address: change its type to "
+            "LoadBalancer, or set the address with `mcs nats init --host`"
+        )
     return address
 
 
-async def _is_reachable(url: str) -> bool:
-    """Return whether this machine can open a TCP connection to a URL."""
-    parts = urlsplit(url)
+async def _is_reachable(folder: CredentialsFolder) -> bool:
+    """Return whether this machine reaches the NATS server, directly or through a proxy."""
+    url = urlparse(folder.url)
+    login = folder.get_login(NatsMember(NatsRole.OPERATOR, DEFAULT_MEMBER_NAME))
     try:
-        async with asyncio.timeout(_CONNECT_S):
-            _, writer = await asyncio.open_connection(parts.hostname, parts.port)
+        transport = await open_transport(
+            url, reload_tls_context(login.credentials), url.hostname or ""
+        )
     except OSError:
-        # A timeout also ends up here, because TimeoutError is a subclass of OSError.
         return False
-    writer.close()
+    await close_transport(transport)
     return True
 
 

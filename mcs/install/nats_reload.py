@@ -1,21 +1,33 @@
-"""Reloads the configuration of running NATS servers after members were added or removed."""
+"""Reloads the configuration of running NATS servers after members or certificates changed."""
 
 from __future__ import annotations
 
 import contextlib
 from collections.abc import AsyncGenerator
+from typing import Final
+
+from cryptography import x509
 
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.nats.event_log import CredentialsRejected, JetStream, connect
 from mcs.adapters.nats.server_reload import reload_server
-from mcs.adapters.nats.server_stats import ServerStats, fetch_server_stats
+from mcs.adapters.nats.server_stats import (
+    ServerStats,
+    fetch_server_stats,
+    get_server_certificate,
+    get_server_id,
+)
 from mcs.app.log_source import forward_port_if_needed
 from mcs.deployment.nats_accounts import NatsRole
 from mcs.errors import BadSettings, McsError, Uncertain
+from mcs.kubernetes.kinds import CERTIFICATE
+
+# A load balancer chooses the server, so reaching each server can take several connections.
+_CONNECTIONS_PER_SERVER: Final = 5
 
 
 async def reload_nats(folder: CredentialsFolder) -> None:
-    """Reload all NATS servers, and verify that each accepts exactly the members in `folder`.
+    """Reload all NATS servers, and verify that they use the members and certificate in `folder`.
 
     Raises:
         BadSettings: A server has a different configuration, or rejects the new one.
@@ -40,6 +52,23 @@ async def reload_nats(folder: CredentialsFolder) -> None:
             raise reload_error or BadSettings(
                 f"{names} has a different list of members than the credentials folder"
             )
+        await _check_certificates(folder, url, {server.id for server in servers})
+
+
+async def _check_certificates(folder: CredentialsFolder, url: str, unchecked: set[str]) -> None:
+    """Check that each server that `url` leads to presents the folder's certificate."""
+    wanted = x509.load_pem_x509_certificate((folder.server / CERTIFICATE).read_bytes())
+    for _ in range(_CONNECTIONS_PER_SERVER * len(unchecked)):
+        async with _connect_as(folder, url, NatsRole.OPERATOR) as operator:
+            pem = get_server_certificate(operator.connection)
+            unchecked.discard(get_server_id(operator.connection))
+        if pem and (served := x509.load_pem_x509_certificate(pem)) != wanted:
+            raise BadSettings(
+                f"{folder.url} still presents its previous certificate, which expires on "
+                f"{served.not_valid_after_utc:%Y-%m-%d}"
+            )
+        if not unchecked:
+            return
 
 
 def format_nats_update_instructions(folder: CredentialsFolder) -> str:
@@ -52,7 +81,7 @@ def format_nats_update_instructions(folder: CredentialsFolder) -> str:
     return (
         f"- with `mcs manifests nats`: {apply}\n"
         f"- with the Helm chart: helm upgrade … --values {folder.server}/values.json, then "
-        "kubectl rollout restart statefulset nats\n"
+        "apply the same Secret, and run kubectl rollout restart statefulset nats\n"
         f"- otherwise: copy the files in {folder.server} to the server, and (re)start it\n"
         "Wait a minute, then run `mcs nats renew` to check the server again."
     )
@@ -62,7 +91,8 @@ async def _reload(folder: CredentialsFolder, url: str) -> None:
     async with _connect_as(folder, url, NatsRole.ADMIN) as admin:
         await reload_server(admin.connection)
         for server in await _fetch_servers(folder, url):
-            if folder.server_config_tag not in server.tags:
+            # A server with the current members may still need to load a renewed certificate.
+            if server.id != get_server_id(admin.connection):
                 await reload_server(admin.connection, server.id)
 
 

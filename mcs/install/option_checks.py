@@ -1,19 +1,24 @@
-"""Checks the policy, label and pool options of `mcs install` against the clusters to install."""
+"""Checks the options of `mcs install` against the clusters to install."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
+from urllib.parse import urlsplit
 
+from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.decisions.policies.prefer import Prefer
 from mcs.decisions.policies.registry import parse_scoring_policy
 from mcs.decisions.policies.weighted import WeightedSumPolicy
 from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.settings_variables import ENTRY_NOUNS, LabelOrPoolEdit, parse_labels_or_pools
 from mcs.errors import BadSettings
+from mcs.install.checks.check import format_kubectl_command
 from mcs.install.kept_settings import read_literal_variables
 from mcs.install.ownership import describe_object_owner
 from mcs.install.plan import InstallOptions
-from mcs.install.sites import InstallationSite
+from mcs.install.sites import NAMESPACE, InstallationSite
+from mcs.kubernetes.json_data import get_dict
+from mcs.kubernetes.kinds import SECRETS
 
 
 def resolve_edited_clusters(
@@ -33,6 +38,46 @@ def resolve_edited_clusters(
                 "the name, or add the context of that cluster to the command"
             )
     return [edit._replace(cluster=names.get(edit.cluster, "")) for edit in edits]
+
+
+def check_nats_port(
+    port: int | None,
+    server: InstallationSite | None,
+    sites: Sequence[InstallationSite],
+    folder: CredentialsFolder,
+) -> None:
+    """Check that `--nats-port` can take effect without disconnecting a cluster.
+
+    Raises:
+        BadSettings: The command does not name the cluster of NATS, or omits a member.
+    """
+    if port is None or not folder.exists() or port == urlsplit(folder.url).port:
+        return
+    if server is None and not folder.server_kube_context:
+        raise BadSettings(
+            "--nats-port does not apply to a NATS server that you run yourself: change the "
+            f"server's port, and run `mcs nats init --port {port}`"
+        )
+    if omitted := sorted({*folder.list_clusters()} - {site.name for site in sites}):
+        raise BadSettings(
+            "--nats-port changes the address of NATS for all clusters: also name "
+            f"{', '.join(omitted)}"
+        )
+
+
+async def check_proxy_secret(site: InstallationSite, name: str) -> None:
+    """Check that a cluster has the Secret that `--proxy-secret` names.
+
+    Raises:
+        BadSettings: The Secret is missing, or does not set a proxy.
+    """
+    data = get_dict(await site.read_if_exists(SECRETS, name, NAMESPACE), "data")
+    if not data.keys() & {"HTTPS_PROXY", "https_proxy"}:
+        words = ("create", "secret", "generic", name, "--from-literal=HTTPS_PROXY=URL")
+        raise BadSettings(
+            f"{site.name} has no Secret {NAMESPACE}/{name} with the key HTTPS_PROXY. Create the "
+            f"namespace, and run: {format_kubectl_command(site.context, '-n', NAMESPACE, *words)}"
+        )
 
 
 def list_option_warnings(

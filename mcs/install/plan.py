@@ -28,6 +28,7 @@ from mcs.install.kept_settings import (
     change_variables,
     check_variable_is_editable,
     choose_image,
+    configure_nats_connection,
     keep_installed_settings,
     read_literal_variables,
 )
@@ -57,6 +58,9 @@ class InstallOptions(msgspec.Struct, frozen=True, kw_only=True):
         edits: The cluster labels and node pools that the command sets or removes.
         reservable_percent: The share of each cluster's nodes that can be reserved, or None to keep
             the installed share.
+        nats_port: The port of the NATS Service, or None to keep the installed port.
+        proxy_secret: The Secret with the pods' proxy variables, "" for none, or None to keep it.
+        query_groups: The groups that may use `kubectl mcs`. If empty, the installed subjects stay.
     """
 
     clusters: Sequence[str]
@@ -70,6 +74,9 @@ class InstallOptions(msgspec.Struct, frozen=True, kw_only=True):
     policy: PolicyValues = {}
     edits: Sequence[LabelOrPoolEdit] = ()
     reservable_percent: int | None = None
+    nats_port: int | None = None
+    proxy_secret: str | None = None
+    query_groups: Sequence[str] = ()
 
 
 def build_cluster_manifests(
@@ -117,7 +124,14 @@ def build_cluster_manifests(
     objects = [
         *(build_scheduler_objects(settings("scheduler")) if scheduler else []),
         *(build_ui_objects(settings("ui")) if ui else []),
-        *build_agent_objects(settings("agent"), cluster=site.name, roles=site.roles, relay=relay),
+        *build_agent_objects(
+            settings("agent"),
+            cluster=site.name,
+            roles=site.roles,
+            relay=relay,
+            query_groups=options.query_groups,
+            refuse_while_away=read_literal_variables(agent).get("MCS_REFUSE_WHILE_AWAY") == "true",
+        ),
         *(build_open_namespace(name, peers) for name in options.open if name not in options.shared),
         *(
             manifest
@@ -140,6 +154,7 @@ def _configure_deployment(site: InstallationSite, manifest: Json, options: Insta
         keeps_image=options.image is None,
         keeps_replicas=options.replicas is None or name not in _REPLICATED_APPS,
     )
+    configure_nats_connection(site, manifest, options.proxy_secret)
     if name == SCHEDULER_APP:
         change_variables(site, manifest, format_policy_variables(options.policy))
     elif name == AGENT_APP:

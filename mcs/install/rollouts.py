@@ -14,7 +14,7 @@ from mcs.errors import ClusterError, NotReady
 from mcs.install.sites import NAMESPACE, InstallationSite
 from mcs.install.waiting import InstallProgress, poll_until_ready
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import PODS, Pod
+from mcs.kubernetes.kinds import EVENTS, PODS, Pod
 from mcs.kubernetes.status.rollout import (
     DEPLOYMENTS,
     STATEFUL_SETS,
@@ -84,6 +84,9 @@ async def _wait_for_workload(
         for pod in select_updated_pods(workload, pods.items):
             if problem := await diagnose_pod(site, pod):
                 return f"{name}: {pending}: {problem}"
+        # A StatefulSet reports a refused pod only in an Event.
+        if not pods.items and kind is STATEFUL_SETS:
+            pending = await read_last_warning(site, namespace, workload.metadata.uid) or pending
         return f"{name}: {pending}"
 
     await poll_until_ready(progress, site.name, poll)
@@ -114,6 +117,18 @@ async def diagnose_pod(site: InstallationSite, pod: Pod) -> str:
             f"{f': {last}' if last else ''}\nTo see its log: kubectl {shlex.join(command)}"
         )
     return problem.text
+
+
+async def read_last_warning(site: InstallationSite, namespace: str, uid: str) -> str:
+    """Return the message of an object's newest Warning Event, or an empty string."""
+    with suppress(ClusterError):
+        events = (await site.api.list(EVENTS, namespace=namespace)).items
+        for event in sorted(
+            events, key=lambda e: e.metadata.creation_timestamp or "", reverse=True
+        ):
+            if event.involved_object.uid == uid and event.type == "Warning":
+                return event.message or ""
+    return ""
 
 
 async def read_last_log_line(site: InstallationSite, pod: Pod, *, previous: bool = False) -> str:

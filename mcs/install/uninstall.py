@@ -16,10 +16,11 @@ import msgspec
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.agent.copies.namespace_access import ROLE_BINDINGS
 from mcs.deployment.kinds import get_kind_of_manifest
-from mcs.deployment.nats_accounts import NatsRole
 from mcs.deployment.nats_server import SERVER_NAMESPACE
-from mcs.deployment.placement_queries import QUERIES_ROLE
+from mcs.deployment.placement_queries import is_query_binding
 from mcs.errors import BadSettings, NotFound
+from mcs.install.federation_identity import compare_credentials
+from mcs.install.kept_access import GRANTED_ANNOTATION
 from mcs.install.nats import find_cluster_hosting_nats
 from mcs.install.ownership import (
     check_namespaces_safe_to_delete,
@@ -32,7 +33,7 @@ from mcs.install.smoke_test import NAMESPACE as TEST_NAMESPACE
 from mcs.install.waiting import InstallProgress
 from mcs.kubernetes.admission.agent_policies import COPIES_ROLE
 from mcs.kubernetes.admission.policies import ADMISSION_API
-from mcs.kubernetes.json_data import Json, get_dict
+from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import (
     CLAIMS,
     CONFIG_MAPS,
@@ -97,8 +98,14 @@ async def uninstall(
     async with connect_to_clusters(clusters) as sites:
         names = {site.name for site in sites}
         server = await find_cluster_hosting_nats(sites)
-        members = folder.list_members() if folder.exists() else {}
-        others = sorted({each.name for each in members if each.role is NatsRole.CLUSTER} - names)
+        # The folder may be from another federation, whose clusters can have the same names.
+        for site in sites if folder.exists() else ():
+            if not all((await compare_credentials(site, folder)).values()):
+                raise BadSettings(
+                    f"{site.name} does not belong to the federation in {folder.path}: pass its own "
+                    "folder in --nats-dir, or an empty folder if its credentials are lost"
+                )
+        others = sorted({*folder.list_clusters()} - names)
         if server is not None and others:
             raise BadSettings(
                 f"NATS runs in {server.name}, and {', '.join(others)} still use it: uninstall "
@@ -161,12 +168,7 @@ async def remove_from_cluster(site: InstallationSite, progress: InstallProgress)
     objects = build_cluster_manifests(site, options, url="", scheduler=True, known=())
     # Only an admission policy keeps users from storing PlacementQueries, so their permission to
     # create these objects must end first.
-    query_rbac = [
-        each
-        for each in objects
-        if each["kind"] == "ClusterRoleBinding"
-        and get_dict(each, "metadata")["name"] == QUERIES_ROLE
-    ]
+    query_rbac = filter(is_query_binding, objects)
     admission = [each for each in objects if each["apiVersion"] == ADMISSION_API]
     await _delete_manifests(site, [*query_rbac, *admission], progress)
     await _delete_namespaces(site, [NAMESPACE, _STAND_IN_NAMESPACE], progress)
@@ -194,7 +196,12 @@ async def remove_from_cluster(site: InstallationSite, progress: InstallProgress)
     await _delete_namespaces(site, [TEST_NAMESPACE], progress)
     await remove_created_namespaces(site, progress)
     await _delete_manifests(site, objects, progress)
-    enabled = (await site.api.list(NAMESPACES, labels=NAMESPACE_LABEL)).items
+    enabled = [
+        each
+        for each in (await site.api.list(NAMESPACES)).items
+        if NAMESPACE_LABEL in (each.metadata.labels or {})
+        or GRANTED_ANNOTATION in (each.metadata.annotations or {})
+    ]
     unused = [
         each.metadata.name
         for each in enabled

@@ -237,3 +237,44 @@ def test_commands_find_the_server_and_their_credentials_in_the_default_folder(ru
     assert (code, "No cluster has joined yet" in text) == (0, True)
     # An explicit URL may belong to another federation, so the default credentials are not used.
     assert run("status", "--nats", server.url)[0] == 2
+
+
+def test_renew_reports_a_server_that_still_presents_its_previous_certificate(
+    run, folder, server, tmp_path
+):
+    # The server keeps reading the original folder, as a server on another machine would.
+    copy = tmp_path / "copy"
+    shutil.copytree(folder.path, copy)
+    (copy / "server" / "tls.crt").unlink()
+
+    _, text, error = run("nats", "renew", "--nats-dir", str(copy))
+    assert "still presents its previous certificate" in error
+    assert "has loaded" not in text
+
+    for name in ("tls.crt", "tls.key"):
+        shutil.copy(copy / "server" / name, folder.server)
+    assert "certificate is up to date" in run("nats", "renew", "--nats-dir", str(copy))[1]
+
+
+@pytest.fixture
+def offline(monkeypatch):
+    """Keep the commands from connecting to the server."""
+    monkeypatch.setattr("mcs.commands.cli_support.nats_members._reload", lambda *_: None)
+
+
+def test_init_does_not_turn_an_earlier_federation_into_a_new_one(run, folder, offline):
+    run("nats", "init", "kind-c1")
+
+    code, _, error = run("nats", "init", "prod-a", "--host", "nats.test")
+
+    assert (code, "belongs to the federation of kind-c1" in error) == (2, True)
+    assert folder.list_clusters() == ["kind-c1"]
+
+
+def test_init_keeps_the_host_or_the_port_that_it_does_not_name(run, folder, offline):
+    run("nats", "init", "c1", "--host", "fd00::7", "--host", "nats.test")
+    run("nats", "init", "--port", "443")
+    assert folder.list_server_hosts() == ["fd00::7", "nats.test"]
+    run("nats", "init", "c1", "--host", "fd00::7")
+
+    assert folder.url == "tls://[fd00::7]:443"

@@ -33,7 +33,10 @@ SWITCHES = {
     "agent.reservablePercent=0": ["--reservable-percent", "0"],
     "agent.natsSecret=": ["--nats-secret", ""],
     "relay.enabled=true,relay.replicas=3": ["--relay"],
-    "serviceMonitor=true": ["--service-monitor"],
+    "serviceMonitor=true,proxySecret=proxy,agent.queryGroup={a@example.com,system:b}": [
+        *("--service-monitor", "--proxy-secret", "proxy"),
+        *("--query-group", "a@example.com", "--query-group", "system:b"),
+    ],
     "foreignEgressPolicy=true": ["--foreign-egress-policy"],
     "domain=example.com,nats=nats://a:4222": ["--domain", "example.com", "--nats", "nats://a:4222"],
 }

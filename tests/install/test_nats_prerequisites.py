@@ -87,7 +87,7 @@ def test_a_node_port_is_used_in_the_ip_family_of_the_service(family, host):
 
 @pytest.mark.parametrize(("platform", "user"), [(Platform.OPENSHIFT, None), (Platform.AKS, 1000)])
 async def test_nats_runs_on_linux_and_lets_openshift_choose_its_user(platform, user):
-    pod = (await plan_nats_objects(build_site(platform)))[-1]["spec"]["template"]["spec"]
+    pod = (await plan_nats_objects(build_site(platform)))[0][-1]["spec"]["template"]["spec"]
 
     assert pod["nodeSelector"] == {"kubernetes.io/os": "linux"}
     assert [pod["securityContext"].get(key) for key in ("runAsUser", "fsGroup")] == [user, user]

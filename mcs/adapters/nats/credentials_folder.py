@@ -7,6 +7,7 @@ operator. The folder has this layout:
     url                              The URL of the server.
     local-url                        The URL for users on this machine, if it differs.
     context                          The kubeconfig context where `mcs install` put the server.
+    service-host                     The last known address of that server's Service.
     server/nats.conf, tls.crt, …     The files for a nats-server that runs in this folder.
     server/secret.json, values.json  The same files as a Secret, and values for the NATS chart.
     clusters/c1/url, tls.crt, …      The credentials of the agent of cluster c1.
@@ -74,6 +75,7 @@ _CA_KEY: Final = "ca.key"
 _URL: Final = "url"
 _LOCAL_URL: Final = "local-url"
 _CONTEXT: Final = "context"
+_SERVICE_HOST: Final = "service-host"
 _LOCK: Final = "lock"
 # nats-server stores its data in this subfolder of the credentials folder. After a restore from a
 # backup, the subfolder can exist before any credentials have been created.
@@ -205,6 +207,20 @@ class CredentialsFolder:
                 certificates[NatsMember(role, file.parent.name)] = _read_certificate(file)
         return certificates
 
+    def list_clusters(self) -> list[str]:
+        """Return the names of the clusters that have credentials."""
+        return [each.name for each in self.list_members() if each.role is NatsRole.CLUSTER]
+
+    def list_server_hosts(self) -> list[str]:
+        """Return the hosts in the server's certificate, except those that every server has."""
+        file = self.server / CERTIFICATE
+        hosts = list_certificate_hosts(_read_certificate(file)) if file.exists() else []
+        return [host for host in hosts if host not in SERVER_HOSTS]
+
+    def describe_fresh_start(self) -> str:
+        """Return the advice for a user who did not mean the federation of this folder."""
+        return f"To start a new federation, move {self.path} away, or choose another --nats-dir."
+
     def update(
         self,
         now: dt.datetime,
@@ -268,6 +284,17 @@ class CredentialsFolder:
         file = self.path / _CONTEXT
         return file.read_text() if file.exists() else ""
 
+    @property
+    def service_host(self) -> str:
+        """The address that `mcs install` last found for the Service of NATS, or an empty string."""
+        file = self.path / _SERVICE_HOST
+        return file.read_text() if file.exists() else ""
+
+    def save_service_host(self, host: str) -> None:
+        """Record the Service's address, to distinguish it from a host that the user chooses."""
+        with _translate_os_errors(self.path):
+            _write(self.path / _SERVICE_HOST, host.encode())
+
     def save_server_location(self, context: str, local_url: str) -> None:
         """Record where the NATS server is installed.
 
@@ -299,7 +326,7 @@ class CredentialsFolder:
                     *(self.get_member_path(member) for member in self.list_members()),
                 ):
                     _remove_generated_files(directory)
-                for name in (CA, _CA_KEY, _URL, _LOCAL_URL, _CONTEXT, _LOCK):
+                for name in (CA, _CA_KEY, _URL, _LOCAL_URL, _CONTEXT, _SERVICE_HOST, _LOCK):
                     (self.path / name).unlink(missing_ok=True)
             for emptied in (*(self.path / f"{role}s" for role in NatsRole), self.path):
                 # A folder that still contains the user's own files is kept.

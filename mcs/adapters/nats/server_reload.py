@@ -7,6 +7,7 @@ from typing import Final
 import msgspec
 
 from mcs.adapters.nats.connection import NatsConnection
+from mcs.adapters.nats.server_stats import get_server_id
 from mcs.errors import BadSettings
 
 _SUBJECT: Final = "$SYS.REQ.SERVER.{}.RELOAD"
@@ -23,7 +24,7 @@ async def reload_server(connection: NatsConnection, server: str = "") -> None:
         BadSettings: The server rejected the new configuration and keeps the old one.
         Unavailable, Uncertain: The server did not respond.
     """
-    connected_server = connection.client._server_info["server_id"]  # noqa: SLF001 (no public way)
+    connected_server = get_server_id(connection)
     # Reload twice, because nats-server 2.15 applies the imports of a new account, and thus its full
     # permissions, only on the second reload.
     for _ in range(2):

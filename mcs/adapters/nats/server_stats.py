@@ -103,10 +103,15 @@ async def fetch_account_storage_usage(connection: NatsConnection) -> AccountStor
     return AccountStorageUsage(account.storage, account.limits.get("max_storage", -1))
 
 
+def get_server_id(connection: NatsConnection) -> str:
+    """Return the ID of the connected server."""
+    return str(connection.client._server_info["server_id"])  # noqa: SLF001 (no public way)
+
+
 def get_server_certificate(connection: NatsConnection) -> bytes:
     """Return the connected server's certificate as PEM, or empty bytes if TLS is not used."""
     transport = connection.client._transport  # noqa: SLF001 (no public API; a test guards this)
-    writer = getattr(transport, "_io_writer", None)
+    writer = getattr(transport, "_io_writer", None) or getattr(transport, "_ws", None)
     tls = writer.get_extra_info("ssl_object") if writer is not None else None
     data = tls.getpeercert(binary_form=True) if tls is not None else None
     return ssl.DER_cert_to_PEM_cert(data).encode() if data else b""

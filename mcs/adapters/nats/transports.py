@@ -107,7 +107,7 @@ class _NatsWebSocket(WebSocketTransport):
                 self._ws = await self._client.ws_connect(url, timeout=timeout, max_msg_size=0)
         except aiohttp.ClientResponseError as error:
             raise ConnectionError(f"HTTP status {error.status} instead of a WebSocket") from None
-        except aiohttp.ClientConnectorError as error:
+        except aiohttp.ClientOSError as error:
             # Only the original error has the details of a failed TLS handshake.
             raise error.__cause__ or error from None
         self.is_encrypted = self._using_tls = route.tls is not None

@@ -32,6 +32,17 @@ relay_option = option_with_env_var(
     help="Also deploy the relay, which gives remote pods an address in their source cluster, and "
     "lets them reach the Services and the API server of that cluster.",
 )
+query_group_option = click.option(
+    "--query-group",
+    metavar="GROUP",
+    multiple=True,
+    help="Group whose users may run `kubectl mcs` for the pods that they can list. May be "
+    "repeated. Default: system:authenticated, which some clusters forbid.",
+)
+PROXY_SECRET_HELP = (
+    "Secret in the namespace of mcs with the key HTTPS_PROXY, and optionally NO_PROXY, or '' for "  # noqa: S105 (a help text)
+    "none. The pods use that proxy if they cannot reach NATS directly."
+)
 nats_dir_option = option_with_env_var(
     "--nats-dir FOLDER",
     help="Folder with the CA, the files of nats-server and all credentials. Default: "

@@ -18,6 +18,7 @@ from mcs.adapters.nats.credentials_folder import (
 )
 from mcs.commands.cli_support.messages import print_warning
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
+from mcs.deployment.nats_server import PROCESS_BY_ROLE
 from mcs.errors import BadSettings, McsError, NotReady
 from mcs.kubernetes.kinds import CERTIFICATE
 
@@ -38,6 +39,7 @@ def update_credentials_folder(
     folder: CredentialsFolder, *, is_running: bool = True, **changes: Any
 ) -> None:
     """Update the credentials folder, print the changes, and reload NATS if it is running."""
+    before = folder.list_members()
     change = folder.update(utc_now(), **changes)
     for member in change.issued:
         click.echo(f"{member.role} {member.name}: credentials in {folder.get_member_path(member)}")
@@ -45,6 +47,11 @@ def update_credentials_folder(
         click.echo(f"{member.role} {member.name}: removed")
     if change.server_certificate:
         click.echo(f"nats-server: certificate in {folder.server}")
+    if any(each in before and each.role in PROCESS_BY_ROLE for each in change.issued):
+        print_warning(
+            "the clusters still have the previous certificates: run `mcs install` for all "
+            "clusters, or apply the secret.json of each renewed member"
+        )
     if is_running:
         _reload(folder, change)
 
@@ -62,14 +69,15 @@ def _reload(folder: CredentialsFolder, change: CredentialsUpdateSummary) -> None
             asyncio.run(reload_nats(folder))
     except McsError as error:
         text = (
-            f"nats-server has not loaded this change yet: {error}. Until it does, new members are "
-            "rejected, and removed members can still connect."
+            f"nats-server has not loaded this change yet: {error}. Until it does, it keeps its "
+            "previous certificate, new members are rejected, and removed members can still connect."
         )
         if folder.server_kube_context:
             raise NotReady(f"{text}\nRun `mcs nats renew` to try again.") from error
         print_warning(f"{text}\n{format_nats_update_instructions(folder)}")
     else:
         click.echo(f"nats-server at {folder.url} has loaded the current list of members.")
+        click.echo("Its certificate is up to date.")
 
 
 def _update_server(folder: CredentialsFolder) -> None:

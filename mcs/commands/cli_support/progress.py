@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 import sys
 import time
 from typing import Final, Self
@@ -156,6 +157,19 @@ class InstallProgressDisplay:
     def warn(self, text: str) -> None:
         """Print a warning about a problem that does not stop the work."""
         self._print("! ", text, "yellow")
+
+    def confirm(self, question: str, *, unattended: bool) -> bool:
+        """Return the user's answer to a question, or `unattended` if there is no terminal."""
+        if not (self._console.is_terminal and sys.stdin.isatty()):
+            return unattended
+        self._status.stop()
+        # The handler of asyncio only cancels a task, so Ctrl-C would not end the blocking prompt.
+        handler = signal.signal(signal.SIGINT, signal.default_int_handler)
+        try:
+            return click.confirm(question, err=True)
+        finally:
+            signal.signal(signal.SIGINT, handler)
+            self._status.start()
 
     def _print(self, mark: str, text: str, color: str = "green") -> None:
         self._printed_s = time.monotonic()

@@ -45,7 +45,7 @@ async def serve(tmp_path, members, mode="tls"):
     settings["websocket"] = {"host": "127.0.0.1", "port": lease.port, "tls": {**settings["tls"]}}
     settings["tls"]["handshake_first"] = mode == "tls-first"
     async with NatsServer(tmp_path / "nats", configuration=settings) as server:
-        yield server, lease.port if mode == "wss" else server.port
+        yield server, lease.port if mode == "wss" else int(server.url.rpartition(":")[2])
     lease.release()
 
 
@@ -71,7 +71,7 @@ async def test_a_client_connects_and_reconnects(tmp_path, members, monkeypatch, 
         )
         lost = asyncio.Event()
         log.connection.on_change.append(lost.set)
-        await server.stop()
+        await server.kill()
         async with asyncio.timeout(60):
             await lost.wait()
             await server.start()

@@ -14,6 +14,7 @@ from mcs.deployment.manifests import (
     to_yaml,
 )
 from mcs.deployment.permissions import AGENT_APP
+from mcs.deployment.placement_queries import ALL_USERS, is_query_binding
 from mcs.deployment.query_server import QUERY_SERVER_APP
 from mcs.deployment.rbac import CERT_CONTROLLER, SOURCE_AND_TARGET
 from mcs.deployment.shared_namespaces import build_shared_namespace_objects
@@ -100,6 +101,10 @@ def _render_agent() -> Iterator[TemplateDocument]:
         template.add_placeholder("{{- range .Values.agent.apiServer }}"),
         template.add_placeholder("{{- end }}"),
     )
+    group = template.add_placeholder("{{ quote . }}")
+    for_each_group = template.add_placeholder(
+        f'{{{{- range .Values.agent.queryGroup | default (list "{ALL_USERS}") }}}}'
+    )
 
     def objects(
         *,
@@ -120,6 +125,7 @@ def _render_agent() -> Iterator[TemplateDocument]:
             refuse_while_away=refuse_while_away,
             reservable_percent=reservable_percent,
             relay=relay,
+            query_groups=[group],
         )
         items = _load_objects(manifests, placeholders)
         for condition in [
@@ -136,6 +142,8 @@ def _render_agent() -> Iterator[TemplateDocument]:
             for rule in policy["spec"].get("ingress", ()) if "spec" in policy else ():
                 if "from" in rule:
                     rule["from"] = [loop[0], *rule["from"], loop[1]]
+        for binding in filter(is_query_binding, items):
+            binding["subjects"] = [for_each_group, *binding["subjects"], loop[1]]
         return items
 
     return template.render_documents(
@@ -152,6 +160,7 @@ def _render_agent() -> Iterator[TemplateDocument]:
             _HAS_RELAY: objects(relay=False),
             ".Values.agent.apiServer": objects(limited=False),
             ".Values.agent.natsSecret": objects(nats_secret=""),
+            ".Values.proxySecret": objects(proxy_secret=""),
             ".Values.serviceMonitor": objects(service_monitor=False),
             "not .Values.foreignEgressPolicy": objects(foreign_egress_policy=True),
         },
@@ -199,6 +208,7 @@ def _render_nats_client(
         objects(),
         {
             f".Values.{process}.natsSecret": objects(nats_secret=""),
+            ".Values.proxySecret": objects(proxy_secret=""),
             ".Values.serviceMonitor": objects(service_monitor=False),
             "not .Values.foreignEgressPolicy": objects(foreign_egress_policy=True),
         },
@@ -224,6 +234,7 @@ def _build_settings(process: str, **changes: Any) -> DeploymentSettings:
             "namespace": _RELEASE_NAMESPACE,
             "nats": "{{.Values.nats}}",
             "nats_secret": f"{{{{.Values.{process}.natsSecret}}}}",
+            "proxy_secret": "{{.Values.proxySecret}}",
             "domain": "{{.Values.domain}}",
             "service_monitor": True,
             **changes,

@@ -130,7 +130,8 @@ _POLICY_OPTIONS: Final = click.command(scheduler_policy_options(lambda: None)).p
 def build_values() -> list[HelmValue]:
     """Return all values in the order of values.yaml."""
     shared = _convert_options(
-        manifests.scheduler, ("image", "nats", "domain", "service-monitor", "foreign-egress-policy")
+        manifests.scheduler,
+        ("image", "nats", "proxy-secret", "domain", "service-monitor", "foreign-egress-policy"),
     )
     pod = HelmValue(
         "pod",
@@ -151,7 +152,7 @@ def build_values() -> list[HelmValue]:
     )
     own = (
         *("cluster", "foreign-certificate", "refuse-while-away", "api-server", "share-namespace"),
-        "reservable-percent",
+        *("reservable-percent", "query-group"),
     )
     return [
         *shared,

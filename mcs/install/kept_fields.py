@@ -1,0 +1,133 @@
+"""Keeps the changes that administrators and platforms have made to the defaults of mcs.
+
+Server-side apply leaves added fields alone, but overwrites every field of a manifest. That repairs
+the fields on which mcs depends, such as RBAC rules. The fields in this module are only defaults, so
+a manifest takes over their changed values. An unchanged default follows the version of mcs.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+from collections.abc import Sequence
+from typing import Final, cast
+
+from mcs.deployment.kinds import get_kind_of_manifest
+from mcs.install.sites import InstallationSite
+from mcs.kubernetes.drift import contains
+from mcs.kubernetes.json_data import Json, get_dict, get_list
+
+DEFAULTS_ANNOTATION: Final = "multicluster-scheduler/default-fields"
+"""The annotation that distinguishes a removed field from one that an older version never set."""
+FIELD_MANAGER: Final = "mcs"
+
+# In a path, the step after a list is the name of an item.
+_Path = tuple[str, ...]
+_POD: Final = ("spec", "template", "spec")
+_SPEC_FIELDS: Final = {
+    "NetworkPolicy": ("ingress", "egress", "policyTypes"),
+    "PodDisruptionBudget": ("maxUnavailable", "unhealthyPodEvictionPolicy"),
+    "ResourceQuota": ("hard", "scopeSelector"),
+    "Service": ("type",),
+    "StatefulSet": ("volumeClaimTemplates",),
+}
+_POD_FIELDS: Final = (
+    *("nodeSelector", "priorityClassName", "terminationGracePeriodSeconds"),
+    *("securityContext.runAsUser", "securityContext.fsGroup", "securityContext.seccompProfile"),
+)
+_PROBES: Final = ("startupProbe", "livenessProbe", "readinessProbe")
+_CONTAINER_FIELDS: Final = {
+    # `kept_settings` handles the image, the arguments and the resources of Deployments.
+    "Deployment": _PROBES,
+    "StatefulSet": (*_PROBES, "image", "args", "resources.requests", "resources.limits"),
+}
+# The versions that wrote no `DEFAULTS_ANNOTATION` set these fields.
+_FIRST_DEFAULTS: Final = " ".join((*_PROBES, "limits", "maxUnavailable", "ingress"))
+_WEBHOOKS: Final = "MutatingWebhookConfiguration"
+
+
+async def keep_changed_fields(
+    site: InstallationSite, objects: Sequence[Json]
+) -> tuple[list[Json], list[str]]:
+    """Return `objects` with the cluster's changes, and a description of each changed object."""
+    notes = []
+
+    async def adjust(original: Json) -> Json:
+        if not _list_default_paths(original) and original["kind"] != _WEBHOOKS:
+            return original
+        # Manifests share constants, which must not change.
+        manifest = copy.deepcopy(original)
+        metadata = cast(dict[str, str], manifest["metadata"])
+        kind, name = get_kind_of_manifest(manifest), metadata["name"]
+        stored = await site.read_if_exists(kind, name, metadata.get("namespace", ""))
+        _keep_platform_exclusions(manifest, stored)
+        if kept := _keep_changed_defaults(manifest, stored):
+            notes.append(f"{site.name}: kept your {', '.join(kept)} of {kind.name} {name}")
+        return manifest
+
+    adjusted = await asyncio.gather(*map(adjust, objects))
+    return list(adjusted), sorted(notes)
+
+
+def list_field_managers(stored: Json, path: _Path) -> set[str]:
+    """Return the clients that have written a field of an object, or a part of that field."""
+    managers = set()
+    for entry in get_list(get_dict(stored, "metadata"), "managedFields"):
+        fields = entry.get("fieldsV1")
+        for step in path:
+            children = fields if isinstance(fields, dict) else {}
+            fields = children.get(f"f:{step}", children.get(f'k:{{"name":"{step}"}}'))
+        if fields is not None:
+            managers.add(str(entry.get("manager")))
+    return managers
+
+
+def _list_default_paths(manifest: Json) -> list[_Path]:
+    kind = str(manifest["kind"])
+    paths: list[_Path] = [("spec", field) for field in _SPEC_FIELDS.get(kind, ())]
+    paths.append(("metadata", "labels", "pod-security.kubernetes.io/enforce"))
+    if kind in _CONTAINER_FIELDS:
+        name = str(get_list(cast(Json, _look_up(manifest, _POD)), "containers")[0]["name"])
+        paths += [(*_POD, *field.split(".")) for field in _POD_FIELDS]
+        paths += [(*_POD, "containers", name, *each.split(".")) for each in _CONTAINER_FIELDS[kind]]
+    return [path for path in paths if _look_up(manifest, path) is not None]
+
+
+def _keep_changed_defaults(manifest: Json, stored: Json) -> list[str]:
+    """Copy changes and removals from `stored` to `manifest`, and return the fields' names."""
+    paths = _list_default_paths(manifest)
+    if paths:
+        metadata, names = get_dict(manifest, "metadata"), " ".join(path[-1] for path in paths)
+        metadata["annotations"] = get_dict(metadata, "annotations") | {DEFAULTS_ANNOTATION: names}
+    recorded = _look_up(stored, ("metadata", "annotations", DEFAULTS_ANNOTATION))
+    applied_before = str(recorded or _FIRST_DEFAULTS).split() if stored else []
+    kept = []
+    for path in paths:
+        parent, field = cast(Json, _look_up(manifest, path[:-1])), path[-1]
+        default, value = parent[field], _look_up(stored, path)
+        if value is None and field in applied_before:
+            del parent[field]
+        elif value is not None and list_field_managers(stored, path) - {FIELD_MANAGER}:
+            parent[field] = value
+        if parent.get(field) != default:
+            kept.append(field)
+    return kept
+
+
+def _keep_platform_exclusions(manifest: Json, stored: Json) -> None:
+    """Keep what a platform has added to the selectors of webhooks, which it would add again."""
+    for webhook in get_list(manifest, "webhooks"):
+        for field in webhook.keys() & {"namespaceSelector", "objectSelector"}:
+            path = ("webhooks", str(webhook["name"]), field)
+            value = _look_up(stored, path)
+            wanted = {"matchExpressions": [], **get_dict(webhook, field)}
+            if list_field_managers(stored, path) - {FIELD_MANAGER} and contains(value, wanted):
+                webhook[field] = value
+
+
+def _look_up(value: object, path: _Path) -> object:
+    for step in path:
+        if isinstance(value, list):
+            value = {item["name"]: item for item in value}
+        value = value.get(step) if isinstance(value, dict) else None
+    return value
