@@ -71,7 +71,7 @@ async def test_a_client_connects_and_reconnects(tmp_path, members, monkeypatch, 
         )
         lost = asyncio.Event()
         log.connection.on_change.append(lost.set)
-        await server.kill()
+        server.kill()
         async with asyncio.timeout(60):
             await lost.wait()
             await server.start()
