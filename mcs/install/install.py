@@ -45,6 +45,7 @@ from mcs.install.option_checks import (
 )
 from mcs.install.ownership import check_no_foreign_owners, create_namespaces
 from mcs.install.plan import InstallOptions, annotate_image_id, build_cluster_manifests
+from mcs.install.platform_warnings import warn_about_platforms_afterwards
 from mcs.install.rollouts import wait_for_replaced_pods, wait_for_workloads
 from mcs.install.sites import NAMESPACE, InstallationSite, connect_to_clusters
 from mcs.install.smoke_test import run_test_pods
@@ -123,7 +124,9 @@ async def install(
         cordoned = await wait_for_clusters_to_join(sites, folder, progress, options.policy)
         for name in sorted(cordoned.intersection(names)):
             progress.warn(f"{name} is cordoned, so it gets no test pod")
-        await run_test_pods([site for site in sites if site.name not in cordoned], images, progress)
+        tested = [site for site in sites if site.name not in cordoned]
+        async with warn_about_platforms_afterwards(sites, progress):
+            await run_test_pods(tested, images, progress)
         for site in layout.ui_sites:
             scope = ("--context", site.context, "--namespace", NAMESPACE)
             forward = shlex.join(

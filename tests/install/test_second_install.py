@@ -6,6 +6,7 @@ No pod runs, so the steps that wait for pods or connect to NATS are skipped.
 import asyncio
 import datetime as dt
 import json
+from contextlib import nullcontext
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -80,6 +81,7 @@ def install(plane, folder, monkeypatch):
         monkeypatch.setattr(installation, name, AsyncMock(return_value=set()))
     for name in ("wait_for_workloads", "_wait_for_reload", "_is_reachable"):
         monkeypatch.setattr(nats, name, AsyncMock())
+    monkeypatch.setattr(installation, "warn_about_platforms_afterwards", lambda *_: nullcontext())
     monkeypatch.setattr("mcs.install.layout.connect_history", Mock(side_effect=BadSettings))
     monkeypatch.setattr(
         nats,
