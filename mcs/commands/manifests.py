@@ -48,7 +48,9 @@ _deployment_options = combine_options(
         help="Secret with the NATS credentials that `mcs nats` created, or '' for none. Default: "
         "mcs-agent-nats, mcs-scheduler-nats or mcs-ui-nats.",
     ),
-    option_with_env_var("--proxy-secret", metavar="NAME", type=SECRET, help=PROXY_SECRET_HELP),
+    option_with_env_var(
+        "--proxy-secret", metavar="NAME", type=SECRET, default="", help=PROXY_SECRET_HELP
+    ),
     image_option,
     option_with_env_var(
         "--namespace",
