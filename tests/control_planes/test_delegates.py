@@ -140,6 +140,7 @@ async def test_a_delegate_keeps_the_users_spec_but_nothing_specific_to_the_sourc
         f"{DOMAIN}/proxypod-name",
         f"{DOMAIN}/mirrored",
         f"{DOMAIN}/updated",
+        f"{DOMAIN}/spec-digest",
         f"{DOMAIN}/creator",
         f"{DOMAIN}/creator-groups",
     }
