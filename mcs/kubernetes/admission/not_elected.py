@@ -58,7 +58,8 @@ def can_be_adopted(pod: Pod, namespace: Namespace | None, keys: Keys) -> bool:
     """Return whether mcs may still place an elected pod that the webhook did not make a proxy.
 
     A member of a pod group is not adopted, because the other members may already run as ordinary
-    pods, which mcs would not count.
+    pods, which mcs would not count. A pod with the finalizer of mcs is not adopted either. That pod
+    was a proxy until another client removed its gate, and its placement IDs would be used again.
     """
     annotations = pod.metadata.annotations or {}
     labels = (namespace.metadata.labels if namespace else None) or {}
@@ -68,6 +69,7 @@ def can_be_adopted(pod: Pod, namespace: Namespace | None, keys: Keys) -> bool:
         and has_elect_annotation(annotations, keys)
         and labels.get(NAMESPACE_LABEL) == NAMESPACE_ENABLED
         and annotations.get(keys.force_local_annotation) != "true"
+        and keys.proxy_finalizer not in (pod.metadata.finalizers or ())
         and keys.group_size_annotation not in annotations
         and pod.spec.scheduler_name != SCHEDULER_NAME
         and not is_daemon_set_pod(pod)

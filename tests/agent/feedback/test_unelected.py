@@ -3,7 +3,8 @@
 import pytest
 
 from mcs.errors import Conflict
-from mcs.kubernetes.kinds import PODS
+from mcs.kubernetes.admission.not_elected import can_be_adopted
+from mcs.kubernetes.kinds import NAMESPACES, PODS
 from tests.agent.feedback.test_feedback import Source, condition
 from tests.support.members import KEYS, USER_POD, settled
 from tools.polling import eventually
@@ -98,3 +99,19 @@ async def test_the_finalizer_is_removed_from_a_pod_whose_scheduling_gate_was_rem
 
         await eventually(gone)
     assert not refusals
+
+
+async def test_a_pending_pod_whose_gate_was_removed_manually_is_never_adopted():
+    """The scheduler has forgotten the pod's attempts, and would use a placement ID again."""
+    source = Source()
+    await source.opt_in()
+    await create(source, annotations={KEYS.elect_annotation: ""})
+    held = {"metadata": {"finalizers": [KEYS.proxy_finalizer]}}
+    await source.cluster.patch(PODS, "a", held, namespace="default")
+
+    async with source.acting():
+        await told(source)
+
+    pod, namespace = await source.pod("a"), await source.cluster.get(NAMESPACES, "default")
+    assert not pod.metadata.finalizers
+    assert not can_be_adopted(pod, namespace, KEYS), "a restarted agent must not adopt it either"
