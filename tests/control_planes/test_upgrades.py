@@ -1,13 +1,11 @@
-"""Processes of the previous and the current version work together under load.
+"""Every released version can be upgraded under load, and the latest release can be restored.
 
-The previous version is the parent commit, or `MCS_PREVIOUS`. One test also covers what schema 1
-left behind, which created separate delegates for local pods.
+One test also covers what schema 1 left behind, which created separate delegates for local pods.
 """
 
 import asyncio
 import contextlib
 import io
-import os
 import subprocess
 import tarfile
 from pathlib import Path
@@ -22,6 +20,7 @@ from tests.control_planes.conftest import opt_in
 from tests.control_planes.invariants import check_log, check_pods
 from tests.control_planes.pod_recorder import PodRecorder
 from tests.control_planes.pods import path, pod
+from tests.promises import RELEASES
 from tools.cluster.api import ApiError
 from tools.federation import Federation
 from tools.polling import eventually
@@ -29,7 +28,6 @@ from tools.polling import eventually
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak, pytest.mark.needs("git")]
 
 REPOSITORY = Path(__file__).parents[2]
-PREVIOUS = os.environ.get("MCS_PREVIOUS", "HEAD~1")
 SCHEMA_1 = "5ecdc32"
 WITHOUT_QUERIES = "459e564"
 NAMESPACE = "upgraded"
@@ -44,7 +42,7 @@ def git(*arguments):
 
 @pytest.fixture(scope="module")
 def previous(tmp_path_factory):
-    return extracted(PREVIOUS, tmp_path_factory)
+    return extracted(RELEASES[-1], tmp_path_factory)
 
 
 @pytest.fixture(scope="module")
@@ -133,9 +131,12 @@ async def load(federation):
         creating.cancel()
 
 
-async def test_agents_and_schedulers_work_with_peers_of_the_previous_version(previous):
+@pytest.mark.parametrize("release", RELEASES)
+async def test_agents_and_schedulers_work_with_peers_of_a_released_version(
+    release, tmp_path_factory
+):
     """New agents work with an old scheduler, and old ones with a new scheduler."""
-    async with run(previous, "c1", "c2") as federation:
+    async with run(extracted(release, tmp_path_factory), "c1", "c2") as federation:
         recorder = PodRecorder(federation.planes)
         recorder.begin()
         async with lasting(federation, recorder), load(federation) as names:

@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.promises import offers
+from tests.promises import RELEASES, offers
 
 FOLDER = Path(__file__).parent
-RELEASES = sorted(FOLDER.glob("*.json"))
+INTERFACES = sorted(FOLDER.glob("*.json"))
 PROGRAMS = sorted(FOLDER.glob("program_of_*.py"))
 
-every = pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.stem)
+every = pytest.mark.parametrize("release", INTERFACES, ids=lambda path: path.stem)
 now = cache(offers.offers)
 
 
@@ -23,6 +23,11 @@ def promised(release, kind):
     found = json.loads(release.read_text())[kind]
     assert found
     return found
+
+
+def test_every_release_has_a_recorded_interface_and_exported_logs():
+    assert {path.stem for path in INTERFACES} == set(RELEASES)
+    assert set(RELEASES) <= {path.name for path in FOLDER.parent.glob("histories/exports/*")}
 
 
 @every
