@@ -133,11 +133,11 @@ async def test_an_agent_gets_its_labels_from_cluster_properties(monkeypatch):
 async def test_readyz_reports_a_nats_outage_and_healthz_fails_if_reconnecting_stops(
     tmp_path, monkeypatch
 ):
-    monkeypatch.setattr("mcs.adapters.nats.event_log._PING_S", 0.1)
     async with embedded_server(tmp_path) as server, PartitionableLink(server.port) as link:
         log = await connect(server.url)
         await create_or_validate_streams(log)
         await log.close()
+        monkeypatch.setattr("mcs.adapters.nats.event_log._PING_S", 0.1)
         async with Running(monkeypatch, f"nats://127.0.0.1:{link.port}") as running:
             await running.wait_for_response("/readyz", 200, "ok\n")
             link.silence()
@@ -159,7 +159,6 @@ async def test_readyz_reports_a_nats_outage_and_healthz_fails_if_reconnecting_st
 async def test_the_debug_endpoint_lists_pending_placements_even_while_nats_is_unreachable(
     tmp_path, monkeypatch
 ):
-    monkeypatch.setattr("mcs.adapters.nats.event_log._PING_S", 0.1)
     monkeypatch.setattr("mcs.agent.controllers.fetch_own_username", user_name)
     decided = msgspec.structs.replace(placed(target="c1"), source="c9")
     frame = DecisionFrame(
@@ -177,6 +176,7 @@ async def test_the_debug_endpoint_lists_pending_placements_even_while_nats_is_un
         await create_or_validate_streams(log)
         await log.append([(subjects.decision("c1", "c9"), codec.encode(frame))])
         await log.close()
+        monkeypatch.setattr("mcs.adapters.nats.event_log._PING_S", 0.1)
         running = Running(monkeypatch, f"nats://127.0.0.1:{link.port}")
         opted_in = {"metadata": {"labels": OPEN_NAMESPACE}}
         await running.cluster.patch(NAMESPACES, "default", opted_in)

@@ -207,8 +207,8 @@ async def playing(tmp_path, monkeypatch):
 async def test_the_demo_fails_and_shows_the_server_log_if_nats_server_dies(
     tmp_path, monkeypatch, what
 ):
-    monkeypatch.setattr(demo_federation, "STALLED_S", 3.0)
     async with asyncio.timeout(BOUND_S), playing(tmp_path, monkeypatch) as (task, _, server):
+        monkeypatch.setattr(demo_federation, "STALLED_S", 3.0)
         if what == "kill":
             await server.kill()
         else:
