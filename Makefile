@@ -23,7 +23,7 @@ FAST = $(PYTEST) -p no:rerunfailures --dist worksteal
 SLOW = $(PYTEST) -n $(WORKERS) --dist loadfile --no-loadscope-reorder \
 	--reruns 1 --rerun-show-tracebacks -r aR --durations 20 --durations-min 5
 
-.PHONY: help demo demo-kubernetes docs docs-serve lint lock check test test-e2e test-soak soak-summary soak-reset test-all test-kubernetes sim chaos differential conformance parts chart image wheel plugin release bench bench-full clean
+.PHONY: help demo demo-kubernetes docs docs-serve lint lock check test test-e2e test-soak soak-summary soak-reset test-all test-kubernetes sim seeds chaos differential conformance parts chart image wheel plugin release bench bench-full clean
 
 help:
 	@echo "make demo             show mcs with two simulated clusters in this terminal"
@@ -39,6 +39,7 @@ help:
 	@echo "make soak-reset       delete the results of the long tests, so that the next run starts afresh"
 	@echo "make test-kubernetes VERSION=1.33   run the cluster tests on another Kubernetes version"
 	@echo "make sim SEEDS=1000   run or resume the simulator on many seeds (FROM=… sets the first seed)"
+	@echo "make seeds            replace seeds that no longer catch their planted defect (DEFECT=text)"
 	@echo "make chaos SEED=7     kill and pause real processes at random (SECONDS=… sets the duration)"
 	@echo "make differential SEED=7 CASES=300   compare plain and elected pods on three control planes"
 	@echo "make conformance      run Kubernetes' own tests with remote pods (FOCUS=regex selects tests)"
@@ -121,6 +122,10 @@ conformance: $(VENV)/ready
 
 sim: $(VENV)/ready
 	$(BIN)/python -m simulator --from $(FROM) --seeds $(SEEDS) --journal .sim/$(FROM)-$(SEEDS).jsonl $(ARGS)
+
+seeds: $(VENV)/ready
+	$(BIN)/python -m tests.defects.detection "$(DEFECT)"
+	$(BIN)/python -m tests.defects.page
 
 parts: $(VENV)/ready
 	$(BIN)/python -m tools.installation.requirements

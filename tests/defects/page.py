@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-from tests.defects.detection import BUDGET, found
+from tests.defects.detection import BUDGET, VARIANTS, found
 from tests.defects.table import DEFECTS
 
 PAGE = Path(__file__).parents[2] / "docs" / "contributing" / "tests.md"
@@ -11,13 +11,16 @@ TITLE = "## Planted defects"
 TEXT = f"""{TITLE}
 
 A planted defect is a deliberate bug that changes a line or two of mcs while a test runs.
-The [simulator](simulator.md) must find each of the {len(DEFECTS)} defects within {BUDGET} seeds.
+The [simulator](simulator.md) must find each of the {len(DEFECTS)} defects in `make test-e2e`.
 The table lists the invariants that each defect may violate, and a seed that finds the defect.
 The entry "crash" means that a process fails with an unexpected error.
 The entry "determinism" means that two runs of the same seed differ.
 
-To search for the seeds again, run `.venv/bin/python -m tests.defects.detection`.
-Then [regenerate this section](documentation.md#generated-pages).
+Any new request in mcs changes the random latencies and failures of a run.
+A test therefore runs its seed's workload and faults up to {VARIANTS} times, with new random draws.
+If the test still misses its defect, run `make seeds DEFECT="part of the name"`.
+That command searches up to {BUDGET} seeds, and updates this table.
+Without `DEFECT`, the command checks all seeds, and replaces the seeds that no longer work.
 
 | Defect | Detected as | Seed |
 |---|---|---|

@@ -1,10 +1,10 @@
-"""Every deliberate defect is caught by some seed, as a violation of an expected invariant."""
+"""Each planted defect is caught by its recorded seed, as a violation of an expected invariant."""
 
 import re
 
 import pytest
 
-from tests.defects.detection import BUDGET, first_catch, found
+from tests.defects.detection import caught, found
 from tests.defects.page import PAGE, section
 from tests.defects.table import DEFECTS
 from tests.seeds.test_seeds import SEEDS
@@ -12,15 +12,10 @@ from tests.seeds.test_seeds import SEEDS
 FOUND = found()
 
 
-@pytest.mark.soak
+@pytest.mark.e2e
 @pytest.mark.parametrize("name", DEFECTS)
 def test_the_simulator_catches_each_planted_defect(name):
-    """The recorded seed is tried first; if the simulator has changed, another one may catch it."""
-    defect = DEFECTS[name]
-    seeds = [FOUND[name].seed] if name in FOUND else []
-    catch = first_catch(name, seeds)
-    assert catch is not None, f"none of {BUDGET} seeds notices that {defect.what}"
-    assert catch.invariant in defect.caught_by
+    assert caught(DEFECTS[name], FOUND[name].seed), f'find a new seed: make seeds DEFECT="{name}"'
 
 
 def test_the_regular_simulator_tests_include_every_seed_that_catches_a_planted_defect():

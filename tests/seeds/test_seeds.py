@@ -60,8 +60,8 @@ def test_a_pod_that_is_adopted_after_it_lost_its_gate_gets_a_new_placement_id():
     assert told(run_block(REUSES_PLACEMENT_ID, REUSES_PLACEMENT_ID + 1).failures) == []
 
 
-@pytest.mark.soak
-@pytest.mark.parametrize("seed", [seed for seed in FOUND if seed >= SEEDS])
+@pytest.mark.e2e
+@pytest.mark.parametrize("seed", FOUND)
 def test_simulations_with_seeds_that_once_exposed_a_defect_now_pass(seed):
     assert told(run_block(seed, seed + 1).failures) == []
 
