@@ -18,10 +18,6 @@ FOUND = [
 BLOCK = 25
 # Every planted defect is caught by one of this many first seeds of its family.
 SEEDS = 500
-# A user removes the gate of a placed pod without the annotation `force-local`, which the admission
-# policy of a real cluster forbids. The agent later adopts the pod, and the scheduler uses the ID of
-# the first placement again.
-REUSES_PLACEMENT_ID = 30_000_413
 
 
 def told(failures):
@@ -50,14 +46,8 @@ def test_simulations_with_hundreds_of_hidden_rules_violate_no_invariant(offset):
 def test_simulations_with_hundreds_of_reservations_violate_no_invariant(offset):
     begin = FIRST_RESERVATIONS_SEED + offset
     block = run_block(begin, begin + 50)
-    assert told(each for each in block.failures if each.seed != REUSES_PLACEMENT_ID) == []
+    assert told(block.failures) == []
     assert block.mechanism_counts["a placement avoided reserved nodes"] > 0
-
-
-@pytest.mark.soak
-@pytest.mark.xfail(strict=True, reason="the scheduler forgets the attempts of a pod that is gone")
-def test_a_pod_that_is_adopted_after_it_lost_its_gate_gets_a_new_placement_id():
-    assert told(run_block(REUSES_PLACEMENT_ID, REUSES_PLACEMENT_ID + 1).failures) == []
 
 
 @pytest.mark.e2e
