@@ -90,7 +90,7 @@ test-soak: $(VENV)/ready
 ifdef TESTS
 	$(SLOW) $(RESUME) -m soak $(TESTS)
 else
-	trap 'exit 130' INT; status=0; $(SLOW) $(RESUME) -m soak || status=1; \
+	trap 'exit 130' INT; status=0; $(MAKE) test-soak TESTS=tests || status=1; \
 	for version in $(VERSIONS); do $(MAKE) test-kubernetes VERSION=$$version || status=1; done; \
 	$(MAKE) soak-summary && exit $$status
 endif
